@@ -212,9 +212,9 @@ export async function defaultHost(
   const topologies = Object.values(checkDiscovery('discovery', options.discovery));
   const strategies = topologies.map((topology) => ('strategy' in topology ? topology.strategy : topology));
   if (waits)
-    await waitForAddress(strategies, env, (text) => {
+    await waitForAddress(strategies, env, (text, code) => {
       const level = checkLog('log', options.log ?? 'warn', { options, env, ownHost: '' });
-      new Logger(env.log, env.clock, env.host.hostname(), undefined, level).warn('discovery', text);
+      new Logger(env.log, env.clock, env.host.hostname(), undefined, level).report(code, text);
     });
   return await ownHost(strategies, env.host);
 }

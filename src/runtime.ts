@@ -188,7 +188,7 @@ export class Runtime {
       payload,
     } = this.options;
     const env = this.env;
-    if (cookie.warning !== undefined) this.logger.warn('node', cookie.warning);
+    if (cookie.warning !== undefined) this.logger.report('COOKIE_EXTRA_CHARACTERS', cookie.warning);
     if (tls === 'cookie') this.#cookieTls = await CookieTls.create(this.cookies, env.streams);
     const settings: ConnectionSettings & { name: string; creation: number } = {
       name: this.name,
@@ -198,8 +198,8 @@ export class Runtime {
         tls === undefined || tls === 'cookie'
           ? this.#cookieTls
           : new CertificateTls(tls, env.streams, ({ message }) =>
-              this.logger.error(
-                'connection',
+              this.logger.report(
+                'TLS_RELOAD_FAILED',
                 `cannot reload TLS files, keeping the previous ones: ${message}`,
               ),
             ),
@@ -271,7 +271,7 @@ export class Runtime {
   async setCookie(given: string | readonly string[]): Promise<void> {
     const own = checkOwnCookies('cookie', given);
     const warning = warningFor('cookie', own);
-    if (warning !== undefined) this.logger.warn('node', warning);
+    if (warning !== undefined) this.logger.report('COOKIE_EXTRA_CHARACTERS', warning);
     await this.cookies.change(own, this.#cookieTls?.prepare.bind(this.#cookieTls));
     this.logger.info('node', 'the cookie was changed');
   }
@@ -285,7 +285,10 @@ export class Runtime {
     let port = given ?? nodePort ?? 0;
     const listener = await this.connections.listen(host, port).catch((error: unknown) => {
       if (given !== undefined || nodePort === undefined) throw error;
-      this.logger.warn('node', `epmd.nodePort: other nodes cannot find this node there: ${messageOf(error)}`);
+      this.logger.report(
+        'NODE_PORT_UNAVAILABLE',
+        `epmd.nodePort: other nodes cannot find this node there: ${messageOf(error)}`,
+      );
       port = 0;
       return this.connections.listen(host, port);
     });
@@ -336,7 +339,7 @@ export class Runtime {
     const { watchdog } = this.options;
     if (watchdog !== undefined)
       this.#watch = env.watchdog?.start(watchdog, this.name, ({ message }) =>
-        this.logger.error('node', `the watchdog has failed and reports nothing more: ${message}`),
+        this.logger.report('WATCHDOG_FAILED', `the watchdog has failed and reports nothing more: ${message}`),
       );
     this.processes = new ProcessSystem({
       node: this.name,
@@ -810,8 +813,8 @@ export class Runtime {
    * name any more.
    */
   #nameLost(giver: string): void {
-    this.logger.warn(
-      'node',
+    this.logger.report(
+      'NODE_NAME_LOST',
       `the connection to ${giver}, which gave this node its name, has ended. Start another node`,
     );
     this.connections.retire(

@@ -9,6 +9,7 @@ import { apiOf, undescribed } from './api.js';
 import { elixirReference } from './elixir.js';
 import { commands, fixedLimits, metrics, variables } from './tables.js';
 import { TOPICS } from './topics.js';
+import { warnings } from './warnings.js';
 
 const FOLDER = 'docs/reference';
 const MARK = '<!-- Generated from the source by `npm run docs:reference`. Do not edit. -->';
@@ -33,6 +34,13 @@ const pages = [
     parts: ELIXIR.map((file) => elixirReference(read(file))),
   },
   {
+    file: 'warnings.md',
+    title: 'Warnings',
+    about: 'The codes of the warnings and errors in the log, what each means, and what to do.',
+    guide: 'operations/monitoring.md#logging',
+    parts: warnings,
+  },
+  {
     file: 'metrics.md',
     title: 'Metrics',
     about: 'The Prometheus metrics that a node serves at `/metrics`.',
@@ -53,7 +61,8 @@ const isApi = ({ title }) => title.includes('API');
 pages.push({
   file: 'README.md',
   title: 'Reference',
-  about: 'The reference describes every export, option, limit, error, metric and command of Beamish.',
+  about:
+    'The reference describes every export, option, limit, error, warning, metric and command of Beamish.',
   parts: [
     '## API',
     list(pages.filter((page) => isApi(page) && !page.isErlang)),

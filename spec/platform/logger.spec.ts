@@ -4,6 +4,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import type { Node, NodeOptions } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import type { LogRecord } from '../../src/platform/index.ts';
+import type { WarningCode } from '../../src/platform/logger.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -63,8 +64,13 @@ describe('the option log', () => {
   });
 
   const LEVELS = ['debug', 'info', 'warn', 'error'] as const;
+  const CODES: Readonly<Record<string, WarningCode>> = { warn: 'ERLANG_WARNING', error: 'ERLANG_ERROR' };
   const logAll = (node: Node): void => {
-    for (const level of LEVELS) runtimeOf(node).logger[level]('otp', `one ${level} line`);
+    const { logger } = runtimeOf(node);
+    logger.debug('otp', 'one debug line');
+    logger.info('otp', 'one info line');
+    logger.report(CODES.warn!, 'one warn line');
+    logger.report(CODES.error!, 'one error line');
   };
   const ours = (lines: readonly string[]): string[] =>
     lines.flatMap((line) => /one \w+ line/.exec(line) ?? []);
@@ -123,9 +129,10 @@ describe('the option log', () => {
     const node = await nodes.start({ log: { ...logger, ...more } });
     got.length = 0;
     logAll(node);
-    const fields = { node: node.name, area: 'otp' };
     const expected = LEVELS.slice(hasDebug ? 0 : 1).map((level) => {
-      const text = `one ${level} line`;
+      const code = CODES[level];
+      const fields = { node: node.name, area: 'otp', ...(code && { code }) };
+      const text = `one ${level} line${code ? ` [${code}]` : ''}`;
       return isFieldsFirst ? [level, fields, text] : [level, text, fields];
     });
     expect(got).toEqual(expected);

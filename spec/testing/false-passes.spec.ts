@@ -54,7 +54,9 @@ it.each([
   { fault: 'partition', from: ['a'], to: ['c'] },
 ])('a plan whose $fault names a node that never starts prints a warning', async (step) => {
   await checkConvergence({ ...plan, steps: [{ ...step, thenMs: 1 }] });
-  expect(printed()).toMatch(/faults of c@c.sim had no effect.* Started: a@a.sim, b@b.sim\n$/);
+  expect(printed()).toMatch(
+    /faults of c@c.sim had no effect.* Started: a@a.sim, b@b.sim \[SIM_FAULT_TARGET_UNKNOWN\]\n$/,
+  );
 });
 
 it.each(['dispose', 'stopAll', Symbol.asyncDispose])('%s names a misspelled node once', async (end) => {

@@ -250,7 +250,7 @@ describe('disconnect', () => {
         await world.servings.a!.disconnect('ben');
         expect(client.end).toBe(1013);
         expect(lines(world, /disconnect\(\)/)).toEqual([
-          expect.stringMatching(/at jobs@jobs.sim \(no answer\)$/),
+          expect.stringMatching(/at jobs@jobs.sim \(no answer\) \[BROWSER_DISCONNECT_INCOMPLETE\]$/),
         ]);
       },
       ['a', 'b', 'jobs'],

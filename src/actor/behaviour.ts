@@ -300,7 +300,7 @@ export class ActorBehaviour implements Behaviour {
     if (overload.refuses(deadline, startMs)) {
       system.telemetry.count('call.overloaded');
       const line = `${label} is overloaded, and refuses the calls that it could not answer in time. Make it faster, or divide its work`;
-      system.logger.oncePerMinute('process', 'overloaded', line);
+      system.logger.report('ACTOR_OVERLOADED', line, { key: this.#process.fullKey });
       this.#refuseUnbegun(caller, OVERLOADED);
       return undefined;
     }
@@ -425,7 +425,7 @@ export class ActorBehaviour implements Behaviour {
       method === undefined ? 'the cast names no method' : `it has no method ${JSON.stringify(method)}`;
     const advice = `${why}. Check the name, and that both sides run the same version of your program`;
     const line = `${label} has dropped a cast, because ${excess ?? advice}`;
-    system.logger.oncePerHour('process', `unknown cast to ${label.split('/', 1)[0]}`, line, 'warn');
+    system.logger.report('CAST_DROPPED', line, { key: this.#process.fullKey, per: label.split('/', 1)[0] });
     return undefined;
   }
 
@@ -510,10 +510,10 @@ export class ActorBehaviour implements Behaviour {
 
   #warnOf(error: unknown): void {
     const process = this.#process;
-    process.system.logger.warn(
-      'process',
+    process.system.logger.report(
+      'ACTOR_ERROR_UNDELIVERED',
       `${process.describe()} goes on after an error that no caller receives: ${describeThrown(error)}`,
-      error,
+      { key: process.fullKey, thrown: error },
     );
   }
 
@@ -617,9 +617,10 @@ export class ActorBehaviour implements Behaviour {
     const process = this.#process;
     const { logger, telemetry } = process.system;
     telemetry.count('actor.unsendable_answer');
-    logger.error(
-      'process',
+    logger.report(
+      'REPLY_NOT_SERIALIZABLE',
       `${describePid(process.pid)} (${process.label}) returned an answer that cannot be encoded: ${error.message}`,
+      { key: process.fullKey },
     );
     this.#refuse(caller, unsendableReason(error));
   }

@@ -35,12 +35,13 @@ export function trackingOf(setup: object, handlers: object): Tracking {
 }
 
 /** Called when code reads the signal after an `await`. */
-export function trackFromNow(tracking: Tracking, { system, label }: Process): void {
+export function trackFromNow(tracking: Tracking, { system, label, fullKey }: Process): void {
   if (tracking.isOn) return;
   tracking.isOn = true;
-  system.logger.warn(
-    'process',
+  system.logger.report(
+    'CALL_SIGNAL_UNKNOWN',
     `a function outside of ${label} has read self.callSignal after an await, and got self.signal, because its call is unknown. Read the signal in the method, and pass it on`,
+    { key: fullKey },
   );
 }
 

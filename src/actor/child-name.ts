@@ -77,8 +77,8 @@ export class ChildName {
     const hasEnded = this.#claim !== claim;
     if (hasEnded) return await claim;
     this.#isLate = true;
-    logger.warn(
-      'process',
+    logger.report(
+      'CHILD_START_DELAYED',
       `${this.#supervisor.describe()} starts ${this.#spec.id} later, because the cluster has not decided on the global name ${inspectTerm(this.#name)} within ${PATIENCE_MS} ms. Check whether a node is frozen or unreachable`,
     );
     return false;

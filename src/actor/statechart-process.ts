@@ -122,11 +122,10 @@ export class StatechartProcess {
   }
 
   #fit(saved: unknown): StatechartState {
-    const { system, label } = this.#parts.process;
+    const { system, label, fullKey: key } = this.#parts.process;
     return fitted(this.#parts.logic, saved, {
       label,
-      warn: (cause, message) =>
-        system.logger.oncePerMinute('process', `lost ${cause}`, `${label} ${message}`),
+      warn: (code, per, message) => system.logger.report(code, `${label} ${message}`, { key, per }),
     });
   }
 

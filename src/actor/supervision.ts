@@ -401,8 +401,8 @@ export class Supervision {
     if (this.isEnding) return;
     const { logger } = this.#process.system;
     const who = this.#process.describe();
-    logger.warn(
-      'process',
+    logger.report(
+      'CHILD_RESTART_DELAYED',
       `${who} restarts ${child.spec.id} in ${pauseMs} ms, after ${describeReason(reason)}`,
     );
     this.#lastPause += 1;

@@ -275,7 +275,7 @@ class Supervisor {
         supervised || this.#onGiveUp !== undefined
           ? ''
           : '. No supervisor starts it again, so its children stay stopped. Give this supervisor the option onGiveUp, for example to exit the app';
-      system.logger.error('process', `${text}${hint}`);
+      system.logger.report('SUPERVISOR_GAVE_UP', `${text}${hint}`);
     }
     if (this.#onGiveUp === undefined) return;
     await this.#supervision.stopAll();

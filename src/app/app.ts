@@ -2,9 +2,11 @@
  * The node of `appNode()`. Evaluations say what is wanted, and one run of `#catchUp` at a time gets there: it
  * starts the node, gives it the newest entities, and runs the newest setup. So edits may come at any time.
  */
+
 import { messageOf } from '../errors.ts';
 import { type Node, runtimeOf, startNode } from '../node.ts';
 import type { NodeOptions } from '../options.ts';
+import type { WarningCode } from '../platform/logger.ts';
 import type { Scope } from '../platform/scope.ts';
 import { atMost } from '../platform/wait.ts';
 import { describeThrown } from '../process/index.ts';
@@ -69,7 +71,11 @@ export class App {
     } else if (runtime !== undefined)
       Promise.all([this.node(), this.#work]).catch((error: unknown) => {
         if (evaluation === this.#wanted)
-          runtime.logger.error('node', `appNode() cannot take the new code: ${describeThrown(error)}`, error);
+          runtime.logger.report(
+            'APP_RELOAD_FAILED',
+            `appNode() cannot take the new code: ${describeThrown(error)}`,
+            { thrown: error },
+          );
       });
   }
 
@@ -115,7 +121,11 @@ export class App {
     const { node, runtime, first, taken } = running;
     if (runtime.stopped !== undefined || taken === wanted) return node;
     for (const what of takeEdits(runtime, first.options, taken.options, wanted.options))
-      warnOnce(running, `${what}, and a running node cannot follow that. Restart the server`);
+      warnOnce(
+        running,
+        'APP_RESTART_NEEDED',
+        `${what}, and a running node cannot follow that. Restart the server`,
+      );
     running.taken = wanted;
     return node;
   }
@@ -141,14 +151,15 @@ export class App {
     if (this.#running === undefined || this.#clash === undefined) return;
     warnOnce(
       this.#running,
+      'APP_NODE_DUPLICATE',
       `${this.#clash}, because an OS process has only one. List all entities in one appNode()`,
     );
     this.#clash = undefined;
   }
 }
 
-function warnOnce({ runtime, warnings }: Running, text: string): void {
-  if (!warnings.has(text)) runtime.logger.warn('node', text);
+function warnOnce({ runtime, warnings }: Running, code: WarningCode, text: string): void {
+  if (!warnings.has(text)) runtime.logger.report(code, text);
   warnings.add(text);
 }
 
@@ -179,7 +190,9 @@ async function cleanUp(running: Running): Promise<void> {
     () => {},
   );
   await awaitHook(runtime, 'cleanup', cleaned).catch((error: unknown) =>
-    runtime.logger.error('node', `the cleanup of appNode() failed: ${describeThrown(error)}`, error),
+    runtime.logger.report('APP_HOOK_FAILED', `the cleanup of appNode() failed: ${describeThrown(error)}`, {
+      thrown: error,
+    }),
   );
 }
 
@@ -191,11 +204,13 @@ async function awaitHook({ env, logger }: Runtime, hook: string, result: Promise
   });
   await atMost(env.clock, HOOK_MS, ended);
   if (hasEnded) return void (await ended);
-  logger.warn(
-    'node',
+  logger.report(
+    'APP_HOOK_TIMEOUT',
     `the ${hook} of appNode() has not finished after ${HOOK_MS / 1000} s, so the app goes on without it. Check what it awaits: it must not wait for the function that appNode() returns`,
   );
   ended.catch((error: unknown) =>
-    logger.error('node', `the ${hook} of appNode() failed: ${messageOf(error)}`, error),
+    logger.report('APP_HOOK_FAILED', `the ${hook} of appNode() failed: ${messageOf(error)}`, {
+      thrown: error,
+    }),
   );
 }

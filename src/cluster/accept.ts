@@ -148,7 +148,7 @@ export class IncomingConnections {
         if (code === 'ECONNRESET') return;
         if (caller !== undefined) this.#limits.failed(caller.host, settings.clock.nowMs());
         if (code === OTHER_KEY) this.#reportOtherCookie(`the node at ${peer}`);
-        else logger.oncePerMinute('handshake', 'failed tls', `${peer} failed at tls: ${error.message}`);
+        else logger.report('TLS_HANDSHAKE_FAILED', `${peer} failed at tls: ${error.message}`);
       },
     };
   }
@@ -162,9 +162,8 @@ export class IncomingConnections {
     }
     if (this.#limits.isBlocked(address, clock.nowMs())) {
       telemetry.count('connection.refused.failures');
-      logger.oncePerMinute(
-        'connection',
-        'failures',
+      logger.report(
+        'ADDRESS_BLOCKED',
         `refusing connections from ${address} for a minute: ${limits.failedHandshakes} of its handshakes failed (limits.failedHandshakes); check the cookie of the nodes there`,
       );
       return false;
@@ -179,9 +178,8 @@ export class IncomingConnections {
     if (closed === undefined) return;
     settings.telemetry.count('connection.refused.unauthenticated');
     const problem = `more than ${settings.limits.unauthenticatedSockets} sockets have not proven the cookie yet (limits.unauthenticatedSockets)`;
-    logger.oncePerMinute(
-      'connection',
-      'unauthenticated',
+    logger.report(
+      'TOO_MANY_HANDSHAKES',
       `closing connections from ${closed.remoteHost}: ${problem}, and most come from there`,
     );
     closed.close(new ConnectionError(problem), 'unauthenticated');
@@ -215,9 +213,8 @@ export class IncomingConnections {
     const { settings, logger } = this.#options;
     const mismatch = settings.tls?.mismatch(peerName, connection.tlsPeer);
     if (mismatch === undefined) return true;
-    logger.oncePerMinute(
-      'handshake',
-      'certificate name',
+    logger.report(
+      'TLS_NAME_MISMATCH',
       `${peerName} at ${connection.remoteAddress} is not allowed: ${mismatch}`,
     );
     return false;
@@ -233,7 +230,7 @@ export class IncomingConnections {
     if (error.message.endsWith(COOKIES_DIFFER)) this.#reportOtherCookie(error.peer);
     else {
       const message = error.message.replace(/^handshake with /, '');
-      this.#options.logger.oncePerMinute('handshake', `failed ${error.stage}`, message);
+      this.#options.logger.report('HANDSHAKE_FAILED', message, { per: error.stage });
     }
   }
 

@@ -321,11 +321,11 @@ export class Connections {
         const { connection, error, reason } = action;
         this.#up.delete(peer.name);
         if (error !== undefined && reason !== 'connection_closed')
-          logger.warn('connection', `lost ${peer.name} (${reason}): ${error.message}`);
+          logger.report('CONNECTION_FAILED', `lost ${peer.name} (${reason}): ${error.message}`);
         else if (reason === 'connection_closed' && isLost(connection))
-          logger.warn(
-            'connection',
-            `lost ${peer.name} (${reason}): the connection has closed unannounced, as when a node crashes, is killed, exits without stop() or disconnects with messages unsent`,
+          logger.report(
+            'CONNECTION_LOST',
+            `lost ${peer.name} (${reason}): the connection has closed unannounced. Check whether that node has crashed or was killed`,
           );
         owner.nodeDown(connection, reason);
         this.#backpressure.wake(peer.name);
@@ -416,8 +416,8 @@ export class Connections {
     const old = this.#up.get(peerName);
     this.#step(peer, { type: 'up', connection });
     if (old?.isUp === false && old.peer.creation !== connection.peer.creation && isLost(old))
-      this.#options.logger.warn(
-        'connection',
+      this.#options.logger.report(
+        'NODE_RESTARTED',
         `lost ${peerName} (replaced): it has started again without stop()`,
       );
     // The other connection of the peer stays.
@@ -432,7 +432,7 @@ export class Connections {
     if (!isUp) return;
     peer.hasAnswered = false;
     const warning = mixedCookiesWarning(this.#options.settings.cookies.own, connection, this.#up.values());
-    if (warning !== undefined) this.#options.logger.oncePerMinute('connection', 'mixed cookies', warning);
+    if (warning !== undefined) this.#options.logger.report('ERLANG_COOKIES_MIXED', warning);
     this.#up.set(peerName, connection);
     this.#options.owner.nodeUp(connection);
     if (!connection.isAboveHighWater) this.#backpressure.wake(peerName);
@@ -447,9 +447,8 @@ export class Connections {
       // that sent it has already returned, so the error can only be logged.
       if (!(error instanceof EncodeError)) throw error;
       this.#options.settings.telemetry.count('connection.dropped.not_encodable');
-      this.#options.logger.oncePerMinute(
-        'connection',
-        'message not encodable',
+      this.#options.logger.report(
+        'MESSAGE_NOT_SERIALIZABLE',
         `a message to ${connection.peerName} was dropped: ${error.message}`,
       );
     }

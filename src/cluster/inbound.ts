@@ -123,12 +123,9 @@ export class Inbound implements ControlSink {
     // The text up to the first value is the same for all errors of one kind.
     const [kind] = message.split(/["'\d]/, 1);
     this.#telemetry.count('connection.unreadable');
-    this.#logger.oncePerHour(
-      'connection',
-      `unreadable ${peerName} ${kind}`,
-      `a message from ${peerName} cannot be read: ${message}`,
-      'warn',
-    );
+    this.#logger.report('MESSAGE_UNREADABLE', `a message from ${peerName} cannot be read: ${message}`, {
+      per: `${peerName} ${kind}`,
+    });
   }
 
   link(from: Pid, to: Pid): void {

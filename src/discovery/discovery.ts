@@ -275,10 +275,10 @@ export class Discovery {
       return names.includes(nodeName);
     } catch (error) {
       this.#options.telemetry.count('discovery.list_failed');
-      this.#options.logger.oncePerMinute(
-        'discovery',
-        `list.${topology}`,
+      this.#options.logger.report(
+        'DISCOVERY_LIST_NODES_FAILED',
         `listNodes of topology ${topology} failed, using the node's own connections: ${messageOf(error)}`,
+        { per: topology },
       );
       return this.#options.connected(nodeName);
     }
@@ -294,11 +294,9 @@ export class Discovery {
     if (!this.#running || nodeName === self.name) return;
     if (!isNodeName(nodeName)) {
       telemetry.count('discovery.ignored.name');
-      logger.oncePerMinute(
-        'discovery',
-        `name.${topology}`,
-        `topology ${topology} found a name that is not a node name`,
-      );
+      logger.report('DISCOVERY_NAME_INVALID', `topology ${topology} found a name that is not a node name`, {
+        per: topology,
+      });
       return;
     }
     const offer = this.#queue.offer(nodeName, this.#clock.nowMs(), { topology, whereabouts });
@@ -312,9 +310,8 @@ export class Discovery {
       case 'too_many':
         // An attacker can cause this thousands of times a second, so the text is a constant.
         telemetry.count('discovery.ignored.too_many');
-        logger.oncePerMinute(
-          'discovery',
-          'too many names',
+        logger.report(
+          'DISCOVERY_QUEUE_FULL',
           'some nodes are ignored: strategies have found more unknown names than limits.connectQueueNames',
         );
         return;
@@ -349,10 +346,10 @@ export class Discovery {
     } catch (error) {
       const reason = messageOf(error);
       emit('discovery.disconnect_failed', reason);
-      logger.oncePerMinute(
-        'discovery',
-        `disconnect.${topology}`,
+      logger.report(
+        'DISCOVERY_DISCONNECT_FAILED',
         `topology ${topology} cannot disconnect ${nodeName}: ${reason}`,
+        { per: topology },
       );
     }
   }
@@ -472,7 +469,7 @@ export class Discovery {
     const isWritten =
       kind === OTHER_COOKIE
         ? reportOtherCookie(logger, 'discovery', nodeName, cookieIsNew, isAlone)
-        : logger.oncePerMinute('discovery', `connect ${kind}`, this.#explain(nodeName, kind, problem));
+        : logger.report('DISCOVERY_CONNECT_FAILED', this.#explain(nodeName, kind, problem), { per: kind });
     // The logger has left out this line, because it wrote a similar line a short time ago. If the node fails
     // again, we try to log that.
     if (!isWritten) return;

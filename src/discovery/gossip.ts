@@ -3,6 +3,7 @@
  * and `gossip-plan.ts` chooses the interfaces and addresses. The driver in this file carries that out, and
  * reports the nodes whose heartbeats arrive.
  */
+
 import { messageOf, OptionsError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
 import { isLoopback, listInterfaces, zoneOf } from '../platform/address.ts';
@@ -16,6 +17,7 @@ import {
 import { upkeepOf } from '../platform/clock.ts';
 import type { EventPoint } from '../platform/events.ts';
 import type { DatagramSocket, NetworkInterface, RemoteInfo } from '../platform/index.ts';
+import type { WarningCode } from '../platform/logger.ts';
 import { loadXState, withXState, type XState } from '../platform/xstate.ts';
 import { type IgnoredCause, plainFormat } from '../wire/gossip/datagram.ts';
 import { encryptedFormat } from '../wire/gossip/encrypted.ts';
@@ -109,7 +111,7 @@ const NOT_ENCRYPTED =
 
 /** If an interface exists but is not up yet, the node starts, and the driver waits for the interface. */
 function checkMachine(options: GossipOptions, { env: { host }, logger, self }: StrategyContext): void {
-  if (lacksSecret(options)) logger.warn('discovery', NO_SECRET);
+  if (lacksSecret(options)) logger.report('GOSSIP_SECRET_EMPTY', NO_SECRET);
   let interfaces: readonly NetworkInterface[];
   try {
     interfaces = host.interfaces();
@@ -121,12 +123,11 @@ function checkMachine(options: GossipOptions, { env: { host }, logger, self }: S
     planGossip(options, interfaces);
     // A node with a loopback address in its name ignores other machines, so it needs no encryption.
     const isOpen = !('secret' in options) && !isLoopback(hostOf(self.name));
-    if (isOpen && leavesMachine(options, interfaces))
-      logger.oncePerMinute('discovery', 'gossip.plain', NOT_ENCRYPTED);
+    if (isOpen && leavesMachine(options, interfaces)) logger.report('GOSSIP_NOT_ENCRYPTED', NOT_ENCRYPTED);
   } catch (error) {
     const name = missingInterface(error, options, interfaces);
     if (name === undefined || host.hasInterface?.(name) !== true) throw error;
-    logger.warn('discovery', `gossip waits: interface "${name}" is down or has no address yet`);
+    logger.report('GOSSIP_INTERFACE_DOWN', `gossip waits: interface "${name}" is down or has no address yet`);
   }
 }
 
@@ -196,7 +197,7 @@ class GossipDriver {
    * Advice about wrong node names, by kind. It depends on the addresses of this machine, so it is logged only
    * after the next check of the interfaces has found no change.
    */
-  readonly #nameAdvice = new Map<string, string>();
+  readonly #nameAdvice = new Map<WarningCode, string>();
   /** Whether the latest heartbeat came back. Its further copies are not reported to the state machine. */
   #hasEcho = false;
   #noEchoReported = false;
@@ -294,11 +295,9 @@ class GossipDriver {
     if (attempt !== this.#attempt) return;
     if (problem !== undefined) {
       telemetry.count('gossip.socket_failed');
-      logger.oncePerMinute(
-        'discovery',
-        `gossip.open.${this.#context.topology}`,
-        `cannot open a gossip socket: ${messageOf(problem)}`,
-      );
+      logger.report('GOSSIP_OPEN_FAILED', `cannot open a gossip socket: ${messageOf(problem)}`, {
+        per: this.#context.topology,
+      });
     }
     // One socket is enough, for IPv4 or for IPv6.
     if (this.#sockets.length === 0) {
@@ -327,9 +326,8 @@ class GossipDriver {
         error: (error) => {
           if (attempt !== this.#attempt) return;
           telemetry.count('gossip.socket_failed');
-          logger.oncePerMinute(
-            'discovery',
-            'gossip.socket',
+          logger.report(
+            'GOSSIP_SOCKET_FAILED',
             `the gossip socket broke, opening it again: ${error.message}`,
           );
           this.#actor.send({ type: 'failed' });
@@ -392,11 +390,9 @@ class GossipDriver {
     telemetry.count('gossip.sent');
     socket.send(datagram, { host, port: this.#plan!.port }).catch((error: unknown) => {
       telemetry.count('gossip.send_failed');
-      logger.oncePerMinute(
-        'discovery',
-        `gossip.send.${host}`,
-        `cannot send a heartbeat to ${host}: ${messageOf(error)}`,
-      );
+      logger.report('GOSSIP_SEND_FAILED', `cannot send a heartbeat to ${host}: ${messageOf(error)}`, {
+        per: host,
+      });
     });
   }
 
@@ -415,20 +411,20 @@ class GossipDriver {
         if (isForeign(received.cause)) {
           const reason = foreignGossip(from.host);
           ignored(`?@${withoutZone(from.host)}`, reason);
-          logger.oncePerHour('discovery', FOREIGN_CLUSTER, reason);
+          logger.infoOncePerHour('discovery', FOREIGN_CLUSTER, reason);
           return;
         }
-        logger.oncePerMinute(
-          'discovery',
-          `gossip.ignored.${received.cause}`,
+        logger.report(
+          'GOSSIP_DATAGRAM_IGNORED',
           `ignored a datagram from ${from.host}: ${EXPLANATIONS[received.cause]}`,
+          { per: received.cause },
         );
         return;
       case 'own':
         if (logger.debugs('discovery'))
           logger.debug('discovery', `received this node's own heartbeat from ${from.host}`);
         if (this.#isElsewhere(from))
-          this.#advise('gossip.same_name', `?@${withoutZone(from.host)}`, sameName(self.name, from.host));
+          this.#advise('NODE_NAME_DUPLICATE', `?@${withoutZone(from.host)}`, sameName(self.name, from.host));
         if (this.#hasEcho) return;
         this.#hasEcho = true;
         this.#actor.send({ type: 'echo' });
@@ -438,14 +434,14 @@ class GossipDriver {
           logger.debug('discovery', `received a heartbeat of ${received.name} from ${from.host}`);
         if (isLoopback(hostOf(received.name)) && this.#isElsewhere(from)) {
           telemetry.count('gossip.ignored.loopback');
-          this.#advise('gossip.loopback', received.name, loopbackName(received.name, from.host));
+          this.#advise('PEER_NAME_LOOPBACK', received.name, loopbackName(received.name, from.host));
           return;
         }
         // The other node could not connect to this node, whose name has a loopback address.
         if (isLoopback(hostOf(self.name)) && this.#isElsewhere(from)) {
           telemetry.count('gossip.ignored.elsewhere');
           const advice = ownLoopbackName(self.name, received.name, from.host);
-          this.#advise('gossip.own_loopback', received.name, advice);
+          this.#advise('NODE_NAME_LOOPBACK', received.name, advice);
           return;
         }
         this.#awaitAnswers();
@@ -465,8 +461,8 @@ class GossipDriver {
     if (lookup?.isAwaited()) env.clock.setTimeout(() => lookup.answered(), ANSWERS_MS);
   }
 
-  #advise(kind: string, nodeName: string, advice: string): void {
-    this.#nameAdvice.set(kind, advice);
+  #advise(code: WarningCode, nodeName: string, advice: string): void {
+    this.#nameAdvice.set(code, advice);
     this.#context.ignored(nodeName, advice);
   }
 
@@ -479,7 +475,7 @@ class GossipDriver {
     if (interfaces === undefined) return;
     const { logger } = this.#context;
     if (textOf(interfaces) === this.#interfacesThen) {
-      for (const [kind, advice] of this.#nameAdvice) logger.oncePerMinute('discovery', kind, advice);
+      for (const [code, advice] of this.#nameAdvice) logger.report(code, advice);
       this.#nameAdvice.clear();
       return;
     }
@@ -495,7 +491,10 @@ class GossipDriver {
       return interfaces;
     } catch (error) {
       if (!this.#unlistedReported)
-        logger.warn('discovery', `gossip does not notice network changes now: ${messageOf(error)}`);
+        logger.report(
+          'GOSSIP_INTERFACES_UNAVAILABLE',
+          `gossip does not notice network changes now: ${messageOf(error)}`,
+        );
       this.#unlistedReported = true;
       return undefined;
     }
@@ -511,8 +510,8 @@ class GossipDriver {
       ifAddr === undefined || ifAddr === '0.0.0.0'
         ? ''
         : ` On Linux, a socket that is bound to one address (ifAddr: ${ifAddr}) receives no multicast. Set multicastIf instead.`;
-    logger.warn(
-      'discovery',
+    logger.report(
+      'GOSSIP_RECEIVES_NOTHING',
       `gossip receives nothing from ${this.#describe()}, not even its own heartbeats.${bound} Multicast may be blocked there. ` +
         `Try another multicastIf, broadcastOnly, or the strategies hosts and dns. ${listInterfaces(this.#interfaces())}`,
     );

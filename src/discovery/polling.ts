@@ -43,10 +43,10 @@ export function poll(
     const meanwhile = isAwaited ? ' (the node waits for it, and takes no keys)' : '';
     telemetry.count(`${kind}.failed`);
     // Each kind of failure has its own cure, so one must not hide another in the log.
-    logger.oncePerMinute(
-      'discovery',
-      `${kind}.${topology}.${status}.${mayPass(error)}`,
+    logger.report(
+      'DISCOVERY_LOOKUP_FAILED',
       `topology ${topology}: the look-up with ${kind}() failed, next one in ${pauseMs} ms${meanwhile}: ${messageOf(error)}`,
+      { per: `${kind} ${topology} ${status} ${mayPass(error)}` },
     );
     return pauseMs;
   };

@@ -136,8 +136,8 @@ export class Settling {
     this.#clock.clearTimeout(this.#timer);
     for (const search of this.#searches) search.end();
     if (why !== undefined)
-      this.#logger.warn(
-        'discovery',
+      this.#logger.report(
+        'DISCOVERY_WAIT_TIMEOUT',
         `this node gives up waiting after ${GIVE_UP_MS / 1_000} s. Unless postgres() decides on its keys, it takes keys that other nodes may run too: ${why}`,
       );
     else if (wasLong)
@@ -153,7 +153,7 @@ export class Settling {
       if (this.#phase === 'waiting' && why !== NOBODY) {
         this.#phase = 'waiting long';
         const line = `this node waits for up to ${GIVE_UP_MS / 1_000} s before it is ready and takes keys, because ${why}`;
-        this.#logger.warn('discovery', line);
+        this.#logger.report('DISCOVERY_WAITING', line);
       }
       this.#checkAfter(CHECK_MS);
     }, delayMs);

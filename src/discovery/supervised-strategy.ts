@@ -123,8 +123,8 @@ export class SupervisedStrategy {
     if (this.#logged?.reason === reason && nowMs - this.#logged.atMs < SAME_REASON_MS) return;
     this.#logged = { reason, atMs: nowMs };
     const times = this.#failures === 1 ? '' : ` ${this.#failures} times in a row`;
-    logger.warn(
-      'discovery',
+    logger.report(
+      'DISCOVERY_STRATEGY_FAILED',
       `the strategy ${topology} (${this.#strategy.kind}) failed${times}, and will be restarted: ${reason}`,
     );
   }

@@ -145,7 +145,7 @@ export class EpmdKeeper {
     const warning = clock.setTimeout(() => {
       const { port, host, logger } = this.#options;
       const advice = silentPortMapper(loopbackOf(host)[0]!, port, EPMD_TIMEOUT_MS);
-      logger.warn('epmd', `this node still waits for its registration: ${advice}`);
+      logger.report('EPMD_NOT_ANSWERING', `this node still waits for its registration: ${advice}`);
     }, EPMD_TIMEOUT_MS);
     const registering = this.#register(this.#node, (error) => {
       clock.clearTimeout(warning);
@@ -298,8 +298,8 @@ export class EpmdKeeper {
         registration = registered.registration;
       } catch (error) {
         if (!signal.aborted)
-          logger.error(
-            'epmd',
+          logger.report(
+            'EPMD_REGISTRATION_LOST',
             `this node is not registered any more, and other nodes cannot find it: ${messageOf(error)}`,
           );
         return;
@@ -309,11 +309,11 @@ export class EpmdKeeper {
   }
 
   #warnUnregistered(error: unknown): void {
-    const cause = error instanceof NameTakenError ? 'epmd name taken' : 'epmd unreachable';
-    this.#options.logger.oncePerMinute(
-      'epmd',
-      cause,
+    const per = error instanceof NameTakenError ? 'name taken' : 'unreachable';
+    this.#options.logger.report(
+      'EPMD_REGISTRATION_FAILED',
       `cannot register this node again, still trying: ${messageOf(error)}`,
+      { per },
     );
   }
 

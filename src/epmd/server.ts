@@ -115,7 +115,10 @@ class EpmdServer implements EmbeddedEpmd {
         failure = error;
         if (this.#listeners.size === 0 && !isNoAddress(causeCode(error))) throw error;
         if (!isLoopback(address))
-          logger.warn('epmd', `other machines cannot reach the embedded port mapper: ${messageOf(error)}`);
+          logger.report(
+            'EPMD_LISTEN_FAILED',
+            `other machines cannot reach the embedded port mapper: ${messageOf(error)}`,
+          );
       }
     }
     if (this.#listeners.size === 0 && failure !== undefined) throw failure;
@@ -220,7 +223,7 @@ class EpmdServer implements EmbeddedEpmd {
       successor = await start();
     } catch (error) {
       const message = `when this program ends, no other node finds the Erlang nodes of this machine. To prevent that, run "epmd -daemon" before this program. The port mapper cannot move to a program of its own: ${messageOf(error)}`;
-      if (this.#hasErlangNodes) logger.oncePerHour('epmd', 'epmd.stays', message, 'warn');
+      if (this.#hasErlangNodes) logger.report('EPMD_DETACH_FAILED', message);
       return;
     }
     try {
@@ -233,7 +236,10 @@ class EpmdServer implements EmbeddedEpmd {
         'the port mapper runs in a program of its own now, so that Erlang nodes can always reach it',
       );
     } catch (error) {
-      logger.warn('epmd', `the port mapper has ended, and all nodes register again: ${messageOf(error)}`);
+      logger.report(
+        'EPMD_HANDOVER_FAILED',
+        `the port mapper has ended, and all nodes register again: ${messageOf(error)}`,
+      );
     }
     successor.release();
     moved();
@@ -282,7 +288,7 @@ class EpmdServer implements EmbeddedEpmd {
     const { remoteHost, localHost } = stream;
     const unlisted = (error: unknown): void => {
       const message = `the embedded port mapper treats ${remoteHost} as another machine, which cannot register names here. The system does not list the addresses of this machine: ${messageOf(error)}`;
-      logger.oncePerMinute('epmd', 'epmd.interfaces', message);
+      logger.report('EPMD_INTERFACES_UNAVAILABLE', message);
     };
     const isLocal = remoteHost === localHost || isThisMachine(remoteHost, host, unlisted);
     this.#step({ type: 'opened', connection, port: stream.localPort, address: remoteHost, isLocal, state });

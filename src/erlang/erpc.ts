@@ -132,11 +132,7 @@ export function reportFailedCast(processes: ProcessSystem, [module, fn, args]: T
   const arity = Array.isArray(args) ? args.length : '?';
   const called = `${inspectTerm(module)}:${inspectTerm(fn)}`;
   const why = TAKE_A_COOKIE.includes(called) ? 'it takes one atom' : describeReason(reason);
-  processes.logger.oncePerMinute(
-    'otp',
-    'failed cast',
-    `cast of ${called}/${arity} from another node failed: ${why}`,
-  );
+  processes.logger.report('RPC_CAST_FAILED', `cast of ${called}/${arity} from another node failed: ${why}`);
 }
 
 /** Returns the exit reason of `erpc:execute_call/4`. */

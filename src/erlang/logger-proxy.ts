@@ -42,7 +42,8 @@ function setupLoggerProxy(self: ActorSelf, logger: Logger): void {
     const source = pid === undefined ? 'another node' : `${pid.node} (${inspectTerm(pid)})`;
     const message = `logged on ${source}: ${text.trim().slice(0, MAX_TEXT)}`;
     if (level === 'debug') logger.debug('otp', message);
-    else logger[level]('otp', message);
+    else if (level === 'info') logger.info('otp', message);
+    else logger.report(level === 'warn' ? 'ERLANG_WARNING' : 'ERLANG_ERROR', message);
   });
 }
 

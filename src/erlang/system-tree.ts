@@ -20,7 +20,7 @@ import { supervisor } from '../actor/supervisor.ts';
 import { show, wrongOption } from '../checks.ts';
 import { ExitError, messageOf } from '../errors.ts';
 import type { Clock } from '../platform/clock.ts';
-import type { LogArea, Logger } from '../platform/logger.ts';
+import type { Logger, WarningCode } from '../platform/logger.ts';
 import { delay } from '../platform/wait.ts';
 import {
   type AnyActor,
@@ -108,8 +108,9 @@ export class SystemTree {
     const links = supervisor(LINK_SUPERVISOR, { strategy: 'simple_one_for_one' }, () => [
       child(asService(link), [], { restart: 'temporary', shutdown: 'brutal_kill' }),
     ]);
-    const epmd = this.#driverActor('epmd', 'epmd', makeEpmd);
-    const discovery = makeDiscovery && this.#driverActor('discovery', 'discovery', makeDiscovery);
+    const epmd = this.#driverActor('epmd', 'EPMD_RESTART_FAILED', makeEpmd);
+    const discovery =
+      makeDiscovery && this.#driverActor('discovery', 'DISCOVERY_RESTART_FAILED', makeDiscovery);
     const users = userSupervisor(options.processes);
     const children = [
       child(asService(epmd), [], { name: 'epmd' }),
@@ -200,11 +201,11 @@ export class SystemTree {
     const nowMs = clock.nowMs();
     this.#endsMs = [...this.#endsMs, nowMs].filter((endMs) => endMs >= nowMs - TREE_PERIOD_MS);
     if (this.#endsMs.length > TREE_INTENSITY) {
-      logger.error('otp', 'the system processes ended too often, so the node stops');
+      logger.report('SYSTEM_PROCESSES_GAVE_UP', 'the system processes ended too often, so the node stops');
       gaveUp();
       return;
     }
-    logger.warn('otp', 'the system processes have ended; restarting them');
+    logger.report('SYSTEM_PROCESSES_RESTARTED', 'the system processes have ended; restarting them');
     this.#startRoot();
     // Connections that were opened during the restart have no process yet.
     for (const name of this.#options.view.nodes()) {
@@ -234,7 +235,7 @@ export class SystemTree {
    * A process that owns a driver. If the driver fails while the node starts, the node does not start. If it
    * fails after a restart, the process retries.
    */
-  #driverActor(name: string, area: LogArea, make: () => Driver) {
+  #driverActor(name: string, restartFailed: WarningCode, make: () => Driver) {
     return actor(name, (self) => {
       let driver = make();
       const { processes, clock, logger } = this.#options;
@@ -260,7 +261,7 @@ export class SystemTree {
           } catch (error) {
             if (signal.aborted) return;
             const text = messageOf(error);
-            logger.oncePerMinute(area, `${name} restart`, `cannot restart, retrying: ${text}`);
+            logger.report(restartFailed, `cannot restart, retrying: ${text}`);
           }
           await driver.stop();
           await delay(clock, RETRY_MS, signal).catch(() => {});

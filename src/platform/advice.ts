@@ -3,7 +3,7 @@
  * `beamish doctor` use the same sentences.
  */
 
-import type { LogArea, Logger } from './logger.ts';
+import type { Logger } from './logger.ts';
 
 export const loopbackName = (name: string, from: string): string =>
   `${name} runs on another machine (${from}), but its name has a loopback address, which leads back to this machine. ` +
@@ -32,7 +32,7 @@ export const otherCookie = (name: string, isNew = false): string =>
       'Set the same BEAMISH_COOKIE for all nodes.'
     : `${name} has another cookie, so it belongs to another cluster. If it should not, set the same BEAMISH_COOKIE for both.`;
 
-/** All log lines about other clusters share this `cause`, so that the log does not repeat them. */
+/** All log lines about other clusters share this topic, so that the log does not repeat them. */
 export const FOREIGN_CLUSTER = 'foreign cluster';
 
 /**
@@ -44,15 +44,20 @@ export const FOREIGN_CLUSTER = 'foreign cluster';
  */
 export function reportOtherCookie(
   logger: Logger,
-  area: LogArea,
+  area: 'handshake' | 'discovery',
   name: string,
   isNew: boolean,
   isProblem: boolean,
 ): boolean {
-  if (isNew) return logger.oncePerMinute(area, 'new cookie', otherCookie(name, true));
+  const isIncoming = area === 'handshake';
+  if (isNew)
+    return logger.report(
+      isIncoming ? 'COOKIE_NOT_SHARED' : 'DISCOVERY_COOKIE_NOT_SHARED',
+      otherCookie(name, true),
+    );
   return isProblem
-    ? logger.oncePerHour(area, 'other cookie', otherCookie(name), 'warn')
-    : logger.oncePerHour(area, FOREIGN_CLUSTER, otherCookie(name));
+    ? logger.report(isIncoming ? 'COOKIE_MISMATCH' : 'DISCOVERY_COOKIE_MISMATCH', otherCookie(name))
+    : logger.infoOncePerHour(area, FOREIGN_CLUSTER, otherCookie(name));
 }
 
 export const foreignPortMapper = (port: number, answer: Uint8Array): string =>

@@ -15,6 +15,11 @@ export class LogRates {
   readonly #pauses = new Map<string, Pause>();
   #nextSweepMs = Number.NEGATIVE_INFINITY;
 
+  /** How many pauses are in memory. */
+  get size(): number {
+    return this.#pauses.size;
+  }
+
   /**
    * Returns undefined if the line must be dropped. Otherwise returns how many lines were dropped since the
    * last one, and begins a new pause.

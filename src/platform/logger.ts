@@ -219,11 +219,15 @@ export class Logger {
   }
 
   /**
-   * For a state that can last long. @param topic - a constant. Lines with one topic and subject are repeats
+   * For a state that can last long.
+   * @param topic - a constant. Lines with one topic and subject are repeats
+   * @returns false if the line was dropped because it repeats too soon
    */
-  infoOncePerHour(area: LogArea, topic: string, message: string, subject = ''): void {
+  infoOncePerHour(area: LogArea, topic: string, message: string, subject = ''): boolean {
     const dropped = this.#rates.admit(topic, subject, PAUSES_MS.hour, this.#clock.nowMs());
-    if (dropped !== undefined) this.#write('info', area, message + droppedText(dropped));
+    if (dropped === undefined) return false;
+    this.#write('info', area, message + droppedText(dropped));
+    return true;
   }
 
   /**
@@ -239,6 +243,12 @@ export class Logger {
     const fields = { code, ...(key && { key }), ...(task && { task }), ...(step && { step }) };
     this.#write(level, area, message + droppedText(dropped), thrown, fields);
     return true;
+  }
+
+  /** Writes a line of a worker's logger, which has already applied the rate of its code. */
+  forward({ level, area, message, node: _node, error: _error, ...ofWarning }: LogRecord): void {
+    if (level === 'debug') this.debug(area, message);
+    else this.#write(level, area, message, undefined, ofWarning);
   }
 
   warn(area: LogArea, message: string, thrown?: unknown): void {

@@ -281,13 +281,9 @@ export class PoolWorker implements StandInWorker {
       case 'cancel':
         this.#operations.get(message.id)?.abort();
         return;
-      case 'log': {
-        const { level, area, message: text } = message.record;
-        const { logger } = this.#o.system;
-        if (level === 'debug') logger.debug(area, text);
-        else logger[level](area, text);
+      case 'log':
+        this.#o.system.logger.forward(message.record);
         return;
-      }
       default:
         message satisfies never;
     }
@@ -404,7 +400,10 @@ export class PoolWorker implements StandInWorker {
   #ended(why: string, error: Error | undefined): void {
     if (this.#hasEnded) return;
     if (error !== undefined)
-      this.#o.system.logger.error('process', `a worker of ${this.#o.url} was lost: ${why}\n${error.stack}`);
+      this.#o.system.logger.report(
+        'POOL_WORKER_LOST',
+        `a worker of ${this.#o.url} was lost: ${why}\n${error.stack}`,
+      );
     this.#lost(error, why);
   }
 

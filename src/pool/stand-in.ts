@@ -140,8 +140,8 @@ export class StandIn implements Behaviour {
     if (process.system.aroundCall === undefined) send();
     else
       this.#around(method, args, context, send).result.catch((error) =>
-        process.system.logger.warn(
-          'process',
+        process.system.logger.report(
+          'POOL_CAST_REFUSED',
           `a cast to ${process.describe()} was refused: ${messageOf(error)}`,
         ),
       );

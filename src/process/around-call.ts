@@ -104,9 +104,10 @@ export function around(
   const isAsync = hook.constructor.name === 'AsyncFunction';
   const incoming = { ...call, context: activeContext() ?? NO_CONTEXT };
   const onDoubt = (): void =>
-    logger.warn(
-      'process',
+    void logger.report(
+      'AROUND_CALL_NOT_ASYNC',
       `${call.method} of ${call.actor} may have the context of other code: aroundCall has called next() later, and is no async function. Declare it async`,
+      { key: call.key ? `${call.actor}/${call.key}` : undefined },
     );
   const middleware = (kept: () => unknown): unknown => hook(incoming, kept);
   return settle(() => keepingContext(next, middleware, { isAsync, onDoubt }), answered, refused);

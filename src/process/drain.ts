@@ -45,8 +45,8 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
         ? `a call to ${describeReceiver(call)}${call.nextOfCaller ? ' and others' : ''}`
         : 'keys that wait for their start';
       const who = busy.length === 0 ? others : `${names.join(', ')}${more}`;
-      logger.warn(
-        'process',
+      logger.report(
+        'DRAIN_TIMEOUT',
         `stopping before all work is done: ${who} took longer than ${Math.round(limitMs)} ms. Give stop() a longer drain time`,
       );
       return;

@@ -49,15 +49,18 @@ export class Exits {
     }
     if (error instanceof ExitError && error.destination === describePid(process.pid)) return;
     this.#system.telemetry.count('process.late_rejection');
-    this.#system.logger.warn(
-      'process',
+    this.#system.logger.report(
+      'UNHANDLED_REJECTION_AFTER_EXIT',
       `unhandled rejection of ${describePid(process.pid)} (${process.label}), which has ended: ${describeThrown(error)}`,
-      error,
+      { key: process.fullKey, thrown: error },
     );
   }
 
   reportCrash(process: Process, error: unknown): void {
-    this.#system.logger.error('process', `${process.describe()} crashed: ${describeThrown(error)}`, error);
+    this.#system.logger.report('PROCESS_CRASHED', `${process.describe()} crashed: ${describeThrown(error)}`, {
+      key: process.fullKey,
+      thrown: error,
+    });
   }
 
   /** Ends a process. If its behaviour has a `terminate`, that runs first. */

@@ -94,11 +94,12 @@ export class LongMailboxes {
     const nowMs = clock.nowMs();
     if (nowMs - (this.#loggedMs.get(process) ?? Number.NEGATIVE_INFINITY) < LOG_PAUSE_MS) return;
     this.#loggedMs.set(process, nowMs);
-    logger.warn(
-      'process',
+    logger.report(
+      'MAILBOX_GROWING',
       `${process.describe()} handles messages more slowly than they arrive: ${length} are waiting ` +
         `(about ${Math.ceil(bytes / 2 ** 20)} MiB), ${share}% of the latest came from ${this.#describeSender(sender)}. ` +
         'Let the sender wait for answers (use call), or limit the mailbox (the option mailbox of spawn)',
+      { key: process.fullKey },
     );
   }
 

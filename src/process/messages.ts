@@ -146,18 +146,26 @@ export class Messages {
   drop(process: Process, message: unknown, error: unknown): void {
     const { answers, calls } = this.#system;
     const term = message instanceof PendingCall || message instanceof Cast ? message.method : message;
-    this.reportDropped(process.label, `the message ${inspectStart(term, SHOWN_CHARACTERS)}`, error);
+    this.reportDropped(
+      process.label,
+      `the message ${inspectStart(term, SHOWN_CHARACTERS)}`,
+      error,
+      process.fullKey,
+    );
     const reason = tuple(BADARG, cut(messageOf(error), SHOWN_CHARACTERS));
     if (message instanceof PendingCall) calls.fail(message, 'refused', reason, error);
     else answers.refuseDropped(message, reason);
   }
 
-  /** Counts each message, and logs one a minute for each receiver. */
-  reportDropped(receiver: string, what: string, error: unknown): void {
+  /** Counts each message, and logs one a minute for each receiver. An entity's keys count as one. */
+  reportDropped(receiver: string, what: string, error: unknown, key?: string): void {
     const { logger, telemetry } = this.#system;
     telemetry.count('process.bad_message');
     const why = cut(messageOf(error), SHOWN_CHARACTERS);
-    logger.oncePerMinute('process', `${receiver} drops`, `${receiver} has dropped ${what}: ${why}`);
+    logger.report('MESSAGE_DROPPED', `${receiver} has dropped ${what}: ${why}`, {
+      key,
+      per: receiver.split('/', 1)[0],
+    });
   }
 
   // ---- Into the mailbox ----

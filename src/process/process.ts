@@ -276,6 +276,11 @@ export class Process implements Runnable, Caller, RejectionOwner {
     return this.#program.name === '' ? 'function' : this.#program.name;
   }
 
+  /** The key with its entity, such as `order/42`. Undefined if the process belongs to no entity. */
+  get fullKey(): string | undefined {
+    return this.behaviour?.key === undefined ? undefined : this.label;
+  }
+
   /** For a program that was made for this process alone. */
   forgetProgram(): void {
     this.#program = this.label;

@@ -143,7 +143,7 @@ export class Receives {
   warnOfMiss(): void {
     const { label, system } = this.#process;
     const line = `${label} gives a message to its handlers while a self.receive() waits outside of its handlers, which may miss it. Await receive() in a method, or use self.onMessage()`;
-    system.logger.oncePerHour('process', 'receive outside of handlers', line, 'warn');
+    system.logger.report('RECEIVE_OUTSIDE_HANDLER', line, { key: this.#process.fullKey });
   }
 
   /** These rejections never count as unhandled. */

@@ -89,8 +89,8 @@ async function waitAndKill(system: ProcessSystem, processes: readonly Process[])
   }
   if (killed.length === 0) return;
   const more = killed.length > MAX_NAMED ? ` and ${killed.length - MAX_NAMED} more` : '';
-  system.logger.warn(
-    'process',
+  system.logger.report(
+    'SHUTDOWN_TIMEOUT',
     `killed processes that did not end within ${STOP_MS.processes} ms: ${killed.slice(0, MAX_NAMED).join(', ')}${more}. ` +
       'If one needs more time, start it under a supervisor and set its shutdown time',
   );

@@ -92,7 +92,7 @@ export class Modules {
       // file.
       if (first !== full && second?.endsWith('js'))
         console.warn(
-          `'${file}' means ${first}, not ${second}. Remove one of them, or name the file with its extension`,
+          `'${file}' means ${first}, not ${second}. Remove one of them, or name the file with its extension [MODULE_AMBIGUOUS]`,
         );
       return pathToFileURL(first).href;
     }
@@ -127,7 +127,7 @@ async function hasLargeMap(url: string): Promise<boolean> {
   if (size <= MAX_SOURCE_MAP_BYTES) return false;
   console.warn(
     `The source map of ${file} has ${Math.round(size / 1e6)} MB, and Node.js would need ten times as much memory for it. ` +
-      'So errors show lines of this file. For lines of its sources, build several smaller files',
+      'So errors show lines of this file. For lines of its sources, build several smaller files [SOURCE_MAP_TOO_LARGE]',
   );
   return true;
 }

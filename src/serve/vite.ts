@@ -163,7 +163,9 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
           // Each call reports errors itself.
           warmUp(ssr, source).catch(() => {});
         } catch (error) {
-          logger.error(`beamish: Elixir cannot use the sources: ${messageOf(error)}`);
+          logger.error(
+            `beamish: Elixir cannot use the sources: ${messageOf(error)} [VITE_SOURCES_UNAVAILABLE]`,
+          );
         }
       };
       // If Vite does not get its port, the file keeps the address of the server that has it.

@@ -51,7 +51,7 @@ export class FaultTargets {
     faulted.clear();
     if (unknown.length === 0) return;
     process.stderr.write(
-      `In the simulation with seed ${seed}, the faults of ${unknown.join(', ')} had no effect, because no such node has started. Check the spelling, and give cluster.network one full name for each side. Started: ${[...this.#started.keys()].join(', ') || 'none'}\n`,
+      `In the simulation with seed ${seed}, the faults of ${unknown.join(', ')} had no effect, because no such node has started. Check the spelling, and give cluster.network one full name for each side. Started: ${[...this.#started.keys()].join(', ') || 'none'} [SIM_FAULT_TARGET_UNKNOWN]\n`,
     );
   }
 }

@@ -1,4 +1,4 @@
-import type { Log, LogRecord } from '../platform/logger.ts';
+import { type Log, type LogRecord, textOfLine } from '../platform/logger.ts';
 import type { SimProcess } from './process.ts';
 import type { Timeline } from './timeline.ts';
 
@@ -19,7 +19,6 @@ export class SimLog implements Log {
     if (!this.#process.isAlive) return;
     this.records.push(record);
     if (this.records.length > MAX_RECORDS) this.records.splice(0, MAX_RECORDS / 2);
-    const { level, area, message } = record;
-    this.#timeline.record(this.#process.name, 'log', `${level} ${area}: ${message}`);
+    this.#timeline.record(this.#process.name, 'log', `${record.level} ${record.area}: ${textOfLine(record)}`);
   }
 }

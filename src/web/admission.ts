@@ -93,7 +93,7 @@ export async function admit(
   if (authorize === undefined) return { user: undefined, context: undefined };
   const credentials = credentialsOf(request);
   if (credentials === undefined) {
-    log.refused('credentials', BAD_CREDENTIALS, 'info');
+    log.refused('credentials', BAD_CREDENTIALS);
     return { ...REFUSED, reason: `the server has refused this client: ${BAD_CREDENTIALS}` };
   }
   let user: unknown;
@@ -102,11 +102,11 @@ export async function admit(
   } catch (error) {
     const text = `a browser must connect again, because authorize has failed: ${withoutSecrets(describeThrown(error), credentials)}`;
     log.count('error');
-    log.write({ topic: 'failures of authorize', text });
+    log.write({ code: 'AUTHORIZE_FAILED', topic: 'failures of authorize', text });
     return { code: CLOSE.later, reason: 'the server cannot check the login now. Its log says why' };
   }
   if (user === undefined || user === null || user === false || user === '' || Number.isNaN(user)) {
-    log.refused('authorize', 'authorize has returned no user', 'info');
+    log.refused('authorize', 'authorize has returned no user');
     return REFUSED;
   }
   try {
@@ -117,6 +117,7 @@ export async function admit(
     log.refused(
       'user',
       `authorize has returned a wrong user: ${withoutSecrets(messageOf(error), credentials)}`,
+      'AUTHORIZE_USER_INVALID',
     );
     return REFUSED;
   }

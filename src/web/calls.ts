@@ -22,6 +22,7 @@ import type { Tuple } from '../term/tuple.ts';
 import { inTime } from './admission.ts';
 import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooManyCalls } from './failures.ts';
 import { type CallMessage, read } from './messages.ts';
+import { fullKeyOf } from './options.ts';
 import type { Page } from './page.ts';
 import { marked, Repeats } from './repeats.ts';
 import { Runs } from './runs.ts';
@@ -74,9 +75,9 @@ export class Calls {
 
   /** @param text - returns the message as it was sent, because the method may change its arguments */
   async call(message: CallMessage, text: () => string): Promise<void> {
-    const [, id, actor, , method] = message;
+    const [, id, actor, key, method] = message;
     const page = this.#page;
-    const { usage } = page.options;
+    const { usage, settings } = page.options;
     const round = message[9]?.round;
     const refused = this.#refused?.round === round ? this.#refused : undefined;
     const excess = refused?.excess ?? this.#excess(`${actor}.${method}`);
@@ -91,7 +92,8 @@ export class Calls {
     try {
       await this.#run(message, text, controller.signal);
     } catch (error) {
-      if (!controller.signal.aborted) page.fail(id, `${actor}.${method}`, error);
+      if (!controller.signal.aborted)
+        page.fail(id, `${actor}.${method}`, fullKeyOf(settings, actor, key), error);
     }
     this.waiting.delete(id);
     usage.calls -= 1;
@@ -124,7 +126,12 @@ export class Calls {
     // The browser has the timeout of this call, so no error on the server would tell of the mistake.
     if (to instanceof EntityAddress && system.router?.lacksHost(to)) {
       const text = `a browser's call of ${actor} waits: ${system.router.whyWaiting(to)}`;
-      log.write({ topic: `calls of ${actor} without a host`, text });
+      log.write({
+        code: 'BROWSER_CALL_WITHOUT_HOST',
+        topic: `calls of ${actor} without a host`,
+        text,
+        key: describeDestination(to),
+      });
     }
     // With keys of its own, a user can neither read the answers of others, nor use up their keys.
     const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
@@ -161,7 +168,13 @@ export class Calls {
     const { args } = request;
     if (served.methods?.get(method) === undefined && (args.some(isNoValue) || Number.isNaN(value))) {
       const text = `a browser's call of ${actor}.${method} has run with undefined or NaN, and no schema checks its arguments. In serve(), write actors.${actor} as { actor, methods: { ${method}: [a schema for each argument] } }`;
-      log.write({ topic: `unchecked arguments of ${actor}`, subject: method, text });
+      log.write({
+        code: 'BROWSER_ARGUMENTS_UNCHECKED',
+        topic: `unchecked arguments of ${actor}`,
+        subject: method,
+        text,
+        key: fullKeyOf(settings, actor, key),
+      });
     }
     if (isHandle(value)) {
       const sent = text();
@@ -223,14 +236,16 @@ export class Calls {
     return typeof answer === 'object' ? inTime(answer).then(judge, failed) : judge(answer);
   }
 
-  #checkFailed(check: string, { actor, method }: Request, error: unknown): never {
+  #checkFailed(check: string, { actor, key, method }: Request, error: unknown): never {
     if (error instanceof Refusal || (error instanceof ReplyError && !isHookError(error))) throw error;
     const what = `${actor}.${method}`;
     const text = `${check} failed in a browser's call of ${what}: ${describeThrown(error)}`;
     this.#page.options.log.write({
+      code: 'BROWSER_CHECK_FAILED',
       topic: `failures of ${check} for ${actor}`,
       subject: what,
       text,
+      key: fullKeyOf(this.#page.options.settings, actor, key),
       thrown: error,
     });
     throw new FailedCheck(what);

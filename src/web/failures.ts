@@ -79,7 +79,12 @@ const isHostGone = (error: unknown): boolean =>
   );
 
 /** A page learns only what a method wants to tell it. Names of nodes and stacks go to the log. */
-export function failureOf({ system, settings, log }: PageOptions, what: string, error: unknown): Failure {
+export function failureOf(
+  { system, settings, log }: PageOptions,
+  what: string,
+  key: string | undefined,
+  error: unknown,
+): Failure {
   const hasNotRun =
     error instanceof Refusal ||
     error instanceof FailedCheck ||
@@ -101,7 +106,8 @@ export function failureOf({ system, settings, log }: PageOptions, what: string, 
     const [topic, text] = error.isFromHook
       ? [`failures of aroundCall for ${actor}`, `aroundCall failed in a browser's call of ${what}: ${why}`]
       : [`errors of ${actor}`, `a browser's call of ${what} failed: ${why}`];
-    log.write({ topic, subject: what, text, thrown: error.cause });
+    const code = error.isFromHook ? 'BROWSER_AROUND_CALL_FAILED' : 'BROWSER_CALL_FAILED';
+    log.write({ code, topic, subject: what, text, key, thrown: error.cause });
     return failed('ExitError', SEE_LOG);
   }
   if (error instanceof ReplyError) {
@@ -118,7 +124,13 @@ export function failureOf({ system, settings, log }: PageOptions, what: string, 
   if (error instanceof ExitError && isMissingMethod(error.reason)) {
     const text = `serve() lists the method ${what}, but the actor has none. Correct actors.${actor}.methods`;
     if (settings.actors.get(actor)?.methods)
-      log.write({ topic: `missing methods of ${actor}`, subject: what, text });
+      log.write({
+        code: 'BROWSER_METHOD_MISSING',
+        topic: `missing methods of ${actor}`,
+        subject: what,
+        text,
+        key,
+      });
     return failed('unknown', NO_METHOD);
   }
   if (error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN)
@@ -130,7 +142,15 @@ export function failureOf({ system, settings, log }: PageOptions, what: string, 
   const text = `a browser's call of ${what} failed: ${error instanceof BeamishError ? error.message : stackOf(error)}`;
   // The same failure in another key or process is no news.
   const kind = error instanceof ExitError ? text.replaceAll(error.destination, '') : text;
-  log.write({ topic: `failed calls of ${actor}`, subject: what, kind, text, thrown: error });
+  log.write({
+    code: 'BROWSER_CALL_FAILED',
+    topic: `failed calls of ${actor}`,
+    subject: what,
+    kind,
+    text,
+    key,
+    thrown: error,
+  });
   const isUnsendable =
     error instanceof ExitError ? isUnsendableReason(error.reason) : error instanceof EncodeError;
   const failure = failed(isUnsendable ? 'EncodeError' : 'ExitError', SEE_LOG);

@@ -174,7 +174,8 @@ class PageServer implements Serving, Pages {
     this.#tickMs = runtime.options.netTickTime / (SILENT_TICKS + 1);
     this.#tick();
     runtime.pages.add(this);
-    if (settings.authorize === undefined) runtime.logger.warn('node', noAuthorizeWarning(settings.path));
+    if (settings.authorize === undefined)
+      runtime.logger.report('AUTHORIZE_MISSING', noAuthorizeWarning(settings.path));
   }
 
   get pages(): number {
@@ -240,7 +241,7 @@ class PageServer implements Serving, Pages {
   async #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): Promise<void> {
     socket.on('error', ignore);
     const why = whyRefused(request, this.#settings);
-    if (why !== undefined) this.#log.refused('origin', why);
+    if (why !== undefined) this.#log.refused('origin', why, 'BROWSER_ORIGIN_REFUSED');
     if (why !== undefined || this.#phase !== 'open') {
       refuse(socket, why === undefined ? '503 Service Unavailable' : '403 Forbidden');
       return;
@@ -282,7 +283,7 @@ class PageServer implements Serving, Pages {
     const usage = (identity === undefined ? undefined : this.#users.get(identity)) ?? new Usage();
     if (usage.connections >= connectionsPerUser) {
       const why = `has ${connectionsPerUser} connections already (limits.connectionsPerUser)`;
-      this.#log.refused('limit', `its user ${why}`, 'info');
+      this.#log.refused('limit', `its user ${why}`);
       this.#turnAway(socket, CLOSE.tooMany, `this user ${why}. Close another tab`);
       return;
     }

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
-import type { Logger } from '../platform/logger.ts';
+import type { About, Logger, WarningCode } from '../platform/logger.ts';
 
 const PERIOD_MS = 60_000;
 const LINES_PER_TOPIC = 30;
@@ -19,6 +19,8 @@ interface Period {
 }
 
 export interface Line {
+  /** A line without a code is `info`. */
+  readonly code: WarningCode | undefined;
   /** What has a budget, such as `failed calls of room`. Nothing in it may come from a browser. */
   readonly topic: string;
   readonly text: string;
@@ -27,8 +29,8 @@ export interface Line {
   /** Lines of one subject and kind count as repeated. @default the text */
   readonly kind?: string;
   readonly thrown?: unknown;
-  /** @default 'warn' */
-  readonly level?: 'info' | 'warn';
+  /** The key that the line is about, with its entity. */
+  readonly key?: string | undefined;
 }
 
 export class PageLog {
@@ -43,7 +45,7 @@ export class PageLog {
     this.#clock = clock;
   }
 
-  write({ topic, text, subject = '', kind: whole = text, level = 'warn', thrown }: Line): void {
+  write({ code, topic, text, subject = '', kind: whole = text, key, thrown }: Line): void {
     const sinceMs = this.#clock.nowMs();
     let period = this.#periods.get(topic);
     let earlier = '';
@@ -57,20 +59,28 @@ export class PageLog {
     if (same.some((line) => line.kind === kind)) period.dropped += 1;
     else if (same.length < LINES_PER_SUBJECT && period.written.length < LINES_PER_TOPIC) {
       period.written.push({ subject, kind });
-      this.#logger[level]('node', text.slice(0, MAX_CHARACTERS).toWellFormed() + earlier, thrown);
+      this.#log(code, text.slice(0, MAX_CHARACTERS).toWellFormed() + earlier, { key, thrown });
     } else {
       period.dropped += 1;
       if (!period.isOverBudget)
-        this.#logger[level]('node', `there are too many ${topic}, so some are not logged for a minute`);
+        this.#log(
+          code && 'BROWSER_LOG_LIMITED',
+          `there are too many ${topic}, so some are not logged for a minute`,
+        );
       period.isOverBudget = true;
     }
   }
 
+  #log(code: WarningCode | undefined, text: string, about: About = {}): void {
+    if (code === undefined) this.#logger.info('node', text, about.thrown);
+    else this.#logger.report(code, text, about);
+  }
+
   /** Says why the server has closed a connection. Reasons that differ only in numbers count as repeated. */
-  closed(why: string, level: 'info' | 'warn' = 'info'): void {
+  closed(why: string, code?: WarningCode): void {
     const kind = why.replace(/\d+/g, '');
     const text = `a browser loses its connection, because ${why}`;
-    this.write({ topic: 'closed connections', subject: kind, kind, text, level });
+    this.write({ topic: 'closed connections', subject: kind, kind, text, code });
   }
 
   /** Counts an attempt to connect. */
@@ -79,8 +89,8 @@ export class PageLog {
   }
 
   /** @param cause - one of a few fixed words, each with a budget of its own */
-  refused(cause: string, why: string, level: 'info' | 'warn' = 'warn'): void {
+  refused(cause: string, why: string, code?: WarningCode): void {
     this.count(cause);
-    this.write({ topic: `refusals (${cause})`, text: `a browser was refused, because ${why}`, level });
+    this.write({ topic: `refusals (${cause})`, text: `a browser was refused, because ${why}`, code });
   }
 }

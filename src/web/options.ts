@@ -12,6 +12,7 @@ import {
 import { type AnyEntity, definitionOf } from '../entity/key/definition.ts';
 import {
   type AnyDestination,
+  describeDestination,
   EntityAddress,
   isDestination,
   type MethodArgs,
@@ -253,6 +254,12 @@ function checkSchemas(option: string, list: unknown): readonly ArgumentSchema[] 
     if (!isSchema(schema))
       throw wrongOption(`${option}[${at}]`, 'a Standard Schema, such as z.string() of Zod', show(schema));
   return [...list];
+}
+
+/** Returns the key with its entity, for the log. Undefined if the call does not go to an entity. */
+export function fullKeyOf({ actors }: Settings, actor: string, key: string): string | undefined {
+  const to = actors.get(actor)?.addressOf(key);
+  return to instanceof EntityAddress ? describeDestination(to) : undefined;
 }
 
 function addressing(option: string, to: unknown): Served['addressOf'] {

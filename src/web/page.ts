@@ -123,13 +123,13 @@ export class Page {
     return fits;
   }
 
-  fail(id: number, what: string, error: unknown, sent?: () => void): void {
+  fail(id: number, what: string, key: string | undefined, error: unknown, sent?: () => void): void {
     const { socket } = this.options;
     const isStream = this.#streams.has(id);
     // Its stream ends with the connection. A node that stops may end it first, which is no failure to log.
     if (socket.readyState !== socket.OPEN && isStream) return;
     // The method of a stream has run, even if the error is the refusal of its repeat.
-    const failure = { ...failureOf(this.options, what, error), ...(isStream && { mayHaveRun: true }) };
+    const failure = { ...failureOf(this.options, what, key, error), ...(isStream && { mayHaveRun: true }) };
     const left = (): void => {
       this.#unsentErrors -= 1;
       sent?.();
@@ -180,7 +180,7 @@ export class Page {
     const { settings, log } = this.options;
     const { unsentBytes } = this.outbox;
     if (unsentBytes <= settings.limits.unsentBytes) return;
-    log.closed(`it reads too slowly: ${unsentBytes} bytes unsent (limits.unsentBytes)`, 'warn');
+    log.closed(`it reads too slowly: ${unsentBytes} bytes unsent (limits.unsentBytes)`, 'BROWSER_TOO_SLOW');
     this.close();
   }
 

@@ -39,7 +39,7 @@ export function frameOrSkip(system: ProcessSystem, what: string, message: ToPage
     return Frame.of(message);
   } catch (error) {
     const line = `browsers miss an item of ${what}, which cannot be sent to them: ${messageOf(error)}`;
-    system.logger.oncePerMinute('node', 'item for browsers', line);
+    system.logger.report('BROWSER_ITEM_NOT_SERIALIZABLE', line);
     return undefined;
   }
 }

@@ -3,6 +3,7 @@
  * between the producer and the socket. So a browser that asks for items and does not read them makes the
  * producer wait. The items of a feed or of a list of users may come from a relay: see `relay.ts`.
  */
+
 import { type FeedProgress, isLatest, MAX_WINDOW } from '../inbox.ts';
 import type { ProcessSystem } from '../process/index.ts';
 import { Floor, Link, type LinkedCall, type Sink } from '../process/index.ts';
@@ -12,6 +13,7 @@ import { Refusal } from './failures.ts';
 import { FeedRelay } from './feed-relay.ts';
 import type { Frame } from './frame.ts';
 import type { CallMessage } from './messages.ts';
+import { fullKeyOf } from './options.ts';
 import type { Page } from './page.ts';
 import { PresenceRelay } from './presence-relay.ts';
 import { frameOrSkip, type Member, type Relay } from './relay.ts';
@@ -30,6 +32,8 @@ export class PageStream implements Sink, Member {
   readonly #page: Page;
   readonly #id: number;
   readonly #what: string;
+  /** With its entity, for the log. */
+  readonly #key: string | undefined;
   readonly #subject: string;
   readonly #floor: Floor;
   #relay: Relay | undefined;
@@ -41,11 +45,12 @@ export class PageStream implements Sink, Member {
   #mostAhead = 1;
 
   constructor(page: Page, message: CallMessage, text: string, handle: Tuple, call: LinkedCall) {
-    const [, id, actor, , method, , from, ticket] = message;
-    const { system, tickets, userId } = page.options;
+    const [, id, actor, key, method, , from, ticket] = message;
+    const { system, settings, tickets, userId } = page.options;
     this.#page = page;
     this.#id = id;
     this.#what = `${actor}.${method}`;
+    this.#key = fullKeyOf(settings, actor, key);
     this.#subject = JSON.stringify([userId, call.target, JSON.parse(text).slice(2, 6)]);
     this.#floor = new Floor(tickets.verify(this.#subject, ticket));
     this.link = new Link(system, handle, call, this, {
@@ -150,7 +155,7 @@ export class PageStream implements Sink, Member {
 
   failed(error: unknown): void {
     this.close();
-    this.#page.fail(this.#id, this.#what, error, () => this.#page.end(this.#id, this));
+    this.#page.fail(this.#id, this.#what, this.#key, error, () => this.#page.end(this.#id, this));
   }
 
   #ticket(): string | undefined {

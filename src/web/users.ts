@@ -79,9 +79,8 @@ export async function disconnectUser(runtime: Runtime, user: unknown): Promise<v
   const peers = [...connections.all()].filter(({ isBeamish }) => isBeamish);
   const failed = (await Promise.all(peers.map(({ peerName }) => ask(peerName)))).flat();
   if (failed.length > 0)
-    logger.oncePerMinute(
-      'node',
-      'disconnect',
+    logger.report(
+      'BROWSER_DISCONNECT_INCOMPLETE',
       `disconnect(): the user may still have connections at ${failed.join(', ')}`,
     );
 }

@@ -40,7 +40,9 @@ describe('the watchdog', () => {
       ).length;
     expect(count(String.raw`<shop\S+> \(busy, registered as stock\)`)).toBe(1);
     expect(count(String.raw`<other\S+> \(busy\)`)).toBe(1);
-    expect(lines[0]).toContain('A node with hidden: true does not delay global names');
+    expect(lines[0]).toMatch(
+      /new global names of the whole cluster wait\. .* worker thread \[EVENT_LOOP_BLOCKED\]$/,
+    );
     // On a busy machine, there may be more of these lines.
     expect(count('code after an await in a process, or outside of all processes,')).toBeGreaterThanOrEqual(3);
   };

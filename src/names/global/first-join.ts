@@ -75,7 +75,7 @@ export class FirstJoin {
     this.#giveUpMs ??= clock.nowMs() + limitMs;
     if (why === undefined || clock.nowMs() < this.#giveUpMs) return why;
     const risk = 'so it may take global names and locks that other nodes hold';
-    logger.warn('registry', `this node gives up waiting after ${limitMs} ms, ${risk}: ${why}`);
+    logger.report('GLOBAL_JOIN_TIMEOUT', `this node gives up waiting after ${limitMs} ms, ${risk}: ${why}`);
     return undefined;
   }
 

@@ -110,8 +110,8 @@ export class Resolvers {
     if (this.#reported.has(loser)) return;
     this.#reported.add(loser);
     const keeper = winner === undefined ? 'No process' : `The process ${winner}`;
-    this.#logger.warn(
-      'registry',
+    this.#logger.report(
+      'GLOBAL_NAME_CONFLICT',
       `${loser} is killed in a conflict over the global name ${inspectTerm(name)}, which two nodes registered while they were not connected. ${keeper} keeps the name. To avoid the kill, see the option resolve of register()`,
     );
   }
@@ -134,7 +134,10 @@ export class Resolvers {
       return (await within([], async () => decide(name, pid1, pid2), limit)) ?? NONE;
     } catch (error) {
       const text = messageOf(error);
-      this.#logger.error('registry', `the resolver of the global name ${inspectTerm(name)} failed: ${text}`);
+      this.#logger.report(
+        'GLOBAL_RESOLVER_FAILED',
+        `the resolver of the global name ${inspectTerm(name)} failed: ${text}`,
+      );
       return tuple(EXIT, text);
     }
   }

@@ -367,7 +367,7 @@ class NameServer {
         logger.info('registry', action.text);
         return;
       case 'warn':
-        logger.warn('registry', action.text);
+        logger.report('GLOBAL_PEER_UNRESPONSIVE', action.text);
         return;
       default:
         action satisfies never;
@@ -383,7 +383,7 @@ class NameServer {
     const text = `disconnecting ${node}: ${cause}`;
     // Among Beamish nodes, this is an ordinary step of healing a network partition.
     if (net.isBeamish(node) && !cannotReach(node, processes.node)) logger.info('registry', text);
-    else logger.oncePerMinute('registry', 'expelled', text);
+    else logger.report('GLOBAL_DISCONNECT_REQUESTED', text);
   }
 
   #call({ id, from, nodes, request }: Extract<Action, { type: 'call' }>): void {
@@ -450,7 +450,10 @@ class NameServer {
       return isAnswer ? value : NO_ANSWER;
     } catch (error) {
       const text = `${ours.node} cannot run the resolver of the global name ${inspectTerm(name)}`;
-      logger.warn('registry', `${text}, so ${theirs} gets the name: ${messageOf(error)}`);
+      logger.report(
+        'GLOBAL_RESOLVER_UNREACHABLE',
+        `${text}, so ${theirs} gets the name: ${messageOf(error)}`,
+      );
       return NO_ANSWER;
     }
   }

@@ -305,9 +305,9 @@ export class Scope implements api.Scope {
     telemetry.emit(`group.${change}`, () => ({ scope: this.name, group, pids }));
     const who = `a listener for ${change} in the scope ${this.name}`;
     processes.startScope.run(() => {
-      tellEach(logger, 'registry', who, this.#listeners[change], group, pids);
+      tellEach(logger, 'GROUP_LISTENER_FAILED', who, this.#listeners[change], group, pids);
       if (this.#groupListeners.size > 0)
-        tellEach(logger, 'registry', who, this.#groupListeners.get(group) ?? [], event);
+        tellEach(logger, 'GROUP_LISTENER_FAILED', who, this.#groupListeners.get(group) ?? [], event);
     });
   }
 }

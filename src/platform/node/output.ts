@@ -1,5 +1,5 @@
 import { plainText } from '../../plain-text.ts';
-import type { Log, LogRecord } from '../logger.ts';
+import { type Log, type LogRecord, textOfLine } from '../logger.ts';
 
 /**
  * Lines that the reader of standard error has not read yet stay in memory. Above this many bytes, new lines
@@ -17,11 +17,11 @@ export const log: Log = {
 };
 
 /**
- * Formats a record: `time level node area: message`. Text from a peer cannot forge a record or change the
- * terminal's colours, because control characters are escaped and further lines are indented.
+ * Formats a record: `time level node area: message [CODE]`. Text from a peer cannot forge a record or change
+ * the terminal's colours, because control characters are escaped and further lines are indented.
  */
 export function logLine(record: LogRecord, at: Date): string {
-  const message = plainText(record.message).replaceAll('\n', '\n    ');
+  const message = plainText(textOfLine(record)).replaceAll('\n', '\n    ');
   return `${at.toISOString()} ${record.level} ${record.node} ${record.area}: ${message}`;
 }
 

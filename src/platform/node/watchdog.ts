@@ -53,8 +53,7 @@ const check = () => {
   const who = text.toString('utf8', at + 1, at + 1 + text[at]);
   const line = new Date().toISOString() + ' warn ' + who + ' has blocked the event loop for more than ' + limitMs +
     ' ms: nothing else runs meanwhile, and new global names of the whole cluster wait. Split the work with await setImmediate() of' +
-    ' node:timers/promises, or move it to a worker thread. A node with hidden: true does not delay global names, but has none itself,' +
-    ' and no groups and entities\\n';
+    ' node:timers/promises, or move it to a worker thread [EVENT_LOOP_BLOCKED]\\n';
   try {
     writeSync(2, line);
     reported = true;

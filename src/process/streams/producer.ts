@@ -237,7 +237,11 @@ export class Producer implements OpenStream {
   #logFailure(what: string, error: unknown): void {
     const { system, label } = this.owner;
     const line = `a function of filter() or map() ${what} of ${label}: ${describeThrown(error)}`;
-    system.logger.oncePerMinute('process', `filter or map of ${String(label).split('/')[0]}`, line, error);
+    system.logger.report('STREAM_CALLBACK_FAILED', line, {
+      key: this.owner.fullKey,
+      per: String(label).split('/', 1)[0],
+      thrown: error,
+    });
   }
 
   #end(what: typeof DONE, content: unknown): void {
@@ -293,7 +297,7 @@ export class Producer implements OpenStream {
   #skip(item: unknown, error: Error, message: Tuple): void {
     const { system, label } = this.owner;
     const line = `browsers miss an item of ${label}, which cannot be sent to ${this.#reader!.node}: ${error.message}`;
-    system.logger.oncePerMinute('process', 'item for another node', line);
+    system.logger.report('STREAM_ITEM_NOT_SERIALIZABLE', line, { key: this.owner.fullKey });
     if (this.#items.takeBack === undefined) this.#send(message);
     else {
       this.#items.takeBack(item);

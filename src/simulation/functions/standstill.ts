@@ -19,7 +19,7 @@ const tellNewest = (): void => [...listeners].at(-1)?.();
  */
 export function tellOfStandstill(seed: number, call: string | undefined): void {
   process.stderr.write(
-    `The program ends, and the simulation with seed ${seed} is still open. If this is too early: ${STANDSTILL}\n`,
+    `The program ends, and the simulation with seed ${seed} is still open. If this is too early: ${STANDSTILL} [SIM_STILL_OPEN]\n`,
   );
   if (call === undefined) return;
   process.stderr.write(`This call has no answer: ${call}\n`);

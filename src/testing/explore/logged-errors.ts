@@ -9,6 +9,8 @@ import { cut } from '../../term/print.ts';
 /** The level and the area, with which a log line begins in the timeline. */
 const OF_ERRORS = /^error \S+ /;
 const WITH_WARNINGS = /^(?:error|warn) \S+ /;
+/** The warning code, with which the first line ends. */
+const CODE = / \[[A-Z][A-Z\d_]*\]$/;
 /** The entity's key, as `/42` in `order/42`. Later matches are part of the error's text, and stay. */
 const FIRST_KEY = /\b\/\S+/;
 /** Pids, and words with digits, such as ids. */
@@ -20,7 +22,7 @@ export function errorsIn(events: readonly TimelineEvent[], hasFaults: boolean): 
   const prefix = hasFaults ? OF_ERRORS : WITH_WARNINGS;
   const lines = events
     .filter(({ event, detail }) => event === 'log' && prefix.test(detail))
-    .map(({ detail }) => detail.replace(prefix, '').split('\n', 1)[0]!);
+    .map(({ detail }) => detail.replace(prefix, '').split('\n', 1)[0]!.replace(CODE, ''));
   return Array.from(new Set(lines), (line) => plainText(cut(line, LINE_CHARACTERS)));
 }
 

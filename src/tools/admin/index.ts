@@ -31,7 +31,7 @@ export async function startAdmin(
   const { checks, hosts, write } = options;
   const { env, logger } = runtime;
   const metrics = new Metrics(runtime);
-  const failed = (message: string): void => logger.error('node', `admin ${message}`);
+  const failed = (message: string): void => void logger.report('ADMIN_SERVER_FAILED', `admin ${message}`);
   const log = (line: string): void => logger.info('node', `the dashboard ${line}`);
   const dashboard = new Dashboard({
     node,
