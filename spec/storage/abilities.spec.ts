@@ -10,10 +10,16 @@ const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   memory: [memory, []],
   copies: [copies, ['onNode']],
   files: [() => files('unused'), ['realName', 'format', 'health', 'onDisk']],
-  local: [() => local('unused'), ['realName', 'format', 'prepare', 'takeWarning', 'health', 'onDisk']],
-  postgres: [() => postgres('postgres://app@127.0.0.1/unused'), ['realName', 'takeWarning', 'arbiter']],
+  local: [
+    () => local('unused'),
+    ['realName', 'format', 'prepare', 'takeCodedWarning', 'takeWarning', 'health', 'onDisk'],
+  ],
+  postgres: [
+    () => postgres('postgres://app@127.0.0.1/unused'),
+    ['realName', 'takeCodedWarning', 'takeWarning', 'arbiter'],
+  ],
   ...(process.getBuiltinModule?.('node:sqlite') && {
-    sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],
+    sqlite: [() => sqlite('unused.db'), ['realName', 'takeCodedWarning', 'takeWarning', 'health', 'onDisk']],
   }),
 };
 const EXCLUSIVE = ['appends', 'inspection'];

@@ -14,6 +14,7 @@
  * So `{ ...postgres(url), save }` is an arbiter, and its `save` gets whole values. `onNode` is inherited, so
  * a node does not call the methods of a wrapper that is made from `copies()`.
  */
+import type { WarningCode } from '../platform/logger.ts';
 import type { Arbiter } from './arbiter.ts';
 import type { CopyKeeper, Merge } from './copies/keeper.ts';
 import type { Storage } from './index.ts';
@@ -22,11 +23,22 @@ import type { Inspection, Reader } from './reader.ts';
 import type { Sweeper } from './sweeper.ts';
 import type { TermIndex } from './term-index.ts';
 
+/** A line that a storage gives to its host to log. */
+export interface StorageWarning {
+  readonly code: WarningCode;
+  readonly text: string;
+}
+
+export const withCode = (code: WarningCode, text: string | undefined): StorageWarning | undefined =>
+  text === undefined ? undefined : { code, text };
+
+export type DangerListener = (text: string, code: WarningCode) => void;
+
 export interface Health {
   /** Rejects if the storage as a whole cannot be used. A damaged key or a lock does not count. */
   check(): Promise<void>;
   /** Calls the listener as soon as something has endangered the data. Returns a function that ends this. */
-  onError?(listener: (message: string) => void): () => void;
+  onError?(listener: DangerListener): () => void;
 }
 
 export interface Abilities {
@@ -37,6 +49,8 @@ export interface Abilities {
   /** A host calls it when it starts, and logs the result. @throws OptionsError if it cannot be used here */
   readonly prepare?: () => string;
   /** Returns a danger that it has noticed since the last call. The host logs it. */
+  readonly takeCodedWarning?: () => StorageWarning | undefined;
+  /** Takes from the same queue, and returns only the text. Releases up to 0.1.0 have only this form. */
   readonly takeWarning?: () => string | undefined;
   /** Set for a storage on disk. A host calls this function after `prepare`. */
   readonly health?: () => Health;
@@ -63,6 +77,7 @@ const PROPERTIES: Readonly<Record<keyof Abilities, readonly [PropertyKey, 'inher
   realName: [Symbol.for('beamish.storage.real'), 'inherited'],
   format: ['format', 'inherited'],
   prepare: [Symbol.for('beamish.storage.prepare'), 'inherited'],
+  takeCodedWarning: [Symbol.for('beamish.storage.takeCodedWarning'), 'inherited'],
   takeWarning: ['takeWarning', 'inherited'],
   health: [Symbol.for('beamish.storage.health'), 'inherited'],
   onDisk: [Symbol.for('beamish.storage.onDisk'), 'inherited'],

@@ -192,6 +192,7 @@ export function local(folder: string, options: DiskOptions = {}): Storage {
     // Also for SQLite, so that all hosts announce the same one, whichever kind the folder gets.
     format: FORMAT,
     prepare: () => `${name} uses ${chosen().kind}, because ${chosen().why}`,
+    takeCodedWarning: () => abilitiesOf(choice?.backend).takeCodedWarning?.(),
     takeWarning: () => abilitiesOf(choice?.backend).takeWarning?.(),
     health: () => abilitiesOf(chosen().backend).health!(),
     appends: true,

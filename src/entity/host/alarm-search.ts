@@ -73,8 +73,9 @@ export class AlarmSearch {
       }
     } catch (error) {
       this.#nextMs = clock.nowMs() + ASK_AGAIN_MS;
-      const what = `alarms of ${[...this.#entities.keys()].join(', ')}`;
-      logger.oncePerMinute('process', what, `cannot read the ${what}: ${messageOf(error)}`);
+      const names = [...this.#entities.keys()].join(', ');
+      const line = `cannot read the alarms of ${names}: ${messageOf(error)}`;
+      logger.report('ALARM_SEARCH_FAILED', line, { per: names });
     }
     this.#isSearching = false;
   }

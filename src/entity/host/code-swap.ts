@@ -80,9 +80,10 @@ export class CodeSwap {
 
   #abandon(keyProcess: KeyProcess): void {
     const { key, fullKey, state, hasBegun } = keyProcess;
-    this.#system.logger.warn(
-      'process',
+    this.#system.logger.report(
+      'HANDLER_ABANDONED_AFTER_RELOAD',
       `a handler of ${fullKey} is still running ${HANG_MS / 1000} s after an edit, and no caller waits for it. The key continues with the new code. Check what the handler awaits`,
+      { key: fullKey },
     );
     this.#old.delete(keyProcess);
     if (hasBegun) this.#keep(keyProcess, state.rescue?.());

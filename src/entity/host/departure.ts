@@ -77,7 +77,7 @@ export class Departure {
   #reportAwaited(awaited: readonly string[], why: string): void {
     if (awaited.length === 0) return;
     const line = `the drain reached its limit while it waited for ${listed(awaited)}, ${why}`;
-    this.#system.logger.warn('process', line);
+    this.#system.logger.report('DRAIN_TIMED_OUT', line);
   }
 
   async #moveKeys(limitMs: number, endMs: number): Promise<void> {
@@ -143,7 +143,7 @@ export class Departure {
     if (unsaved.length === 0) return;
     const names = listed(unsaved.map(({ label }) => label));
     const line = `the state of ${names} was not saved: the running method or the storage took longer than ${STOP_MS.connections / 1_000} s`;
-    system.logger.warn('process', line);
+    system.logger.report('STATE_NOT_SAVED_AT_SHUTDOWN', line);
   }
 
   /** Called when the time of a drain was too short. */
@@ -153,6 +153,6 @@ export class Departure {
       .flatMap((hosted) => hosted.keysWithState());
     if (lost.length === 0) return;
     const line = `the state of ${listed(lost)} is lost: it has no storage, and no other node has taken it in time. Give stop() a longer drain time`;
-    this.#system.logger.warn('process', line);
+    this.#system.logger.report('STATE_LOST_AT_SHUTDOWN', line);
   }
 }

@@ -36,6 +36,7 @@ import { LongHandlers } from './long-handlers.ts';
 import { whyNoLease } from './pauses.ts';
 import type { Need, StartQueue } from './start-queue.ts';
 import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
+import { logNextWarning } from './storage-health.ts';
 import type { StorageMeter } from './storage-meter.ts';
 import type { Storages } from './storages.ts';
 import type { Sweep } from './sweep.ts';
@@ -114,8 +115,8 @@ export class HostedEntity implements KeyHost {
     const { appends = false, arbiter } = abilitiesOf(options.storage);
     this.appends = appends;
     if (options.upgrade !== undefined && (options.version ?? 1) === 1)
-      links.system.logger.warn(
-        'process',
+      links.system.logger.report(
+        'UPGRADE_NEVER_RUNS',
         `the option upgrade of ${definition.name} never runs, because its version is 1. Give it version: 2`,
       );
     this.holdings = new Holdings(
@@ -131,7 +132,7 @@ export class HostedEntity implements KeyHost {
         survivor([open(mine), open(theirs)], {
           key,
           options: this.definition.options,
-          report: this.logError,
+          report: (text) => links.system.logger.report('MERGE_FAILED', text, { key }),
         })!,
       );
     const { kind, storage, pacer, search, sweep, starts, leases } = links.storages.attach(
@@ -482,8 +483,7 @@ export class HostedEntity implements KeyHost {
     this.#unsendable.checkStarted();
     void this.handoff.askForLate(this.#upkeep.nowMs());
     this.idleStops.tick(nowMs);
-    const warning = abilitiesOf(this.definition.options.storage).takeWarning?.();
-    if (warning !== undefined) this.#links.system.logger.warn('process', warning);
+    logNextWarning(this.#links.system.logger, this.definition.options.storage);
   }
 
   /** For a simulation: how long `tick` has nothing to do, apart from searches of the storage. */
@@ -530,8 +530,8 @@ export class HostedEntity implements KeyHost {
   usesTimer(): void {
     if (this.#usesTimers) return;
     this.#usesTimers = true;
-    this.#links.system.logger.warn(
-      'process',
+    this.#links.system.logger.report(
+      'SEND_AFTER_NOT_DURABLE',
       `${this.name} uses self.sendAfter(), whose message is lost if the process moves or stops before. Use self.alarm({ in: ms }) for what must happen`,
     );
   }

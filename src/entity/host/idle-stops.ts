@@ -74,7 +74,7 @@ export class IdleStops {
     one.stopIdle('evicted');
     telemetry.count(`entity.evicted.${name}`);
     const line = `keys of ${name} stop before their idleTimeout, because the keys of this OS process have reached their memory budget of ${megabytes(this.budget.limitBytes)}. A call starts them again`;
-    logger.oncePerHour('process', `evictions of ${name}`, line);
+    logger.infoOncePerHour('process', 'evictions', line, name);
   }
 
   /** Whether a call may start a key. Logs and counts a refusal. */
@@ -83,8 +83,8 @@ export class IdleStops {
     if (isSingleton || this.budget.admits(this.#clock.nowMs())) return true;
     const { telemetry, logger } = this.#system;
     telemetry.count(`entity.refused.${name}`);
-    const line = `the heap is nearly full, so calls to keys of ${name} that have no process are refused. ${MORE_HEAP}. Only idle keys with state and a finite idleTimeout stop to make room`;
-    logger.oncePerMinute('process', `refusals of ${name}`, line);
+    const line = `the heap is nearly full, so calls to keys of ${name} that have no process are refused. ${MORE_HEAP}`;
+    logger.report('HEAP_NEARLY_FULL', line, { per: name });
     return false;
   }
 

@@ -299,7 +299,7 @@ export class Entities {
         const { entity } = action;
         const { members = 0 } = hosted.get(entity)!.definition.options;
         const line = `${entity} does not run here: ${tooFew(members)}. A host that has restarted may count only after 11 s`;
-        logger.oncePerHour('process', `${entity} is refused`, line, 'warn');
+        logger.report('QUORUM_MISSING', line, { per: entity });
         break;
       }
       case 'order moves':
@@ -453,7 +453,8 @@ export class Entities {
       try {
         await storage?.close?.();
       } catch (error) {
-        this.#core.system.logger.warn('process', `cannot close the storage of ${name}: ${messageOf(error)}`);
+        const line = `cannot close the storage of ${name}: ${messageOf(error)}`;
+        this.#core.system.logger.report('STORAGE_CLOSE_FAILED', line);
       }
     };
     const leases = Array.from(this.#storages.leases.values(), (one) => one.close());

@@ -274,7 +274,8 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     this.#owner.notLoaded();
     const { system } = this.process;
     // Thousands of keys may get this error.
-    system.logger.oncePerMinute('process', 'loads', `${this.fullKey} cannot start: ${messageOf(error)}`);
+    const line = `${this.fullKey} cannot start: ${messageOf(error)}`;
+    system.logger.report('KEY_LOAD_FAILED', line, { key: this.fullKey });
     system.end(this.process, reasonOf(error), error);
     return undefined;
   }
@@ -556,11 +557,8 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
         try {
           await this.state.actor?.terminate(why);
         } catch (error) {
-          logger.error(
-            'process',
-            `${process.describe()} failed while it stopped: ${describeThrown(error)}`,
-            error,
-          );
+          const line = `${process.describe()} failed while it stopped: ${describeThrown(error)}`;
+          logger.report('KEY_STOP_FAILED', line, { key: this.fullKey, thrown: error });
         }
       },
       why,
@@ -572,10 +570,9 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
 
   /** Called if no next process gets the state, and before `onStop`, in which a statechart ends its delays. */
   #warnOfLostAlarms(): void {
-    const { storage, definition } = this.#owner;
-    if (storage !== undefined || !this.state.hasAlarms) return;
+    if (this.#owner.storage !== undefined || !this.state.hasAlarms) return;
     const line = `the process of ${this.fullKey} has ended, and its alarms are lost. To keep them, give the entity a storage backend`;
-    this.process.system.logger.oncePerHour('process', `lost alarms of ${definition.name}`, line, 'warn');
+    this.process.system.logger.report('ALARMS_LOST', line, { key: this.fullKey });
   }
 
   #takeMessages(): unknown[] {

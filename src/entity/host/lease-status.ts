@@ -17,6 +17,12 @@ const seconds = (ms: number): string => `${(ms / 1_000).toFixed(1)} s`;
 const twinsText = (name: string): string =>
   `two running nodes in the database are called ${name}, so they cannot connect, and calls to some keys fail. Give each node its own name`;
 
+const LAPSE_CODES = {
+  blocked: 'LEASE_EVENT_LOOP_BLOCKED',
+  failed: 'LEASE_RENEWAL_FAILED',
+  slow: 'LEASE_RENEWAL_SLOW',
+} as const;
+
 interface Lapse {
   readonly kind: 'blocked' | 'failed' | 'slow' | 'refused';
   readonly why: string;
@@ -113,7 +119,7 @@ export class LeaseStatus {
     this.#lapse = { kind: 'refused', why };
     this.#isPaused = true;
     const line = `the lease was refused, so the processes of keys end unsaved: ${why}`;
-    this.#system.logger.warn('process', line);
+    this.#system.logger.report('LEASE_LOST', line);
   }
 
   /** @param lateMs - how long the answer took, if the previous lease was over by then */
@@ -133,25 +139,29 @@ export class LeaseStatus {
     this.#storageProblem = problem;
     if (problem !== undefined) {
       const line = `this node is not ready, and gives its keys to others if they can run them: ${problem}`;
-      logger.oncePerMinute('process', 'cannot save', line);
+      logger.report('DATABASE_UNUSABLE', line);
     }
     if (machine.grantMs < machine.wantedMs) {
       const line = `the option lease has no effect while ${machine.others.earlierRelease?.node} runs an earlier release of Beamish, which assumes ${seconds(machine.grantMs)}. Update that node`;
-      logger.oncePerHour('process', 'short lease', line, 'warn');
+      logger.report('LEASE_OPTION_IGNORED', line);
     }
     const own = hosts.find(({ run }) => run === machine.run);
     this.#twins = machine.others.twins(own, this.#clock.nowMs());
-    for (const name of this.#twins) logger.oncePerHour('process', `twins ${name}`, twinsText(name), 'error');
+    for (const name of this.#twins)
+      logger.report('DATABASE_DUPLICATE_NODE_NAME', twinsText(name), { per: name });
     // A node that has just started is alone for a moment.
     const isAlone = hasLease && this.#clock.nowMs() - machine.outnumberedMs >= LOST_MS;
-    if (isAlone || machine.admission.seen !== undefined)
-      logger.oncePerMinute('process', 'no keys', `this node gets no keys, because ${this.problem}`);
+    const isForeign = machine.admission.seen !== undefined;
+    if (isAlone || isForeign) {
+      const line = `this node gets no keys, because ${this.problem}`;
+      logger.report(isForeign ? 'DATABASE_OF_OTHER_CLUSTER' : 'HOST_ISOLATED', line);
+    }
   }
 
-  #lapsed(kind: Lapse['kind'], why: string): void {
+  #lapsed(kind: keyof typeof LAPSE_CODES, why: string): void {
     this.#lapse = { kind, why };
     const when = this.#lease.hasLease && kind === 'failed' ? ' when it ends' : '';
     const line = `cannot renew the lease${kind === 'failed' ? '' : ' in time'}, so keys pause${when}: ${why}`;
-    if (this.#system.logger.oncePerMinute('process', `lease ${kind}`, line)) this.#isPaused = true;
+    if (this.#system.logger.report(LAPSE_CODES[kind], line)) this.#isPaused = true;
   }
 }

@@ -42,7 +42,7 @@ export class LongHandlers extends Set<WatchedKey> {
 }
 
 function log(key: WatchedKey): void {
-  const { process, fullKey, definition, state } = key;
+  const { process, fullKey, state } = key;
   const { doing = 'its setup', waitsFor, paused, waiting } = workOf(process);
   const isStop = key.isLeaving || process.state === ENDING;
   const name = isStop ? 'onStop' : process.mailbox?.handling instanceof Due ? 'an alarm' : doing;
@@ -50,5 +50,5 @@ function log(key: WatchedKey): void {
   if (paused !== undefined || state.handler === undefined) return;
   const seconds = Math.round((process.system.clock.nowMs() - process.busySinceMs) / 1_000);
   const line = `${fullKey} has been running ${name} for ${seconds} s, which blocks its other calls (${waiting} in the mailbox), its alarms and its tasks. It waits for ${waitsFor ?? 'a promise of its own code'}. Give that wait a timeout, or move it into a task or behind self.deferReply()`;
-  process.system.logger.oncePerMinute('process', `long ${definition.name} ${name}`, line);
+  process.system.logger.report('HANDLER_BLOCKS_KEY', line, { key: fullKey, per: name });
 }

@@ -106,7 +106,7 @@ export class Messenger {
       const ours = hosted.get(name)?.shards ?? shards;
       if (ours === shards) continue;
       const text = `${name} is an entity on one node and a singleton on another: compare the code of ${system.node} and ${host}`;
-      system.logger.oncePerHour('process', `${name} differs on ${host}`, text, 'error');
+      system.logger.report('ENTITY_KIND_MISMATCH', text, { per: `${name} ${host}` });
     }
   }
 }

@@ -91,9 +91,9 @@ export class Siblings {
     const { node, hosted } = this.#twin;
     this.#twin = undefined;
     if (machine.isStandby && peers.connected().includes(node))
-      system.logger.warn(
-        'node',
-        `${node} in this OS process also runs ${hosted.name} on ${hosted.place}, so the code of that node answers the calls. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead. Otherwise connect() the nodes`,
+      system.logger.report(
+        'CALLS_ANSWERED_BY_EARLIER_NODE',
+        `${node} in this OS process also runs ${hosted.name} on ${hosted.place}, so the code of that node answers the calls. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead`,
       );
   }
 

@@ -331,7 +331,7 @@ export class StartQueue {
     const { logger, telemetry } = this.#system;
     telemetry.count('call.overloaded');
     const line = `more keys must start than this node and its storage can start in time, such as ${fullKey(entity, key)}, so their calls are refused. Spread such calls, or give them a longer timeout`;
-    logger.oncePerMinute('process', 'overloaded starts', line);
+    logger.report('KEY_STARTS_OVERLOADED', line, { key: fullKey(entity, key) });
     this.#refused.push(call);
   }
 }

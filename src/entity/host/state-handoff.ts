@@ -62,12 +62,15 @@ export class StateHandoff {
 
   send(to: string, key: string, states: readonly Envelope[]): void {
     const { name, options } = this.#entity.definition;
-    const report = (text: string): void => this.#links.system.logger.error('process', text);
+    const { logger } = this.#links.system;
+    const about = { key: fullKey(name, key) };
+    const report = (text: string): void => void logger.report('MERGE_FAILED', text, about);
     let [state] = states;
     try {
-      state = survivor(states, { key: fullKey(name, key), options, report });
+      state = survivor(states, { ...about, options, report });
     } catch (error) {
-      report(`one of the two states of ${fullKey(name, key)} is lost: ${messageOf(error)}`);
+      const line = `one of the two states of ${about.key} is lost: ${messageOf(error)}`;
+      logger.report('MERGE_UPGRADE_FAILED', line, about);
     }
     this.#post(to, { key, state });
   }
@@ -98,9 +101,10 @@ export class StateHandoff {
       if (!isUnsendable(error)) throw error;
       if (state !== undefined && !onlyIfStored) {
         const why = whyUnsendable(codec, () => state.state) ?? error.message;
-        system.logger.error(
-          'process',
+        system.logger.report(
+          'STATE_LOST_NOT_SERIALIZABLE',
           `the state of ${fullKey(name, key)} is lost, because it cannot be sent to ${to}: ${why}`,
+          { key: fullKey(name, key) },
         );
       }
       // The other node waits for a state.
@@ -138,10 +142,10 @@ export class StateHandoff {
     const isExpected = this.#keys.machines.get(key)?.expects(from) === true;
     this.#step(key, { type: 'arrived', from, state });
     if (!isExpected && !isRepeated && state?.state !== undefined && this.#keys.traits.storage === 'none')
-      this.#links.system.logger.oncePerMinute(
-        'process',
-        `dropped state of ${name}`,
+      this.#links.system.logger.report(
+        'STATE_DROPPED_AFTER_PARTITION',
         `${fullKey(name, key)} ran on two nodes while they were not connected, and one state is dropped. To keep both, give ${name} the option merge`,
+        { key: fullKey(name, key) },
       );
   }
 
@@ -182,7 +186,7 @@ export class StateHandoff {
     const { name } = this.#entity.definition;
     const names = listed(keys.map((key) => fullKey(name, key)));
     const line = `the state of ${names} is lost: the connection to ${node} broke while it moved. To keep it, give ${name} a storage`;
-    this.#links.system.logger.warn('process', line);
+    this.#links.system.logger.report('STATE_LOST_IN_MOVE', line);
   }
 }
 

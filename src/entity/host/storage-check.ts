@@ -87,6 +87,7 @@ export class StorageCheck {
   }
 
   report(text: string): void {
-    this.#core.system.logger.oncePerHour('process', text, text, 'warn');
+    // The other node sends only the text, which varies only by the entity, the two nodes and their storages.
+    this.#core.system.logger.report('STORAGE_MISMATCH', text, { per: text });
   }
 }

@@ -225,17 +225,15 @@ export class StorageJoin {
       const verdict = this.#verdictOf(earlier);
       if (verdict === 'run keys twice') {
         const line = `${why}. Both processes run the keys of ${hosted.name}, so reads can be stale and steps can run twice. To accept that, give the storage { join: false }`;
-        logger.oncePerHour('node', `runs twice on ${this.#place}`, line, 'error');
+        logger.report('KEYS_RUN_TWICE', line, { per: this.#place });
         continue;
       }
       const reason = `${why}. This node takes over when that process ends`;
       whyBarred ??= reason;
       if (verdict === 'wait and warn')
-        logger.oncePerMinute(
-          'node',
-          `barred from ${this.#place}`,
-          `this node gets no keys, because ${reason}`,
-        );
+        logger.report('STORAGE_JOIN_FAILED', `this node gets no keys, because ${reason}`, {
+          per: this.#place,
+        });
     }
     const hasChanged = (whyBarred === undefined) !== (hosted.whyBarred === undefined);
     hosted.whyBarred = whyBarred;
@@ -245,7 +243,7 @@ export class StorageJoin {
   #reportBrokenList(error: unknown): void {
     const { folder } = this.#entry.list;
     const line = `cannot use the list of hosts in ${folder}: ${messageOf(error)}. The OS processes on ${this.#place} need that list to run each key only once. Check that the program may read and write there, and that the disk has room`;
-    if (this.#disk.join) this.#core.system.logger.oncePerHour('node', `cannot use ${folder}`, line, 'warn');
+    if (this.#disk.join) this.#core.system.logger.report('HOST_LIST_UNUSABLE', line, { per: folder });
   }
 
   close(): void {

@@ -75,7 +75,7 @@ export class Storages {
     const { arbiter, health, onDisk, onNode, prepare } = abilitiesOf(given);
     if (onDisk !== undefined) checkNoRestore(onDisk.path);
     const choice = prepare?.();
-    if (choice !== undefined) system.logger.oncePerHour('node', `storage ${given!.place}`, choice);
+    if (choice !== undefined) system.logger.infoOncePerHour('node', 'storage choice', choice, given!.place);
     if (arbiter !== undefined && !this.leases.has(arbiter))
       this.leases.set(arbiter, new Leases(system, arbiter, this.meter, this.#arbitrate));
     const leases = arbiter && this.leases.get(arbiter);

@@ -139,9 +139,9 @@ export class Sweep implements SweepingHost {
         beganMs = clock.nowMs();
       }
     } catch (error) {
-      const what = `expired data of ${[...this.#entities.keys()].join(', ')}`;
-      if (!signal.aborted)
-        logger.oncePerHour('process', what, `cannot delete the ${what}: ${messageOf(error)}`, 'warn');
+      const names = [...this.#entities.keys()].join(', ');
+      const line = `cannot delete the expired data of ${names}: ${messageOf(error)}`;
+      if (!signal.aborted) logger.report('STORAGE_CLEANUP_FAILED', line, { per: names });
     }
   }
 

@@ -76,8 +76,8 @@ export class Unsendable {
       why ||= problem;
     }
     if (unnamed.length > 0)
-      this.#links.system.logger.warn(
-        'process',
+      this.#links.system.logger.report(
+        'STATE_CANNOT_MOVE',
         `${listed(unnamed)} cannot move to another node, because the state cannot be sent: ${why}. Let onSave() return plain data`,
       );
     return found;

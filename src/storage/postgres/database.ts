@@ -1,7 +1,10 @@
 /** One schema in one PostgreSQL database: its settings, its connections, and statements with time limits. */
+
 import pg from 'pg';
 import { checkInteger, checkNumber, checkOptions } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
+import type { WarningCode } from '../../platform/logger.ts';
+import type { StorageWarning } from '../abilities.ts';
 import { MAX_GRANT_MS, MIN_GRANT_MS } from '../arbiter.ts';
 import { Connections, ignore } from './connections.ts';
 import { Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
@@ -56,7 +59,8 @@ export class Database {
   /** An SQL condition for `row_security`. */
   #appliesPolicies = 'false';
   #settings = settingsWith(this.#appliesPolicies);
-  readonly #warnings = new Set<string>();
+  /** By their texts, so that a repeated warning is kept once. */
+  readonly #warnings = new Map<string, StorageWarning>();
 
   constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
     checkOptions('', options, ['schema', 'poolSize', 'timeout', 'connectTimeout', 'lease']);
@@ -246,14 +250,14 @@ export class Database {
   }
 
   /** Keeps a line for the log of a host, which takes it within a second. */
-  warn(line: string): void {
-    this.#warnings.add(line);
+  warn(code: WarningCode, text: string): void {
+    this.#warnings.set(text, { code, text });
   }
 
-  takeWarning(): string | undefined {
-    const [line] = this.#warnings;
-    if (line !== undefined) this.#warnings.delete(line);
-    return line;
+  takeWarning(): StorageWarning | undefined {
+    const [warning] = this.#warnings.values();
+    if (warning !== undefined) this.#warnings.delete(warning.text);
+    return warning;
   }
 
   /** Nobody waits for this, and it does not keep the program alive. */

@@ -55,7 +55,8 @@ export class Health {
   cannotConnect(error: unknown): void {
     if (performance.now() - this.#warnedMs < WARN_MS) return;
     this.#warnedMs = performance.now();
-    this.#database.warn(`loads and saves work only on connections that are still open: ${messageOf(error)}`);
+    const line = `loads and saves work only on connections that are still open: ${messageOf(error)}`;
+    this.#database.warn('POSTGRES_LOGIN_FAILED', line);
   }
 
   /**

@@ -108,7 +108,8 @@ function storageIn(database: Database, source: unknown): PostgresStorage {
   return withAbilities(storage, {
     // Simulated nodes may use a simulated server.
     realName: database.isSimulated ? undefined : 'postgres()',
-    takeWarning: () => database.takeWarning(),
+    takeCodedWarning: () => database.takeWarning(),
+    takeWarning: () => database.takeWarning()?.text,
     arbiter: hosts.arbiter,
     appends: true,
     inspection: {

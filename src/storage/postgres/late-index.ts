@@ -6,7 +6,9 @@
  * waits while another one builds. It polls, because a build would deadlock with a statement that waits for
  * it.
  */
+
 import { messageOf } from '../../errors.ts';
+import type { WarningCode } from '../../platform/logger.ts';
 import { type LateIndex, lateIndexes, literal, quoted } from './schema.ts';
 import type { Row } from './statement.ts';
 
@@ -18,7 +20,7 @@ interface Target {
   readonly schemaName: string;
   /** A build that has begun goes on. */
   readonly isClosed: boolean;
-  warn(line: string): void;
+  warn(code: WarningCode, text: string): void;
 }
 
 /** Runs one statement, outside of a transaction block and without a time limit. */
@@ -48,7 +50,8 @@ async function finishIndex(target: Target, index: LateIndex, run: Run): Promise<
       if (failures === ATTEMPTS) {
         const why = messageOf((error as Error).cause ?? error);
         const cure = `Let the owner of the table run, one by one: ${steps.join('; ')}`;
-        return target.warn(`postgres() cannot build an index, so ${index.serves} are slow: ${why}. ${cure}`);
+        const line = `postgres() cannot build an index, so ${index.serves} are slow: ${why}. ${cure}`;
+        return target.warn('POSTGRES_INDEX_MISSING', line);
       }
     }
     await new Promise((resolve) => setTimeout(resolve, PAUSE_MS * (1 + Math.random())).unref());

@@ -15,7 +15,7 @@
 import { accessSync, constants } from 'node:fs';
 import { shared } from '../../copies.ts';
 import { simulated } from '../../platform/simulated.ts';
-import type { Health } from '../abilities.ts';
+import type { DangerListener, Health } from '../abilities.ts';
 import type { Database } from './appends.ts';
 import { checkReadable, explained, isLocked, load, placeOf, prepareTables } from './file.ts';
 import { usesDeletedLog } from './locks.ts';
@@ -51,7 +51,7 @@ export class Connection implements Health {
   place = '';
   readonly #file: string;
   readonly #hooks: ConnectionHooks;
-  readonly #listeners = new Set<(message: string) => void>();
+  readonly #listeners = new Set<DangerListener>();
   #opened: Opened | undefined;
   /** The loss that the listeners know of, until a repair has succeeded. */
   #reported: Loss | undefined;
@@ -118,7 +118,7 @@ export class Connection implements Health {
     }
   }
 
-  onError(listener: (message: string) => void): () => void {
+  onError(listener: DangerListener): () => void {
     this.#listeners.add(listener);
     return () => void this.#listeners.delete(listener);
   }
@@ -157,7 +157,8 @@ export class Connection implements Health {
       report: (loss) => {
         if (loss === this.#reported) return;
         this.#reported = loss;
-        for (const listener of this.#listeners) listener(describeLoss(loss, this.#file));
+        const code = loss === 'locks' ? 'SQLITE_LOCKS_LOST' : 'SQLITE_WAL_DELETED';
+        for (const listener of this.#listeners) listener(describeLoss(loss, this.#file), code);
       },
       close: () => {
         if (timer !== undefined) clearInterval(timer);

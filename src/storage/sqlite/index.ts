@@ -12,7 +12,7 @@ import { randomBytes } from 'node:crypto';
 import { resolve } from 'node:path';
 import { checkText } from '../../checks.ts';
 import { FencedError, messageOf } from '../../errors.ts';
-import { withAbilities } from '../abilities.ts';
+import { withAbilities, withCode } from '../abilities.ts';
 import {
   type AppendingStorage,
   isAppended,
@@ -363,6 +363,7 @@ export function sqliteAt(file: string, beforeConnect?: () => void): Storage {
   const takeWarning = (): string | undefined => sharing.takeWarning();
   return withAbilities(storage, {
     realName: 'sqlite()',
+    takeCodedWarning: () => withCode('SQLITE_VERSION_UNSAFE', takeWarning()),
     takeWarning,
     health: () => connection,
     appends: true,

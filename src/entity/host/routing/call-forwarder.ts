@@ -1,6 +1,7 @@
 import { argsOf } from '../../../actor/behaviour.ts';
 import { BeamishError, CallTimeoutError, ExitError, messageOf, ofCall, ReplyError } from '../../../errors.ts';
 import type { CallContext } from '../../../platform/call-context.ts';
+import type { WarningCode } from '../../../platform/logger.ts';
 import {
   type AnyActor,
   At,
@@ -26,6 +27,7 @@ import {
 import { messageToJson, requestToJson } from '../../../process/json-messages.ts';
 import { OVERLOADED } from '../../../process/overload.ts';
 import { isOfCall } from '../../../process/refs.ts';
+import { fullKey } from '../../../storage/shards.ts';
 import { atom } from '../../../term/atom.ts';
 import { Pid } from '../../../term/identifiers.ts';
 import { Tuple, tuple } from '../../../term/tuple.ts';
@@ -181,8 +183,8 @@ class CallForwarder implements Behaviour {
       send();
     } catch (error) {
       if (!isUnsendable(error)) throw error;
-      logger.error(
-        'process',
+      logger.report(
+        'ENTITY_REPLY_NOT_SERIALIZABLE',
         `${this.#definition.name} returned an answer that cannot be encoded: ${messageOf(error)}`,
       );
       answers.refuseTerm(this.#process, caller, tag, unsendableReason(error));
@@ -194,21 +196,21 @@ class CallForwarder implements Behaviour {
     const request = withoutOptions(wanted?.request);
     const method = methodOf(request);
     const excess = tooManyArguments(request);
-    if (excess !== undefined) this.#warnOfDrop('wide cast', excess);
+    if (excess !== undefined) this.#warnOfDrop('ENTITY_CAST_TOO_MANY_ARGUMENTS', wanted!.to, excess);
     if (wanted === undefined || method === undefined) return;
     try {
       context ??= contextInOptions(wanted.request);
     } catch (error) {
-      this.#warnOfDrop('context of a cast', messageOf(error));
+      this.#warnOfDrop('ENTITY_CAST_CONTEXT_INVALID', wanted.to, messageOf(error));
       return;
     }
     this.#router.send(wanted.to, new Cast(method, argsOf(request), context));
   }
 
-  #warnOfDrop(kind: string, why: string): void {
+  #warnOfDrop(code: WarningCode, to: EntityAddress, why: string): void {
     const { name } = this.#definition;
     const line = `${name} has dropped a cast, because ${why}`;
-    this.#process.system.logger.oncePerHour('process', `${kind} to ${name}`, line, 'warn');
+    this.#process.system.logger.report(code, line, { key: fullKey(to.entity, to.key) });
   }
 
   /** Returns undefined if `content` has no key, or a key that is no text. */

@@ -375,8 +375,9 @@ export class Router implements AddressRouter {
       send();
     } catch (error) {
       if (!isUnsendable(error)) throw error;
-      const text = `a message to ${fullKey(to.entity, to.key)} is lost, because it cannot be sent: ${error.message}`;
-      this.#system.logger.warn('process', text);
+      const key = fullKey(to.entity, to.key);
+      const text = `a message to ${key} is lost, because it cannot be sent: ${error.message}`;
+      this.#system.logger.report('ENTITY_MESSAGE_NOT_SERIALIZABLE', text, { key });
     }
   }
 
@@ -474,7 +475,7 @@ export class Router implements AddressRouter {
       waiting.filter(({ call }) => !call),
     ).length;
     const line = `at least ${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
-    if (lost > 0) this.#system.logger.warn('process', line);
+    if (lost > 0) this.#system.logger.report('MESSAGES_LOST_AT_SHUTDOWN', line);
   }
 
   /** @param to - the new owner of the key, if the node that has refused the call knows it */

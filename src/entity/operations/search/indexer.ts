@@ -58,9 +58,8 @@ export class Indexer {
     } catch (error) {
       if (system.stopping) return;
       this.#passMs.set(definition, system.clock.nowMs() + RETRY_MS);
-      const what = `the index of ${definition.name}`;
-      const line = `cannot add older keys to ${what}, and tries again in a minute: ${messageOf(error)}`;
-      system.logger.oncePerHour('process', what, line, 'warn');
+      const line = `cannot add older keys to the index of ${definition.name}, and tries again in a minute: ${messageOf(error)}`;
+      system.logger.report('INDEX_BACKFILL_FAILED', line, { per: definition.name });
     }
   }
 
@@ -111,7 +110,7 @@ export class Indexer {
       const envelope = open(head);
       const line = rebuild.waiting > 0 ? waits : inBackground;
       if (exists(envelope) && rebuild.logged !== line) {
-        logger.oncePerHour('process', line, line);
+        logger.infoOncePerHour('process', line === waits ? 'query waits for index' : 'indexing', line, name);
         rebuild.logged = line;
       }
       try {

@@ -212,8 +212,8 @@ export class OrderedSearch {
         bounds = beyond(bounds, reached, reverse);
       }
     }
-    const line = `a query of ${definition.name} reads all its keys, because ${MAX_UNTRUSTED} or more stay unindexed. Let this node write to the storage, finish the deploy, or repair the keys that cannot start`;
-    this.#logger.oncePerHour('process', line, line, 'warn');
+    const line = `a query of ${definition.name} reads all its keys, because ${MAX_UNTRUSTED} or more stay unindexed. Let this node write to the storage, or finish the deploy`;
+    this.#logger.report('QUERY_FULL_SCAN', line, { per: definition.name });
     yield* this.#byKey(lister);
   }
 }

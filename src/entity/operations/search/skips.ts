@@ -10,7 +10,7 @@ export type Picker<T> = (key: string, envelope: Envelope) => T | undefined;
 
 export function skip(logger: Logger, entity: string, key: string, error: unknown): undefined {
   const line = `a search leaves out ${fullKey(entity, key)}, which cannot start: ${messageOf(error)}`;
-  logger.oncePerMinute('process', `searches in ${entity}`, line);
+  logger.report('SEARCH_SKIPPED_KEY', line, { key: fullKey(entity, key) });
   return undefined;
 }
 

@@ -98,9 +98,9 @@ export class StorageUses {
       if (other === user) return;
       if (other.entity !== entity || this.#met.has(other.node) || !other.hasKeys?.()) continue;
       this.#hasWarned = true;
-      this.#system.logger.warn(
-        'node',
-        `${other.node} in this OS process also runs ${entity} on ${storage.place ?? 'the same storage'}, and the two nodes are not connected, so calls will fail. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead. Otherwise connect the nodes, or give each its own storage`,
+      this.#system.logger.report(
+        'UNCONNECTED_NODES_SHARE_STORAGE',
+        `${other.node} in this OS process also runs ${entity} on ${storage.place ?? 'the same storage'}, and the two nodes are not connected, so calls will fail. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead`,
       );
       return;
     }
