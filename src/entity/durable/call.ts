@@ -142,6 +142,8 @@ export class Call implements MethodCall {
     const { life, transaction, tasks } = this.#owner.parts;
     if (tasks?.warnOfResumingStart() || !(this.#hasCommitted || transaction.hasChanges())) return;
     warn(life, {
+      code: 'RESUMING_STREAM_CHANGES_STATE',
+      per: this.method,
       what: `has changed or sent something in ${this.method}(), whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change`,
       cure: `Let ${this.method}() only return the stream, and make the change in another method`,
     });
@@ -205,9 +207,9 @@ export class Call implements MethodCall {
   #report(error: unknown): void {
     const { life, gate } = this.#owner.parts;
     if ((this.#caller?.settled && isAbort(error)) || gate.phase === 'failed') return;
-    const level = error instanceof ReplyError ? 'warn' : 'error';
+    const code = error instanceof ReplyError ? 'REPLY_ERROR_WITHOUT_CALLER' : 'HANDLER_ROLLED_BACK';
     const line = `a handler of ${life.fullKey} has failed, and its changes are undone: ${describeThrown(error)}`;
-    life.process.system.logger[level]('process', line, error);
+    life.process.system.logger.report(code, line, { key: life.fullKey, thrown: error });
   }
 
   /** Stores a receipt. If that cannot be encoded, a repetition runs again, or fails as "may have run". */

@@ -224,7 +224,7 @@ export class CommittedState
     const stored = await this.#writer.load(states, {
       key: this.fullKey,
       options: this.life.definition.options,
-      report: this.owner.logError,
+      report: (text) => this.life.process.system.logger.report('MERGE_FAILED', text, { key: this.fullKey }),
     });
     if (isStaged(stored))
       throw new InterruptedCopyError(
@@ -402,7 +402,7 @@ export class CommittedState
     const what = `is not removed and keeps ${some}, because after self.remove() its handler has saved, set an alarm or started a task`;
     const cure =
       'Let self.remove() be the last of these: the end of the handler stores it. To begin anew, use the next call';
-    warn(this.life, { what, site, cure });
+    warn(this.life, { code: 'REMOVAL_TAKEN_BACK', what, site, cure });
   }
 
   addReceipt(receipt: Receipt): void {
@@ -547,15 +547,14 @@ export class CommittedState
   /** The process starts anew from the storage, which may or may not have its last write. */
   #restart(error: unknown): void {
     const { logger } = this.life.process.system;
-    const { name } = this.life.definition;
+    const key = this.fullKey;
     if (!(error instanceof FencedError))
-      logger.oncePerMinute(
-        'process',
-        `writes of ${name}`,
-        `the storage of ${this.fullKey} has failed, so its process restarts from the stored state: ${messageOf(error)}`,
+      logger.report(
+        'STATE_WRITE_FAILED',
+        `the storage of ${key} has failed, so its process restarts from the stored state: ${messageOf(error)}`,
+        { key },
       );
-    else if (error.file !== undefined)
-      logger.oncePerHour('process', `files of ${name}`, error.message, 'warn');
+    else if (error.file !== undefined) logger.report('STORAGE_FILE_CONFLICT', error.message, { key });
     this.gate.fail(storageFailedReason(error));
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
   }
@@ -660,8 +659,10 @@ export class CommittedState
     if (!isWritten) await pauseBeforeRepeats(this.life);
     if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
       return await this.#writer.open(true).catch((error: unknown) => {
-        const text = `${this.life.fullKey} moves to a host with another storage without its state, which cannot be read`;
-        return void this.owner.logError(`${text}: ${messageOf(error)}`);
+        const line = `${this.fullKey} moves to a host with another storage without its state, which cannot be read: ${messageOf(error)}`;
+        return void this.life.process.system.logger.report('KEY_MOVED_WITHOUT_STATE', line, {
+          key: this.fullKey,
+        });
       });
     if (!isWritten || !this.life.hasBegun) return undefined;
     if (this.isRemoved || !this.#hasSetup) return ONLY_IF_STORED;

@@ -60,7 +60,8 @@ export class GatedSelf extends StateSelf {
         try {
           scope.run(send);
         } catch (error) {
-          system.logger.error('process', `a message of ${label} is lost: ${messageOf(error)}`);
+          const line = `a message of ${label} is lost: ${messageOf(error)}`;
+          system.logger.report('COMMITTED_MESSAGE_LOST', line, { key: this.#entity.life.fullKey });
         }
       },
     });

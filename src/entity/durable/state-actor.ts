@@ -198,6 +198,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       // No record says which `idempotencyTtl` held at an earlier attempt. It may have been the default.
       if (keyed.isOlderThan(DAY_MS))
         warn(life, {
+          code: 'OLD_CALL_MAY_REPEAT',
           what: `runs ${name}() for a send or call that was first tried over a day ago`,
           cure: 'If you have raised idempotencyTtl since then, check whether it commits twice',
         });
@@ -279,11 +280,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
         // The reader learns of the failed write when the process ends.
         if (gate.phase === 'failed') return undefined;
         if (controller.signal.aborted) return options.thrown(error);
-        owner.system.logger.error(
-          'process',
-          `a stream of ${owner.label} has failed: ${describeThrown(error)}`,
-          error,
-        );
+        const line = `a stream of ${owner.label} has failed: ${describeThrown(error)}`;
+        owner.system.logger.report('ENTITY_STREAM_FAILED', line, { key: this.parts.fullKey, thrown: error });
         return exitReasonOf(owner, error);
       },
       gate: { copy: copyOf, pass: (send, drop) => gate.pass({ send, drop }) },

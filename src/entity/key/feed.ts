@@ -167,6 +167,7 @@ export class EventFeed<T> implements Feed<T> {
   #warnOfGrowth(): void {
     if (this.owner.life === undefined) return;
     warn(this.owner.life, {
+      code: 'FEED_GROWS_UNBOUNDED',
       what: `has a feed with ${this.events.length} events in memory. The feed drops none, because it was stored with a keep above ${DEFAULT_KEEP} and is now opened without one`,
       cure: 'Give self.feed() the option keep',
     });
@@ -238,6 +239,8 @@ export class EventFeed<T> implements Feed<T> {
     if (this.owner.life === undefined) return;
     const result = option === 'before' ? 'leaves out the events that may be newer' : 'has a gap';
     warn(this.owner.life, {
+      code: 'FEED_PAGE_INCOMPLETE',
+      per: option,
       what: `has read a feed ${option} ${show(position)}, which the feed has dropped or lost, as in a removal or a restore. So the page ${result}`,
       cure:
         option === 'before'

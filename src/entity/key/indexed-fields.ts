@@ -150,7 +150,7 @@ export class Fields {
     if (version <= this.#version) return;
     const { name } = this.#definition;
     const line = `a query reads ${fullKey(name, key)} as it is stored, with version ${version}, though the code here has version ${this.#version}. Its fields and its place may be wrong: update this node`;
-    logger.oncePerHour('process', `newer rows of ${name}`, line, 'warn');
+    logger.report('QUERY_READS_NEWER_VERSION', line, { key: fullKey(name, key) });
   }
 
   /**
@@ -171,7 +171,7 @@ export class Fields {
         why = `${usual.source} ${show(usual.value)}. Values are sorted by type first, so use one type`;
       if (why === undefined) continue;
       const line = `${fullKey(name, key)} has ${show(value)} in its ordered field ${field}, ${why}`;
-      logger.oncePerHour('process', `order of ${name}.${field}`, line, 'warn');
+      logger.report('ORDERED_FIELD_WRONG_TYPE', line, { key: fullKey(name, key), per: field });
     }
   }
 

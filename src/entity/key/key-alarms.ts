@@ -77,7 +77,7 @@ export class KeyAlarms {
   onAlarm(handler: AlarmHandler): void {
     if (this.#onAlarm !== undefined && this.#onAlarm !== handler) {
       const line = `${this.#life.fullKey} has called self.onAlarm() again, which replaces the first handler. Set one handler for all alarms, and tell them apart by its argument, the name`;
-      this.#system.logger.oncePerHour('process', `onAlarm of ${this.#owner.definition.name}`, line, 'warn');
+      this.#system.logger.report('ALARM_HANDLER_REPLACED', line, { key: this.#life.fullKey });
     }
     this.#onAlarm = handler;
   }
@@ -180,11 +180,13 @@ export class KeyAlarms {
       this.#owner.alarms.failing.forget(this.#life.key, (one) => one === name);
     if (typeof at === 'number' && alarms.repeats(name))
       warn(this.#life, {
+        code: 'ALARM_SCHEDULE_REPLACED',
         what: `has replaced the cron schedule of its alarm "${name}" with one time, so it repeats no more`,
         cure: 'Give each alarm its own name, as in self.alarm(at, name). To end a schedule, set undefined first',
       });
     if (alarms.size === MANY_ALARMS && !this.has(name) && at !== undefined)
       warn(this.#life, {
+        code: 'TOO_MANY_ALARMS',
         what: `has more than ${MANY_ALARMS} alarms, and each write of the key stores all of them`,
         cure: 'Keep the times in a table, and set one alarm for the earliest',
       });
@@ -199,11 +201,13 @@ export class KeyAlarms {
   }
 
   callHandler(name: string): unknown {
-    const { alarms, logError } = this.#owner;
+    const { alarms } = this.#owner;
     this.#isStartedForAlarm = false;
     alarms.startSucceeded(this.#life.key);
-    if (this.#onAlarm === undefined)
-      logError(`${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`);
+    if (this.#onAlarm === undefined) {
+      const line = `${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`;
+      this.#system.logger.report('ALARM_HANDLER_MISSING', line, { key: this.#life.fullKey });
+    }
     const call = (): unknown =>
       this.#onAlarm?.(name, { attempt: alarms.failing.attempts(this.#life.key, name) + 1 });
     return this.#deaths.watch(name, call);
@@ -211,7 +215,8 @@ export class KeyAlarms {
 
   /** For a handler that has failed, if the process goes on. */
   repeat(name: string, error: unknown): void {
-    this.#owner.logError(`an alarm of ${this.#life.fullKey} failed: ${describeThrown(error)}`, error);
+    const line = `an alarm of ${this.#life.fullKey} failed: ${describeThrown(error)}`;
+    this.#system.logger.report('ALARM_FAILED', line, { key: this.#life.fullKey, thrown: error });
     this.#alarmFailed(name, reasonOf(error));
     this.#warnOfRepeat(name);
     this.#alarms!.attempted = undefined;
@@ -226,9 +231,9 @@ export class KeyAlarms {
   }
 
   #warnOfRepeat(name: string): void {
-    const { alarms, definition } = this.#owner;
+    const { alarms } = this.#owner;
     const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
-    this.#system.logger.oncePerMinute('process', `failing alarms of ${definition.name}`, line);
+    this.#system.logger.report('ALARM_RETRIED', line, { key: this.#life.fullKey });
   }
 
   /** Forgets the failures of the alarms that are no longer due. */

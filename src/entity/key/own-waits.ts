@@ -137,7 +137,7 @@ export class OwnWaits implements Waits {
     const call = this.#key.call;
     const method = call && (call.method ?? methodOf(call.request));
     const what = `was blocked by a handler${method ? ` (${method})` : ''} that waited for ${wanted.what}`;
-    warn(this.#key, { what, cure: wanted.cure });
+    warn(this.#key, { code: 'HANDLER_WAITS_FOR_OWN_KEY', per: wanted.cure, what, cure: wanted.cure });
     return new ReplyError(`a handler of ${this.#key.fullKey} waits for ${describe(wanted)}`);
   }
 }

@@ -231,6 +231,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
     const nowMs = this.#process.system.clock.wallMs();
     if (nowMs < 10 * YEAR_MS || !isTimestamp(delayMs, nowMs)) return;
     warn(this.#entity.life, {
+      code: 'ALARM_DELAY_IS_TIMESTAMP',
       what: `has set an alarm that fires in ${Math.round(delayMs / YEAR_MS)} years: in takes a delay, and ${delayMs} is a time`,
       cure: 'For a time, write self.alarm(time)',
     });
@@ -240,10 +241,10 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   #warnOf1970(atMs: number): void {
     const { clock, logger } = this.#process.system;
     if (atMs <= 1 || atMs >= YEAR_MS || clock.wallMs() < 10 * YEAR_MS) return;
-    const { fullKey, definition } = this.#entity.life;
+    const { fullKey } = this.#entity.life;
     const seconds = atMs < SECONDS_OF_2001 ? '' : 'For seconds since 1970, multiply it by 1000. ';
     const line = `${fullKey} has set an alarm for ${new Date(atMs).toJSON()}, so it fires at once: ${atMs} means milliseconds since 1970. ${seconds}For a delay, write self.alarm({ in: ${atMs} })`;
-    logger.oncePerHour('process', `alarm in 1970 of ${definition.name}`, line, 'warn');
+    logger.report('ALARM_IN_1970', line, { key: fullKey });
   }
 
   /**

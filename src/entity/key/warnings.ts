@@ -1,4 +1,5 @@
 /** Warnings about the user's code in an entity, which name its line. */
+import type { About, WarningCode } from '../../platform/logger.ts';
 import type { Life } from './life.ts';
 
 /** A stack that was taken inside a member of `self`. Node.js formats it only when it is read. */
@@ -34,22 +35,27 @@ export const YEAR_MS = 365 * 86_400_000;
 /** No wait is meant to last about as long as it is since 1970. */
 export const isTimestamp = (ms: number, nowMs: number): boolean => Math.abs(ms - nowMs) <= nowMs / 10;
 
-export interface Warning {
+export interface Warning extends Pick<About, 'task' | 'step' | 'per'> {
+  readonly code: WarningCode;
   /** Follows the name of the key, as in "has sent a message". */
   readonly what: string;
   readonly cure: string;
+  /** For the text of an error, which has no code under which the manual could list them. Not logged. */
+  readonly rarerCures?: string;
   /** Undefined if no line is known. */
   readonly site?: Site | undefined;
   /** Whether the code is certainly wrong. That fails a simulation. */
   readonly isFault?: boolean;
 }
 
-/** Logs at most once an hour for each line, or without a line for each cure and entity. Returns the text. */
-export function warn({ process, fullKey, definition }: Life, { what, cure, site, isFault }: Warning): string {
+/** Logs a warning. With a site, its rate applies to each line of code. Returns the text for an error. */
+export function warn({ process, fullKey }: Life, warning: Warning): string {
+  const { code, what, cure, rarerCures, site, isFault, task, step, per } = warning;
   const { logger, calls } = process.system;
   const place = site && placeOf(site);
-  const text = `${fullKey} ${what}${place === undefined ? '' : `, at ${place.text}`}. ${cure}`;
-  logger.oncePerHour('process', place?.id ?? `${definition.name} ${cure}`, text, 'warn');
+  const line = `${fullKey} ${what}${place === undefined ? '' : `, at ${place.text}`}. ${cure}`;
+  logger.report(code, line, { key: fullKey, task, step, per: place?.id ?? per });
+  const text = rarerCures === undefined ? line : `${line}. ${rarerCures}`;
   if (isFault) calls.pending.listener?.strayed(text);
   return text;
 }

@@ -283,7 +283,7 @@ class Limiter {
 
   #logUnknown(holder: Holder): void {
     const line = `the limiter ${this.#address} does not know ${nameOf(holder)}, which has waited for an hour or more, and queues it now. If the limiter had a host all that time, its stored key was lost: check its storage`;
-    this.#logger.oncePerHour('process', `unknown waiters of ${this.#name}`, line, 'warn');
+    this.#logger.report('LIMITER_WAITER_UNKNOWN', line, { key: this.#address });
   }
 
   /** Logs only if the concurrency limit is the cause, because a long wait for a rate is ordinary. */
@@ -292,8 +292,8 @@ class Limiter {
     const holders = [...this.#held.values()].map(({ holder }) => holder);
     const named = holders.slice(0, NAMED_HOLDERS).map(nameOf);
     const more = holders.length > NAMED_HOLDERS ? `, and ${holders.length - NAMED_HOLDERS} more` : '';
-    const line = `the limiter ${this.#address} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. Unless they just take that long: a permit returns only when its function ends, also after a timeout or a removal. So give these steps a timeout, make their functions end when their signal aborts, and let none wait for work that needs the same limiter`;
-    this.#logger.oncePerHour('process', `standstill of ${this.#address}`, line, 'warn');
+    const line = `the limiter ${this.#address} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. If they hang, give them a timeout and pass their signal to your I/O`;
+    this.#logger.report('LIMITER_STALLED', line, { key: this.#address });
   }
 }
 

@@ -3,6 +3,7 @@
  * take these messages back, so call the functions only during a commit, or in a handler that cannot throw.
  */
 import { ExitError } from '../../errors.ts';
+import type { WarningCode } from '../../platform/logger.ts';
 import { addressOf, isMissingMethod } from '../../process/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';
 import type { MessageRules, Outbox } from '../outbox/index.ts';
@@ -35,16 +36,15 @@ function logIfNoLimiter({ life, fullKey }: KeyParts, { to, isOptional }: StoredS
   const { router, logger } = life.process.system;
   const address = addressOf(to);
   const { entity } = address;
-  const log = (why: string): unknown =>
-    logger.oncePerMinute(
-      'process',
-      `limiter ${entity}`,
-      `a step of ${fullKey} waits for the limiter ${to}, but ${why}`,
-    );
+  const log = (code: WarningCode, why: string): unknown =>
+    logger.report(code, `a step of ${fullKey} waits for the limiter ${to}, but ${why}`, {
+      key: fullKey,
+      per: entity,
+    });
   if (router!.lacksHost(address))
-    log(`no connected node hosts it. Add ${entity} to the option entities of a node`);
+    log('LIMITER_NOT_HOSTED', `no connected node hosts it. Add ${entity} to the option entities of a node`);
   else if (error instanceof ExitError && isMissingMethod(error.reason))
-    log(`${entity} is no limiter there. Define it with limiter()`);
+    log('NOT_A_LIMITER', `${entity} is no limiter there. Define it with limiter()`);
 }
 
 /** What the outbox must know about the messages of limiters. */

@@ -90,13 +90,11 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
   // ---- The start ----
 
   async load(states: readonly Envelope[]): Promise<boolean> {
-    const { storage, copiesStates, logError } = this.owner;
+    const { storage, copiesStates } = this.owner;
+    const { fullKey: key, definition, process } = this.life;
+    const report = (text: string): boolean => process.system.logger.report('MERGE_FAILED', text, { key });
     const stored = storage && { state: await this.#openStorage(storage), isCopy: copiesStates };
-    this.#saved = survivor(
-      states,
-      { key: this.life.fullKey, options: this.life.definition.options, report: logError },
-      stored,
-    );
+    this.#saved = survivor(states, { key, options: definition.options, report }, stored);
     if (
       this.#saved?.lists?.feeds.length ||
       this.#saved?.lists?.tasks ||
@@ -289,9 +287,10 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       // An idle process tries it again and again. If the node has stopped meanwhile, the log already names
       // this key.
       if (problem !== this.#lastProblem && this.life.process.alive)
-        this.life.process.system.logger.warn(
-          'process',
+        this.life.process.system.logger.report(
+          'STATE_NOT_SAVED',
           `the state of ${this.life.fullKey} was not saved: ${problem}`,
+          { key: this.life.fullKey },
         );
       this.#lastProblem = problem;
       if (why === 'idle') return undefined;
@@ -364,16 +363,12 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
     const saved = await this.#save();
     if (saved === undefined || (this.#read !== undefined && saved.state !== undefined)) return;
     const { name } = this.life.definition;
+    const code = this.#read === undefined ? 'SAVE_WITHOUT_ON_SAVE' : 'ON_SAVE_RETURNS_UNDEFINED';
     const mistake =
       this.#read === undefined
         ? 'called self.save() without self.onSave(), so no change was saved. Call self.onSave() first'
         : 'saved undefined, so the next process starts without a state. Check that the function of self.onSave() returns the state';
-    this.life.process.system.logger.oncePerHour(
-      'process',
-      `nothing of ${name}`,
-      `${name} has ${mistake}`,
-      'warn',
-    );
+    this.life.process.system.logger.report(code, `${name} has ${mistake}`, { key: this.life.fullKey });
   }
 
   /** Returns what was saved. Undefined without a storage. */
@@ -449,13 +444,13 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       if (this.#feeds?.release(envelope) === false) {
         const { name } = this.life.definition;
         const line = `${name} has saved a state without its feed, so readers get no events. Let self.onSave() return feed.state() too`;
-        this.life.process.system.logger.oncePerHour('process', `feed of ${name}`, line, 'warn');
+        this.life.process.system.logger.report('FEED_NOT_SAVED', line, { key: this.life.fullKey });
       }
     } catch (error) {
-      if (error instanceof FencedError && error.file !== undefined) {
-        const files = `files of ${this.life.definition.name}`;
-        this.life.process.system.logger.oncePerHour('process', files, error.message, 'warn');
-      }
+      if (error instanceof FencedError && error.file !== undefined)
+        this.life.process.system.logger.report('STORAGE_FILE_CONFLICT', error.message, {
+          key: this.life.fullKey,
+        });
       throw error;
     }
   }

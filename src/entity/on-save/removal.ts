@@ -131,7 +131,12 @@ export class Removal {
     const cure =
       "If that code is the handler's own callback, wrap it in AsyncResource.bind() in the handler, after self.remove()";
     if (site !== undefined)
-      warn(owner.life, { what: 'has saved nothing, because a running handler has removed it', site, cure });
+      warn(owner.life, {
+        code: 'SAVE_AFTER_REMOVAL',
+        what: 'has saved nothing, because a running handler has removed it',
+        site,
+        cure,
+      });
   }
 
   /** Writes if the key exists. */

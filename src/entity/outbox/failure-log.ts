@@ -13,7 +13,8 @@ export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend):
   const entity = life.definition.name;
   if (stuck !== undefined) {
     const line = `the send of ${method} from ${fullKey} to ${to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${error}`;
-    logger.oncePerMinute('process', `sends ${entity} ${method}`, line);
+    // The name of this task has the receiver's key, so as a field it would give each receiver its own rate.
+    logger.report('OUTBOX_MESSAGE_STUCK', line, { key: fullKey, per: method });
     telemetry.count(`entity.task_stuck.${entity}`);
     calls.pending.listener?.task?.({
       key: fullKey,
@@ -24,6 +25,6 @@ export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend):
     });
   } else if (failures > MANY_FAILURES) {
     const line = `a message from a task of ${fullKey} has not reached ${to} in ${failures} attempts, and is repeated. Only if that key is gone for good, drop it with \`beamish tasks cancel --force\`: ${error}`;
-    logger.oncePerMinute('process', `sends ${entity} ${method}`, line);
+    logger.report('TASK_MESSAGE_UNDELIVERED', line, { key: fullKey, per: method });
   }
 }

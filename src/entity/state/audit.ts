@@ -34,7 +34,7 @@ export const anyGetterIn = (shadow: Shadow): string | undefined =>
 
 export function warnOfGetter(life: Life, name: string, path: string): void {
   const what = `has the getter "${name}" in ${path}, which is stored as a constant`;
-  warn(life, { what, cure: `Compute "${name}" in a function instead` });
+  warn(life, { code: 'STATE_HAS_GETTER', what, cure: `Compute "${name}" in a function instead` });
 }
 
 /** @param before - what was in the same place at the last commit point */
@@ -45,7 +45,7 @@ export function audit(life: Life, shadow: Shadow, before: Shadow | undefined, pa
     auditPrototype(life, object, path);
     if (old !== undefined && isError(object)) {
       const what = `has changed an Error in ${path}, which keys and callers may share`;
-      warn(life, { what, cure: 'Replace it, or store plain data' });
+      warn(life, { code: 'STATE_ERROR_CHANGED', what, cure: 'Replace it, or store plain data' });
     }
     return;
   }
@@ -61,11 +61,15 @@ export function audit(life: Life, shadow: Shadow, before: Shadow | undefined, pa
 function auditPrototype(life: Life, object: object, path: string): void {
   if (isPlain(object)) {
     const what = `has an object with inherited fields in ${path}, which a restart loads without them`;
-    warn(life, { what, cure: 'Store a plain object' });
+    warn(life, { code: 'STATE_HAS_INHERITED_FIELDS', what, cure: 'Store a plain object' });
   } else if (!isError(object) && isOfSubclass(object)) {
     const name = Object.getPrototypeOf(object).constructor.name || 'a class';
     const what = `has an instance of ${name} in ${path}, which keys and callers may share, and which a restart loads without its class`;
-    warn(life, { what, cure: 'Store plain data, or a term from atoms() or tuple()' });
+    warn(life, {
+      code: 'STATE_HAS_CLASS_INSTANCE',
+      what,
+      cure: 'Store plain data, or a term from atoms() or tuple()',
+    });
   }
 }
 
@@ -84,15 +88,16 @@ function auditOne(life: Life, shadow: Shadow, old: Shadow | undefined, path: str
   if (shared.has(object) && changed.has(object)) {
     const other = owner === life.fullKey ? 'another key' : owner;
     const what = `shares an object in ${path} with ${other}, and one of them has changed it for both`;
-    warn(life, { what, cure: 'Store a structuredClone() of it' });
+    warn(life, { code: 'STATE_OBJECT_SHARED', what, cure: 'Store a structuredClone() of it' });
   }
 }
 
 export function warnIfLarge({ life, owner }: KeyParts, { bytes }: Shadow): void {
   if (bytes <= LARGE_BYTES || warned.has(owner)) return;
   warned.add(owner);
-  life.process.system.logger.warn(
-    'process',
+  life.process.system.logger.report(
+    'STATE_LARGE',
     `the state of ${life.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys: see node_modules/beamish/docs/concepts/tables.md`,
+    { key: life.fullKey },
   );
 }

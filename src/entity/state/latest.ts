@@ -260,12 +260,7 @@ export class Views {
     if (error instanceof ReplyError) return error;
     const what = `the function of self.latest() in ${this.address}`;
     const line = `${what} ${error instanceof Misuse ? error.message : `has failed: ${describeThrown(error)}`}`;
-    this.#process.system.logger.oncePerMinute(
-      'process',
-      `latest of ${this.address.split('/')[0]}`,
-      line,
-      error,
-    );
+    this.#process.system.logger.report('LATEST_FUNCTION_FAILED', line, { key: this.address, thrown: error });
     if (error instanceof Misuse) return new ReplyError(line);
     return new ReplyError(`${what} has failed: the log of the server says why`, { cause: error });
   }

@@ -210,14 +210,13 @@ export class Rows implements Part {
   commit(): boolean {
     this.#atRemoval = undefined;
     if (!this.hasChanges) return false;
-    const { fullKey, process, definition } = this.#owner.life;
+    const { fullKey, process } = this.#owner.life;
     const bytes = this.#bytes;
     if (bytes.live > LARGE_BYTES)
-      process.system.logger.oncePerHour(
-        'process',
-        `rows of ${definition.name}`,
+      process.system.logger.report(
+        'TABLE_WRITE_LARGE',
         `${fullKey} writes about ${(bytes.live / 1e6).toFixed(1)} MB of rows at once. They stay in memory until then, and other writes wait. Change fewer rows in one call, or call await self.save() between batches`,
-        'warn',
+        { key: fullKey },
       );
     const hasChanged = this.#changesKey;
     this.#changesKey = false;
@@ -271,10 +270,10 @@ export class Rows implements Part {
   earlierReads(): Promise<unknown> | undefined {
     const earlier = [...this.#reads].filter(([, read]) => this.#wouldChange(read));
     if (earlier.length === 0) return undefined;
-    const { fullKey, definition, process } = this.#owner.life;
+    const { fullKey, process } = this.#owner.life;
     const { clock, logger } = process.system;
     const line = `the writes of ${fullKey} have waited a second for a read of its table "${earlier[0]![1].name}", which must not see them. In steps and generators, read in pages with list({ after, limit })`;
-    const warn = (): boolean => logger.oncePerHour('process', `reads of ${definition.name}`, line, 'warn');
+    const warn = (): boolean => logger.report('TABLE_READ_BLOCKS_WRITES', line, { key: fullKey });
     const timer = clock.setTimeout(warn, LONG_WAIT_MS);
     return Promise.allSettled(earlier.map(([read]) => read)).then(() => clock.clearTimeout(timer));
   }

@@ -118,6 +118,7 @@ export function tableIn(rows: Rows, access: Access, name: string): Table<unknown
       if (options.reverse && options.after === null) {
         const what = `has listed its table "${name}" in reverse after null, which is the lowest key, so it has got no rows`;
         warn(access.owner.life, {
+          code: 'TABLE_LIST_AFTER_NULL',
           what,
           site: here(),
           cure: 'For the first page, write after: cursor ?? undefined',

@@ -45,6 +45,7 @@ export class Upgrading {
     );
     if (lost.length > 0 && unset.length > 0)
       warn(life, {
+        code: 'UPGRADE_DROPS_FIELDS',
         what: `has lost the values of ${lost.join(', ')}, which upgrade has not read, and has got none for ${unset.join(', ')}`,
         cure: 'If a field was renamed, let upgrade copy it. Otherwise, return the defaults of the new fields',
       });
@@ -63,6 +64,7 @@ function warnOfResets(life: Life, before: object, after: object): void {
   const lost = reset.filter(([, value]) => typeof value !== 'object' || !hasMoved(value));
   if (lost.length === 0) return;
   warn(life, {
+    code: 'UPGRADE_RESETS_FIELDS',
     what: `has lost the values of ${lost.map(([name]) => name).join(', ')}, because the result of upgrade lacks these fields`,
     cure: 'Return { ...saved, … }. To reset a field, return its default',
   });

@@ -3,6 +3,7 @@
  * mistakes: two calls that share one idempotency key, and a call that middleware refuses for lack of a
  * context.
  */
+import type { WarningCode } from '../../platform/logger.ts';
 import type { TracedStep } from '../../platform/tracing.ts';
 import { describeDestination, isRefusal, isStream, type PendingCall } from '../../process/index.ts';
 import { StepScope } from '../state/scopes.ts';
@@ -15,7 +16,7 @@ export interface Watched extends TracedStep {
   /** Why the run has no context, and the cure. Undefined if it has one. */
   readonly noContext: string | undefined;
   /** @param text - continues the name of the step */
-  warn(topic: string, text: string): void;
+  warn(code: WarningCode, text: string): void;
 }
 
 export class AttemptScope extends StepScope {
@@ -48,7 +49,7 @@ export class AttemptScope extends StepScope {
     const id = JSON.stringify([receiver, key]);
     if (answered.has(id))
       step.warn(
-        'equal calls',
+        'IDEMPOTENCY_KEY_REUSED',
         `has called ${method} of ${receiver} twice with one idempotencyKey, so the method ran only once, and both calls got its first reply. Make each call a step of its own, or add a suffix to the key, such as the number of the call`,
       );
     answered.add(id);
@@ -60,7 +61,7 @@ export class AttemptScope extends StepScope {
     if (watch?.step.noContext === undefined || watch.isRefused || !isRefusal(error)) return;
     watch.isRefused = true;
     watch.step.warn(
-      'refusals',
+      'STEP_WITHOUT_CONTEXT',
       `has no context, and aroundCall has refused ${what} (${error.message}). ${watch.step.noContext}`,
     );
   }

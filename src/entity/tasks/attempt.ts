@@ -133,7 +133,10 @@ export class Attempt {
   #warnIfDeaf(cure: string): void {
     const text = `still runs a minute after its cancellation. ${cure}, or give it a timeout`;
     if (this.outcome === undefined)
-      this.#timer ??= this.#system.clock.setTimeout(() => this.#warn!('deaf', text), DEAF_MS);
+      this.#timer ??= this.#system.clock.setTimeout(
+        () => this.#warn!('STEP_IGNORES_CANCELLATION', text),
+        DEAF_MS,
+      );
   }
 
   /** Ends an attempt that has lost its permit, whether or not the attempt has begun. */

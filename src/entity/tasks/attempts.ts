@@ -159,11 +159,11 @@ export class Attempts {
       trace: run.head.trace,
       idempotencyKey: `${run.head.run}-${index}`,
       noContext: run.context ? undefined : task.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
-      warn: (topic, text) =>
-        system.logger.oncePerMinute(
-          'process',
-          `${topic} ${entity} ${task.name}`,
+      warn: (warning, text) =>
+        system.logger.report(
+          warning,
           `the step "${name}" of the task "${task.name}" of ${parts.fullKey} ${text}`,
+          { key: parts.fullKey, task: task.name, step: labelOf(step) },
         ),
     });
   }

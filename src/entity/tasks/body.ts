@@ -259,11 +259,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       if (this.#phase === 'done') this.#unawaited.check(this.#owner, this.#run);
     } else if (this.problem === undefined) this.#fail(text, undefined, error);
     else if (this.end !== undefined)
-      system.logger.oncePerMinute(
-        'process',
-        `rejection ${name}`,
+      system.logger.report(
+        'TASK_REJECTION_AFTER_END',
         `the task "${name}" of ${parts.fullKey} has ended, and ${text}: ${stackOf(error)}`,
-        error,
+        { key: parts.fullKey, task: name, thrown: error },
       );
   }
 

@@ -99,8 +99,8 @@ function onChildLost(parts: Parts, name: string, index: number, callId: string, 
   const [run, step] = [task?.run, task?.run?.steps[index]];
   if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
   if (run.cancelPhase === 'requested') {
-    const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work`;
-    warnOfRun(task.owner, run, 'lost children', text);
+    const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work. Check that key`;
+    warnOfRun(task.owner, run, 'CANCELLED_CHILD_MISSING', text, step);
     takeOutcome(task, index, { outcome: 'cancelled' });
     return;
   }
@@ -117,17 +117,20 @@ const LOSSES = {
     'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again, like that of each other lost child',
 };
 
+const LOSS_CODES = { unknown: 'CHILD_RUN_MISSING', ended: 'CHILD_OUTCOME_MISSING' } as const;
+
 function problemOf(step: StepRecord, loss: Loss): Problem {
   const why =
     'child' in loss
       ? LOSSES[loss.child]
       : `cannot deliver its outcome. If that is too large, raise limits.frameBytes or the limit of this storage, or cancel the run: ${loss.error}`;
-  return { text: `"${labelOf(step)}" waits for a child, but ${step.to} ${why}`, step: labelOf(step) };
+  const code = 'child' in loss ? LOSS_CODES[loss.child] : 'CHILD_OUTCOME_UNDELIVERABLE';
+  return { text: `"${labelOf(step)}" waits for a child, but ${step.to} ${why}`, step: labelOf(step), code };
 }
 
 function logUnreachable({ life, fullKey }: KeyParts, { to }: StoredSend, error: unknown): void {
-  const line = `a task of ${fullKey} waits for a child in ${to}, which it cannot reach: ${textOf(error)}`;
-  life.process.system.logger.oncePerMinute('process', `children of ${life.definition.name}`, line);
+  const line = `a task of ${fullKey} waits for a child in ${to}, which it cannot reach. Check that a node hosts that key and can start it: ${textOf(error)}`;
+  life.process.system.logger.report('CHILD_UNREACHABLE', line, { key: fullKey });
 }
 
 /** The handlers, by the name of their method. */

@@ -104,6 +104,7 @@ export class Originals {
     const { kind, keys } = lost.original;
     const which = kind === 'record' ? `{ ${keys.slice(0, 8).join(', ')} }` : `(${kind})`;
     warn(life, {
+      code: 'UPDATE_ORIGINAL_CHANGED',
       what: `has changed an object ${which} of which an update of a task has stored a copy, so that change is not stored`,
       cure: 'Look the object up in self.state, and keep only its id or index in variables',
     });

@@ -1,5 +1,6 @@
 /** How an attempt, an update or a body can end, in the form that is stored. */
 import { messageOf, type ReplyError } from '../../errors.ts';
+import type { WarningCode } from '../../platform/logger.ts';
 import { partsOfReply } from '../../process/index.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tasks.ts';
 import { storable } from '../state/shadow.ts';
@@ -28,6 +29,8 @@ export interface Problem {
   readonly cause?: unknown;
   /** Set if the cause is the error of the step's last attempt. */
   readonly isExhausted?: true;
+  /** The code of the log line, if it is not `TASK_STUCK`. */
+  readonly code?: WarningCode;
 }
 
 /** Makes an attempt of a `call()` fail, even if the cause is a `ReplyError`, which is otherwise a result. */

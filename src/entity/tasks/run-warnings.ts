@@ -7,6 +7,7 @@
  * most that other step's `end.order`.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
+import type { WarningCode } from '../../platform/logger.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { isTimestamp, YEAR_MS } from '../key/warnings.ts';
 import { short } from '../outbox/retry.ts';
@@ -28,13 +29,14 @@ const failedBeside = (run: Run, open: StepRecord): StepRecord | undefined =>
 
 /** @param text - continues the name of the task */
 export function warnOfRun(
-  { system, parts, entity }: TaskOwner,
+  { system, parts }: TaskOwner,
   { head }: Run,
-  topic: string,
+  code: WarningCode,
   text: string,
+  step: StepRecord,
 ): void {
   const line = `the task "${head.name}" of ${parts.fullKey} ${text}`;
-  system.logger.oncePerHour('process', `${topic} of ${entity} ${head.name}`, line, 'warn');
+  system.logger.report(code, line, { key: parts.fullKey, task: head.name, step: labelOf(step) });
 }
 
 export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
@@ -49,12 +51,17 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
 
 /** For a cancelled run that ends without the outcome of its body. */
 export function logLostResult(
-  { system, parts, entity }: TaskOwner,
+  { system, parts }: TaskOwner,
   { head }: Run,
-  { text, cause }: Problem,
+  { text, step, cause }: Problem,
 ): void {
   const line = `the task "${head.name}" of ${parts.fullKey} counts as cancelled, although its body has run to its end: ${text}: ${short(messageOf(cause))}`;
-  system.logger.oncePerMinute('process', `lost results of ${entity} ${head.name}`, line, cause);
+  system.logger.report('CANCELLED_RUN_RESULT_LOST', line, {
+    key: parts.fullKey,
+    task: head.name,
+    step,
+    thrown: cause,
+  });
 }
 
 /**
@@ -67,7 +74,7 @@ export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Bod
   if (dueMs > owner.parts.nowMs) return dueMs;
   const [open] = run.open;
   const what = open === undefined ? 'goes on' : `waits at "${labelOf(run.steps[open]!)}"`;
-  warnOfRun(owner, run, 'hidden cancellations', `${what} ${hidingOf(hiddenAt)}`);
+  warnOfRun(owner, run, 'CANCELLATION_SWALLOWED', `${what} ${hidingOf(hiddenAt)}`, hiddenAt);
   return undefined;
 }
 
@@ -77,20 +84,21 @@ export function logTimestamp(owner: TaskOwner, run: Run, step: StepRecord): void
   const ms = dueMs - beganMs;
   if (!isTimestamp(ms, beganMs)) return;
   const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Cancel this run. Then subtract the current time in an update(), and pass its result`;
-  warnOfRun(owner, run, 'timestamps', text);
+  warnOfRun(owner, run, 'WAIT_DURATION_IS_TIMESTAMP', text, step);
 }
 
 function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
   if (unawaited !== undefined) {
     const text = `is done, but has never waited for "${labelOf(unawaited)}". Write await ${unawaited.kind}(…), or call it only where it is needed`;
-    warnOfRun(owner, run, 'unawaited waits', text);
+    warnOfRun(owner, run, 'WAIT_NOT_AWAITED', text, unawaited);
   }
-  if (hiddenAt !== undefined) warnOfRun(owner, run, 'hidden cancellations', `is done ${hidingOf(hiddenAt)}`);
+  if (hiddenAt !== undefined)
+    warnOfRun(owner, run, 'CANCELLATION_SWALLOWED', `is done ${hidingOf(hiddenAt)}`, hiddenAt);
   // Nothing tells the loser of a race from the step of an async function that nobody awaits.
   const step = run.openSteps().find(({ kind }) => kind === 'step');
   if (step === undefined || failedBeside(run, step) !== undefined) return;
   const text = `is done, and has aborted its step "${labelOf(step)}". Unless that has lost a race, await it: write await Promise.all(items.map(…)) instead of forEach(async …)`;
-  warnOfRun(owner, run, 'open steps', text);
+  warnOfRun(owner, run, 'STEP_NOT_AWAITED', text, step);
 }
 
 /**
@@ -105,16 +113,15 @@ function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thr
     return;
   }
   const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done: catch the TaskCancelledError there, and repeat the step`;
-  warnOfRun(owner, run, 'cancelled compensations', text);
+  warnOfRun(owner, run, 'COMPENSATION_CANCELLED', text, hiddenAt!);
 }
 
 /** The end of a run cancels a child, but cannot take back the change of a plain method. */
 function logOpenCall(owner: TaskOwner, run: Run): void {
-  const { system, parts, entity } = owner;
   const step = run.openSteps().find((one) => mayHaveChild(one) && !awaitsChild(one));
   if (step === undefined) return;
-  const line = `the task "${run.head.name}" of ${parts.fullKey} has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
-  system.logger.oncePerMinute('process', `open calls of ${entity} ${run.head.name}`, line);
+  const text = `has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
+  warnOfRun(owner, run, 'CALL_OUTCOME_UNKNOWN', text, step);
 }
 
 /** Warns if a sibling's error cancels a child. A child that has lost a race to a later winner is ordinary. */
@@ -127,7 +134,7 @@ function logOpenChild(owner: TaskOwner, run: Run): void {
     given <= order && end?.outcome === 'value' && end.order > order;
   if (run.steps.some(hasWon)) return;
   const text = `has ended after an error of "${labelOf(failed)}", and cancels its child "${labelOf(child)}" in ${child.to}, which may be half done. Unless that is meant, let all children end, as with Promise.allSettled`;
-  warnOfRun(owner, run, 'cancelled children', text);
+  warnOfRun(owner, run, 'CHILD_CANCELLED_BY_ERROR', text, child);
 }
 
 function logFailed(
@@ -141,6 +148,6 @@ function logFailed(
   const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
   const line = `the task "${run.head.name}" of ${parts.fullKey} has failed${after}: ${short(messageOf(error))}${code}`;
   // A caller gets the error, which may be an everyday refusal.
-  if (run.head.caller === undefined) system.logger.warn('process', line, error);
-  else system.logger.oncePerMinute('process', `refusals of ${owner.entity} ${run.head.name}`, line, error);
+  const warning = run.head.caller === undefined ? 'TASK_FAILED' : 'TASK_FAILED_WITH_CALLER';
+  system.logger.report(warning, line, { key: parts.fullKey, task: run.head.name, step, thrown: error });
 }

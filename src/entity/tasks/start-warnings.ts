@@ -1,5 +1,6 @@
 /** Warnings about a `start()` or `run()` that will not do what its code expects. They change nothing. */
 import { isDeepStrictEqual } from 'node:util';
+import type { WarningCode } from '../../platform/logger.ts';
 import type { Life } from '../key/life.ts';
 import { here, warn } from '../key/warnings.ts';
 import { DEFAULT_POLICY } from '../outbox/retry.ts';
@@ -14,16 +15,16 @@ const USE_QUEUE =
 const USE_TOOL = '`beamish tasks` can retry or cancel it';
 
 /** @param text - continues the name of the task */
-function logStart({ name, owner }: Task, topic: string, text: string): void {
+function logStart({ name, owner }: Task, code: WarningCode, text: string): void {
   const line = `start() of the task "${name}" of ${owner.parts.fullKey} ${text}`;
-  owner.system.logger.oncePerMinute('process', `${topic} ${owner.entity} ${name}`, line);
+  owner.system.logger.report(code, line, { key: owner.parts.fullKey, task: name });
 }
 
 /** Warns if a start is skipped or must wait because the open run is unhealthy. Returns whether it is. */
 export function warnIfBlocked(task: Task, changes: TaskChanges): boolean {
   const why = whyUnhealthy(task, changes);
   const fate = task.code!.overlap === 'skip' ? 'is skipped' : 'has to wait';
-  if (why !== undefined) logStart(task, 'skips', `${fate}, because ${why}`);
+  if (why !== undefined) logStart(task, 'TASK_START_BLOCKED', `${fate}, because ${why}`);
   return why !== undefined;
 }
 
@@ -50,7 +51,7 @@ export function warnIfLost(task: Task, changes: TaskChanges, args: readonly unkn
   const { running } = task.owner.parts.handlers;
   if (isCall(running) && running.isAwaited) return;
   const log = (why: string): void =>
-    logStart(task, 'lost starts', `is skipped, because ${why}. ${USE_QUEUE}`);
+    logStart(task, 'TASK_START_SKIPPED', `is skipped, because ${why}. ${USE_QUEUE}`);
   if (task.steps?.body.isUpdating) log('it comes from the run itself');
   else if (!isDeepStrictEqual(args, (changes.lastStartOf(task) ?? task.run!.head).args))
     log('a run with other arguments has not ended');
@@ -58,6 +59,8 @@ export function warnIfLost(task: Task, changes: TaskChanges, args: readonly unkn
 
 export function warnOfAwaitedRun(life: Life, task: string): void {
   warn(life, {
+    code: 'TASK_RUN_AWAITED',
+    task,
     what: `awaits run() of the task "${task}", which does not wait`,
     cure: 'Write return task.run(…), and move the code that needs its outcome into the task',
     site: here(),
@@ -69,6 +72,8 @@ export function warnOfRemovedStarts(life: Life, changes: TaskChanges): void {
   for (const { task, started } of changes.starts)
     if (started === undefined)
       warn(life, {
+        code: 'TASK_STARTED_BEFORE_REMOVAL',
+        task: task.name,
         what: `removes itself, so the task "${task.name}" that it has just started never runs`,
         cure: 'Call self.remove() in the last update() of that new run',
         site: here(),
@@ -79,6 +84,6 @@ export function warnOfRemovedStarts(life: Life, changes: TaskChanges): void {
 export function warnOfResumingStart({ life, handlers }: KeyParts, { lastStarted }: TaskChanges): boolean {
   if (lastStarted === undefined || lastStarted.origin !== handlers.origin) return false;
   const what = `has started the task "${lastStarted.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;
-  warn(life, { what, cure: TWO_METHODS });
+  warn(life, { code: 'RESUMING_STREAM_STARTS_TASK', task: lastStarted.name, what, cure: TWO_METHODS });
   return true;
 }

@@ -76,7 +76,7 @@ export class StepPermits {
     if (!isQueued || step.asksMs! <= parts.nowMs) this.#request(step.index, limiter, isQueued);
     if (run.cancelPhase === 'requested') {
       const text = `is cancelled, but first waits for a permit of ${limiter}, to repeat its interrupted step "${labelOf(step)}". To end it at once, without compensation, use \`beamish tasks cancel --force\``;
-      warnOfRun(this.#owner, run, 'held cancellations', text);
+      warnOfRun(this.#owner, run, 'CANCELLATION_WAITS_FOR_PERMIT', text, step);
     }
     return false;
   }
@@ -92,12 +92,17 @@ export class StepPermits {
 
   /** Takes the grant for which a step has waited. */
   add(holder: Holder, grant: Grant): void {
-    const { system, parts, entity } = this.#owner;
+    const { system, parts } = this.#owner;
     const lost = (reason: Error): void => {
       // By now, the step may have a later attempt with another permit.
       const attempt = this.#held.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
       const line = `the step "${holder.label}" of the task "${holder.task}" of ${parts.fullKey} is aborted: ${reason.message}`;
-      if (attempt?.hasBegun) system.logger.oncePerMinute('process', `permits of ${entity}`, line);
+      if (attempt?.hasBegun)
+        system.logger.report('PERMIT_LOST', line, {
+          key: parts.fullKey,
+          task: holder.task,
+          step: holder.label,
+        });
       attempt?.revoke(reason);
     };
     // The permit's timers must not inherit the async context of the running handler.

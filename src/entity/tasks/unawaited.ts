@@ -80,7 +80,7 @@ export class UnawaitedSteps {
    * Checks a body that has returned. Returns a problem if the body has missed the error of a `call()`. Other
    * missed errors are only logged, because programs for 0.1.0 may ignore the error of a step.
    */
-  check({ parts, system, entity }: TaskOwner, { head }: Run): Problem | undefined {
+  check({ parts, system }: TaskOwner, { head }: Run): Problem | undefined {
     const missed = this.#failed.filter(({ promise }) => !promise.isAwaited);
     const { step, error = this.#helperError } =
       missed.find(({ step }) => step.kind === 'call') ?? missed[0] ?? {};
@@ -93,7 +93,11 @@ export class UnawaitedSteps {
     const hasCaught = this.#hasSeenFailure || missed.length < this.#failed.length;
     if (step?.kind === 'call' && !hasCaught) return { text, step: labelOf(step), cause: error };
     const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
-    system.logger.oncePerHour('process', `unasked ${entity} ${head.name}`, line, 'warn');
+    system.logger.report('STEP_ERROR_NOT_AWAITED', line, {
+      key: parts.fullKey,
+      task: head.name,
+      step: step && labelOf(step),
+    });
     return undefined;
   }
 }

@@ -108,6 +108,8 @@ export class UpdateCopies {
     restore(next);
     this.#pairs.set(original.object, { original: { ...now, inner: undefined }, copy: next });
     warn(this.#life, {
+      code: 'UPDATE_CHANGES_BODY_VARIABLE',
+      step: label,
       what: `has an update "${label}" that changes ${what}. After a restart, it would change nothing`,
       cure: CURE,
     });

@@ -5,6 +5,7 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock, TimerHandle } from '../../../platform/clock.ts';
 import type { Endings } from '../../../platform/index.ts';
+import type { About } from '../../../platform/logger.ts';
 import type { ProcessSystem } from '../../../process/index.ts';
 import { CLEARED_MS, FATAL_DEATHS, LAST_RANK, type SuspectEvent, Suspects } from './rules.ts';
 import { describeWork, OTHER_CAUSE, type Work } from './work.ts';
@@ -37,6 +38,9 @@ const UNCOUNTED =
 const LIMIT = `After ${FATAL_DEATHS} deaths of the OS process, it is stuck until \`beamish tasks retry\``;
 
 const origins = new AsyncLocalStorage<Blame>();
+
+const about = (work: Work, key: string): About =>
+  'alarm' in work ? { key } : { key, task: work.task, step: work.step };
 
 /** Drives `Suspects`. */
 class Turns {
@@ -85,9 +89,10 @@ class Turns {
         ? 'runs alone, so new steps and alarms wait for up to two minutes'
         : 'now begins singly';
     const next = group.length === 1 ? `It ${how}${rest}. ${LIMIT}` : `They now begin as a group${rest}`;
-    origin.watch.system.logger.warn(
-      'process',
+    origin.watch.system.logger.report(
+      'CRASH_LOOP_SUSPECTED',
       `the OS process has died ${deaths} times within a minute of the start of ${names.join(', ')}${more}. ${next}. ${OTHER_CAUSE}`,
+      group.length === 1 ? about(origin.work, origin.fullKey) : {},
     );
   }
 }
@@ -155,9 +160,11 @@ export class DeathWatch {
     const { logger } = this.system;
     const name = describeWork(work, fullKey);
     if (this.#namedStuck.size < NAMED_STUCK) this.#namedStuck.add(name);
-    if (this.#namedStuck.has(name)) return void logger.oncePerMinute('process', `stuck ${name}`, line);
+    // Each name has its own rate, which is safe because `NAMED_STUCK` limits their number.
+    if (this.#namedStuck.has(name))
+      return void logger.report('CRASH_LOOP_STUCK', line, { ...about(work, fullKey), per: name });
     const more = `more than ${NAMED_STUCK} steps and alarms are stuck by deaths of the OS process. \`beamish tasks --status stuck\` lists all`;
-    logger.oncePerMinute('process', 'stuck by deaths', more);
+    logger.report('CRASH_LOOP_MANY_STUCK', more);
   }
 
   /** Runs the code of a step or an alarm. */
@@ -174,7 +181,7 @@ export class DeathWatch {
     const next = this.system.clock.nowMs() < origin.countsUntilMs ? LIMIT : UNCOUNTED;
     const line = `code that ${describeWork(origin.work, origin.fullKey)} has started ${what}. ${next}`;
     // A program that survives its uncaught errors may have many.
-    this.system.logger.oncePerMinute('process', `deaths of ${origin.fullKey.split('/', 1)[0]}`, line);
+    this.system.logger.report('CRASH_IN_STEP_OR_ALARM', line, about(origin.work, origin.fullKey));
   };
 
   stop(): void {

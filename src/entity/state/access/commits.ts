@@ -122,7 +122,7 @@ export class Commits {
         here(),
         `has waited ${LONG_WAIT_MS / 1_000} s for a running handler, to commit, save or set an alarm`,
       ];
-      handlers.ifItLasts('commit', () => warn(life, { what, site, cure: DEADLOCK }));
+      handlers.ifItLasts('commit', () => warn(life, { code: 'COMMIT_BLOCKED', what, site, cure: DEADLOCK }));
     }
     return commit.promise as Promise<T>;
   }

@@ -49,7 +49,7 @@ export class IndependentCode implements Rules {
     const { owner, visits } = this.#parts;
     const { life, transaction } = owner;
     const fault = (what: string, site: Site): string =>
-      warn(life, { what, site, cure: STEP_CURES, isFault: true });
+      warn(life, { code: 'CHANGE_IN_STEP_OR_STREAM', what, site, cure: STEP_CURES, isFault: true });
     if (!transaction.isDirty()) {
       visits.watchDuringHandler((site) => fault('has changed self.state outside of a handler', site));
       return transaction.value;
@@ -72,7 +72,11 @@ export class IndependentCode implements Rules {
         change();
       } catch (error) {
         const cure = 'Make it in self.commit(() => …), which rejects';
-        warn(owner.life, { what: `${what}, and has lost that change: ${messageOf(error)}`, cure });
+        warn(owner.life, {
+          code: 'CHANGE_OUTSIDE_HANDLER_LOST',
+          what: `${what}, and has lost that change: ${messageOf(error)}`,
+          cure,
+        });
         throw error;
       }
     };
@@ -116,9 +120,10 @@ export class IndependentCode implements Rules {
     const { owner, visits } = this.#parts;
     if (visits.isAfterFailure)
       warn(owner.life, {
+        code: 'EFFECT_AFTER_ROLLBACK',
         what: `${what} ${AFTER_FAILURE}, and that stays in effect`,
         site: here(),
-        cure: AFTER_FAILURE_CURES,
+        ...AFTER_FAILURE_CURES,
       });
   }
 }

@@ -200,6 +200,7 @@ export class Access implements HandlerWatcher, IndependentParts {
       transaction.hasUnstored()
     )
       warn(life, {
+        code: 'CHANGE_AFTER_REMOVAL',
         what: 'was removed in self.commit(), so the later changes of that handler are not stored',
         cure: 'Call self.remove() outside of self.commit(), or last',
       });

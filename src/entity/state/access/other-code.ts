@@ -72,7 +72,9 @@ export class OtherCode implements Rules {
     this.reads();
     this.#visits.watchDuringHandler((site) => {
       const what = `has changed self.state ${AFTER_FAILURE}, and the running handler takes that over`;
-      if (isAfterFailure) warn(this.#owner.life, { what, site, cure: AFTER_FAILURE_CURES });
+      // Here the rarer cause is likely enough for the log: a pool that the failed handler has opened.
+      const cure = `${AFTER_FAILURE_CURES.cure}. ${AFTER_FAILURE_CURES.rarerCures}`;
+      if (isAfterFailure) warn(this.#owner.life, { code: 'CHANGE_JOINS_LATER_HANDLER', what, site, cure });
       else this.#warnOnFailure(`has changed self.state ${UNDONE}`, site);
     });
     return this.#handler.state();
@@ -93,7 +95,10 @@ export class OtherCode implements Rules {
     const site = here();
     if (this.#hasJoined) {
       const what = `has sent a message that has waited ${LONG_WAIT_MS / 1_000} s for a running handler`;
-      handlers.ifItLasts('message', () => gate.held > 0 && warn(life, { what, site, cure: BOTH_CURES }));
+      handlers.ifItLasts(
+        'message',
+        () => gate.held > 0 && warn(life, { code: 'MESSAGE_BLOCKED', what, site, cure: BOTH_CURES }),
+      );
       this.#warnOnFailure(`${SENT} ${UNDONE}`, site);
       gate.hold(output);
     } else {
@@ -113,7 +118,8 @@ export class OtherCode implements Rules {
 
   #warnIfOvertaking(to: unknown): void {
     const what = 'has overtaken a message that a running handler had sent to the same receiver';
-    if (this.#owner.gate.holdsMessageTo(to)) warn(this.#owner.life, { what, site: here(), cure: BOTH_CURES });
+    if (this.#owner.gate.holdsMessageTo(to))
+      warn(this.#owner.life, { code: 'MESSAGE_OVERTAKEN', what, site: here(), cure: BOTH_CURES });
   }
 
   alarm(name: string, at: AlarmTime | undefined): Promise<void> {
@@ -192,7 +198,7 @@ export class OtherCode implements Rules {
   #warnOfRemoval(what: string, isKept: boolean): void {
     const outcome = isKept ? 'so the key stays' : 'and that has no effect';
     const text = `${what} while a running handler removes the key, ${outcome}`;
-    warn(this.#owner.life, { what: text, site: here(), cure: BOTH_CURES });
+    warn(this.#owner.life, { code: 'REMOVAL_RACE', what: text, site: here(), cure: BOTH_CURES });
   }
 
   // ---- The end of the handler ----
@@ -203,13 +209,14 @@ export class OtherCode implements Rules {
     if (this.#removal === undefined || transaction.isRemoved) return;
     const { site, keeps } = this.#removal;
     const what = 'has removed the key, although a running handler then saved, set an alarm or started a task';
-    if (transaction.keeps > keeps) warn(life, { what, site, cure: BOTH_CURES });
+    if (transaction.keeps > keeps) warn(life, { code: 'REMOVAL_RACE', what, site, cure: BOTH_CURES });
     void this.#handler.remove();
   }
 
   failed(): void {
     for (const [what, all] of this.#pending)
-      for (const { site, cure } of this.#open(all)) warn(this.#owner.life, { what, site, cure });
+      for (const { site, cure } of this.#open(all))
+        warn(this.#owner.life, { code: 'ROLLBACK_RACE', what, site, cure });
     this.#pending.clear();
     this.#removal = undefined;
   }

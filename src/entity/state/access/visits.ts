@@ -34,8 +34,10 @@ const WAIT_OR_COMMIT = `${USE_COMMIT}. ${LET_IT_WAIT}`;
 const KEPT_CURES =
   "If that code is independent of the handler, use self.commit(() => …) there. If it is the handler's own, write self.state there";
 export const AFTER_FAILURE = 'in work that a failed handler had started';
-export const AFTER_FAILURE_CURES =
-  "Let the handler wait for that work, as with Promise.allSettled(). If it is independent of the handler, use self.commit(() => …) there. If it is a later handler's own callback, wrap it in AsyncResource.bind() in that handler";
+export const AFTER_FAILURE_CURES = {
+  cure: 'Let the handler wait for that work, as with Promise.allSettled(). If it is independent of the handler, use self.commit(() => …) there',
+  rarerCures: "If it is a later handler's own callback, wrap it in AsyncResource.bind() in that handler",
+};
 
 /** For so long after a handler has awaited and failed, each call pays for a comparison. */
 const WATCH_AFTER_FAILURE_MS = 60_000;
@@ -104,10 +106,24 @@ export class Visits {
 
   /** Logs a change that no handler has made. */
   report(what: string, site: Site | undefined, isKept: boolean): void {
-    const [how, cure] = isKept
-      ? ['outside of a handler', this.#isWatched && !site ? WAIT_OR_COMMIT : USE_COMMIT]
-      : [`${AFTER_FAILURE}, so that is undone, like all later changes of that work`, AFTER_FAILURE_CURES];
-    warn(this.#owner.life, { what: `${what} ${how}`, cure, site, isFault: true });
+    const { life } = this.#owner;
+    if (isKept) {
+      const cure = this.#isWatched && !site ? WAIT_OR_COMMIT : USE_COMMIT;
+      warn(life, {
+        code: 'CHANGE_OUTSIDE_HANDLER',
+        what: `${what} outside of a handler`,
+        cure,
+        site,
+        isFault: true,
+      });
+    } else
+      warn(life, {
+        code: 'CHANGE_AFTER_ROLLBACK',
+        what: `${what} ${AFTER_FAILURE}, so that is undone, like all later changes of that work`,
+        ...AFTER_FAILURE_CURES,
+        site,
+        isFault: true,
+      });
   }
 
   /** Logs a change of the state, if there is one, and commits or undoes it. Returns false after an undo. */
@@ -124,7 +140,11 @@ export class Visits {
       else transaction.undo();
       return isKept;
     } catch (error) {
-      warn(life, { what: `has lost that change: ${messageOf(error)}`, cure: 'Store only plain data' });
+      warn(life, {
+        code: 'CHANGE_OUTSIDE_HANDLER_LOST',
+        what: `has lost that change: ${messageOf(error)}`,
+        cure: 'Store only plain data',
+      });
       return false;
     }
   }
@@ -223,8 +243,17 @@ export class Visits {
     if (transaction.value !== transaction.shadow.object || !transaction.isDirty()) return;
     const what = `has changed ${this.#changedField()} through a kept reference while a handler awaited`;
     if (how === 'fails')
-      warn(life, { what: `${what} that then failed, and that is undone`, cure: KEPT_CURES });
-    else warn(life, { what: `${what}, which takes that over`, cure: `${KEPT_CURES}. ${LET_IT_WAIT}` });
+      warn(life, {
+        code: 'KEPT_REFERENCE_CHANGE_UNDONE',
+        what: `${what} that then failed, and that is undone`,
+        cure: KEPT_CURES,
+      });
+    else
+      warn(life, {
+        code: 'KEPT_REFERENCE_CHANGED',
+        what: `${what}, which takes that over`,
+        cure: `${KEPT_CURES}. ${LET_IT_WAIT}`,
+      });
   }
 
   get #isWatched(): boolean {
