@@ -30,7 +30,8 @@ import {
   splitEntitiesMerge,
 } from '../entity/plans.ts';
 import { arbitratedReadsAreFresh } from './arbiter.ts';
-import { assert, names, type Property, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
+import { noticingAssertions } from './assertions.ts';
+import { assert, names, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
 import { tasksCompose } from './compose.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { densePlan, type Planner } from './dense.ts';
@@ -508,7 +509,7 @@ async function costsAreBounded(seed: number): Promise<void> {
   assert(many! <= few! * 6, () => `a node runs ${few} callbacks a minute among 3, but ${many} among 12`);
 }
 
-export const PROPERTIES = {
+export const PROPERTIES = noticingAssertions({
   membershipConverges,
   nodesThatStartTogetherConnect,
   simultaneousDialsConnect,
@@ -543,4 +544,4 @@ export const PROPERTIES = {
   denseEntities: (seed) => entitiesKeepTheirPromises(seed, densePlan),
   denseStates: (seed) => onlyDurableStatesShow(seed, densePlan),
   denseArbiter: (seed) => arbitratedReadsAreFresh(seed, true),
-} satisfies Readonly<Record<string, Property>>;
+});

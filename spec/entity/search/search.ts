@@ -1,4 +1,5 @@
 /** Tries every order of up to `depth` steps in a `World`. Worlds that are equal are visited once. */
+import { AssertionError } from 'node:assert';
 import { World } from './world.ts';
 
 export interface Found {
@@ -19,13 +20,15 @@ export interface SearchOptions {
 
 export function search(options: SearchOptions): Found {
   const first = new World(options.latencyMs, options.hasStorage, options.hasArbiter);
-  for (const step of options.before) first.do(step);
+  for (const step of options.before) attempt(first, () => first.do(step));
+  if (first.problem !== undefined)
+    return { states: 1, problem: `${options.before.join(', ')}: ${first.problem}` };
   let worlds = new Map([[textOf(first), { world: first, story: [...options.before] }]]);
   const seen = new Set(worlds.keys());
   for (let depth = 0; ; depth += 1) {
     for (const { world, story } of worlds.values()) {
       const end = copyOf(world);
-      end.finish();
+      attempt(end, () => end.finish());
       if (end.problem !== undefined)
         return { states: seen.size, problem: `${story.join(', ')}: ${end.problem}` };
     }
@@ -34,7 +37,7 @@ export function search(options: SearchOptions): Found {
     for (const { world, story } of worlds.values())
       for (const step of world.steps()) {
         const later = copyOf(world);
-        later.do(step);
+        attempt(later, () => later.do(step));
         const told = [...story, step];
         if (later.problem !== undefined)
           return { states: seen.size, problem: `${told.join(', ')}: ${later.problem}` };
@@ -44,6 +47,16 @@ export function search(options: SearchOptions): Found {
         next.set(text, { world: later, story: told });
       }
     worlds = next;
+  }
+}
+
+/** A failed assertion of a machine is a problem like a broken promise, so it gets its story too. */
+function attempt(world: World, act: () => void): void {
+  try {
+    act();
+  } catch (error) {
+    if (!(error instanceof AssertionError)) throw error;
+    world.problem ??= `an assertion fails: ${error.message}`;
   }
 }
 
