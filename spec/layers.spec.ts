@@ -68,7 +68,7 @@ const ONLY: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** All that `entity/placement` may import from other folders. These files import nothing. */
+/** All that `entity/placement` may import from other folders, besides `node:assert`. These files import nothing. */
 const FOR_PLACEMENT = ['storage/arbiter.ts'];
 
 /** The only files and folders that may import the implementations in `platform/node/`. */
@@ -308,6 +308,7 @@ describe('the layers of src', () => {
       .filter(({ folder }) => folder === 'entity/placement')
       .flatMap(({ path, code }) => [
         ...specifiers(code)
+          .filter((one) => one !== 'node:assert')
           .filter((one) => !one.startsWith('./') && !FOR_PLACEMENT.includes(resolve(path, one)))
           .map((one) => `${path} imports ${one}`),
         ...(/\b(?:async|await|Promise)\b/.test(withoutStrings(code)) ? [`${path} awaits`] : []),

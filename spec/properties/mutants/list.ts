@@ -578,8 +578,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a lease of the arbiter lasts longer than the others wait',
     file: 'entity/placement/arbitration.ts',
-    find: 'const { renewal, atMs, wallMs } = this.sent!;',
-    replace: 'const { renewal } = this.sent!; const atMs = nowMs + 600_000, wallMs = Infinity;',
+    find: 'const { renewal, atMs, wallMs } = this.sent;',
+    replace: 'const { renewal } = this.sent; const atMs = nowMs + 600_000, wallMs = Infinity;',
     caughtBy: 'arbitratedReadsAreFresh',
     seeds: 150,
     likelySeed: 32,

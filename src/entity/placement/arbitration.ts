@@ -8,6 +8,7 @@
  * Like `host-machine.ts`, it does no I/O, and all of its state is in plain fields. One renewal is in flight
  * at a time, and each carries at most one change.
  */
+import { strict as assert } from 'node:assert';
 import {
   type Change,
   type HostRow,
@@ -155,16 +156,22 @@ export class Arbitration {
   }
 
   private *claims(): Generator<readonly [string, Holdings, Claims]> {
-    for (const [entity, holdings] of this.entities) yield [entity, holdings, holdings.claims!];
+    for (const [entity, holdings] of this.entities) {
+      assert(holdings.claims !== undefined, 'each entity of an arbiter has claims');
+      yield [entity, holdings, holdings.claims];
+    }
   }
 
   // ---- Answers ----
 
   private answered(answer: Renewed | 'refused' | 'failed', around: ArbitrationAround): ArbitrationAction[] {
     const { nowMs } = around;
-    const { renewal, atMs, wallMs } = this.sent!;
+    assert(this.sent !== undefined, 'each renewal gets one answer');
+    const { renewal, atMs, wallMs } = this.sent;
+    assert(renewal.number === this.number, 'a host has one renewal in flight at a time');
     this.sent = undefined;
     if (renewal.run !== this.run) return [];
+    assert(renewal.after === this.answeredNumber, 'a renewal names the last answered renewal of its run');
     if (answer === 'refused') {
       // After a restore or a failover, other hosts may have leases of which the arbiter knows nothing.
       this.pausesUntilMs = nowMs + Math.max(stillMsOf(this.grantMs), this.others.stillMs);
@@ -213,8 +220,13 @@ export class Arbitration {
 
   private applied(change: Change | undefined, claimed: ShardLists): ArbitrationAction[] {
     if (change === undefined || change.type === 'evict') return [];
-    for (const [entity, shards] of change.shards)
-      for (const shard of shards) this.entities.get(entity)!.claims!.possible.delete(shard);
+    for (const [entity, shards] of change.shards) {
+      const { held, possible } = this.entities.get(entity)!.claims!;
+      for (const shard of shards) {
+        assert(!held.has(shard), 'a host does not hold a shard while its claim or release is in flight');
+        possible.delete(shard);
+      }
+    }
     if (change.type === 'release') return [{ type: 'released' }];
     return claimed.map(([entity, shards]) => {
       const { held, possible } = this.entities.get(entity)!.claims!;
@@ -228,7 +240,8 @@ export class Arbitration {
 
   /** The next renewal begins a new run, and deletes the row of this one if it is still there. */
   private endRun(nowMs: number): ArbitrationAction[] {
-    // A run that has had no answer has claimed nothing, but its predecessor may have.
+    // A run that has had no answer has claimed nothing. Its predecessor may still own shards, so `replaces`
+    // must go on naming the predecessor.
     if (this.answeredNumber > 0) this.replaces = this.run;
     this.runs += 1;
     this.answeredNumber = 0;
@@ -316,12 +329,21 @@ export class Arbitration {
     if (isDue) this.compareAgain(nowMs);
     const change = this.nextChange(around);
     if (change === undefined && !isDue) return [];
+    if (this.answeredNumber === 0) this.assertRunIsEmpty();
+    else assert(this.replaces === undefined, 'a run that has had an answer has replaced its predecessor');
     this.number += 1;
     const { run, number, answeredNumber: after, replaces } = this;
     const renewal = { run, number, after, replaces, change, joins: this.admission.joins };
     this.sent = { renewal, atMs: nowMs, wallMs };
     this.dueMs = nowMs + BEAT_MS;
     return [{ type: 'renew', renewal }];
+  }
+
+  private assertRunIsEmpty(): void {
+    for (const [, { leaseMs }, { possible }] of this.claims()) {
+      assert(leaseMs === Number.NEGATIVE_INFINITY, 'a run has no lease before its first answer');
+      assert(possible.size === 0, 'a run claims no shard before its first answer');
+    }
   }
 
   private nextChange(around: ArbitrationAround): Change | undefined {
@@ -343,7 +365,8 @@ export class Arbitration {
       if (staying.size > 0) this.comparesMs = nowMs + SOON_MS;
       return [...unwanted].filter((shard) => !staying.has(shard));
     });
-    // From now on, another host may own them, also if this renewal seems to fail.
+    // Stop holding the shards before the release is sent. The release may take effect even if the renewal
+    // seems to fail, and then another host can claim them.
     for (const [entity, list] of shards)
       for (const shard of list) this.entities.get(entity)!.claims!.held.delete(shard);
     return shards.length === 0 ? undefined : { type: 'release', shards };

@@ -7,6 +7,7 @@
  * `members.ts` keeps the reports, `owners.ts` the shards, and `term.ts` counts the votes for a quorum.
  */
 
+import { strict as assert } from 'node:assert';
 import { compareVersions, decodeVersion } from './code-version.ts';
 import { BEAT_MS, HEARD_MS, LEASE_MS, LOST_MS } from './failure-detector.ts';
 import { isBarred } from './holdings.ts';
@@ -119,6 +120,7 @@ export class Coordinator {
     for (const entity of names) {
       const { members, standing } = report.entities[entity]!;
       const term = members === undefined ? undefined : this.term;
+      assert(members === undefined || term !== undefined, 'a term decides each lease that needs a quorum');
       const { leaseMs, mayGain } = term?.rights(host, entity, nowMs) ?? WITHOUT_QUORUM;
       if (leaseMs > 0) leases[entity] = leaseMs;
       if (!mayGain) continue;
@@ -168,7 +170,9 @@ export class Coordinator {
    * first.
    */
   private keeps(host: string, owner: string): boolean {
-    const ours = this.members.byName.get(host)!.report;
+    assert(host !== owner, 'a conflict is between two hosts');
+    const ours = this.members.byName.get(host)?.report;
+    assert(ours !== undefined, 'a host is a member before its claims count');
     const theirs = this.members.byName.get(owner)?.report;
     if (theirs === undefined) return true;
     if (ours.part !== undefined && theirs.part !== undefined) {
@@ -208,7 +212,9 @@ export class Coordinator {
     return heard.every(isKnown) && this.members.unreported.every(isKnown);
   }
 
-  private grant({ host, weight }: Report, entity: string): number[] {
+  private grant({ host, weight, isLeaving }: Report, entity: string): number[] {
+    assert(this.isSettled, 'no host gets a free shard before all hosts that may own it have reported');
+    assert(!isLeaving, 'a host that leaves gets no free shard');
     const owners = this.entities.get(entity)!;
     if (!owners.hasFree) return [];
     // The shards of a lost host go to hosts that can read all their keys, if there are any.
@@ -242,8 +248,7 @@ export class Coordinator {
       const { host: to } = newer.reduce((best, other) =>
         (compareCode(other, best, entity) || loadOf(best) - loadOf(other)) > 0 ? other : best,
       );
-      owners.moving.set(shard, to);
-      give.push({ entity, shard, to, isConflict: false });
+      give.push(this.orderMove(report, entity, shard, to));
     }
   }
 
@@ -279,12 +284,28 @@ export class Coordinator {
         undefined,
       );
       if (to === undefined || (!isLeaving && to.count >= Math.floor(to.share))) break;
-      owners.moving.set(shard, to.name);
-      give.push({ entity, shard, to: to.name, isConflict: false });
+      give.push(this.orderMove(report, entity, shard, to.name));
       to.count += 1;
       surplus -= 1;
       moves -= 1;
     }
+  }
+
+  /** Records a planned move, and returns the order for the host that gives the shard. */
+  private orderMove({ host, isLeaving }: Report, entity: string, shard: number, to: string): Give {
+    const owners = this.entities.get(entity)!;
+    assert(
+      this.isSettled || isLeaving,
+      'until all hosts have reported, only a host that leaves gives shards',
+    );
+    assert(owners.mayMove(shard, host), 'only the owner gives a shard, and not during a move or a conflict');
+    assert(owners.moving.size < MOVES, 'no move is ordered beyond the limit of concurrent moves');
+    assert(
+      to !== host && this.members.byName.get(to)?.report.isLeaving === false,
+      'a shard moves to another member that does not leave',
+    );
+    owners.moving.set(shard, to);
+    return { entity, shard, to, isConflict: false };
   }
 
   private reply(
@@ -306,6 +327,7 @@ export class Coordinator {
   }
 
   private currentTable(): TableData {
+    assert(this.isSettled, 'a coordinator sends no table before all hosts have reported');
     const hasChanged = [...this.entities.values()].some((owners) => owners.hasChanged);
     if (this.table !== undefined && !hasChanged) return this.table;
     this.version += 1;

@@ -9,6 +9,8 @@
  * own clock, and sees how old the message can be.
  */
 
+import { strict as assert } from 'node:assert';
+
 export const BEAT_MS = 1_000;
 /** A node that was silent for this time gets no calls until its next heartbeat. */
 export const SILENT_MS = 3_000;
@@ -135,7 +137,7 @@ export class FailureDetector {
     for (const [name, heard] of this.heard) {
       if (nowMs - heard.atMs <= HEARD_MS) continue;
       this.heard.delete(name);
-      this.silent.set(name, heard);
+      this.markSilent(name, heard);
       this.noticeLoss(heard.atMs);
     }
     for (const [name, { atMs }] of this.silent) if (nowMs - atMs > GIVE_UP_MS) this.silent.delete(name);
@@ -182,7 +184,12 @@ export class FailureDetector {
   /** The connection to a node is lost. The node counts as silent until its next heartbeat. */
   disconnected(name: string): void {
     const heard = this.heard.get(name);
-    if (heard !== undefined) this.silent.set(name, heard);
+    if (heard !== undefined) this.markSilent(name, heard);
+  }
+
+  private markSilent(name: string, heard: Heard): void {
+    assert(!this.gone.has(name), 'a node whose program has ended does not count as silent');
+    this.silent.set(name, heard);
   }
 
   /** The last heartbeats of the nodes that are lost, and whose programs may still run. */
@@ -250,7 +257,10 @@ export class FailureDetector {
   }
 
   beat(nowMs: number): Beat {
-    const { coordinator, ageMs, coordinatorMs } = this.view(nowMs, true)!;
+    const view = this.view(nowMs, true);
+    assert(view !== undefined, 'a host always has a coordinator, if only itself');
+    const { coordinator, ageMs, coordinatorMs } = view;
+    assert(coordinator <= this.self, 'a host follows no coordinator with a larger name than its own');
     return {
       from: this.self,
       creation: this.creation,

@@ -1,3 +1,4 @@
+import { strict as assert } from 'node:assert';
 import { type CodeVersion, encodeVersion } from './code-version.ts';
 
 /**
@@ -53,7 +54,7 @@ export type Move = readonly [shard: number, to: string];
 export interface Claims {
   /** Certainly ours. */
   readonly held: Set<number>;
-  /** Those, and the shards whose claim or release has had no answer. */
+  /** The held shards, and the shards whose claim or release has had no answer. */
   readonly possible: Set<number>;
   /** Asked for since anything has last changed. */
   readonly tried: Set<number>;
@@ -109,11 +110,17 @@ export class Holdings {
 
   /** The shards that must be released at the arbiter. */
   unwanted(): Set<number> {
-    return new Set([...this.claims!.possible].filter((shard) => !this.has(shard)));
+    const { claims } = this;
+    assert(claims !== undefined, 'only an entity with an arbiter has claims to release');
+    assert(claims.held.size <= claims.possible.size, 'the possible claims include the held ones');
+    return new Set([...claims.possible].filter((shard) => !this.has(shard)));
   }
 
   report(): EntityReport {
     const { seat } = this;
+    // A term would confirm an unlisted shard to a second host.
+    if (seat !== undefined)
+      for (const shard of seat.held) assert(this.has(shard), 'a report lists each shard that its host holds');
     const awaited = seat && [...this.owned, ...this.giving.keys()].filter((shard) => !seat.held.has(shard));
     return {
       shards: this.shards,

@@ -6,6 +6,7 @@
  * carries them out. All of its state is in plain fields, so that a test can copy it, and try every order of
  * events (`spec/entity/search.deep.spec.ts`).
  */
+import { strict as assert } from 'node:assert';
 import { Coordinator, SETTLE_MS } from './coordinator.ts';
 import {
   BEAT_MS,
@@ -159,6 +160,7 @@ export class HostMachine {
         this.declare(around.peers());
         break;
       case 'open':
+        assert(this.phase === 'watching', 'a host opens once, and not after it has begun to leave or stop');
         this.phase = 'running';
         this.peers.awaitAll(nowMs);
         this.listensSince = { ...this.listensSince, atMs: nowMs };
@@ -231,6 +233,7 @@ export class HostMachine {
         if (this.isOpen) this.report(around);
         break;
       case 'leave':
+        assert(this.phase !== 'stopped', 'a host that has stopped does not begin to leave');
         this.phase = 'leaving';
         this.leavesMs = nowMs;
         this.report(around);
@@ -298,6 +301,8 @@ export class HostMachine {
   }
 
   private beat(to: readonly string[], nowMs: number): void {
+    // A heartbeat makes the sender a candidate for coordinator.
+    assert(this.isOpen, 'a host sends no heartbeat before it opens');
     this.do({ type: 'beat', to, beat: this.detector.beat(nowMs) });
   }
 
@@ -440,6 +445,8 @@ export class HostMachine {
       this.do({ type: 'send report', to: view.via, report, hops: hops + 1, id });
       return 'passed on';
     }
+    assert(this.isOpen, 'a host does not coordinate before it opens');
+    assert(view.coordinator === this.node, 'a host that follows another coordinator answers no report');
     if (report.coordinator !== this.node || this.isStale(report.coordinatorMs, nowMs)) return undefined;
     const { isSettled } = coordinator;
     const reply = coordinator.renew(report, {
@@ -477,7 +484,12 @@ export class HostMachine {
   }
 
   private replied(reply: Reply | undefined, around: Around): void {
-    const { report, atMs } = this.asked!;
+    assert(
+      this.asked !== undefined && (this.reporting === 'asked' || this.reporting === 'must repeat'),
+      'each report of a host gets one reply',
+    );
+    const { report, atMs } = this.asked;
+    assert(report.number === this.reports, 'a host has one report in flight at a time');
     this.reporting = this.reporting === 'must repeat' ? 'repeats after moves' : 'idle';
     if (this.phase === 'stopped') return;
     const isInTime = reply !== undefined && around.nowMs < atMs + LEASE_MS;
@@ -491,6 +503,8 @@ export class HostMachine {
   }
 
   private apply(reply: Reply, report: Report, askedMs: number, nowMs: number): void {
+    assert(this.phase !== 'stopped', 'a host that has stopped takes no lease and no shard');
+    assert(nowMs < askedMs + LEASE_MS, 'a reply is not applied after the end of the lease that it gives');
     this.stopLapsed(nowMs);
     this.voter.answered(report.coordinator, reply, nowMs);
     const all = [...this.entities.values()];
@@ -511,6 +525,10 @@ export class HostMachine {
       const reported = report.entities[entity];
       // The entity was added since the report.
       if (reported === undefined) continue;
+      assert(
+        holdings.given.length >= reported.given.length,
+        'a host remembers an ended move until a report of it is answered',
+      );
       holdings.given = holdings.given.slice(reported.given.length);
       // The host may have been barred since its report. With an arbiter, its claims would fail anyway.
       const isKeptOut = holdings.claims === undefined && isBarred(holdings.standing);

@@ -3,6 +3,7 @@
  * is computed once, and again only when a report changes it. Otherwise each report would cost as much as all.
  */
 
+import { strict as assert } from 'node:assert';
 import { DECLARED_FORMAT, decodeVersion } from './code-version.ts';
 import { LOST_MS } from './failure-detector.ts';
 import { isBarred } from './holdings.ts';
@@ -79,7 +80,10 @@ export class Members {
 
   oldestPart(nowMs: number): Part | undefined {
     const { oldest } = this.summary;
-    return oldest && { id: oldest.report.part!.id, ageMs: nowMs - oldest.partStartMs };
+    if (oldest === undefined) return undefined;
+    const { part } = oldest.report;
+    assert(part !== undefined, 'the summary is computed again when a member reports another part');
+    return { id: part.id, ageMs: nowMs - oldest.partStartMs };
   }
 
   takers(entity: string): Takers {

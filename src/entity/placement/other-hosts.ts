@@ -2,6 +2,7 @@
  * What one host has watched in the rows of an arbiter: which other hosts live, and whose row it may delete.
  * All times are on this host's monotonic clock.
  */
+import { strict as assert } from 'node:assert';
 import { type HostRow, MIN_GRANT_MS } from '../../storage/arbiter.ts';
 import { BEAT_MS, LOST_MS, SILENT_MS } from './failure-detector.ts';
 
@@ -137,6 +138,11 @@ export class OtherHosts {
 
   expired(nowMs: number): Pick<HostRow, 'run' | 'number'>[] {
     const expired = this.all().filter((one) => expiryOf(one) <= nowMs);
+    for (const { row, sinceMs } of expired)
+      assert(
+        sinceMs + stillMsOf(row.leaseMs) <= nowMs,
+        'a row is deleted only after its number has stood still for longer than its lease',
+      );
     return expired.map(({ row: { run, number } }) => ({ run, number }));
   }
 

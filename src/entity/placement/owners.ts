@@ -1,5 +1,6 @@
 /** What a coordinator knows about the shards of one entity: their owners, their moves, and conflicts. */
 
+import { strict as assert } from 'node:assert';
 import { BEAT_MS } from './failure-detector.ts';
 import type { EntityReport } from './holdings.ts';
 
@@ -50,18 +51,20 @@ export class Owners {
     const granted: number[] = [];
     for (let shard = 0; granted.length < count && shard < this.list.length; shard += 1) {
       if (this.list[shard] !== undefined) continue;
+      assert(!this.disputed.has(shard), 'a shard is not free while a rival may still run it');
       this.own(shard, host);
       granted.push(shard);
     }
     return granted;
   }
 
-  /** The host runs nothing any more. */
+  /** Releases all shards of a host that runs nothing any more. */
   free(name: string): void {
     for (const [shard, owner] of this.list.entries()) {
       this.settle(shard, name);
       if (owner === name) this.release(shard);
     }
+    assert(!this.counts.has(name), 'a host that runs nothing owns no shard');
   }
 
   /**
@@ -127,14 +130,22 @@ export class Owners {
     return { hosts, owners: this.list.map((owner) => positions.get(owner) ?? -1) };
   }
 
-  /** The owner has lost the shard. It is not free if a host that should have given it up still runs it. */
+  /**
+   * Takes a shard from its owner. If a rival has lost a conflict over the shard and still runs it, that rival
+   * becomes the owner. Otherwise the shard is free.
+   */
   private release(shard: number): void {
     const [rival] = this.disputed.get(shard) ?? [];
+    assert(this.list[shard] !== undefined, 'only a shard with an owner can be released');
+    assert(this.list[shard] !== rival, 'a released shard does not return to the host that has lost it');
     this.own(shard, rival);
   }
 
   private own(shard: number, owner: string | undefined): void {
     const { list, counts } = this;
+    // The count of free shards may be missing: a report can name a shard beyond the list, if the name is a
+    // singleton on one host and an entity on another.
+    assert(list[shard] === undefined || counts.has(list[shard]), 'each owner has a count of its shards');
     const left = (counts.get(list[shard]) ?? 0) - 1;
     if (left > 0) counts.set(list[shard], left);
     else counts.delete(list[shard]);

@@ -19,15 +19,22 @@
  * that has dropped out of the roster; that all hosts have voted for a roster from the last arrival or later;
  * and that no other host of the roster holds the shard.
  *
- * **Why no two hosts run a shard.** Term T confirms it to host G, which has not ended or left, since such a
- * host takes no shards. G has not voted elsewhere since the last arrival, because only the report after an
- * answer is a vote. So no other term has closed the promises on which T relies: their rosters have G. (T's
- * own node would not do in place of G: it may report late, and it counts as ended before its drain is over.)
- * Now let host H have a lease. If H is in T's roster, T knows all that H holds: H has voted for T in the last
- * 10 s, and with that promise open, no other term confirms anything to H. If H is not, its lease is from
- * another term U, and some host has voted in both majorities. If it voted for U first, T has closed that
- * promise, so H is in the roster or has ended. If it voted for T first, U has counted it only because the
- * promise to T has H, which again puts H in T's roster.
+ * **Why no two hosts run a shard.** Suppose that term T confirms a shard to host G, while host H has a lease.
+ *
+ * 1. G has not ended or left, because such a host takes no shards. G has not voted elsewhere since the last
+ *    arrival, because only the report after an answer is a vote.
+ * 2. The promises on which T relies all have G in their rosters. By step 1, no other term has closed them.
+ *    (The argument needs G, and not T's own node. That node may report late, and it counts as ended before
+ *    its drain is over.)
+ * 3. If H is in T's roster, T knows all shards that H holds. H has voted for T in the last 10 s, and while
+ *    that promise is open, no other term confirms a shard to H.
+ * 4. H cannot be missing from T's roster. Its lease would be from another term U, so some host would have
+ *    voted in the majorities of both terms. If that host voted for U first, T has closed the promise to U, so
+ *    H is in T's roster or has ended. If it voted for T first, U has counted the vote only because the
+ *    promise to T has H, so H is in T's roster too.
+ *
+ * The assertions here, in `voter.ts` and in `holdings.ts` check the parts of this argument that one node can
+ * see. No report or answer may make one of them fail, because a failed assertion crashes the host.
  *
  * **A host that restarts forgets its promises.** So for 11 s it is `new`, and its votes do not count. That
  * ends earlier when a majority could confirm shards to it, or when all `members` have voted for it. It also
@@ -43,6 +50,7 @@
  * - while a host or the coordinator has release 0.1.0 or an earlier one, which makes no promises.
  */
 
+import { strict as assert } from 'node:assert';
 import { BEAT_MS, LEASE_MS, LOST_MS } from './failure-detector.ts';
 import { hasDroppedOut } from './members.ts';
 import type { Report, Roster, TermAnswer } from './reports.ts';
@@ -103,7 +111,7 @@ export class Term {
     this.node = node;
   }
 
-  /** Comes before the other methods, for each report. */
+  /** Updates the roster and the promises. Call this for each report, before the other methods. */
   receive(report: Report, nowMs: number): void {
     for (const [name, creation, ageMs] of report.vote?.ended ?? [])
       this.ended.set(runOf(name, creation), nowMs - ageMs);
@@ -112,14 +120,20 @@ export class Term {
       else if (hasDroppedOut(arrivedMs, nowMs)) this.dropped = this.remove(name);
     for (const [run, atMs] of this.ended) if (nowMs - atMs > LOST_MS) this.ended.delete(run);
     if (!this.isOver(report, nowMs)) this.record(report, nowMs);
-    // With its old entry, `answer` would repeat what was meant for an earlier report.
+    // Remove the old entry of this run, or `answer` would repeat the answer to an earlier report.
     else if (this.entries.get(report.host)?.report.creation === report.creation) this.remove(report.host);
     this.closePromises(nowMs);
+    const recorded = this.entries.get(report.host)?.report;
+    assert(
+      recorded === report || recorded?.creation !== report.creation,
+      'the roster keeps no earlier report of the run that has just reported',
+    );
   }
 
   /**
-   * A later report shows that the host runs after all, unless it has left and is about to stop. A coordinator
-   * that has left goes on until its drain ends, and no vote would count without it.
+   * Whether the run that sent this report has ended. A report that arrives after the supposed end shows that
+   * the host still runs, unless the host is leaving. The coordinator's own run is never over: it coordinates
+   * until its drain ends, and no vote counts for a roster without the coordinator.
    */
   private isOver({ host, creation, isLeaving }: Report, arrivedMs: number): boolean {
     const endedMs = this.ended.get(runOf(host, creation));
@@ -128,6 +142,7 @@ export class Term {
 
   /** Returns the number of the new roster. */
   private remove(name: string): number {
+    assert(this.entries.has(name), 'only a host of the roster can be removed from it');
     this.entries.delete(name);
     this.number += 1;
     return this.number;
@@ -142,6 +157,7 @@ export class Term {
       this.lastArrival = this.number;
     }
     const joined = isKnown ? before.joined : this.number;
+    assert(joined <= this.lastArrival, 'each host has joined the roster by the last arrival');
     // A host of an earlier release, or without such entities, supports the coordinator that it hears.
     const { number, atMs } =
       vote === undefined
@@ -184,14 +200,22 @@ export class Term {
 
   /** The promises to other terms that are not closed. */
   private openPromises(entry: Entry): Roster[] {
-    return this.promisesOf(entry).filter((promise) => !this.promises.get(keyOf(promise))!.isClosed);
+    return this.promisesOf(entry).filter((promise) => {
+      const known = this.promises.get(keyOf(promise));
+      assert(known !== undefined, 'a term tracks each promise that a host of its roster has made');
+      return !known.isClosed;
+    });
   }
 
-  /** For the answer to the host's report. */
+  /** Returns the rights for the answer to the host's report, and notes what it lacks for `due`. */
   rights(host: string, entity: string, nowMs: number): Rights {
     const entry = this.entries.get(host);
     if (entry === undefined) return { leaseMs: 0, mayGain: false };
     const rights = this.rightsOf(entry, entity, nowMs);
+    assert(
+      !rights.mayGain || rights.leaseMs > BEAT_MS,
+      'a host that may gain shards has a lease to run them',
+    );
     if (!rights.mayGain) entry.lacks.set(entity, rights.leaseMs > BEAT_MS ? 'right to gain' : 'lease');
     return rights;
   }
@@ -200,8 +224,10 @@ export class Term {
     const members = entry.report.entities[entity]!.members!;
     const votes = this.votesFor(entry, entity, members, nowMs);
     const clearVotes = votes.filter((one) => this.isClear(one));
+    const leaseMs = leaseBy(votes, members, nowMs);
+    assert(leaseMs === 0 || votes.length > members >> 1, 'a lease needs the votes of a majority');
     return {
-      leaseMs: leaseBy(votes, members, nowMs),
+      leaseMs,
       mayGain:
         this.isClear(entry) &&
         // The promise of an older vote may be closed or over, so its host may have gained shards elsewhere.
@@ -235,9 +261,19 @@ export class Term {
     return entry.number >= this.dropped && this.openPromises(entry).length === 0;
   }
 
-  /** Confirms the shards that a host awaits or gets now, except those that another host holds. */
+  /**
+   * Confirms the shards that a host awaits or gets now, except those that another host holds. Call this only
+   * if `rights` has just returned `mayGain`.
+   */
   confirm(host: string, entity: string, granted: readonly number[]): void {
-    const entry = this.entries.get(host)!;
+    const entry = this.entries.get(host);
+    assert(entry !== undefined, 'only a host of the roster gains shards');
+    assert(entry.number >= this.lastArrival, 'a host that gains shards has voted since the last arrival');
+    assert(entry.number >= this.dropped, 'a host that gains shards supports no host that has dropped out');
+    assert(
+      this.openPromises(entry).length === 0,
+      'a host that gains shards has no open promise to another term',
+    );
     const wanted = [...(entry.report.entities[entity]!.quorum?.awaited ?? []), ...granted];
     const shards = this.unheld(entry, entity, wanted);
     entry.confirmed.set(entity, shards);
@@ -286,7 +322,9 @@ export class Term {
           if (what === 'lease') return leaseMs > BEAT_MS;
           if (what === 'right to gain' || !mayGain) return mayGain;
           const awaited = entry.report.entities[entity]!.quorum?.awaited ?? [];
-          return this.unheld(entry, entity, awaited).length > entry.confirmed.get(entity)!.length;
+          const confirmed = entry.confirmed.get(entity);
+          assert(confirmed !== undefined, 'a host lacks shards only after a confirmation has left some out');
+          return this.unheld(entry, entity, awaited).length > confirmed.length;
         });
       if (entry.isAsked) due.push(name);
     }

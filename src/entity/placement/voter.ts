@@ -3,9 +3,15 @@
  * shards it holds. `term.ts` tells the protocol.
  */
 
+import { strict as assert } from 'node:assert';
 import { LEASE_MS, LOST_MS } from './failure-detector.ts';
 import type { Holdings, Seat } from './holdings.ts';
 import type { Reply, Roster, Vote } from './reports.ts';
+
+function assertNoGap({ leaseMs }: Holdings, { members, held }: Seat, nowMs: number): void {
+  const hasGap = members !== 1 && nowMs >= leaseMs;
+  assert(!hasGap || held.size === 0, 'a host holds no shard after a gap in its lease');
+}
 
 export class Voter {
   private readonly entities: ReadonlyMap<string, Holdings>;
@@ -57,11 +63,16 @@ export class Voter {
     });
   }
 
-  /** Comes before the holdings are reported. Returns undefined if no entity needs a quorum. */
+  /**
+   * Returns the vote for the next report, or undefined if no entity needs a quorum. Call this after `lapse`
+   * and before `Holdings.report`, because it also stops holding the shards that the host has given away.
+   */
   vote(coordinator: string, nowMs: number): Vote | undefined {
     const seats = this.seats();
     if (seats.length === 0) return undefined;
     for (const [, holdings, seat] of seats) {
+      assertNoGap(holdings, seat, nowMs);
+      assert(seat.held.size === 0 || seat.tenure !== 'new', 'a host that holds shards is no longer new');
       for (const shard of seat.held) if (!holdings.has(shard)) seat.held.delete(shard);
       if (nowMs - seat.firstLeaseMs > LOST_MS) seat.tenure = 'veteran';
       else if (nowMs - this.startMs > LOST_MS) seat.tenure = 'admitted';
@@ -69,6 +80,7 @@ export class Voter {
     const { promises, ended } = this;
     for (const [term, { castMs }] of promises) if (nowMs - castMs > LOST_MS) promises.delete(term);
     for (const [name, { atMs }] of ended) if (nowMs - atMs > LOST_MS) ended.delete(name);
+    assert(!this.mayVote || this.last !== undefined, 'only the answer of a term allows a vote');
     const last = this.mayVote && this.last?.coordinator === coordinator ? this.last : undefined;
     this.mayVote = false;
     const earlier = [...promises.values()].filter(({ roster }) => roster.term !== last?.roster.term);
@@ -85,14 +97,19 @@ export class Voter {
     };
   }
 
-  /** Comes before the host applies the rest of the answer. */
+  /**
+   * Records the roster and the confirmed shards of an answer. Call this after `lapse`, and before the answer
+   * extends the lease, because the new lease would hide a gap.
+   */
   answered(coordinator: string, { quorum, leases, take }: Reply, nowMs: number): void {
     if (quorum !== undefined) {
       const { term, number, hosts = this.last?.roster.hosts ?? {}, atMs } = quorum;
       this.last = { coordinator, roster: { term, number, hosts }, atMs, arrivedMs: nowMs };
       this.mayVote = true;
     }
-    for (const [entity, { owned }, seat] of this.seats()) {
+    for (const [entity, holdings, seat] of this.seats()) {
+      assertNoGap(holdings, seat, nowMs);
+      const { owned } = holdings;
       if (leases[entity] === undefined) continue;
       seat.firstLeaseMs = Math.min(seat.firstLeaseMs, nowMs);
       // A coordinator of an earlier release confirms nothing, so its proposal counts.
