@@ -52,7 +52,7 @@ export interface LogRecord {
   /** What your code has thrown, if the line is about an `Error`. The message already has its text. */
   readonly error?: Error;
   /**
-   * Each line at `warn` or `error` has a stable code, such as `TASK_STUCK`. The page "Warnings" explains it.
+   * Each warning and error of Beamish has a stable code, such as `TASK_STUCK`. See the page "Warnings".
    */
   readonly code?: string;
   /** The key that a warning is about, with its entity, such as `order/42`. */
@@ -250,6 +250,8 @@ export class Logger {
     if (level === 'debug') this.debug(area, message);
     else this.#write(level, area, message, undefined, ofWarning);
   }
+
+  // The next four methods are for users' discovery strategies, whose lines have no code. Use `report()`.
 
   warn(area: LogArea, message: string, thrown?: unknown): void {
     this.#write('warn', area, message, thrown);

@@ -245,9 +245,6 @@ export class HostedEntity implements KeyHost {
     return storage === undefined ? 'no storage' : (storage.place ?? 'a storage');
   }
 
-  readonly logError = (text: string, thrown?: unknown): void =>
-    this.#links.system.logger.error('process', text, thrown);
-
   get search(): KeyHost['search'] {
     return this.#links.search;
   }

@@ -26,8 +26,6 @@ export interface StateOwner {
   /** Hosts that cannot read the states that this host has saved. */
   readonly hostsWithOtherStorage: ReadonlySet<string>;
   readonly shardOf: (key: string) => number;
-  /** Logs an error of the user's code. */
-  readonly logError: (text: string, thrown?: unknown) => void;
   /** Called for each use of `self.sendAfter()`. */
   usesTimer(): void;
   /** Called when a key may write this format, so that its shard moves only to hosts that read it. */

@@ -217,11 +217,6 @@ export const KEY_WARNINGS = {
    * it. Otherwise, return the defaults of the new fields.
    */
   UPGRADE_DROPS_FIELDS: ['warn', 'process', 'hour'],
-  /**
-   * A key had two states, for example after a network partition. The option `merge` has thrown or has
-   * returned no valid state, so one of the two is lost. Fix `merge`, and check the data of that key.
-   */
-  MERGE_FAILED: ['error', 'process', 'always'],
 
   // ---- Writes ----
 

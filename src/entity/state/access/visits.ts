@@ -225,7 +225,8 @@ export class Visits {
   /** Called when a handler that has not used `self.state` begins to await. */
   awaitsUnread(): void {
     const { handlers, transaction } = this.#owner;
-    if (handlers.running!.kind !== undefined || !(this.#hasSetupRead || this.#isWatched)) return;
+    const { kind = 'call' } = handlers.running!;
+    if (kind !== 'call' || !(this.#hasSetupRead || this.#isWatched)) return;
     // A change until now is the handler's own. For a large state, a needless warning is the lesser cost.
     this.#awaitsUnread = transaction.shadow.bytes > QUICK_BYTES || !transaction.isDirty();
   }
