@@ -122,3 +122,18 @@ describe('a host that stands by', () => {
 
   it('gets shards from a host that leaves', () => expect(given({ isLeaving: true })).toEqual([6, 6]));
 });
+
+it('a shard that was given to a host that has died meanwhile gets a new owner', () => {
+  const around = { nowMs: 100_000, heard: [A, B], lostAtMs: -LOST_MS, mayGrow: false };
+  const room = { shards: 1, version: 1, owned: [], giving: [], given: [] };
+  const coordinator = new Coordinator('id', 0);
+  coordinator.renew(report(A, 1), around);
+  coordinator.renew(report(B, 1, { entities: { room } }), around);
+  coordinator.forget(B, around.nowMs);
+  const taken = [2, 3, 4, 5, 6].flatMap((number) => {
+    const entities = { room: number === 2 ? { ...room, given: [[0, B]] } : room };
+    const later = { ...around, nowMs: around.nowMs + number * 1_000, heard: [A] };
+    return coordinator.renew(report(A, number, { entities }), later)!.take.room;
+  });
+  expect(taken).toContain(0);
+});

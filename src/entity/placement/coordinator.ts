@@ -161,7 +161,8 @@ export class Coordinator {
     const isLost = (owner: string): boolean => nowMs - this.members.byName.get(owner)!.atMs > HEARD_MS;
     const keeps = (owner: string, hasRivals: boolean): boolean =>
       this.keeps(host, owner) || (hasRivals && !isExpired && isLost(owner));
-    const lost = this.entities.get(entity)!.claim(host, reported, nowMs, keeps);
+    const isMember = (name: string): boolean => this.members.byName.has(name);
+    const lost = this.entities.get(entity)!.claim(host, reported, nowMs, keeps, isMember);
     for (const [shard, to] of lost) give.push({ entity, shard, to, isConflict: true });
   }
 

@@ -71,6 +71,7 @@ export class Owners {
    * Records which shards a host owns. If another host owns the same shard, one of the two must give it up.
    *
    * @param keeps - whether `host` wins against that owner. `hasRivals`: a third host runs the shard too
+   * @param isMember - a host that has died since it was given a shard must not become its owner
    * @returns the shards that `host` must give up, each with its owner
    */
   claim(
@@ -78,6 +79,7 @@ export class Owners {
     { shards, owned, giving, given }: EntityReport,
     nowMs: number,
     keeps: (owner: string, hasRivals: boolean) => boolean,
+    isMember: (name: string) => boolean,
   ): [shard: number, owner: string][] {
     const { list, moving, expected, disputed } = this;
     const isAtRest = giving.length + given.length + moving.size + expected.size + disputed.size === 0;
@@ -86,7 +88,7 @@ export class Owners {
       return [];
     for (const [shard, to] of given) {
       moving.delete(shard);
-      if (list[shard] !== host) continue;
+      if (list[shard] !== host || !isMember(to)) continue;
       this.own(shard, to);
       expected.set(shard, nowMs + 3 * BEAT_MS);
     }
