@@ -146,6 +146,6 @@ it('the log says when a removal drops the run that waits to replace another', as
   for (let sent = 0; sent < 3; sent += 1) await cluster.run(mail.send());
   await cluster.advance(5_000);
   expect(String(cluster.timeline).match(/drops \d.*/g)).toEqual([
-    'drops 1 queued run: each was cancelled by self.remove()',
+    'drops 1 queued run: each was cancelled by self.remove() [QUEUED_RUNS_DROPPED]',
   ]);
 });

@@ -302,15 +302,15 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a cancellation hides the result of a call that has committed',
     CHILD_MESSAGES,
-    '(receipt?.call && outcomeIn(receipt)) || none',
-    'none',
+    'answer ?? refusal',
+    'refusal',
     5,
   ),
   mutant(
     'a repeated cancellation is a ReplyError in the parent',
     CHILD_MESSAGES,
-    '(receipt?.call && outcomeIn',
-    '(receipt && outcomeIn',
+    'receipt?.call ? outcomeIn',
+    'receipt ? outcomeIn',
     'a cancellation that reaches a receiver twice is still a TaskCancelledError in the parent',
   ),
   mutant(

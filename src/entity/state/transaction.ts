@@ -11,7 +11,7 @@ import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shad
 
 /** What a key stores beside its state, such as its feeds, rows, alarms or tasks. */
 export interface Part {
-  /** It commits after the parts with a lower rank, which may so use it there. @default 0 */
+  /** Lower ranks commit first, and may change parts of a higher rank while they commit. @default 0 */
   readonly rank?: number;
   /** Whether a handler has asked for a change since the last commit point. */
   readonly hasChanges: boolean;
@@ -57,15 +57,18 @@ export class Transaction {
   commits = 0;
   /** Whether the parts commit. The conditions of tasks run then. */
   isCommitting = false;
-  /** Counts the calls of `keep`. */
+  /** Counts the calls of `keep`, so that code can tell whether its removal was taken back meanwhile. */
   keeps = 0;
   readonly #gate: Gate;
   readonly #owner: TransactionOwner;
   #parts: readonly Part[] = [];
   #shadow = EMPTY;
   /**
-   * A site: there, the handler has saved or set an alarm since `self.remove()`. Only alarms and tasks are
-   * gone.
+   * What has become of `self.remove()` since the last commit point:
+   * - undefined: it was not called.
+   * - `wanted`: the next commit point removes the key.
+   * - a `Site`: that line of code has taken the removal back, by a save or an alarm. The key stays, but its
+   *   earlier alarms and tasks end.
    */
   #removal: 'wanted' | Site | undefined;
   /** Whether the next commit point has a change that no comparison finds. */
@@ -173,7 +176,8 @@ export class Transaction {
     this.#mustWrite = false;
     this.isCommitting = true;
     try {
-      // A part may add one of a higher rank.
+      // A part may add another while it commits, but only one of a higher rank, which this loop still
+      // reaches.
       for (let at = 0; at < this.#parts.length; at += 1) if (this.#parts[at]!.commit()) hasChanged = true;
     } finally {
       this.isCommitting = false;
@@ -208,6 +212,7 @@ export class Transaction {
   undo(): void {
     if (this.isDirty()) {
       this.value = restore(this.#shadow) as object;
+      // `restore` may create new objects, and a shadow compares objects by identity.
       this.#shadow = capture(this.value, this.#shadow, 'self.state');
     }
     for (const part of this.#parts) part.undo();

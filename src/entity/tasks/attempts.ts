@@ -69,6 +69,7 @@ export class Attempts {
   prepare(index: number, plan: AttemptPlan): void {
     const [run, { parts, wake }] = [this.#run, this.#owner];
     const step = run.steps[index]!;
+    const wasRunning = phaseOf(step) === 'running';
     const attempt = new Attempt(parts.life.process, run.context, plan, () => {
       this.#ended.add(index);
       wake();
@@ -84,7 +85,7 @@ export class Attempts {
       run.changeStep(index, { type: 'call', to: plan.to, nowMs: parts.nowMs });
     } else if (phaseOf(step) === 'scheduled') run.changeStep(index, { type: 'attempt' });
     const { lostWrites } = this.#task;
-    if (isSuspect(lostWrites) && index < lostWrites.steps && phaseOf(step) === 'running') {
+    if (isSuspect(lostWrites) && index < lostWrites.steps && wasRunning) {
       // Earlier processes have run this step and could not write. See `failed-writes.ts`.
       attempt.outcome = { error: new Error(NOT_STORED, { cause: lostWrites.error }), kind: 'lost' };
       this.#ended.add(index);

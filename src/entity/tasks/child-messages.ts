@@ -41,7 +41,9 @@ async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise
   const asker = { parent, ticket: callId };
   const isOutcome = ({ method, args: [, run, index] }: StoredSend): boolean =>
     method === CHILD_ENDED && run === parent.run && index === parent.index;
-  if (parts.callers.find(callId) !== undefined || parts.outbox.hurry(isOutcome, asker)) return;
+  if (parts.callers.find(callId) !== undefined) return;
+  // If the outcome is still in the outbox, it is sent again now. The parent is told if that fails.
+  if (parts.outbox.hurry(isOutcome, asker)) return;
   const child = (await parts.receiptOf(callId)) === undefined ? 'unknown' : 'ended';
   sendLoss(parts.outbox, asker, { child });
 }
@@ -58,13 +60,15 @@ async function onCancelChild(parts: Parts, callId: string, parent: Parent | null
   // The child has ended, and its outcome is in the outbox, has arrived, or is lost.
   if (receipt?.value === HAS_RUN && receipt.outcome === 'begun')
     return parent === null ? undefined : await onAskChild(parts, callId, parent);
-  const none = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
+  const refusal = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
   if (receipt === undefined)
-    parts.write({ id: callId, untilMs, call: '', outcome: 'error', value: none.value });
+    parts.write({ id: callId, untilMs, call: '', outcome: 'error', value: refusal.value });
   // If a plain method has answered, the parent gets that answer. A receipt without `call` is the refusal
   // above, from an earlier copy of this message.
-  if (parent !== null) callers.tell(parent, (receipt?.call && outcomeIn(receipt)) || none);
+  if (parent === null) return;
+  const answer = receipt?.call ? outcomeIn(receipt) : undefined;
+  callers.tell(parent, answer ?? refusal);
 }
 
 // ---- At the parent's key ----
@@ -74,6 +78,7 @@ function onChildEnded(parts: Parts, name: string, runId: string, index: number, 
   const run = task?.run;
   const isAwaited = run?.head.run === runId && run.open.has(index) && mayHaveChild(run.steps[index]!);
   if (isAwaited) takeOutcome(task!, index, outcome);
+  // No step awaits it. But a newer process of this key may have the run, so the answer waits for a write.
   else parts.callers.confirmUnknown();
 }
 

@@ -95,7 +95,7 @@ export function firstHead(name: string, { trace, ...run }: QueuedRun, nowMs: num
 export function nextHead(head: Head, event: RunEvent): Head {
   if (!RUN_EVENTS[event.type].includes(head.status))
     assert.fail(
-      `a run got the event "${event.type}" in the phase "${head.status}". This is a bug of Beamish`,
+      `a run of "${head.name}" got the event "${event.type}" in the phase "${head.status}". This is a bug of Beamish`,
     );
   switch (event.type) {
     case 'run':

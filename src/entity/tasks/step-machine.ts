@@ -5,15 +5,15 @@
  * | Phase | The step | What comes next |
  * |---|---|---|
  * | waiting | is a `sleep` or an `until`, or for a moment an `update` | `ended` |
- * | running | may have an attempt under way, which the next process repeats after a crash | any phase but `waiting` and `child lost` |
+ * | running | may have an attempt under way, which the next process repeats after a crash. Or it is a `call` that waits for its run's cancellation | any phase but `waiting` and `child lost` |
  * | scheduled | has no attempt under way. The next one is due at `dueMs` | `running`, `awaiting permit`, `awaiting child`, `ended` |
- * | awaiting permit | is in the queue of its limiter, and asks again at `asksMs` | `scheduled` or `running`, as before the request; `ended` |
+ * | awaiting permit | is in the queue of its limiter, and asks again at `asksMs` | `scheduled`; `running` if an earlier attempt was interrupted; `ended` |
  * | awaiting child | is a `call` whose receiver will send an outcome, or confirm a cancellation | `child lost`, `running`, `ended` |
  * | child lost | will never get that outcome, so its run is stuck | `awaiting child`, `scheduled`, `running`, `ended` |
  * | ended | has its result, and never changes again | |
  *
  * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the fields that
- * earlier releases read and write too.
+ * earlier releases read and write too. `StepRecord` explains each field.
  */
 import { strict as assert } from 'node:assert';
 import type { StepEnd, StepKind, StepRecord } from '../../storage/stored-tasks.ts';
@@ -116,7 +116,9 @@ const ASKS_AGAIN_MS = 3_600_000;
 export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
   const phase = phaseOf(step);
   if (!STEP_EVENTS[event.type].includes(phase))
-    assert.fail(`a step got the event "${event.type}" in the phase "${phase}". This is a bug of Beamish`);
+    assert.fail(
+      `the step "${step.name}" got the event "${event.type}" in the phase "${phase}". This is a bug of Beamish`,
+    );
   switch (event.type) {
     case 'attempt':
       assert(step.kind === 'step', 'the attempt of a call must record its receiver');
@@ -178,7 +180,8 @@ function withRequest(step: StepRecord, limiter: string, nowMs: number): StepReco
   const isRepeat = isQueuedAt(step, limiter);
   const permits = (step.permits ?? 0) + Number(!isRepeat);
   const asksMs = nowMs + Math.max(ASKS_AGAIN_MS, isRepeat ? nowMs - (step.dueMs ?? step.beganMs) : 0);
-  // Before its first permit, a step has surely not run. `dueMs` tells that to `mayBeInterrupted`.
+  // Before its first permit, a step has surely not run. `dueMs` tells that to `mayBeInterrupted`. It is only
+  // a default: a `dueMs` that the step already has stays.
   const notRun = permits === 1 && { dueMs: nowMs };
   return { ...notRun, ...without(step, 'asksMs'), limiter, permits, asksMs };
 }

@@ -79,6 +79,8 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
   } catch (cause) {
     return withoutOutcome({ text: 'its caller cannot get what the body has returned', cause });
   }
+  // Earlier processes could not write. A probe is a write without the outcome: if the storage takes that, the
+  // outcome was the cause. See `failed-writes.ts`.
   const { lostWrites } = task;
   if (outcome.value === undefined || !isSuspect(lostWrites)) return { type: 'finish', body, outcome };
   if (lostWrites.probedRun !== run.head.run) return { type: 'probe' };
@@ -96,6 +98,7 @@ function outcomeOf(task: Task, { error, value }: NonNullable<Body['end']>): RunO
   if (task.run!.head.caller === undefined) return { outcome: 'value' };
   if (error === undefined) return returned(value) as RunOutcome;
   if (error instanceof ReplyError) return refused(error) as RunOutcome;
+  // Any error but these two and a cancellation has already made the run stuck.
   if (!(error instanceof StepFailedError)) return cancelledOutcome(task);
   // The text may have details of the server. A `methodError` hides its text from browsers.
   const parts = partsOfReply(methodError(error.message, undefined));
@@ -122,6 +125,7 @@ function recordNewSteps(task: Task, body: Body): void {
   for (const { step, result } of body.begun.splice(0)) {
     const plan = body.waits.get(step.index)?.plan;
     run.addStep(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
+    // Releases before format 6 know no calls, so they must not open this key.
     if (step.kind === 'call') task.useFormat6();
     logTimestamp(task.owner, run, step);
     task.tell('began', step.name);

@@ -41,6 +41,6 @@ CREATE TABLE ${schema}.index_terms (
   id bytea,
   PRIMARY KEY (term, prefix, id) INCLUDE (shard, times)
 );
-IF to_regprocedure($$${oldWrite(schema)}$$) IS NOT NULL THEN
+IF 1 <> ALL (applied) AND to_regprocedure($$${oldWrite(schema)}$$) IS NOT NULL THEN
   DROP FUNCTION ${oldWrite(schema)};
 END IF;`;

@@ -25,7 +25,7 @@ export interface Blame {
 export interface Candidate {
   readonly origin: Blame;
   readonly deaths: number;
-  /** Undefined if it is no suspect. */
+  /** The queue in which a suspect waits. At `LAST_RANK` it runs alone. Undefined if it is no suspect. */
   readonly rank: number | undefined;
   admit(): void;
 }
@@ -57,7 +57,7 @@ class Turns {
     return this.#suspects.holdsOthers;
   }
 
-  /** Returns whether the work may begin at once. Otherwise its `admit` is called later. */
+  /** Returns true if the work may begin at once. Otherwise it gets `admit`, perhaps before this returns. */
   arrive(work: Candidate): boolean {
     this.#step({ type: 'arrived', work, rank: work.rank });
     return work.rank === undefined && !this.holdsOthers;
@@ -140,8 +140,9 @@ export class DeathWatch {
   }
 
   /**
-   * Returns the stored marks that a new process keeps. Those of live peers may become deaths, but they never
-   * make work stuck.
+   * Returns the stored marks that a new process keeps. A mark names a start of a node that has begun the
+   * work, and has not cleared it. Marks of live peers may still become deaths. They fill the list only to one
+   * below `FATAL_DEATHS`, so they never make work stuck.
    */
   loaded(marks: readonly string[]): string[] {
     const deaths = this.deathsAmong(marks);
@@ -170,11 +171,11 @@ export class DeathWatch {
   /** Runs the code of a step or an alarm. */
   run<T>(origin: Blame, code: () => T): T {
     if (this.#endings === undefined) return code();
-    this.#stopListening ??= this.#endings.listen(this.#blame);
+    this.#stopListening ??= this.#endings.listen(this.#onUncaught);
     return origins.run(origin, code);
   }
 
-  readonly #blame = (what: string): void => {
+  readonly #onUncaught = (what: string): void => {
     const origin = origins.getStore();
     if (origin?.watch !== this || origin.isGuilty) return;
     origin.isGuilty = true;

@@ -11,6 +11,10 @@
  * While the function of a handler is on the stack, all code but a step is the handler's. During a turn of a
  * task, all code but the turn is independent. The body of a task must not use `self` at all. `commits.ts` has
  * `self.commit()`, and `visits.ts` finds the changes of the state that no handler has made.
+ *
+ * A *visit* is a time in which code that is no handler holds `self.state`. A handler is *unread* while it
+ * awaits and has not used `self.state` yet. Both end with a comparison, which must come before the handler's
+ * own changes, so that a difference can only be the other code's.
  */
 import type { AlarmTime } from '../../key/alarms.ts';
 import { currentOrigin } from '../../key/origins.ts';
@@ -31,6 +35,9 @@ const USE_STEP = 'Write await step(name, () => …)';
 const OWN_COMMIT_CURES =
   'If that is meant, let the handler call self.save() first. If this self.commit() is independent of the handler, as in a listener, wrap that listener in AsyncResource.bind() in the setup';
 
+/**
+ * For a refused use whose result or effect the body would rely on. Its task is stuck, so it must not go on.
+ */
 const never = (): Promise<never> => new Promise(() => {});
 
 export class Access implements HandlerWatcher, IndependentParts {
@@ -71,6 +78,7 @@ export class Access implements HandlerWatcher, IndependentParts {
   #rules(): Rules {
     const { phase, origin, running } = this.owner.handlers;
     if (origin?.isCurrent) {
+      // The handler goes on after an `await`, so a visit of other code ends here.
       if (phase === 'awaiting') this.#visits?.close();
       return this.handler;
     }
