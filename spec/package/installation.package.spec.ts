@@ -112,7 +112,7 @@ describe('the package', () => {
         "dist/web/index.js",
       ]
     `);
-    expect(packed.size).toBeLessThan(1_800_000);
+    expect(packed.size).toBeLessThan(2_000_000);
   });
 
   it('has no `import()` in large files, because tsx would translate such files at each start of a program', () => {

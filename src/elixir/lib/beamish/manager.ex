@@ -191,7 +191,8 @@ defmodule Beamish.Manager do
   defp used?(%{worker: nil}), do: false
   defp used?(%{worker: {_, _, running}}), do: Worker.used?(running)
 
-  defp log(state, text), do: Logger.error("#{inspect(state.pool.name)}: a Node.js process #{text} [ELIXIR_WORKER_FAILED]")
+  defp log(state, text),
+    do: Logger.error("#{inspect(state.pool.name)}: a Node.js process #{text} [ELIXIR_WORKER_FAILED]")
 
   defp why({:shutdown, reason}), do: Worker.describe(reason)
   defp why(reason), do: Worker.describe(reason)
@@ -293,7 +294,11 @@ defmodule Beamish.Manager do
       {{:value, {ref, caller, monitor, _}}, queue} = :queue.out_r(state.queue)
       if monitor, do: Process.demonitor(monitor, [:flush])
       error = if hopeless?, do: no_process(state), else: full(pool)
-      if caller, do: send(ref, {ref, :refused, error}), else: Logger.error("#{Exception.message(error)} [ELIXIR_CAST_DROPPED]")
+
+      if caller,
+        do: send(ref, {ref, :refused, error}),
+        else: Logger.error("#{Exception.message(error)} [ELIXIR_CAST_DROPPED]")
+
       :atomics.put(pool.waiting, 1, count - 1)
       refuse(%{state | queue: queue})
     else

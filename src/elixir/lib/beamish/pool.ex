@@ -121,7 +121,10 @@ defmodule Beamish.Pool do
     # This is only a warning, because a build tool that the application starts may create the folder later. But if the folder `priv` is new
     # too, Mix finds it only after another start.
     if not File.dir?(dir),
-      do: Logger.warning("Beamish: there is no folder #{dir} yet. Make it and start again, or change the option :path [ELIXIR_FOLDER_MISSING]")
+      do:
+        Logger.warning(
+          "Beamish: there is no folder #{dir} yet. Make it and start again, or change the option :path [ELIXIR_FOLDER_MISSING]"
+        )
 
     dir
   end

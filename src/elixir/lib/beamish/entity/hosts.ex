@@ -34,9 +34,16 @@ defmodule Beamish.Entity.Hosts do
 
     apart(fn ->
       case with_host(address, &send(&1, keyed)) do
-        {:ok, _} -> :ok
-        {:badarg, why} -> Logger.warning("Beamish.Entity has dropped a message: #{why} [ELIXIR_MESSAGE_INVALID]")
-        _ -> Logger.warning("Beamish.Entity has dropped a message: no connected node says that it hosts #{entity} [ELIXIR_MESSAGE_WITHOUT_HOST]")
+        {:ok, _} ->
+          :ok
+
+        {:badarg, why} ->
+          Logger.warning("Beamish.Entity has dropped a message: #{why} [ELIXIR_MESSAGE_INVALID]")
+
+        _ ->
+          Logger.warning(
+            "Beamish.Entity has dropped a message: no connected node says that it hosts #{entity} [ELIXIR_MESSAGE_WITHOUT_HOST]"
+          )
       end
 
       self()
