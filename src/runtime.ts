@@ -698,7 +698,13 @@ export class Runtime {
    * @param drainMs - how long the processes may take to finish their work before they are stopped
    */
   stop(drainMs = 0): Promise<void> {
-    this.#stopped ??= this.#stop(drainMs);
+    if (this.#stopped !== undefined) return this.#stopped;
+    // `#stop` calls listeners before its first `await`, and one of them may call `stop` again.
+    let follow!: (stopping: Promise<void>) => void;
+    this.#stopped = new Promise((resolve) => {
+      follow = resolve;
+    });
+    follow(this.#stop(drainMs));
     return this.#stopped;
   }
 

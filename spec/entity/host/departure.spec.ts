@@ -1,6 +1,8 @@
+import { AssertionError } from 'node:assert';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Outbound } from '../../../src/cluster/outbound.ts';
 import { ENTITIES } from '../../../src/entity/host/protocol.ts';
+import { HostMachine } from '../../../src/entity/placement/host-machine.ts';
 import { actor, at, entity, hosts } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
@@ -40,7 +42,48 @@ describe('a drain', () => {
     expect(warnings).toEqual([expect.stringContaining(`waited for ${PEER},`)]);
   });
 
+  it('moves its keys even if a listener calls stop() when the node leaves its groups', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const Counter = entity('counter', (self, _key, saved = 0) => {
+      let count = saved;
+      self.onSave(() => count);
+      return { add: () => ++count };
+    });
+    const options = { entities: [Counter], discovery: hosts([HOST, PEER]) };
+    const [host, peer] = [await cluster.start(HOST, options), await cluster.start(PEER, options)];
+    await cluster.advance(5_000);
+    const addAll = () => Promise.all([...'abcdefgh'].map((key) => peer.client(Counter(key)).add()));
+    await cluster.run(addAll());
+    host.groups.join('room', host.spawn(actor('member', () => ({}))));
+    let again: Promise<void> | undefined;
+    host.groups.on('leave', () => {
+      again = host.stop();
+    });
+    await cluster.run(host.stop({ drain: 20_000 }));
+    await again;
+    expect([again !== undefined, await cluster.run(addAll())]).toEqual([true, Array(8).fill(2)]);
+  });
+
   it('warns of nothing if all nodes answer', async () => {
     expect(await warningsOfDrain(() => {})).toEqual([]);
   });
+});
+
+it("a failed assertion of a host is an uncaught error, even if a peer's message has caused it", async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const options = { entities: [Plain], discovery: hosts([HOST, PEER]) };
+  await cluster.start(HOST, options);
+  await cluster.start(PEER, options);
+  await cluster.advance(5_000);
+  const { step } = HostMachine.prototype;
+  const broken = vi.spyOn(HostMachine.prototype, 'step').mockImplementation(function (
+    this: HostMachine,
+    ...args
+  ) {
+    if (args[0].type !== 'beat') return step.apply(this, args);
+    broken.mockRestore();
+    throw new AssertionError({ message: 'two hosts hold a shard' });
+  });
+  onTestFinished(() => broken.mockRestore());
+  await expect(cluster.advance(5_000)).rejects.toThrow('two hosts hold a shard');
 });

@@ -2,6 +2,7 @@
  * What all parts of a host share: its machines, its entities, the table of owners, and its peers. A part
  * tells the machines what has happened with `step`. Their actions go to `index.ts`, which knows all parts.
  */
+import { AssertionError } from 'node:assert';
 import { type Clock, upkeepOf } from '../../platform/clock.ts';
 import type { Endings, Host as Machine } from '../../platform/index.ts';
 import type { ProcessSystem } from '../../process/index.ts';
@@ -128,7 +129,22 @@ export class HostCore implements Host {
   }
 
   step(event: HostEvent): void {
-    this.perform(this.driver.step(event, this.around()));
+    try {
+      this.perform(this.driver.step(event, this.around()));
+    } catch (error) {
+      if (error instanceof AssertionError) this.#crash(error);
+      throw error;
+    }
+  }
+
+  /**
+   * After a failed assertion, the machines may let two hosts run one key, or never report again. A crash is
+   * safe, so the error must end the program, even if the caller of `step` would only drop its message.
+   */
+  #crash(error: AssertionError): void {
+    this.system.clock.setImmediate(() => {
+      throw error;
+    });
   }
 
   perform(actions: readonly Action[]): void {

@@ -34,7 +34,7 @@
  *    promise to T has H, so H is in T's roster too.
  *
  * The assertions here, in `voter.ts` and in `holdings.ts` check the parts of this argument that one node can
- * see. No report or answer may make one of them fail, because the host may then never report again.
+ * see. No report or answer may make one of them fail, because that ends the program.
  *
  * **A host that restarts forgets its promises.** So for 11 s it is `new`, and its votes do not count. That
  * ends earlier when a majority could confirm shards to it, or when all `members` have voted for it. It also
