@@ -3,7 +3,9 @@ import { WARNINGS } from '../../src/platform/warnings/index.ts';
 import { read } from '../files.js';
 import { undescribed } from './api.js';
 
-const CATALOGUE = ['nodes', 'entities', 'keys'].map((name) => read(`src/platform/warnings/${name}.ts`));
+const CATALOGUE = ['nodes', 'network', 'processes', 'entities', 'keys'].map((name) =>
+  read(`src/platform/warnings/${name}.ts`),
+);
 
 /** A docstring, and the code that follows it. */
 const DESCRIBED = /\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\s*([A-Z][A-Z\d_]*):/g;

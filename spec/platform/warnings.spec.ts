@@ -10,7 +10,9 @@ import { logLine } from '../../src/platform/node/output.ts';
 import { ENTITY_WARNINGS } from '../../src/platform/warnings/entities.ts';
 import { WARNINGS } from '../../src/platform/warnings/index.ts';
 import { KEY_WARNINGS } from '../../src/platform/warnings/keys.ts';
+import { NETWORK_WARNINGS } from '../../src/platform/warnings/network.ts';
 import { NODE_WARNINGS } from '../../src/platform/warnings/nodes.ts';
+import { PROCESS_WARNINGS } from '../../src/platform/warnings/processes.ts';
 import type { SimLog } from '../../src/simulation/sim-log.ts';
 import { errorsIn } from '../../src/testing/explore/logged-errors.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -40,7 +42,9 @@ describe('each warning code', () => {
   });
 
   it('is in only one file of the catalogue', () => {
-    const all = [NODE_WARNINGS, ENTITY_WARNINGS, KEY_WARNINGS].flatMap((part) => Object.keys(part));
+    const all = [NODE_WARNINGS, NETWORK_WARNINGS, PROCESS_WARNINGS, ENTITY_WARNINGS, KEY_WARNINGS].flatMap(
+      (part) => Object.keys(part),
+    );
     expect(all.sort()).toEqual(codes.toSorted());
   });
 });

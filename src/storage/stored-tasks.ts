@@ -94,8 +94,8 @@ export interface StoredTask {
   readonly trace?: string;
   /** The context of its start, as JSON. It needs format 4, and no tool may show it. */
   readonly context?: string;
-  /** Set if it needs format 6. */
-  readonly format?: 6;
+  /** The format that the run needs, if that is 6 or later. */
+  readonly format?: number;
   readonly caller?: StoredCaller;
   /** Set while it waits for children: when it asks whether they still exist. */
   readonly asksMs?: number;

@@ -103,7 +103,7 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
     bug: 'an attempt that loses its permit counts as a failure',
     file: 'entity/tasks/attempt.ts',
     find: "{ error: reason, kind: 'revoked' }",
-    replace: "{ error: reason, kind: 'retryable' }",
+    replace: "{ error: reason, kind: 'transient' }",
     caughtBy: 'lostPermitsEnd',
   },
 ];

@@ -246,8 +246,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a refusal by middleware reaches the body',
     CHILDREN,
-    "error instanceof ReplyError && kind !== 'answered' ?",
-    'false ?',
+    'error instanceof ReplyError ? new',
+    'false ? new',
     'a refusal by middleware is retried, and does not reach the body',
   ),
   mutant(

@@ -77,7 +77,7 @@ export class Departure {
   #reportAwaited(awaited: readonly string[], why: string): void {
     if (awaited.length === 0) return;
     const line = `the drain reached its limit while it waited for ${listed(awaited)}, ${why}`;
-    this.#system.logger.report('DRAIN_TIMED_OUT', line);
+    this.#system.logger.report('DRAIN_PEER_UNRESPONSIVE', line);
   }
 
   async #moveKeys(limitMs: number, endMs: number): Promise<void> {

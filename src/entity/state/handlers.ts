@@ -199,7 +199,7 @@ export class Handlers {
   /** A commit point in its middle, which takes back its `self.remove()`. @throws EncodeError */
   commitSoFar(): void {
     assert(this.#handler !== undefined && this.#handler.kind !== 'turn', 'a turn commits only at its end');
-    this.#transaction.keep();
+    this.#transaction.takeBackRemoval();
     this.#transaction.commit(this.#handler.begun);
   }
 

@@ -2,7 +2,10 @@
  * Lists that a process has whole in memory, and whose changes cost the same however long they are: the
  * outbox, and the queues of tasks. `../../storage/stored-sends.ts` has their stored form.
  *
- * They have no undo: the next commit point stores each change.
+ * The first few entries of a list are stored in the key's *head*, which is the value that each write replaces
+ * whole. The others are rows of a hidden table, and are written only when they change.
+ *
+ * The lists have no undo: the next commit point stores each change.
  */
 import type { Lists } from '../../storage/envelope.ts';
 import { ALL, decodeKey, encodePart } from '../../storage/key-order.ts';

@@ -11,7 +11,11 @@ import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shad
 
 /** What a key stores beside its state, such as its feeds, rows, alarms or tasks. */
 export interface Part {
-  /** Lower ranks commit first, and may change parts of a higher rank while they commit. @default 0 */
+  /**
+   * Lower ranks commit first, and may change parts of a higher rank while they commit. For example, tasks (0)
+   * add to the outbox (1), whose messages are a kept list (2), whose entries are rows (3).
+   * @default 0
+   */
   readonly rank?: number;
   /** Whether a handler has asked for a change since the last commit point. */
   readonly hasChanges: boolean;
@@ -46,6 +50,16 @@ export interface Savepoint {
   undo(): void;
 }
 
+/** What has become of `self.remove()` since the last commit point. */
+type Removal =
+  | { readonly phase: 'none' }
+  /** The next commit point removes the key. */
+  | { readonly phase: 'wanted' }
+  /** The code at `site` has saved, set an alarm or started a task. The key stays, but its earlier work ends. */
+  | { readonly phase: 'taken back'; readonly site: Site };
+
+const NO_REMOVAL: Removal = { phase: 'none' };
+
 const EMPTY = capture({}, undefined, 'self.state');
 
 export class Transaction {
@@ -57,20 +71,13 @@ export class Transaction {
   commits = 0;
   /** Whether the parts commit. The conditions of tasks run then. */
   isCommitting = false;
-  /** Counts the calls of `keep`, so that code can tell whether its removal was taken back meanwhile. */
-  keeps = 0;
+  /** Counts the calls of `takeBackRemoval`, so that code can tell whether one has come since its `remove`. */
+  takeBacks = 0;
   readonly #gate: Gate;
   readonly #owner: TransactionOwner;
   #parts: readonly Part[] = [];
   #shadow = EMPTY;
-  /**
-   * What has become of `self.remove()` since the last commit point:
-   * - undefined: it was not called.
-   * - `wanted`: the next commit point removes the key.
-   * - a `Site`: that line of code has taken the removal back, by a save or an alarm. The key stays, but its
-   *   earlier alarms and tasks end.
-   */
-  #removal: 'wanted' | Site | undefined;
+  #removal = NO_REMOVAL;
   /** Whether the next commit point has a change that no comparison finds. */
   #mustWrite = false;
 
@@ -132,23 +139,23 @@ export class Transaction {
   }
 
   get isRemoving(): boolean {
-    return this.#removal === 'wanted';
+    return this.#removal.phase === 'wanted';
   }
 
   /** Whether the next commit point ends all tasks. A removal that was taken back still does. */
   get endsTasks(): boolean {
-    return this.#removal !== undefined;
+    return this.#removal.phase !== 'none';
   }
 
   remove(): void {
-    this.#removal = 'wanted';
+    this.#removal = { phase: 'wanted' };
     for (const part of this.#parts) part.remove?.();
   }
 
   /** Takes back a `remove` since the last commit point. */
-  keep(): void {
-    this.keeps += 1;
-    if (this.#removal === 'wanted') this.#removal = here();
+  takeBackRemoval(): void {
+    this.takeBacks += 1;
+    if (this.isRemoving) this.#removal = { phase: 'taken back', site: here() };
   }
 
   // ---- Commit and undo ----
@@ -167,10 +174,10 @@ export class Transaction {
       this.undo();
       return;
     }
-    if (typeof this.#removal === 'object') {
+    if (this.#removal.phase === 'taken back') {
       const kept = this.#parts.flatMap((part) => part.unremoved?.() ?? []);
       if (this.existence === 'exists' && isEqual(shadow, before)) kept.unshift('its state');
-      if (kept.length > 0) this.#owner.keptAnyway(this.#removal, kept);
+      if (kept.length > 0) this.#owner.keptAnyway(this.#removal.site, kept);
     }
     this.#shadow = shadow;
     this.#mustWrite = false;
@@ -190,14 +197,14 @@ export class Transaction {
 
   /** Returns whether the storage must change. */
   #settleExistence(hasChanged: boolean): boolean {
-    const [removal, existed] = [this.#removal, this.existence === 'exists'];
-    this.#removal = undefined;
+    const [removal, existed] = [this.#removal.phase, this.existence === 'exists'];
+    this.#removal = NO_REMOVAL;
     if (removal === 'wanted') {
       this.existence = 'removed';
       this.#owner.removed();
       return existed;
     }
-    if (!hasChanged && removal === undefined) return false;
+    if (!hasChanged && removal === 'none') return false;
     this.existence = 'exists';
     return true;
   }
@@ -216,7 +223,7 @@ export class Transaction {
       this.#shadow = capture(this.value, this.#shadow, 'self.state');
     }
     for (const part of this.#parts) part.undo();
-    this.#removal = undefined;
+    this.#removal = NO_REMOVAL;
     this.#gate.undo();
   }
 

@@ -68,7 +68,7 @@ export class Attempt {
     if (timeout !== Number.POSITIVE_INFINITY)
       this.#timer = clock.setTimeout(() => {
         const error = new Error(`the step "${step}" had no result after its timeout of ${timeout} ms`);
-        this.#end({ error, kind: 'retryable' });
+        this.#end({ error, kind: 'transient' });
         this.giveUp(error);
       }, timeout);
     const context = { attempt, idempotencyKey, signal: this.#controller.signal };
@@ -86,7 +86,7 @@ export class Attempt {
         this.#scope.failed(error, 'a call');
         if (error instanceof ReplyError) this.#encode(() => refused(error));
         else if (error instanceof Undelivered) this.#end({ error: error.cause, kind: error.kind });
-        else this.#end({ error, kind: 'retryable' });
+        else this.#end({ error, kind: 'transient' });
       },
     );
   }
@@ -115,7 +115,7 @@ export class Attempt {
     const { lostChange } = this.#scope;
     // A function that has changed its copy of the state fails, as if that change had thrown.
     this.outcome =
-      lostChange === undefined || 'error' in outcome ? outcome : { error: lostChange, kind: 'retryable' };
+      lostChange === undefined || 'error' in outcome ? outcome : { error: lostChange, kind: 'transient' };
     this.#ended();
   }
 

@@ -11,6 +11,7 @@
  * recorded earlier, because they are facts, whatever the body does with them.
  */
 import { RetryAfterError } from '../../errors.ts';
+import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { whyStuck } from '../key/deaths/work.ts';
 import { isExhausted, mayBeCommitted, pauseAfter, short, sinceAfter, textOf } from '../outbox/retry.ts';
@@ -144,7 +145,7 @@ export class Attempts {
     if (run.cancelPhase === 'requested') attempt.abortFirst(cancellation(run));
     task.tell('attempt', name);
     const work = workOf(run, index);
-    const origin = deaths.begin(work) ?? deathWatch.origin(parts.fullKey, work);
+    const blame = deaths.begin(work) ?? deathWatch.newBlame(parts.fullKey, work);
     const { kind, retry } = attempt.plan;
     attempt.begin({
       node: system.node,
@@ -154,7 +155,7 @@ export class Attempts {
       task: task.name,
       step: name,
       attempt: failures + 1,
-      run: (context) => deathWatch.run(origin, () => code(context)),
+      run: (context) => deathWatch.run(blame, () => code(context)),
       // The delivery of a call applies the timeout itself.
       retry: kind === 'call' ? { ...retry, timeout: Number.POSITIVE_INFINITY } : retry,
       trace: run.head.trace,
@@ -191,7 +192,7 @@ export class Attempts {
       const hasChild = attempt.plan.kind === 'call' && outcome.value === STARTED;
       if (hasChild) this.#run.changeStep(index, { type: 'await child' });
       else this.#task.endStep(index, outcome);
-      this.#owner.failedWrites.gotResult();
+      this.#owner.failedWrites.forgetAfterNextWrite();
     }
     return problem;
   }
@@ -213,10 +214,10 @@ export class Attempts {
     this.#task.tell('failure', step.name, step.error);
     // A requested cancellation will end this step anyway.
     if (pauseMs !== undefined || run.cancelPhase === 'requested') return undefined;
-    if (plan.retry.onExhausted === 'stuck' || kind !== 'retryable')
+    if (plan.retry.onExhausted === 'stuck' || kind !== 'transient')
       return { text: exhaustionOf(step), step: labelOf(step), cause: error, isExhausted: true };
     if (mayHaveRun) cancelChild(parts, run.head, step, false);
-    this.#task.useFormat6();
+    this.#task.useFormat(COMPOSED_FORMAT);
     this.#task.endStep(index, { outcome: 'exhausted' });
     return undefined;
   }

@@ -72,9 +72,15 @@ export function attemptOfCall(
   };
   return ({ signal }) =>
     deliver(system, callerOn(system), plan, { ...delivery, signal }).catch((error: unknown) => {
-      const kind = kindOfFailure(error);
-      if (kind === 'final') throw new Undelivered(error, 'final');
-      throw error instanceof ReplyError && kind !== 'answered' ? new Undelivered(error, 'retryable') : error;
+      switch (kindOfFailure(error)) {
+        case 'answered':
+          throw error;
+        case 'final':
+          throw new Undelivered(error, 'final');
+        default:
+          // A denial by `aroundCall` is retried too. Unwrapped, its `ReplyError` would be the step's result.
+          throw error instanceof ReplyError ? new Undelivered(error, 'transient') : error;
+      }
     });
 }
 

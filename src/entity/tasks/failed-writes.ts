@@ -53,8 +53,8 @@ export class FailedWrites {
     this.#all.set(this.#key, { count: 0, error: undefined, probedRun: run });
   }
 
-  /** Called for each result of a step or a run. */
-  gotResult(): void {
+  /** Call this when a step or a run has a result. If the storage takes that result, it refuses nothing. */
+  forgetAfterNextWrite(): void {
     this.#hasResult = true;
   }
 

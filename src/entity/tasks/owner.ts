@@ -46,7 +46,7 @@ export interface RunningTask {
   readonly lostWrites: (LostWrites & { readonly steps: number }) | undefined;
   endStep(index: number, result: Result): void;
   markStuck(problem: Problem, crashingWork?: Work): void;
-  useFormat6(): void;
+  useFormat(format: number): void;
   tell(type: TaskEvent['type'], step?: string, error?: string): void;
   count(what: string): void;
 }

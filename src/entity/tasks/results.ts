@@ -12,12 +12,12 @@ export type Result = Pick<StepEnd, 'outcome' | 'value'>;
 export interface Failure {
   readonly error: unknown;
   /**
-   * - `retryable`: the retry policy decides.
+   * - `transient`: the retry policy decides.
    * - `final`: another attempt would fail in the same way, and could repeat the side effect.
    * - `lost`: the attempt ran in an earlier process, and the storage did not take its result.
    * - `revoked`: the attempt has lost its permit. That is not the step's fault, and uses no retry.
    */
-  readonly kind: 'retryable' | 'final' | 'lost' | 'revoked';
+  readonly kind: 'transient' | 'final' | 'lost' | 'revoked';
 }
 
 /** Why a run is stuck. */

@@ -19,7 +19,6 @@
  * | thrown | The body has got `TaskCancelledError`, and may begin new steps to compensate. |
  */
 import { strict as assert } from 'node:assert';
-import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import type { QueuedRun } from '../../storage/stored-sends.ts';
 import type { RunStatus, StoredTask } from '../../storage/stored-tasks.ts';
 
@@ -59,8 +58,8 @@ export type RunEvent =
   | ({ readonly type: 'finish'; readonly nowMs: number } & RunEnd)
   /** This many runs now wait for this one. */
   | { readonly type: 'queue'; readonly length: number }
-  /** The run has got something that release 0.1.0 must not load. */
-  | { readonly type: 'use format 6' }
+  /** The run has got something that releases before this format must not load. */
+  | { readonly type: 'use format'; readonly format: number }
   /** The parent no longer waits for the outcome. */
   | { readonly type: 'lose parent' }
   /** When the run next asks whether its children still exist. Undefined if it has none. */
@@ -79,7 +78,7 @@ export const RUN_EVENTS: Readonly<Record<RunEvent['type'], readonly RunStatus[]>
   'throw cancellation': ACTIVE,
   finish: OPEN,
   queue: OPEN,
-  'use format 6': OPEN,
+  'use format': OPEN,
   'lose parent': OPEN,
   'plan question': OPEN,
 };
@@ -133,8 +132,8 @@ export function nextHead(head: Head, event: RunEvent): Head {
     }
     case 'queue':
       return changed(head, { queued: event.length || undefined });
-    case 'use format 6':
-      return changed(head, { format: COMPOSED_FORMAT });
+    case 'use format':
+      return changed(head, { format: Math.max(head.format ?? 0, event.format) });
     case 'lose parent':
       assert(head.caller !== undefined, 'only a run with a caller has a parent');
       return changed(head, { caller: { ...head.caller, parent: null } });

@@ -5,6 +5,7 @@
  * A grant arrives in a handler, and becomes a `Permit`. That handler's commit point either prepares an
  * attempt with the permit, or drops the permit. The end of the attempt drops it too.
  */
+import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import {
   type Grant,
@@ -87,7 +88,7 @@ export class StepPermits {
     const { name: task, run } = this.#run.head;
     const holder: Holder = { address, task, run, index, count: step.permits!, label: labelOf(step) };
     requestPermit(outbox, limiter, holder, isRepeat);
-    this.#task.useFormat6();
+    this.#task.useFormat(COMPOSED_FORMAT);
   }
 
   /** Takes the grant for which a step has waited. */

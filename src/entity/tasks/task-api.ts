@@ -127,7 +127,7 @@ function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodC
   if (task.run?.head.status === 'stuck' && (queued > 0 || task.run.cancelPhase !== 'none'))
     warnIfBlocked(task, changes);
   // A start takes back an earlier `self.remove()` of this handler.
-  parts.transaction.keep();
+  parts.transaction.takeBackRemoval();
   const apply = (): void => task.start({ run, ...input, ...(caller && { caller }) });
   changes.addStart({ task, apply, args: input.args, queued, started }, parts.handlers.origin);
   return started;

@@ -8,6 +8,7 @@
  */
 import { ReplyError, StepFailedError } from '../../errors.ts';
 import { methodError, partsOfReply } from '../../process/index.ts';
+import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
@@ -85,7 +86,7 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
   if (outcome.value === undefined || !isSuspect(lostWrites)) return { type: 'finish', body, outcome };
   if (lostWrites.probedRun !== run.head.run) return { type: 'probe' };
   // The storage works, and refuses this outcome. Forget the failed writes, so that a retry writes it again.
-  task.owner.failedWrites.gotResult();
+  task.owner.failedWrites.forgetAfterNextWrite();
   task.lostWrites = undefined;
   return withoutOutcome({ text: NOT_STORED, cause: lostWrites.error });
 }
@@ -126,7 +127,7 @@ function recordNewSteps(task: Task, body: Body): void {
     const plan = body.waits.get(step.index)?.plan;
     run.addStep(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
     // Releases before format 6 know no calls, so they must not open this key.
-    if (step.kind === 'call') task.useFormat6();
+    if (step.kind === 'call') task.useFormat(COMPOSED_FORMAT);
     logTimestamp(task.owner, run, step);
     task.tell('began', step.name);
     if (result !== undefined) task.endStep(step.index, result);

@@ -136,7 +136,7 @@ export const ENTITY_WARNINGS = {
    * answer. These nodes may still send it calls, which then fail. Check whether the nodes in the line are
    * frozen or unreachable. If Elixir callers still had calls open, give `stop()` a longer drain time.
    */
-  DRAIN_TIMED_OUT: ['warn', 'process', 'always'],
+  DRAIN_PEER_UNRESPONSIVE: ['warn', 'process', 'always'],
   /**
    * The node has stopped while casts and messages still waited for their keys, for example for a key to get
    * an owner. They are lost, and their senders get no error. Give `stop()` a longer drain time. Use a call or

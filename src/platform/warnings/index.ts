@@ -6,8 +6,16 @@
  */
 import { ENTITY_WARNINGS } from './entities.ts';
 import { KEY_WARNINGS } from './keys.ts';
+import { NETWORK_WARNINGS } from './network.ts';
 import { NODE_WARNINGS } from './nodes.ts';
+import { PROCESS_WARNINGS } from './processes.ts';
 
-export const WARNINGS = { ...NODE_WARNINGS, ...ENTITY_WARNINGS, ...KEY_WARNINGS };
+export const WARNINGS = {
+  ...NODE_WARNINGS,
+  ...NETWORK_WARNINGS,
+  ...PROCESS_WARNINGS,
+  ...ENTITY_WARNINGS,
+  ...KEY_WARNINGS,
+};
 
 export type WarningCode = keyof typeof WARNINGS;

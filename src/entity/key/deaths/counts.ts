@@ -128,7 +128,7 @@ export class DeathCounts {
     const deaths = this.#watch.deathsAmong(marks).length;
     const trial: Trial = {
       id,
-      origin: this.#watch.origin(this.#fullKey, work),
+      blame: this.#watch.newBlame(this.#fullKey, work),
       deaths,
       rank: rankOf(deaths, marks.length),
       phase: 'waiting',
@@ -186,15 +186,15 @@ export class DeathCounts {
   /** Called when the code of the work begins. Returns undefined if it runs without a mark. */
   begin(work: Work): Blame | undefined {
     const trial = this.#trials.get(idOf(work));
-    if (trial === undefined || trial.phase === 'running') return trial?.origin;
+    if (trial === undefined || trial.phase === 'running') return trial?.blame;
     this.#advance(trial, 'ready', 'running');
-    trial.origin.countsUntilMs = this.#watch.system.clock.nowMs() + CLEARED_MS;
+    trial.blame.countsUntilMs = this.#watch.system.clock.nowMs() + CLEARED_MS;
     this.#awaitMinute(trial);
-    return trial.origin;
+    return trial.blame;
   }
 
   #awaitMinute(trial: Trial): void {
-    this.#setTimer(trial, trial.origin.countsUntilMs - this.#watch.system.clock.nowMs(), () => {
+    this.#setTimer(trial, trial.blame.countsUntilMs - this.#watch.system.clock.nowMs(), () => {
       if (this.#isClosed) return void this.close();
       this.#end(trial, 'delete all');
       void this.#store();
@@ -210,7 +210,7 @@ export class DeathCounts {
   // ---- The end of a trial. The callers of the public methods write ----
 
   #end(trial: Trial, outcome: Outcome): void {
-    const { id, phase, origin } = trial;
+    const { id, phase, blame } = trial;
     const { mark, system, turns } = this.#watch;
     const [marks, hasMark] = [this.#marksOf(id), phase !== 'waiting'];
     if (!this.#isOpen(trial) || (hasMark && marks.at(-1) !== mark))
@@ -219,10 +219,10 @@ export class DeathCounts {
     system.clock.clearTimeout(trial.timer);
     if (outcome === 'delete all') {
       this.#marks.delete(id);
-      origin.countsUntilMs = Number.NEGATIVE_INFINITY;
+      blame.countsUntilMs = Number.NEGATIVE_INFINITY;
     }
     // A program may answer an uncaught error with a graceful shutdown.
-    else if (origin.isGuilty) this.#set(id, marks.with(-1, SOME_NODE));
+    else if (blame.isGuilty) this.#set(id, marks.with(-1, SOME_NODE));
     else if (outcome === 'take back' && hasMark) this.#set(id, marks.slice(0, -1));
     const leave = (): void => turns.leave(trial);
     // While the mark of a suspect is stored, the next suspect would cause its death.
@@ -274,7 +274,7 @@ export class DeathCounts {
    * So the next process on this node continues those minutes and turns.
    */
   ended(): void {
-    for (const { origin } of this.#trials.values()) this.withdraw(origin.work);
+    for (const { blame } of this.#trials.values()) this.withdraw(blame.work);
     this.#isClosed = true;
     if (!this.hasTrials) return;
     this.#watch.crashed.get(this.#fullKey)?.close();

@@ -88,7 +88,7 @@ export class KeyDeaths {
   /** Runs the handler of an alarm, so that an end of the OS process can be blamed on that alarm. */
   watch(alarm: string, handler: () => unknown): unknown {
     const [{ deathWatch }, work] = [this.#owner, { alarm }];
-    this.#lastAlarm = this.counts?.begin(work) ?? deathWatch.origin(this.#life.fullKey, work);
+    this.#lastAlarm = this.counts?.begin(work) ?? deathWatch.newBlame(this.#life.fullKey, work);
     return deathWatch.run(this.#lastAlarm, handler);
   }
 

@@ -10,20 +10,23 @@ import type { ProcessSystem } from '../../../process/index.ts';
 import { CLEARED_MS, FATAL_DEATHS, LAST_RANK, type SuspectEvent, Suspects } from './rules.ts';
 import { describeWork, OTHER_CAUSE, type Work } from './work.ts';
 
-/** A socket that work has opened keeps this in memory, so it refers to no state. */
+/**
+ * Names the step or alarm that gets the blame if code in its async context throws an uncaught error. A socket
+ * that the work has opened keeps this object in memory, so it must not refer to the key's state.
+ */
 export interface Blame {
   readonly watch: DeathWatch;
   readonly fullKey: string;
   readonly work: Work;
   /** Whether its code has thrown an uncaught error. */
   isGuilty: boolean;
-  /** The end of its minute. In the past if it has succeeded. */
+  /** Until then, a death of the OS process counts against the work. In the past if the work has succeeded. */
   countsUntilMs: number;
 }
 
 /** Work that wants to begin. */
 export interface Candidate {
-  readonly origin: Blame;
+  readonly blame: Blame;
   readonly deaths: number;
   /** The queue in which a suspect waits. At `LAST_RANK` it runs alone. Undefined if it is no suspect. */
   readonly rank: number | undefined;
@@ -37,12 +40,12 @@ const UNCOUNTED =
   'It has succeeded or began over a minute ago, so such deaths never make it stuck. Fix that code';
 const LIMIT = `After ${FATAL_DEATHS} deaths of the OS process, it is stuck until \`beamish tasks retry\``;
 
-const origins = new AsyncLocalStorage<Blame>();
+const blames = new AsyncLocalStorage<Blame>();
 
 const about = (work: Work, key: string): About =>
   'alarm' in work ? { key } : { key, task: work.task, step: work.step };
 
-/** Drives `Suspects`. */
+/** Decides when suspected work may begin, by driving `Suspects` with a timer. */
 class Turns {
   readonly #clock: Clock;
   readonly #suspects = new Suspects<Candidate>();
@@ -77,10 +80,8 @@ class Turns {
   }
 
   #announce(group: readonly Candidate[], waiting: number): void {
-    const { origin, deaths, rank } = group[0]!;
-    const names = group
-      .slice(0, NAMED_SUSPECTS)
-      .map(({ origin }) => describeWork(origin.work, origin.fullKey));
+    const { blame, deaths, rank } = group[0]!;
+    const names = group.slice(0, NAMED_SUSPECTS).map(({ blame }) => describeWork(blame.work, blame.fullKey));
     const more = group.length > NAMED_SUSPECTS ? ` and ${group.length - NAMED_SUSPECTS} more` : '';
     const rest =
       waiting > 0 ? `, and ${waiting} other ${waiting === 1 ? 'suspect waits' : 'suspects wait'}` : '';
@@ -89,10 +90,10 @@ class Turns {
         ? 'runs alone, so new steps and alarms wait for up to two minutes'
         : 'now begins singly';
     const next = group.length === 1 ? `It ${how}${rest}. ${LIMIT}` : `They now begin as a group${rest}`;
-    origin.watch.system.logger.report(
+    blame.watch.system.logger.report(
       'CRASH_LOOP_SUSPECTED',
       `the OS process has died ${deaths} times within a minute of the start of ${names.join(', ')}${more}. ${next}. ${OTHER_CAUSE}`,
-      group.length === 1 ? about(origin.work, origin.fullKey) : {},
+      group.length === 1 ? about(blame.work, blame.fullKey) : {},
     );
   }
 }
@@ -151,7 +152,7 @@ export class DeathWatch {
     return [...deaths, ...pending].slice(0, Math.max(deaths.length, FATAL_DEATHS - 1));
   }
 
-  origin(fullKey: string, work: Work): Blame {
+  newBlame(fullKey: string, work: Work): Blame {
     const countsUntilMs = this.system.clock.nowMs() + CLEARED_MS;
     return { watch: this, fullKey, work, isGuilty: false, countsUntilMs };
   }
@@ -169,20 +170,20 @@ export class DeathWatch {
   }
 
   /** Runs the code of a step or an alarm. */
-  run<T>(origin: Blame, code: () => T): T {
+  run<T>(blame: Blame, code: () => T): T {
     if (this.#endings === undefined) return code();
     this.#stopListening ??= this.#endings.listen(this.#onUncaught);
-    return origins.run(origin, code);
+    return blames.run(blame, code);
   }
 
   readonly #onUncaught = (what: string): void => {
-    const origin = origins.getStore();
-    if (origin?.watch !== this || origin.isGuilty) return;
-    origin.isGuilty = true;
-    const next = this.system.clock.nowMs() < origin.countsUntilMs ? LIMIT : UNCOUNTED;
-    const line = `code that ${describeWork(origin.work, origin.fullKey)} has started ${what}. ${next}`;
+    const blame = blames.getStore();
+    if (blame?.watch !== this || blame.isGuilty) return;
+    blame.isGuilty = true;
+    const next = this.system.clock.nowMs() < blame.countsUntilMs ? LIMIT : UNCOUNTED;
+    const line = `code that ${describeWork(blame.work, blame.fullKey)} has started ${what}. ${next}`;
     // A program that survives its uncaught errors may have many.
-    this.system.logger.report('CRASH_IN_STEP_OR_ALARM', line, about(origin.work, origin.fullKey));
+    this.system.logger.report('CRASH_IN_STEP_OR_ALARM', line, about(blame.work, blame.fullKey));
   };
 
   stop(): void {

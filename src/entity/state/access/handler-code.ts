@@ -30,7 +30,7 @@ export class HandlerCode implements Rules {
   alarm(name: string, at: AlarmTime | undefined): Promise<void> {
     const { transaction, handlers, alarmChanges } = this.#owner;
     this.#checkNotRemoved();
-    if (at !== undefined) transaction.keep();
+    if (at !== undefined) transaction.takeBackRemoval();
     alarmChanges.set(name, at, handlers.running!.kind === 'setup');
     return Promise.resolve();
   }

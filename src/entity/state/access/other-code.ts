@@ -44,7 +44,9 @@ export class OtherCode implements Rules {
   readonly #joined = new Set<Origin | undefined>();
   readonly #pending = new Map<string, Pending[]>();
   /** Set if the key is to be removed at the end of the handler. */
-  #removal: { readonly origin: Origin | undefined; readonly site: Site; readonly keeps: number } | undefined;
+  #removal:
+    | { readonly origin: Origin | undefined; readonly site: Site; readonly takeBacks: number }
+    | undefined;
   /** The origins of other code that has removed the key as a part of the handler. */
   readonly #removers = new Set<Origin | undefined>();
   /** Whether other code has changed a feed, a table or a task since the handler's removal. */
@@ -166,7 +168,7 @@ export class OtherCode implements Rules {
       return this.#handler.remove();
     }
     this.reads();
-    this.#removal = { origin: currentOrigin(), site: here(), keeps: this.#owner.transaction.keeps };
+    this.#removal = { origin: currentOrigin(), site: here(), takeBacks: this.#owner.transaction.takeBacks };
     this.#add(what, { site: this.#removal.site, cure: BOTH_CURES, commits: undefined });
     return Promise.resolve();
   }
@@ -207,9 +209,9 @@ export class OtherCode implements Rules {
   returned(): void {
     const { life, transaction } = this.#owner;
     if (this.#removal === undefined || transaction.isRemoved) return;
-    const { site, keeps } = this.#removal;
+    const { site, takeBacks } = this.#removal;
     const what = 'has removed the key, although a running handler then saved, set an alarm or started a task';
-    if (transaction.keeps > keeps) warn(life, { code: 'REMOVAL_RACE', what, site, cure: BOTH_CURES });
+    if (transaction.takeBacks > takeBacks) warn(life, { code: 'REMOVAL_RACE', what, site, cure: BOTH_CURES });
     void this.#handler.remove();
   }
 

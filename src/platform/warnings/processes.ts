@@ -1,0 +1,246 @@
+/** The warning codes about actors, supervisors, pools, names, and the calls of Erlang and Elixir. */
+import type { WarningRule } from './rule.ts';
+
+export const PROCESS_WARNINGS = {
+  /**
+   * Code of an actor has thrown an error that does not end the actor, and no caller receives the error. For
+   * example, the message was a cast, or the call was already answered or aborted. Fix the cause that the line
+   * shows, or catch the error in the method.
+   */
+  ACTOR_ERROR_UNDELIVERED: ['warn', 'process', 'always'],
+  /**
+   * Calls reach an actor or a key faster than it answers them. It refuses the calls that it could not answer
+   * before their timeout, and these calls have not run. Make its methods faster, or divide its work among
+   * more keys or actors.
+   */
+  ACTOR_OVERLOADED: ['warn', 'process', 'minute'],
+  /**
+   * Your function `aroundCall` has called `next()` after it had returned, and is not an `async` function. The
+   * method may then run with the call context of other code, such as another user. Declare `aroundCall` as
+   * `async`.
+   */
+  AROUND_CALL_NOT_ASYNC: ['warn', 'process', 'always'],
+  /**
+   * A function outside of the actor's definition has read `self.callSignal` after an `await`, when Beamish no
+   * longer knew its call. The function got `self.signal` instead, which does not abort when the caller gives
+   * up. Read `self.callSignal` in the method, and pass the signal to the function.
+   */
+  CALL_SIGNAL_UNKNOWN: ['warn', 'process', 'always'],
+  /**
+   * An actor has dropped a cast, usually because it has no method of that name. A cast has no answer, so its
+   * sender gets no error. Check the name, and that both sides run the same version of your program. The cast
+   * may also name no method at all, or have too many arguments.
+   */
+  CAST_DROPPED: ['warn', 'process', 'hour'],
+  /**
+   * A supervisor's child has failed again, so the supervisor pauses before the next restart. The pause grows
+   * while the child keeps failing. Fix the cause that the line gives.
+   */
+  CHILD_RESTART_DELAYED: ['warn', 'process', 'always'],
+  /**
+   * A supervisor's child has a global name, and the cluster has not decided in time who gets that name. The
+   * supervisor goes on without the child, and starts it later if it gets the name. Check whether a node is
+   * frozen or unreachable.
+   */
+  CHILD_START_DELAYED: ['warn', 'process', 'always'],
+  /**
+   * A stopping node has waited for running work as long as it may, and stops although some work is not done.
+   * The line names what was still busy. Give `stop()` a longer `drain` time, or make that work shorter.
+   */
+  DRAIN_TIMEOUT: ['warn', 'process', 'always'],
+  /**
+   * A pool of Node.js processes has dropped a request for which no caller waits. Either more requests were
+   * waiting than `:max_waiting` allows, or the pool cannot start any Node.js process. Send fewer requests or
+   * enlarge the pool, or fix why its processes do not start. The Elixir package writes this line to Elixir's
+   * `Logger`.
+   */
+  ELIXIR_CAST_DROPPED: ['error', 'process', 'always'],
+  /**
+   * `Beamish.Entity` has dropped a cast or a message, because its address has a key although the entity is a
+   * singleton, or lacks a key that the entity needs. Correct the address. The Elixir package writes this line
+   * to Elixir's `Logger`.
+   */
+  ELIXIR_MESSAGE_INVALID: ['warn', 'process', 'always'],
+  /**
+   * `Beamish.Entity` has dropped a cast or a message, because no connected node hosts the entity. Check the
+   * name of the entity, and that the Elixir node is connected to a Beamish node that hosts it. The Elixir
+   * package writes this line to Elixir's `Logger`.
+   */
+  ELIXIR_MESSAGE_WITHOUT_HOST: ['warn', 'process', 'always'],
+  /**
+   * A Node.js process in a pool of the Elixir package has ended unexpectedly, or could not start. The line
+   * gives the reason, and what JavaScript has printed before it often has the cause. The Elixir package
+   * writes this line to Elixir's `Logger`.
+   */
+  ELIXIR_WORKER_FAILED: ['error', 'process', 'always'],
+  /**
+   * A process on an Erlang or Elixir node has crashed, or has logged at the level `error` or above. Its node
+   * has forwarded the event, because the group leader of that process runs on this node, for example because
+   * this node has spawned it. Look for the cause on the node that the line names.
+   */
+  ERLANG_ERROR: ['error', 'otp', 'always'],
+  /**
+   * A process on an Erlang or Elixir node has logged a warning. Its node has forwarded the warning, because
+   * the group leader of that process runs on this node, for example because this node has spawned it. Look
+   * for the cause on the node that the line names.
+   */
+  ERLANG_WARNING: ['warn', 'otp', 'always'],
+  /**
+   * Code has blocked the event loop for longer than the option `watchdog` allows, so nothing else runs on
+   * this node, and new global names of the whole cluster wait. Split the work with `await setImmediate()` of
+   * `node:timers/promises`, or move it to a worker thread. A node with `hidden: true` does not delay global
+   * names, but has none itself, and no groups and entities. Another thread writes this line directly to
+   * stderr, so your logger does not get it.
+   */
+  EVENT_LOOP_BLOCKED: ['warn', 'process', 'always'],
+  /**
+   * `global` on another node has asked for a disconnect, because a connection in the cluster was lost or
+   * could not be opened. This prevents overlapping network partitions. Check that all nodes can connect to
+   * each other, and that no name has a loopback address if the cluster spans machines. A node that only makes
+   * calls can start with `hidden: true`.
+   */
+  GLOBAL_DISCONNECT_REQUESTED: ['warn', 'registry', 'minute'],
+  /**
+   * A starting node has waited in vain to learn the global names of the cluster, and goes on without them. It
+   * may take global names and locks that other nodes hold. The line says what the node has waited for: check
+   * that the other nodes run and can be reached.
+   */
+  GLOBAL_JOIN_TIMEOUT: ['warn', 'registry', 'always'],
+  /**
+   * One of your listeners for changes of global names has thrown, or its promise was rejected. The node goes
+   * on, and still calls the other listeners. Fix the error that the line shows, or catch it in the listener.
+   */
+  GLOBAL_LISTENER_FAILED: ['error', 'registry', 'always'],
+  /**
+   * Two nodes have registered the same global name while they were not connected, for example during a
+   * network partition. Now they have connected, and one of the two processes is killed. To decide such a
+   * conflict in another way, give `register()` the option `resolve`.
+   */
+  GLOBAL_NAME_CONFLICT: ['warn', 'registry', 'always'],
+  /**
+   * Another node has held up the global names of the cluster for too long, so this node disconnects it. The
+   * line says what the other node has failed to do. Check whether that node is suspended or overloaded.
+   */
+  GLOBAL_PEER_UNRESPONSIVE: ['warn', 'registry', 'always'],
+  /**
+   * Two processes had the same global name, and your function `resolve` has thrown or has not answered in
+   * time. So it has not chosen which process keeps the name. Fix the function, and let it return one of the
+   * two pids without waiting for long.
+   */
+  GLOBAL_RESOLVER_FAILED: ['error', 'registry', 'always'],
+  /**
+   * Two processes had the same global name, and the node that should run the name's resolver could not do
+   * that. The other process gets the name. Check that the node in the line is connected and responds.
+   */
+  GLOBAL_RESOLVER_UNREACHABLE: ['warn', 'registry', 'always'],
+  /**
+   * One of your listeners for changes of a process group has thrown, or its promise was rejected. The node
+   * goes on, and still calls the other listeners. Fix the error that the line shows, or catch it in the
+   * listener.
+   */
+  GROUP_LISTENER_FAILED: ['error', 'registry', 'always'],
+  /**
+   * A process handles messages more slowly than they arrive, so its mailbox takes more and more memory. Let
+   * the sender that the line names wait for answers, with a call instead of a cast. Or limit the mailbox with
+   * the option `mailbox` of `spawn`. The line repeats only if the mailbox has grown further, and at most once
+   * a minute for each process.
+   */
+  MAILBOX_GROWING: ['warn', 'process', 'always'],
+  /**
+   * A process or the node has dropped a message, an answer or a trace event that it could not handle or pass
+   * on. The line says what was dropped, and why. Usually the sender has sent something of the wrong shape, so
+   * check what it sends, and that both sides run compatible versions.
+   */
+  MESSAGE_DROPPED: ['warn', 'process', 'minute'],
+  /**
+   * The function `aroundCall` has refused a cast to an actor in a worker pool, or has failed. A cast has no
+   * answer, so its sender gets no error. If the cast should run, change `aroundCall` or the context of the
+   * sender.
+   */
+  POOL_CAST_REFUSED: ['warn', 'process', 'always'],
+  /**
+   * A worker of a pool has ended with an error, and the actors and calls that ran in it have ended with it.
+   * Common causes are an uncaught exception and a full heap. Fix the error that the line shows.
+   */
+  POOL_WORKER_LOST: ['error', 'process', 'always'],
+  /**
+   * An actor, a key of an entity or another process has ended because of an error. The line shows the error:
+   * fix its cause. To refuse a call without a crash, throw a `ReplyError`.
+   */
+  PROCESS_CRASHED: ['error', 'process', 'always'],
+  /**
+   * An actor waits in `self.receive()` outside of its handlers, while its handlers also take messages from
+   * the mailbox. So `receive()` may miss the message that it waits for. Await `receive()` inside a method, or
+   * use `self.onMessage()`.
+   */
+  RECEIVE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],
+  /**
+   * A method has returned a value that cannot be sent to the node of its caller. The method has run, and the
+   * caller gets an error. Return plain data; the line says what could not be encoded.
+   */
+  REPLY_NOT_SERIALIZABLE: ['error', 'process', 'always'],
+  /**
+   * Another node has asked this node to run a function without waiting for the result, as with `:erpc.cast`,
+   * and that has failed. The sender gets no error. Check that this node offers the module and the function,
+   * and check the arguments.
+   */
+  RPC_CAST_FAILED: ['warn', 'otp', 'minute'],
+  /**
+   * A stopping node has killed processes that did not end in time, so their cleanup may be incomplete. If a
+   * process needs more time, start it under a supervisor and set its `shutdown` time.
+   */
+  SHUTDOWN_TIMEOUT: ['warn', 'process', 'always'],
+  /**
+   * The saved state of a statechart has a child actor whose logic the machine no longer has. The statechart
+   * goes on without that child. If it still needs the child, add the logic to `setup({ actors })` again, or
+   * restore the `invoke`.
+   */
+  STATECHART_CHILD_LOST: ['warn', 'process', 'minute'],
+  /**
+   * The saved state of a statechart has a history for a history state that the machine no longer has. The
+   * statechart goes on without that history. If you have renamed or moved the history state by mistake,
+   * restore it.
+   */
+  STATECHART_HISTORY_LOST: ['warn', 'process', 'minute'],
+  /**
+   * A restored statechart is in a state with an `invoke`, but its saved state has no child for that `invoke`,
+   * so the `invoke` does not run. This usually follows a deploy that has added the `invoke`: send an event
+   * that enters the state again. If the `invoke` had another id or position before, restore that. Or raise
+   * the entity's `version`, and let `upgrade` give the child the key and the `src` that the line names.
+   */
+  STATECHART_INVOKE_NOT_RUNNING: ['warn', 'process', 'minute'],
+  /**
+   * A function that you gave to `filter()` or `map()` of a stream has thrown. A browser misses that item, and
+   * for any other reader the stream ends with an error. Fix the error that the line shows.
+   */
+  STREAM_CALLBACK_FAILED: ['warn', 'process', 'minute'],
+  /**
+   * An item of a stream cannot be sent to the node that serves its browsers, so those browsers miss the item.
+   * The stream goes on. Put only plain data into items; the line says what could not be encoded.
+   */
+  STREAM_ITEM_NOT_SERIALIZABLE: ['warn', 'process', 'minute'],
+  /**
+   * A supervisor has stopped, because its children failed more often than it allows, or because a child could
+   * not start. Fix the failure of the child that the line names. Nothing starts a top-level supervisor again,
+   * so give it the option `onGiveUp`, for example to exit the app.
+   */
+  SUPERVISOR_GAVE_UP: ['error', 'process', 'always'],
+  /**
+   * The node's own processes have ended too often within a minute, so the node stops. Look for code or a tool
+   * that kills processes that it has not started. If earlier lines show a crash inside Beamish, report it as
+   * a bug.
+   */
+  SYSTEM_PROCESSES_GAVE_UP: ['error', 'otp', 'always'],
+  /**
+   * The supervisor of the node's own processes has ended, and the node starts them again. Look for code or a
+   * tool that kills processes that it has not started. If earlier lines show a crash inside Beamish, report
+   * it as a bug.
+   */
+  SYSTEM_PROCESSES_RESTARTED: ['warn', 'otp', 'always'],
+  /**
+   * A promise that a process had created was rejected after the process had ended, and nothing handled the
+   * rejection. The node goes on. Await or catch that promise, or pass `self.signal` to the work so that it
+   * ends with the process.
+   */
+  UNHANDLED_REJECTION_AFTER_EXIT: ['warn', 'process', 'always'],
+} as const satisfies Readonly<Record<string, WarningRule>>;
