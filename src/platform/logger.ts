@@ -162,8 +162,9 @@ export class RecentLines {
   }
 }
 
-const droppedText = (count: number): string =>
-  count === 0 ? '' : ` (and ${count} more like this since the last such line)`;
+/** Adds the number of dropped lines to the first line, because a stack may follow. */
+const withDropped = (message: string, count: number): string =>
+  count === 0 ? message : message.replace(/$/m, ` (and ${count} more like this since the last such line)`);
 
 /**
  * Drops lines below the level, and lines that repeat too soon. `debug` lines are written for the areas that
@@ -226,7 +227,7 @@ export class Logger {
   infoOncePerHour(area: LogArea, topic: string, message: string, subject = ''): boolean {
     const dropped = this.#rates.admit(topic, subject, PAUSES_MS.hour, this.#clock.nowMs());
     if (dropped === undefined) return false;
-    this.#write('info', area, message + droppedText(dropped));
+    this.#write('info', area, withDropped(message, dropped));
     return true;
   }
 
@@ -241,7 +242,7 @@ export class Logger {
       rate === 'always' ? 0 : this.#rates.admit(code, subject, PAUSES_MS[rate], this.#clock.nowMs());
     if (dropped === undefined) return false;
     const fields = { code, ...(key && { key }), ...(task && { task }), ...(step && { step }) };
-    this.#write(level, area, message + droppedText(dropped), thrown, fields);
+    this.#write(level, area, withDropped(message, dropped), thrown, fields);
     return true;
   }
 
@@ -262,8 +263,8 @@ export class Logger {
   }
 
   /**
-   * @param cause - lines with the same cause count as repeated. Must not contain data from a peer, because
-   *   all causes are kept in memory
+   * @param cause - lines with the same cause count as repeated. Must not contain data from a peer, or
+   *   that peer could flood the log
    * @returns false if the line was dropped because it repeats too soon
    */
   oncePerMinute(area: LogArea, cause: string, message: string, thrown?: unknown): boolean {
@@ -285,7 +286,7 @@ export class Logger {
   ): boolean {
     const dropped = this.#rates.admit('', cause, pauseMs, this.#clock.nowMs());
     if (dropped === undefined) return false;
-    this.#write(level, area, message + droppedText(dropped), thrown);
+    this.#write(level, area, withDropped(message, dropped), thrown);
     return true;
   }
 

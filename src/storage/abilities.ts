@@ -50,7 +50,7 @@ export interface Abilities {
   readonly prepare?: () => string;
   /** Returns a danger that it has noticed since the last call. The host logs it. */
   readonly takeCodedWarning?: () => StorageWarning | undefined;
-  /** Takes from the same queue, and returns only the text. Releases up to 0.1.0 have only this form. */
+  /** Takes from the same queue, and returns only the text. Releases up to 0.2.0 have only this form. */
   readonly takeWarning?: () => string | undefined;
   /** Set for a storage on disk. A host calls this function after `prepare`. */
   readonly health?: () => Health;

@@ -129,29 +129,30 @@ export class HostCore implements Host {
   }
 
   step(event: HostEvent): void {
-    try {
-      this.perform(this.driver.step(event, this.around()));
-    } catch (error) {
-      if (error instanceof AssertionError) this.#crash(error);
-      throw error;
-    }
+    this.perform(this.decide((driver, around) => driver.step(event, around)));
   }
 
   /**
-   * After a failed assertion, the machines may let two hosts run one key, or never report again. A crash is
-   * safe, so the error must end the program, even if the caller of `step` would only drop its message.
+   * Calls the machines. After a failed assertion, they may let two hosts run one key, or never report again.
+   * A crash is safe, so that error ends the program, even if our caller would only drop its message.
    */
-  #crash(error: AssertionError): void {
-    this.system.clock.setImmediate(() => {
+  decide<T>(ask: (driver: Driver, around: Around & Moment) => T): T {
+    try {
+      return ask(this.driver, this.#around());
+    } catch (error) {
+      if (error instanceof AssertionError)
+        this.system.clock.setImmediate(() => {
+          throw error;
+        });
       throw error;
-    });
+    }
   }
 
   perform(actions: readonly Action[]): void {
     for (const action of actions) this.#perform(action);
   }
 
-  around(): Around & Moment {
+  #around(): Around & Moment {
     const { hasDiscovery, peers, missing } = this.options;
     return {
       nowMs: this.upkeep.nowMs(),

@@ -79,7 +79,7 @@ export class Entities {
 
     // Storage.
     this.#storages = new Storages(core, (machine, event) =>
-      core.perform(core.driver.arbitrate(machine, event, core.around())),
+      core.perform(core.decide((driver, around) => driver.arbitrate(machine, event, around))),
     );
     this.#uses = new StorageUses(system);
     this.#storageCheck = new StorageCheck(core);

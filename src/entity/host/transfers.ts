@@ -34,7 +34,7 @@ export class Transfers {
    */
   async give(all: readonly Give[]): Promise<boolean> {
     const orders = await this.#withoutLoss(this.#withoutHeld(all));
-    const actions = this.#core.driver.step({ type: 'move', orders }, this.#core.around());
+    const actions = this.#core.decide((driver, around) => driver.step({ type: 'move', orders }, around));
     this.#core.perform(actions);
     const moves = actions.map((action) => (action.type === 'give' ? this.#transfer(action.group) : false));
     return (await Promise.all(moves)).includes(true);
@@ -78,7 +78,7 @@ export class Transfers {
     const heardMs = driver.host.detector.lastBeat(to)?.sentMs ?? 0;
     const transfer = { entity, from: system.node, shards, keys, isConflict, heardMs };
     const taken = await this.#offer(to, transfer);
-    const { moved, actions } = driver.gave(group, offered, taken, this.#core.around());
+    const { moved, actions } = this.#core.decide((_, around) => driver.gave(group, offered, taken, around));
     routes.set(entity, taken.shards, to);
     if (moved > 0) system.telemetry.count(`entity.moved.${entity}`, moved);
     this.#core.perform(actions);
@@ -107,8 +107,8 @@ export class Transfers {
 
   take(transfer: Transfer): Taken {
     const { entity, from } = transfer;
-    const { system, driver, hosted, routes, moves } = this.#core;
-    const { taken, arriving, actions } = driver.take(transfer, this.#core.around());
+    const { system, hosted, routes, moves } = this.#core;
+    const { taken, arriving, actions } = this.#core.decide((driver, around) => driver.take(transfer, around));
     if (taken.shards.length === 0) return taken;
     moves.took(entity, from, taken.shards.length, arriving, taken.running.length);
     this.#reportConflicts(transfer, taken);

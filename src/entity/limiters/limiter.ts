@@ -293,7 +293,7 @@ class Limiter {
     const named = holders.slice(0, NAMED_HOLDERS).map(nameOf);
     const more = holders.length > NAMED_HOLDERS ? `, and ${holders.length - NAMED_HOLDERS} more` : '';
     const line = `the limiter ${this.#address} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. If they hang, give them a timeout and pass their signal to your I/O`;
-    this.#logger.report('LIMITER_STALLED', line, { key: this.#address });
+    this.#logger.report('LIMITER_STALLED', line, { key: this.#address, per: this.#address });
   }
 }
 

@@ -21,24 +21,33 @@ export function requestPermit(outbox: Outbox, limiter: string, holder: Holder, i
  * grant.
  */
 export function withdrawRequest(outbox: Outbox, limiter: string, permitId: string): void {
-  outbox.addSystemMessage(limiter, RELEASE, [permitId, false]);
+  const mayHaveBegun = false;
+  outbox.addSystemMessage(limiter, RELEASE, [permitId, mayHaveBegun]);
   outbox.makeOptional(permitId);
 }
 
 /** Returns a permit for which no step waits. */
 export function releaseUnwanted(outbox: Outbox, holder: Holder, { limiter }: Grant): void {
-  outbox.addSystemMessage(limiter, RELEASE, [permitIdOf(holder), true]);
+  // An earlier process of the key may have used the permit, so it counts against the rate.
+  const mayHaveBegun = true;
+  outbox.addSystemMessage(limiter, RELEASE, [permitIdOf(holder), mayHaveBegun]);
 }
 
 /** Logs the two failures of a request that no retry will cure. */
-function logIfNoLimiter({ life, fullKey }: KeyParts, { to, isOptional }: StoredSend, error: unknown): void {
+function logIfNoLimiter(
+  { life, fullKey }: KeyParts,
+  { to, args, isOptional }: StoredSend,
+  error: unknown,
+): void {
   if (isOptional) return;
   const { router, logger } = life.process.system;
   const address = addressOf(to);
-  const { entity } = address;
+  const [{ entity }, { task, label }] = [address, args[0] as Holder];
   const log = (code: WarningCode, why: string): unknown =>
     logger.report(code, `a step of ${fullKey} waits for the limiter ${to}, but ${why}`, {
       key: fullKey,
+      task,
+      step: label,
       per: entity,
     });
   if (router!.lacksHost(address))

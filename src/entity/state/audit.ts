@@ -34,7 +34,7 @@ export const anyGetterIn = (shadow: Shadow): string | undefined =>
 
 export function warnOfGetter(life: Life, name: string, path: string): void {
   const what = `has the getter "${name}" in ${path}, which is stored as a constant`;
-  warn(life, { code: 'STATE_HAS_GETTER', what, cure: `Compute "${name}" in a function instead` });
+  warn(life, { code: 'STATE_HAS_GETTER', per: name, what, cure: `Compute "${name}" in a function instead` });
 }
 
 /** @param before - what was in the same place at the last commit point */

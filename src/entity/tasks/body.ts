@@ -93,7 +93,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.#owner = owner;
     this.#order = new ResultOrder(run);
     this.#replay = new Replay(run, owner.parts, this.#order, (text, step) => this.#fail(text, step));
-    this.#copies = new UpdateCopies(owner.parts.life, owner.originals);
+    this.#copies = new UpdateCopies(owner.parts.life, owner.originals, run.head.name);
   }
 
   // ---- Where the body stands ----
@@ -218,6 +218,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const lost = this.#unawaited.check(this.#owner, this.#run);
     if (lost === undefined) this.#phase = 'done';
     // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
+    // `given` matters only for an end without an error.
     else if (this.#run.cancelPhase === 'requested') this.end = { error: cancellation(this.#run), given: 0 };
     else this.#fail(lost.text, lost.step, lost.cause);
   }
@@ -357,6 +358,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       return result;
     } catch (error) {
       this.#fail(`the update "${label}" has thrown`, label, error);
+      // The run is stuck, and its turn is undone, so this result is never stored.
       return { outcome: 'skipped' };
     } finally {
       this.#updating = undefined;

@@ -79,6 +79,7 @@ export class TaskChanges {
 
   /** Returns the last change that affects the status of the task. */
   lastOf(task: Task): Change['type'] | undefined {
+    // A removal has no task, and affects all.
     return this.#changes.findLast((change) => (change.task ?? task) === task && change.type !== 'other')
       ?.type;
   }

@@ -53,7 +53,7 @@ export class FailedWrites {
     this.#all.set(this.#key, { count: 0, error: undefined, probedRun: run });
   }
 
-  /** Call this when a step or a run has a result. If the storage takes that result, it refuses nothing. */
+  /** Ends the suspicion when the next write succeeds. Call this if that write has a result, or a verdict. */
   forgetAfterNextWrite(): void {
     this.#hasResult = true;
   }

@@ -4,6 +4,9 @@
  * A call is identified by its name, and by how often the body has used that name. A call without a record is
  * a new step. If recorded steps are still unvisited then, the code no longer fits the run, unless the new
  * step has the option `oldRuns`. Such a step is *inserted*.
+ *
+ * The field `given` of a step says how many results the body had got when it made that call. So two steps
+ * with the same `given` began side by side, as in `Promise.all`.
  */
 import { labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { KeyParts } from '../state/index.ts';
@@ -35,7 +38,7 @@ export class Replay {
   /** All recorded steps before this index are visited or skipped. */
   #caughtUp = 0;
 
-  /** @param fail - makes the run stuck */
+  /** @param fail - makes the run stuck at the end of the turn. It returns, and only its first call counts */
   constructor(run: Run, parts: KeyParts, order: ResultOrder, fail: (text: string, step: string) => void) {
     this.#run = run;
     this.#parts = parts;
@@ -64,7 +67,8 @@ export class Replay {
         `"${labelOf(step)}" was recorded by ${step.kind}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
         labelOf(step),
       );
-    // Two calls with one name and the same `given` began in parallel, and only their order tells them apart.
+    // Only their order tells parallel calls with one name apart. If the body has just called an inserted
+    // step, that step may hold up the branch that came first, and this call would take that branch's record.
     const twin =
       this.#order.hasFreshInsertion && !step.isInserted ? this.#run.find(name, count + 1) : undefined;
     if (twin?.given === step.given)

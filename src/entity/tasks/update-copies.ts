@@ -21,14 +21,16 @@ const CURE = 'Change the state through the argument of the update, as in update(
 
 export class UpdateCopies {
   readonly #life: Life;
+  readonly #task: string;
   readonly #originals: Originals;
   /** By the original. */
   readonly #pairs = new Map<object, Pair>();
   /** The originals that the body itself changed before the running update, which may store them again. */
   #changedByBody = new Set<Pair>();
 
-  constructor(life: Life, originals: Originals) {
+  constructor(life: Life, originals: Originals, task: string) {
     this.#life = life;
+    this.#task = task;
     this.#originals = originals;
   }
 
@@ -109,6 +111,7 @@ export class UpdateCopies {
     this.#pairs.set(original.object, { original: { ...now, inner: undefined }, copy: next });
     warn(this.#life, {
       code: 'UPDATE_CHANGES_BODY_VARIABLE',
+      task: this.#task,
       step: label,
       what: `has an update "${label}" that changes ${what}. After a restart, it would change nothing`,
       cure: CURE,

@@ -1,4 +1,12 @@
-/** The deaths of the steps and alarms of one key, in one process. `rules.ts` has the story. */
+/**
+ * The crash counts of the steps and alarms of one key, in one process. `rules.ts` has the story.
+ *
+ * Before *work* (a step or an alarm) begins, its key stores a *mark*: the name of this start of the node.
+ * Success deletes the marks. So a mark that a later process finds is a *death*: the OS process has ended
+ * while that work ran. `SOME_NODE` is a mark that counts as a death on every node. Work with several deaths
+ * has a `rank`, and waits for its turn among the suspects. At `LAST_RANK` it runs alone, because one more
+ * death makes it stuck.
+ */
 import type { TimerHandle } from '../../../platform/clock.ts';
 import type { StoredDeaths } from '../../../storage/envelope.ts';
 import { CLEARED_MS, FATAL_DEATHS, LAST_RANK, rankOf, SOME_NODE } from './rules.ts';
@@ -22,7 +30,12 @@ interface Trial extends Candidate {
   timer: TimerHandle | undefined;
 }
 
-/** What the end of a trial does with the marks of its work. */
+/**
+ * What the end of a trial does with the marks of its work.
+ * - `delete all`: the work has succeeded or is gone, so its earlier deaths are forgotten too.
+ * - `take back`: this trial was no death. Its mark is deleted, and earlier marks stay.
+ * - `keep`: the code of the work goes on, and may still cause a death.
+ */
 type Outcome = 'delete all' | 'take back' | 'keep';
 
 const isHeld = ({ phase }: Trial): boolean => phase === 'waiting' || phase === 'marking';
@@ -41,6 +54,7 @@ export class DeathCounts {
     this.#watch = watch;
     this.#fullKey = fullKey;
     this.#store = store;
+    // If the key's last process has crashed on this node, its work may still run. Take over its trials.
     const earlier = watch.crashed.get(fullKey) as DeathCounts | undefined;
     for (const [id, marks] of unpacked(stored)) {
       const trial = earlier && marks.at(-1) === watch.mark ? earlier.#trials.get(id) : undefined;
@@ -221,11 +235,11 @@ export class DeathCounts {
       this.#marks.delete(id);
       blame.countsUntilMs = Number.NEGATIVE_INFINITY;
     }
-    // A program may answer an uncaught error with a graceful shutdown.
+    // The work has thrown an uncaught error. That is a death, even if the program then stops gracefully.
     else if (blame.isGuilty) this.#set(id, marks.with(-1, SOME_NODE));
     else if (outcome === 'take back' && hasMark) this.#set(id, marks.slice(0, -1));
     const leave = (): void => turns.leave(trial);
-    // While the mark of a suspect is stored, the next suspect would cause its death.
+    // The next suspect may end the OS process. So it must wait until the storage has lost this one's mark.
     if (outcome === 'delete all' && hasMark && trial.rank !== undefined) void this.#store().then(leave);
     else queueMicrotask(leave);
   }
@@ -262,6 +276,8 @@ export class DeathCounts {
     const trials = [...this.#trials.values()];
     this.#isClosed = true;
     for (const trial of trials) {
+      // Only running work that has died before is suspected enough. A kept mark also counts if this node
+      // later stops gracefully, so it must never be the last one, which makes the work stuck.
       const keeps = nodeStays && trial.phase === 'running' && trial.deaths > 0 && trial.rank !== LAST_RANK;
       this.#end(trial, keeps ? 'keep' : 'take back');
     }

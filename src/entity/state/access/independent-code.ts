@@ -75,6 +75,7 @@ export class IndependentCode implements Rules {
         warn(owner.life, {
           code: 'CHANGE_OUTSIDE_HANDLER_LOST',
           what: `${what}, and has lost that change: ${messageOf(error)}`,
+          site,
           cure,
         });
         throw error;
