@@ -287,7 +287,11 @@ export class TaskCancelledError extends BeamishError {
   readonly code = 'TaskCancelledError';
 }
 
-/** A step with `onExhausted: 'throw'` has no retries left. Its last attempt may have had its effect. */
+/**
+ * A step with `onExhausted: 'throw'` has no retries left. Its last attempt may have had its effect. `cause`
+ * is an `Error` with the `name`, the `message` and the first stack frames of that attempt's error. It is not
+ * an instance of your class, because a replay must get the same error from the storage.
+ */
 export class StepFailedError extends BeamishError {
   readonly code = 'StepFailedError';
   /** The name of the step, with its number if it is repeated: `charge#2`. */
@@ -295,8 +299,8 @@ export class StepFailedError extends BeamishError {
   /** How many attempts have failed. */
   readonly attempts: number;
 
-  constructor(message: string, step: string, attempts: number) {
-    super(message);
+  constructor(message: string, step: string, attempts: number, options?: { readonly cause?: unknown }) {
+    super(message, options);
     this.step = step;
     this.attempts = attempts;
   }

@@ -232,7 +232,8 @@ export class Calls {
       target instanceof Process &&
       isOfProgram(target) &&
       !target.extras?.streams?.size &&
-      target.behaviour?.owesReply !== true
+      target.behaviour?.owesReply !== true &&
+      system.router?.origin()?.lasts !== true
     ) {
       const destination = describeDestination(to);
       throw new ExitError(DRAINING, destination, `call failed: ${drainingText(destination)} (draining)`);

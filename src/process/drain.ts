@@ -33,7 +33,8 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
   const { clock, logger, outside } = system;
   const deadlineMs = startedMs + limitMs;
   for (;;) {
-    const busy = system.all().filter((process) => isBusy(process) && isOfProgram(process));
+    const hasWork = (process: Process): boolean => isBusy(process) || process.behaviour?.delaysDrain === true;
+    const busy = system.all().filter((process) => hasWork(process) && isOfProgram(process));
     const awaitsStarts = system.router?.awaitsStarts === true;
     if (busy.length === 0 && outside.pendingCalls === undefined && !awaitsStarts) return;
     const leftMs = deadlineMs - clock.nowMs();

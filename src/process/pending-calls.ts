@@ -23,6 +23,8 @@ import type { Process } from './process.ts';
 
 /** The code that has made a call. */
 export interface CallOrigin {
+  /** True while a step or a stream runs. A drain waits for that code, and so lets it make calls. */
+  readonly lasts?: boolean;
   callEnded(call: PendingCall, hasFailed: boolean, outcome: unknown): void;
 }
 

@@ -136,6 +136,8 @@ export interface AddressRouter {
   lacksHost(to: RoutedAddress): boolean;
   /** What to add to the error of a call whose target has no such method. */
   readonly noMethodAdvice: string;
+  /** Asks the owner of the address. Resolves with undefined if no process runs, or that node cannot tell. */
+  progressOf(to: RoutedAddress): Promise<Progress | undefined>;
   /** Resolves with the pid of the process, or with undefined if it does not run. */
   whereis(to: RoutedAddress): Promise<Pid | undefined>;
   /**
@@ -213,4 +215,12 @@ export interface RemoteSpawner {
   ): Promise<Pid>;
   /** Returns the actor of this name, if other nodes may start it here. */
   listed(name: string): AnyActor | undefined;
+}
+
+/** What tells a busy entity from a hung one. */
+export interface Progress {
+  /** How long ago the process last finished a method. Undefined if it has finished none. */
+  readonly sinceAnswerMs: number | undefined;
+  /** The idempotency keys of the calls whose replies it has deferred. */
+  readonly deferred: readonly string[];
 }

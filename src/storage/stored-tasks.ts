@@ -18,11 +18,30 @@ export type RunStatus = 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
 
 export type StepKind = 'step' | 'update' | 'sleep' | 'until' | 'call';
 
+/** What is kept of the error of a failed attempt, beside `StepRecord.error`. */
+export interface Thrown {
+  readonly name: string;
+  /** Absent if it equals `StepRecord.error`, which may also have the message of a cause. */
+  readonly message?: string;
+  /** The first frames, one in each line. */
+  readonly stack?: string;
+}
+
+/** The `value` of a step of the kind `unstored`. */
+export interface Unstored {
+  readonly why: string;
+  readonly isArray: boolean;
+}
+
 /** One call of `step`, `update`, `sleep`, `until` or `call`. */
 export interface StepRecord {
   /** Its position among the calls of the run, from 0. */
   readonly index: number;
-  readonly kind: StepKind;
+  /**
+   * `unstored` is an ended `step` whose result could not be stored. Release 0.2.0 does not know that kind, so
+   * it makes the run stuck, and neither repeats the step nor goes on with a wrong result.
+   */
+  readonly kind: StepKind | 'unstored';
   readonly name: string;
   /** Counts the calls with this name, from 1. */
   readonly count: number;
@@ -37,6 +56,7 @@ export interface StepRecord {
   readonly forgiven?: number;
   /** The beginning of the error of the last attempt that has failed. */
   readonly error?: string;
+  readonly thrown?: Thrown;
   /** Whether that attempt has failed because the storage did not take its result. */
   readonly wasLost?: true;
   /** Whether newer code has put it before recorded steps. */
@@ -54,6 +74,10 @@ export interface StepRecord {
   /** Of a `step` with a limiter: its address, and how many permits the step has asked for. */
   readonly limiter?: string;
   readonly permits?: number;
+  /** Its last place in the queue of the limiter. It returns there if it gives its permit back unused. */
+  readonly place?: number;
+  /** Whether an attempt has lost its permit. Each further loss counts as a failure. */
+  readonly wasRevoked?: true;
   /** Set while it waits for a permit: when it asks again. */
   readonly asksMs?: number;
   /** Absent while it is open. */
@@ -142,6 +166,9 @@ export const hasEnded = ({ status }: Pick<StoredTask, 'status'>): boolean =>
 /** The name of a step in messages: `charge`, and `charge#2` for the second one. */
 export const labelOf = ({ name, count }: Pick<StepRecord, 'name' | 'count'>): string =>
   count === 1 ? name : `${name}#${count}`;
+
+/** Returns the function that the body has called for a step. */
+export const kindOf = ({ kind }: Pick<StepRecord, 'kind'>): StepKind => (kind === 'unstored' ? 'step' : kind);
 
 /** Returns the tasks of a key, without the summary of its outbox, which is stored in the same list. */
 export const tasksIn = (lists: { readonly tasks?: readonly StoredTask[] } | undefined): StoredTask[] =>

@@ -39,6 +39,8 @@ export interface CallParts extends OwnParts {
 export interface CallOwner {
   readonly parts: CallParts;
   readonly unanswered: Unanswered;
+  /** When a method last returned or threw a `ReplyError`, on the clock of this node. */
+  answeredMs: number | undefined;
   /** From now on, the running call gets its answer only through the result. */
   takeCaller(): Deferred;
 }
@@ -116,6 +118,7 @@ export class Call implements MethodCall {
 
   returned(result: unknown): unknown {
     const [keyed, { transaction, gate }] = [this.#keyed, this.#owner.parts];
+    this.#noteProgress();
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
@@ -149,6 +152,10 @@ export class Call implements MethodCall {
     });
   }
 
+  #noteProgress(): void {
+    this.#owner.answeredMs = this.#owner.parts.life.process.system.clock.nowMs();
+  }
+
   /** From now on, the answer waits only for the storage. */
   #reachesGate(): void {
     if (this.#caller instanceof PendingCall)
@@ -178,6 +185,7 @@ export class Call implements MethodCall {
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
+    if (isAnswer) this.#noteProgress();
     // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
     // never tried again after a refusal, and a late duplicate of it must start no run.
     const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);

@@ -17,6 +17,7 @@ import {
   describeReason,
   exitError,
   NORMAL,
+  type Progress,
   storageFailedReason,
 } from '../../process/index.ts';
 import {
@@ -97,14 +98,15 @@ export class CommittedState
   tasks: Tasks | undefined;
   views: Views | undefined;
   staysWhile: (() => boolean) | undefined;
+  onClockJump: (() => void) | undefined;
   repeatsCalls = false;
   readonly #writer: Writer;
   #feeds: Feeds | undefined;
   #receipts: Receipts | undefined;
   #rows: Rows | undefined;
   #kept: KeptLists | undefined;
-  #callers: Callers | undefined;
-  /** Unlike `outbox`, a read of this field makes no outbox. */
+  /** Unlike `callers` and `outbox`, a read of these two fields makes nothing. */
+  usedCallers: Callers | undefined;
   usedOutbox: Outbox | undefined;
   /** The tasks and the outbox, as far as they exist, in that order. */
   #working: readonly WorkingPart[] = NO_PARTS;
@@ -164,8 +166,8 @@ export class CommittedState
   }
 
   get callers(): Callers {
-    this.#callers ??= new Callers(this);
-    return this.#callers;
+    this.usedCallers ??= new Callers(this);
+    return this.usedCallers;
   }
 
   get outbox(): Outbox {
@@ -585,6 +587,10 @@ export class CommittedState
     return hasWork && this.gate.phase !== 'failed';
   }
 
+  get progress(): Progress | undefined {
+    return this.actor?.progress;
+  }
+
   get nextAlarmMs(): number | undefined {
     return this.#withWakesOfParts(this.alarms.nextMs);
   }
@@ -608,6 +614,7 @@ export class CommittedState
   restartTimers(): void {
     this.alarms.restartTimers();
     for (const part of this.#working) part.restartTimer();
+    this.onClockJump?.();
   }
 
   /** Tasks and sends go on in a new process, unless the setup is what has failed. */

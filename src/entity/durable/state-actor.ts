@@ -25,6 +25,7 @@ import {
   PendingCall,
   type Process,
   type ProducerOptions,
+  type Progress,
   type ReplyParts,
   reasonOf,
   replyFrom,
@@ -52,6 +53,7 @@ export interface ActorParts extends CallParts, SelfParts {
 
 export class StateActor extends ActorBehaviour implements CallOwner {
   readonly parts: ActorParts;
+  answeredMs: number | undefined;
   #self: GatedSelf | undefined;
   #unanswered: Unanswered | undefined;
 
@@ -89,6 +91,11 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   get unanswered(): Unanswered {
     this.#unanswered ??= new Unanswered(this.#process);
     return this.#unanswered;
+  }
+
+  get progress(): Progress {
+    const sinceAnswerMs = this.answeredMs && this.#process.system.clock.nowMs() - this.answeredMs;
+    return { sinceAnswerMs, deferred: this.#unanswered?.ids ?? [] };
   }
 
   // ---- Calls, casts and messages ----

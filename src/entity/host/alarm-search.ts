@@ -29,14 +29,17 @@ export interface Searcher {
 
 export class AlarmSearch {
   readonly #system: ProcessSystem;
+  readonly #onOther: (entity: string) => void;
   readonly #entities = new Map<string, Searcher>();
   /** The shards for the next search. */
   #wanted = new Set<number>();
   #isSearching = false;
   #nextMs = Number.NEGATIVE_INFINITY;
 
-  constructor(system: ProcessSystem) {
+  /** @param onOther - called for each due key of an entity that was not added here */
+  constructor(system: ProcessSystem, onOther: (entity: string) => void = () => {}) {
     this.#system = system;
+    this.#onOther = onOther;
   }
 
   add(entity: string, searcher: Searcher): void {
@@ -89,6 +92,7 @@ export class AlarmSearch {
         searcher.found(key);
         return false;
       },
+      this.#onOther,
     );
   }
 
@@ -97,6 +101,7 @@ export class AlarmSearch {
     shards: ReadonlySet<number>,
     until: () => number,
     visit: (searcher: Searcher, key: string) => boolean,
+    onOther?: (entity: string) => void,
   ): Promise<boolean> {
     const { storage } = this.#entities.values().next().value!;
     const { clock } = this.#system;
@@ -108,7 +113,8 @@ export class AlarmSearch {
       for (const key of shards.has(shard) ? await storage.due(shard, until()) : []) {
         const [entity = ''] = key.split('/', 1);
         const searcher = this.#entities.get(entity);
-        if (searcher !== undefined && visit(searcher, key.slice(entity.length + 1))) return true;
+        if (searcher === undefined) onOther?.(entity);
+        else if (visit(searcher, key.slice(entity.length + 1))) return true;
         if (++found % KEYS_PER_TURN === 0)
           await (searcher?.started?.() ?? new Promise<void>((resolve) => clock.setImmediate(resolve)));
       }

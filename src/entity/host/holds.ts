@@ -1,15 +1,19 @@
 /**
- * The shards of one entity that must not move yet, because that would end a stream or fail a deferred call.
+ * The shards of one entity that must not move yet, because that would abort a step (`steps.ts`), end a
+ * stream, or fail a deferred call.
  *
  * A key that is held still takes calls, and may always owe some reply. So only those count that it owed when
  * the move was first refused. The process gives the others while it leaves (`key-process.ts`).
  */
+import type { Give } from '../placement/reports.ts';
 import type { KeyHost, KeyProcess } from './key-process.ts';
+import type { HostedSteps } from './steps.ts';
 
 /** After so long without a refusal, the next order counts as a new move. */
 const FORGET_MS = 30_000;
 
 interface Entity extends Pick<KeyHost, 'shardOf' | 'isOutOfTime'> {
+  readonly steps: HostedSteps;
   keyProcesses(): Iterable<KeyProcess>;
 }
 
@@ -27,17 +31,30 @@ export class Holds {
   drain(): void {
     this.#isDraining = true;
     this.#refused.clear();
+    this.#entity.steps.drain();
   }
 
-  /** Whether a stream or a deferred reply may be why a drain is not over. */
+  /** Whether a step, a stream or a deferred reply may be why a drain is not over. */
   get isAny(): boolean {
-    return this.#wasAnyHeld || [...this.#entity.keyProcesses()].some(({ owesReply }) => owesReply);
+    return (
+      this.#wasAnyHeld ||
+      this.#entity.steps.running.size > 0 ||
+      [...this.#entity.keyProcesses()].some(({ owesReply }) => owesReply)
+    );
+  }
+
+  /** Returns the shards for which the coordinator should give no order now. */
+  toReport(): number[] {
+    return this.#entity.isOutOfTime ? [] : this.#entity.steps.toReport();
   }
 
   /** Returns the shards that stay in spite of their orders. */
-  refuse(ordered: ReadonlySet<number>, nowMs: number): ReadonlySet<number> {
+  refuse(orders: readonly Give[], nowMs: number): ReadonlySet<number> {
     const [entity, refused] = [this.#entity, this.#refused];
-    const held = new Set<number>();
+    const ordered = new Set(orders.map(({ shard }) => shard));
+    const held = entity.isOutOfTime || orders.length === 0 ? new Set<number>() : entity.steps.busyShards();
+    if (orders.some(({ shard, isBusy }) => isBusy || held.has(shard)))
+      entity.steps.rebalance(orders.flatMap(({ shard, isBusy }) => (isBusy ? shard : [])));
     for (const [shard, { lastMs }] of refused) if (nowMs - lastMs > FORGET_MS) refused.delete(shard);
     for (const one of entity.isOutOfTime ? [] : entity.keyProcesses()) {
       for (const { resumes } of one.process.extras?.streams ?? [])

@@ -36,6 +36,7 @@ import { LongHandlers } from './long-handlers.ts';
 import { whyNoLease } from './pauses.ts';
 import type { Need, StartQueue } from './start-queue.ts';
 import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
+import { HostedSteps, type StepLinks } from './steps.ts';
 import { logNextWarning } from './storage-health.ts';
 import type { StorageMeter } from './storage-meter.ts';
 import type { Storages } from './storages.ts';
@@ -59,6 +60,7 @@ export interface EntityLinks extends HandoffLinks {
   readonly storages: Storages;
   readonly budget: KeyBudget;
   readonly deathWatch: DeathWatch;
+  readonly steps: StepLinks;
   readonly router: { redeliver(to: EntityAddress, messages: readonly unknown[]): void };
   readonly search: KeyHost['search'];
   readonly uses: Pick<StorageUses, 'starts'>;
@@ -89,6 +91,7 @@ export class HostedEntity implements KeyHost {
   /** Set while this host takes no keys, because an earlier host of its storage is not joined. */
   whyBarred: string | undefined;
   readonly holds: Holds = new Holds(this);
+  readonly steps: HostedSteps;
   readonly idleStops: IdleStops;
   /** The keys that wait in the pacer for their turn at the storage. */
   readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
@@ -127,6 +130,7 @@ export class HostedEntity implements KeyHost {
       },
       arbiter !== undefined,
     );
+    this.steps = new HostedSteps(this.holdings, links.steps);
     const merge: Merge = (mine, theirs, key) =>
       pack(
         survivor([open(mine), open(theirs)], {
@@ -291,6 +295,12 @@ export class HostedEntity implements KeyHost {
   *keyProcesses(): Generator<KeyProcess> {
     for (const { process } of this.keys.machines.values())
       if (process !== undefined) yield process.behaviour as KeyProcess;
+  }
+
+  get isAnyKeyAwaited(): boolean {
+    for (const { state } of this.keyProcesses())
+      if ((state.tasks?.waiter ?? 'nobody') !== 'nobody') return true;
+    return false;
   }
 
   running(): string[] {

@@ -30,6 +30,7 @@ import { Departure } from './departure.ts';
 import type { Action, Transfer } from './driver.ts';
 import { type EntityLinks, HostedEntity } from './hosted-entity.ts';
 import { Messenger } from './messenger.ts';
+import { OldWork } from './old-work.ts';
 import { checkingArguments, ENTITIES } from './protocol.ts';
 import { forwarderOf } from './routing/call-forwarder.ts';
 import { Deadlocks } from './routing/deadlocks.ts';
@@ -50,6 +51,7 @@ export class Entities {
   readonly tasks: TaskView;
   readonly keys: KeyView;
   readonly departure: Departure;
+  readonly oldWork: OldWork;
   readonly siblings: Siblings;
   readonly #core: HostCore;
   readonly #messenger: Messenger;
@@ -78,7 +80,8 @@ export class Entities {
     this.#deadlocks = new Deadlocks(core);
 
     // Storage.
-    this.#storages = new Storages(core, (machine, event) =>
+    this.oldWork = new OldWork(core);
+    this.#storages = new Storages(core, this.oldWork, (machine, event) =>
       core.perform(core.decide((driver, around) => driver.arbitrate(machine, event, around))),
     );
     this.#uses = new StorageUses(system);
@@ -107,6 +110,12 @@ export class Entities {
       search: this.search,
       uses: this.#uses,
       departure: this.departure,
+      steps: {
+        clock: system.clock,
+        hasOtherHosts: () => peers.hostNodes().length > 0,
+        isAnyKeyAwaited: () => [...core.hosted.values()].some(({ isAnyKeyAwaited }) => isAnyKeyAwaited),
+        report: () => core.step({ type: 'report' }),
+      },
       deathWatch: new DeathWatch(
         system,
         options.endings,
@@ -385,6 +394,7 @@ export class Entities {
       core.budget.tick(nowMs);
       this.search.indexer.tick(nowMs);
       this.#uses.tick(nowMs);
+      this.oldWork.tick(nowMs);
       this.siblings.tick(nowMs);
       core.moves.tick(nowMs);
       this.#deadlocks.search();
@@ -409,7 +419,8 @@ export class Entities {
       (machine.isLeaving && [...hosted.values()].some(({ holdings }) => holdings.owned.size > 0));
     return {
       dropIdleTimers: () => system.calls.pending.dropIdleTimers(),
-      idleMs: () => (isBusy() ? 0 : Math.min(...Array.from(hosted.values(), (one) => one.idleMs()))),
+      idleMs: () =>
+        isBusy() ? 0 : Math.min(this.oldWork.idleMs(), ...Array.from(hosted.values(), (one) => one.idleMs())),
       lookAhead: (limitMs) => this.#storages.lookAhead(limitMs),
     };
   }
@@ -448,7 +459,7 @@ export class Entities {
     this.#uses.end();
     this.#core.budget.pause();
     this.#links.deathWatch.stop();
-    await Promise.all([this.#storages.endSweeps(), this.search.indexer.close()]);
+    await Promise.all([this.#storages.endSweeps(), this.search.indexer.close(), this.oldWork.close()]);
     const close = async ({ name, storage }: HostedEntity): Promise<void> => {
       try {
         await storage?.close?.();

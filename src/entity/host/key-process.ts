@@ -207,6 +207,15 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     return this.owesReplyOf(Number.MAX_VALUE);
   }
 
+  get holdsShard(): boolean {
+    for (const { resumes } of this.process.extras?.streams ?? []) if (!resumes) return true;
+    return this.owesReply;
+  }
+
+  get delaysDrain(): boolean {
+    return this.state.tasks?.delaysDrain === true;
+  }
+
   /** Leaves out the replies that were deferred after this time. */
   owesReplyOf(untilMs: number): boolean {
     const [deferred, { extras, system }] = [this.#deferred, this.process];

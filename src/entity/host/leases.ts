@@ -4,7 +4,7 @@ import { type Clock, type TimerHandle, upkeepOf } from '../../platform/clock.ts'
 import { atMost } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
-import type { Arbiter, OwnCookies, Renewal, Session } from '../../storage/arbiter.ts';
+import type { Arbiter, HostRow, OwnCookies, Renewal, Session } from '../../storage/arbiter.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import { Arbitration, type ArbitrationEvent } from '../placement/arbitration.ts';
 import { LeaseStatus } from './lease-status.ts';
@@ -17,6 +17,8 @@ export class Leases {
   readonly machine: Arbitration;
   readonly status: LeaseStatus;
   readonly #system: ProcessSystem;
+  /** The hosts that the arbiter knew at the last renewal. */
+  listed: readonly HostRow[] = [];
   readonly #clock: Clock;
   readonly #meter: StorageMeter;
   #session: Session | undefined;
@@ -95,6 +97,7 @@ export class Leases {
     const tookMs = this.#clock.nowMs() - sentMs;
     const hadLease = this.hasLease;
     this.#meter.ended('lease', tookMs, typeof answer === 'string');
+    if (typeof answer === 'object') this.listed = answer.hosts;
     this.#step({ type: 'answered', answer });
     if (answer === 'refused') this.status.refused();
     else if (answer !== 'failed') this.status.answered(answer, hadLease || renewal.after === 0 ? 0 : tookMs);

@@ -90,6 +90,7 @@ const report = fields<Report>({
       quorum: optional(fields({ tenure: oneOf('new', 'admitted', 'veteran'), awaited: shards })),
       standing: optional(oneOf('able', 'steady', 'barred', 'lost')),
       unreadable: optional(shards),
+      busy: optional(shards),
       owned: shards,
       giving: moves,
       given: moves,
@@ -107,7 +108,9 @@ const OF_REPLY = {
   partSize: number,
   part,
   take: recordOf(shards),
-  give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
+  give: listOf(
+    fields<Give>({ entity: string, shard, to: string, isConflict: boolean, isBusy: optional(boolean) }),
+  ),
   stay: strings,
   evicted: optional(strings),
   quorum: optional(
@@ -212,6 +215,7 @@ const METHODS = {
         coordinator: optional(string),
         members: optional(number),
         failingAlarms,
+        progress: optional(fields({ sinceAnswerMs: optional(number), deferred: strings })),
       }),
     ),
   ),

@@ -36,6 +36,11 @@ export interface Attached extends Shared {
   readonly leases: Leases | undefined;
 }
 
+/** See `old-work.ts`. */
+interface OldWork {
+  met(storage: Storage, entity: string): void;
+}
+
 interface Host {
   readonly system: ProcessSystem;
   readonly copies: CopyKeeper;
@@ -54,14 +59,16 @@ export class Storages {
   readonly #copies: CopyKeeper;
   readonly #peers: Peers;
   readonly #budget: KeyBudget;
+  readonly #oldWork: OldWork;
   readonly #arbitrate: Arbitrate;
 
-  constructor({ system, copies, peers, budget }: Host, arbitrate: Arbitrate) {
+  constructor({ system, copies, peers, budget }: Host, oldWork: OldWork, arbitrate: Arbitrate) {
     this.meter = new StorageMeter(system);
     this.#system = system;
     this.#copies = copies;
     this.#peers = peers;
     this.#budget = budget;
+    this.#oldWork = oldWork;
     this.#arbitrate = arbitrate;
   }
 
@@ -89,7 +96,7 @@ export class Storages {
         this.#health.push(new StorageHealth(system.logger, health()));
       this.#shared.set(identity, {
         pacer: new Pacer(system.clock),
-        search: new AlarmSearch(system),
+        search: new AlarmSearch(system, (entity) => this.#oldWork.met(given!, entity)),
         sweep,
         starts: new StartQueue(system, this.#budget),
       });

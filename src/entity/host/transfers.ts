@@ -33,7 +33,9 @@ export class Transfers {
    * Returns false if all shards stay here.
    */
   async give(all: readonly Give[]): Promise<boolean> {
-    const orders = await this.#withoutLoss(this.#withoutHeld(all));
+    const unheld = this.#withoutHeld(all);
+    // A step may have begun during the wait.
+    const orders = this.#withoutHeld(await this.#withoutLoss(unheld));
     const actions = this.#core.decide((driver, around) => driver.step({ type: 'move', orders }, around));
     this.#core.perform(actions);
     const moves = actions.map((action) => (action.type === 'give' ? this.#transfer(action.group) : false));
@@ -43,10 +45,12 @@ export class Transfers {
   #withoutHeld(orders: readonly Give[]): readonly Give[] {
     const held = new Map<string, ReadonlySet<number>>();
     for (const [name, { holds }] of this.#core.hosted) {
-      const shards = orders.flatMap(({ entity, shard }) => (entity === name ? [shard] : []));
-      held.set(name, holds.refuse(new Set(shards), this.#core.system.clock.nowMs()));
+      const ours = orders.filter(({ entity }) => entity === name);
+      held.set(name, holds.refuse(ours, this.#core.system.clock.nowMs()));
     }
-    return orders.filter(({ entity, shard, isConflict }) => isConflict || !held.get(entity)?.has(shard));
+    return orders.filter(
+      ({ entity, shard, isConflict, isBusy }) => isConflict || !(isBusy || held.get(entity)?.has(shard)),
+    );
   }
 
   /**

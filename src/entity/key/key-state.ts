@@ -5,7 +5,7 @@
  * need.
  */
 import type { FencedError } from '../../errors.ts';
-import type { Behaviour } from '../../process/index.ts';
+import type { Behaviour, Progress } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
 import type { StateCodec } from '../../storage/state-codec.ts';
 import type { RunStatus } from '../../storage/stored-tasks.ts';
@@ -13,6 +13,7 @@ import type { KeyDeaths } from './deaths/key-deaths.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Leave } from './key-machine.ts';
 import type { Origin } from './origins.ts';
+import type { Waiter } from './steps.ts';
 
 /** What `beamish tasks` does. `end` fails a run without its body. */
 export type TaskCommand = 'retry' | 'cancel' | 'end';
@@ -64,6 +65,10 @@ export interface KeyState {
   readonly keepsState: boolean;
   /** Whether the end of the process would cancel work. */
   readonly isWorking: boolean;
+  /** Undefined unless the key has tasks. */
+  readonly tasks?: { readonly waiter: Waiter; readonly delaysDrain: boolean } | undefined;
+  /** For senders that wait. See `../outbox/backpressure.ts`. */
+  readonly progress?: Progress | undefined;
   /** Whether answers wait for a write. `flush` sends them. */
   readonly holdsAnswers?: boolean;
   /** Calls `weighs` of its `Life`. */

@@ -6,6 +6,7 @@ import type { DeathWatch } from './deaths/watch.ts';
 import type { AnyEntity, Definition, KeyQuery, StateQuery, StateRow } from './definition.ts';
 import type { Leave } from './key-machine.ts';
 import type { Pacer } from './pacer.ts';
+import type { StepHost } from './steps.ts';
 
 /** Without a lease from its arbiter, a host cannot know whether another process has overtaken this one. */
 export interface Lease {
@@ -36,6 +37,7 @@ export interface StateOwner {
   /** Learns of the first write of each process, which is a part of its start. */
   readonly starts: { writes(entity: string, write: Promise<void>, weight: number): void };
   readonly deathWatch: DeathWatch;
+  readonly steps: StepHost;
   readonly search: {
     entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
     entityStates(entity: AnyEntity, query: StateQuery | undefined): Promise<readonly StateRow[]>;
@@ -68,6 +70,8 @@ export interface Life {
   readonly newOwner: string | undefined;
   /** False if it has an order, unless it still waits for its deferred replies. */
   readonly runsTasks: boolean;
+  /** Whether a caller waits for a deferred reply, or reads a stream that a move would end. */
+  readonly holdsShard: boolean;
   readonly waits: Waits;
   /** Notes a call whose reply the user's code has deferred. */
   defers(call: object): void;

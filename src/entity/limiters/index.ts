@@ -11,6 +11,11 @@
  * **A holder dies.** A permit that nobody renews expires after 30 s. A holder whose renewals go unanswered
  * aborts its attempt 10 s before that.
  *
+ * **A step cannot use its permit**, because its key is about to move. The step releases the permit, asks
+ * again later, and gets its old place in the queue back.
+ *
+ * **Nothing is left to remember.** A key without waiters, permits and counted starts removes itself.
+ *
  * **The limiter restarts.** Renewals are not stored, so a new process gives each permit its full time again.
  *
  * **Requests and grants may come twice or late.** A step releases a grant that it does not want, unless an

@@ -10,6 +10,7 @@
 import type { Clock } from '../../platform/clock.ts';
 import type { Logger } from '../../platform/logger.ts';
 import type { ProcessSystem } from '../../process/index.ts';
+import { Due } from '../key/own-messages.ts';
 import type { Outbox, SendingParts } from '../outbox/index.ts';
 import type { Table } from '../state/table.ts';
 import { ASK, GRANTED, type Holder, permitIdOf, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
@@ -32,11 +33,14 @@ export interface LimiterSelf {
   table<Value, Key extends string | number>(name: string): Table<Value, Key>;
   alarm(at: Date, name: string): Promise<void>;
   onAlarm(handler: () => unknown): void;
+  remove(): Promise<void>;
 }
 
 export interface LimiterParts extends SendingParts {
   /** While this function returns true, the process is neither idle nor evicted. */
   staysWhile: (() => boolean) | undefined;
+  /** Called when the wall clock has jumped. */
+  onClockJump: (() => void) | undefined;
 }
 
 /** What the metrics show of one key. */
@@ -138,11 +142,15 @@ class Limiter {
     this.#expire();
     if (state.waiting === 0) state.movedMs = this.#nowMs();
     if (state.waiting === 0 && this.#hasRoom) {
-      this.#grant(holder);
+      this.#grant(holder, state.next++);
       return this.#setAlarm();
     }
-    const row = { key: state.next++, value: { holder, sinceMs: this.#nowMs() } };
-    if (this.#front.length === state.waiting && state.waiting < FRONT) this.#front.push(row);
+    // The key may have been removed since it gave the holder that place, and have given it to another one.
+    const { place = state.next } = holder;
+    const returns = place < state.next && (await this.#queue.get(place)) === undefined;
+    const row = { key: returns ? place : state.next++, value: { holder, sinceMs: this.#nowMs() } };
+    if (returns) this.#front = [];
+    else if (this.#front.length === state.waiting && state.waiting < FRONT) this.#front.push(row);
     state.waiting += 1;
     this.#queue.set(row.key, row.value);
     this.#places.set(permitId, row.key);
@@ -171,9 +179,11 @@ class Limiter {
     await this.advance();
   }
 
-  rang(): Promise<void> {
+  async rang(): Promise<void> {
     this.#alarmMs = Number.POSITIVE_INFINITY;
-    return this.advance();
+    this.#expire();
+    if (this.#self.state.waiting + this.#held.size + this.#counting.size > 0) await this.advance();
+    else void this.#self.remove();
   }
 
   // ---- Permits ----
@@ -196,14 +206,14 @@ class Limiter {
     this.#unbegun += 1;
   }
 
-  #grant(holder: Holder): void {
+  #grant(holder: Holder, place: number): void {
     const [permitId, atMs] = [permitIdOf(holder), this.#nowMs()];
     // A duplicate request.
     if (this.#held.has(permitId) || this.#counting.has(permitId)) return;
     this.#hold(permitId, holder);
     this.#permits.set(permitId, holder);
     this.#self.state.movedMs = atMs;
-    const grant = { limiter: this.#address, atMs, hasRate: this.#limits.rate !== undefined };
+    const grant = { limiter: this.#address, atMs, hasRate: this.#limits.rate !== undefined, place };
     this.#outbox.addUndoableSystemMessage(holder.address, GRANTED, [holder, grant]);
   }
 
@@ -231,6 +241,9 @@ class Limiter {
       this.#takeBack(permitId, true);
     }
     for (const [permitId, sinceMs] of this.#counting) {
+      // A clock that was ahead has been corrected. The start was no later than now.
+      if (sinceMs > nowMs) this.#counting.set(permitId, nowMs);
+      if (sinceMs > nowMs) continue;
       if (sinceMs + this.#countsForMs > nowMs) break;
       this.#counting.delete(permitId);
       if (!this.#held.has(permitId)) this.#permits.delete(permitId);
@@ -256,7 +269,7 @@ class Limiter {
       if (!this.#hasRoom || grants === GRANTS_PER_COMMIT) break;
       const { key, value } = this.#front[0]!;
       this.#unqueue(key, permitIdOf(value.holder));
-      this.#grant(value.holder);
+      this.#grant(value.holder, key);
     }
     this.#waiting = state.waiting;
     this.#setAlarm();
@@ -265,20 +278,31 @@ class Limiter {
 
   /**
    * Sets the alarm for the next time at which something can change: a permit expires, the rate has room for
-   * a waiter, or `advance` has more to grant. An earlier alarm stays.
+   * a waiter, `advance` has more to grant, or the key can be removed. An earlier alarm stays.
    */
   #setAlarm(): void {
-    const hasWaiters = this.#self.state.waiting > 0;
-    if (!hasWaiters && this.#held.size === 0) return;
+    const { waiting, movedMs } = this.#self.state;
+    // Only a late renewal or release has started this process, which must not store a removed key again.
+    if (movedMs === 0) return;
+    const atMs = waiting + this.#held.size > 0 ? this.#nextChangeMs(waiting > 0) : this.#removalMs;
+    if (atMs >= this.#alarmMs) return;
+    this.#alarmMs = atMs;
+    void this.#self.alarm(new Date(atMs), 'limiter');
+  }
+
+  /** The key stays for at least a minute, so that one in regular use is not removed after each job. */
+  get #removalMs(): number {
+    return this.#nowMs() + Math.max(AWAKE_MS, this.#counting.size > 0 ? this.#countsForMs : 0);
+  }
+
+  #nextChangeMs(hasWaiters: boolean): number {
     const leftMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS - this.#clock.nowMs();
     const returnsMs = this.#nowMs() + Math.ceil(leftMs);
     const countsMs =
       hasWaiters && this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
-    const atMs =
-      hasWaiters && this.#hasRoom ? this.#nowMs() : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
-    if (atMs >= this.#alarmMs) return;
-    this.#alarmMs = atMs;
-    void this.#self.alarm(new Date(atMs), 'limiter');
+    return hasWaiters && this.#hasRoom
+      ? this.#nowMs()
+      : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
   }
 
   #logUnknown(holder: Holder): void {
@@ -313,6 +337,9 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
   running.set(system, all.add(limiter));
   self.signal.addEventListener('abort', () => all.delete(limiter));
   self.onAlarm(() => limiter.rang());
+  // The alarm was set by the wrong clock, and may now be far away.
+  parts.onClockJump = () =>
+    parts.life.process.post(new Due(() => parts.handlers.run(() => limiter.advance())));
   await limiter.start();
   return {
     [ASK]: (holder: Holder, isRepeat: boolean, mayBeDuplicate: boolean) =>

@@ -163,6 +163,8 @@ export class Permit {
     if (this.#isLost || this.#phase === 'released') return;
     this.#isLost = true;
     this.#clearTimer();
-    this.#onLost(new Error(`the limiter ${this.#grant.limiter} ${what}, so this attempt is repeated`));
+    this.#onLost(
+      new Error(`the limiter ${this.#grant.limiter} ${what}, so this attempt has lost its permit`),
+    );
   }
 }

@@ -25,6 +25,8 @@ export interface Holder {
   readonly count: number;
   /** The name of the step, for the log. */
   readonly label: string;
+  /** The `place` of a grant that the step has not used up. Release 0.2.0 ignores it. */
+  readonly place?: number;
 }
 
 export interface Grant {
@@ -34,6 +36,8 @@ export interface Grant {
   readonly atMs: number;
   /** Whether the limiter wants to know when the attempt has begun. */
   readonly hasRate: boolean;
+  /** The step's number in the queue. Release 0.2.0 sends none. */
+  readonly place?: number;
 }
 
 /** Names one request, and the permit that answers it. */

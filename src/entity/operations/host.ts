@@ -57,7 +57,7 @@ export interface KeyOfHost {
   readonly hasBegun: boolean;
   /** Milliseconds since 1970. */
   readonly startedAtMs: number;
-  readonly state: Pick<KeyState, 'alarms' | 'deaths' | 'hasAlarms'>;
+  readonly state: Pick<KeyState, 'alarms' | 'deaths' | 'hasAlarms' | 'progress'>;
 }
 
 /** Shards (groups of keys) of one entity that have moved from one node to another at about the same time. */

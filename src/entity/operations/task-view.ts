@@ -11,12 +11,14 @@ import {
   type EndedRun,
   hasEnded,
   historyOf,
+  kindOf,
   labelOf,
   type RunStatus,
   type StepEnd,
   type StepKind,
   type StepRecord,
   type StoredTask,
+  type Unstored,
 } from '../../storage/stored-tasks.ts';
 import { cut } from '../../term/print.ts';
 import { valueText } from '../../term/value-text.ts';
@@ -83,6 +85,8 @@ export interface StepRow extends Pick<TaskRow, 'attempts' | 'error' | 'dueAt' | 
   readonly endedAt: number | undefined;
   /** The beginning of the result, in the syntax of JavaScript. */
   readonly result: string | undefined;
+  /** The first frames of the last failed attempt's stack, one in each line. Absent once the step succeeds. */
+  readonly stack?: string;
 }
 
 /** Its steps have no results and no errors. */
@@ -291,7 +295,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     startedAt: task.startedMs,
     stoppedAt: task.stoppedMs,
     step: step === undefined ? task.step : labelOf(step),
-    kind: step?.kind,
+    kind: step && kindOf(step),
     attempts: step?.failures ?? 0,
     error: isOfStep ? step?.error : task.error,
     dueAt: isActive && !step?.asksMs ? step?.dueMs : undefined,
@@ -316,7 +320,7 @@ function currentStep({ steps }: StoredTask): StepRecord | undefined {
 }
 
 function stepRowOf(task: StoredTask, step: StepRecord, characters: number): StepRow {
-  const { index, kind, beganMs, dueMs, failures = 0, end } = step;
+  const [kind, { index, beganMs, dueMs, failures = 0, thrown, end }] = [kindOf(step), step];
   const status = end === undefined ? openStatus(task, step) : endStatus(kind, end);
   const hasResult = status === 'done' && (hasAttempts(kind) || kind === 'update') && end!.value !== undefined;
   const error = end?.outcome === 'error' ? (end!.value as { readonly message: string }).message : step.error;
@@ -330,11 +334,15 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     attempts: failures,
     error: error && cut(error, ERROR_CHARACTERS),
     dueAt: status === 'waiting' && !step.asksMs ? dueMs : undefined,
-    result: hasResult ? valueText(end!.value, characters) : undefined,
+    result: hasResult ? resultText(step, characters) : undefined,
+    ...(thrown?.stack && { stack: thrown.stack }),
     ...receiverOf(step),
     ...limiterOf(step),
   };
 }
+
+const resultText = ({ kind, end }: StepRecord, characters: number): string =>
+  kind === 'unstored' ? `not stored: ${(end!.value as Unstored).why}` : valueText(end!.value, characters);
 
 const PAST_STATUSES = {
   value: 'done',

@@ -1,20 +1,22 @@
-/** Reports the messages of an outbox that are stuck, or that keep failing. */
+/** Reports the messages of an outbox that have failed. */
+import { describeThrown } from '../../process/index.ts';
 import { type StoredSend, taskOfSends } from '../../storage/stored-sends.ts';
 import type { KeyParts } from '../state/index.ts';
+import { isSend } from './lanes.ts';
 import { DEFAULT_POLICY } from './retry.ts';
 
 /** A system message is never stuck, so the log names it after this many failures. */
 const MANY_FAILURES = 2 * DEFAULT_POLICY.retries;
 
 /** @param message - as it is stored after the failure */
-export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend): void {
+export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend, thrown: unknown): void {
   const { to, method, failures = 0, error, stuck } = message;
   const { logger, telemetry, calls } = life.process.system;
   const entity = life.definition.name;
   if (stuck !== undefined) {
     const line = `the send of ${method} from ${fullKey} to ${to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${error}`;
     // The name of this task has the receiver's key, so as a field it would give each receiver its own rate.
-    logger.report('OUTBOX_MESSAGE_STUCK', line, { key: fullKey, per: method });
+    logger.report('OUTBOX_MESSAGE_STUCK', line, { key: fullKey, per: method, thrown });
     telemetry.count(`entity.task_stuck.${entity}`);
     calls.pending.listener?.task?.({
       key: fullKey,
@@ -23,6 +25,9 @@ export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend):
       error,
       type: 'stuck',
     });
+  } else if (isSend(message)) {
+    const line = `the send of ${method} from ${fullKey} to ${to} has failed in attempt ${failures}, and is retried: ${describeThrown(thrown)}`;
+    logger.report('OUTBOX_MESSAGE_FAILED', line, { key: fullKey, per: method, thrown });
   } else if (failures > MANY_FAILURES) {
     const line = `a message from a task of ${fullKey} has not reached ${to} in ${failures} attempts, and is repeated. Only if that key is gone for good, drop it with \`beamish tasks cancel --force\`: ${error}`;
     logger.report('TASK_MESSAGE_UNDELIVERED', line, { key: fullKey, per: method });

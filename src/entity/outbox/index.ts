@@ -16,8 +16,9 @@
  * **Each commit point** records the outcomes of attempts, and passes the next attempts to the output gate
  * (`outbox.ts`). So a message leaves only when the change that caused it is durable.
  *
- * **A failure** is retried with a backoff (`retry.ts`). A send that is refused, or has no retries left, is
- * stuck until an operator retries or drops it. A system message is never stuck.
+ * **A failure** is retried with a backoff (`retry.ts`). The wait for a busy receiver is no failure
+ * (`backpressure.ts`). A send that is refused, or has no retries left, is stuck until an operator retries or
+ * drops it. A system message is never stuck.
  *
  * **A crash or a move.** The head of the key has a summary of the outbox (`summary.ts`), whose time wakes the
  * key. The next process repeats each attempt that has no recorded outcome.

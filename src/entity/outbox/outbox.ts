@@ -27,7 +27,16 @@ import { Due } from '../key/own-messages.ts';
 import { GRACE_MS, type KeyParts, type WorkingPart } from '../state/index.ts';
 import type { KeptList } from '../state/kept-lists.ts';
 import { OUTBOX_BYTES } from '../state/weight.ts';
-import { callerOn, DELIVERY_MS, deliver, type Message, methodsAt, traceOf } from './delivery.ts';
+import { isOfLoad, waitInLine } from './backpressure.ts';
+import {
+  callerOn,
+  DELIVERY_MS,
+  type Delivery,
+  deliver,
+  type Message,
+  methodsAt,
+  traceOf,
+} from './delivery.ts';
 import { reportFailure } from './failure-log.ts';
 import { isSend, Lanes } from './lanes.ts';
 import { afterFailure, afterRetry, isStuckOn } from './message-changes.ts';
@@ -100,6 +109,8 @@ export class Outbox implements WorkingPart {
   /** `leaving`: the running attempts may end, but no new one begins. */
   #phase: 'running' | 'leaving' | 'closed' = 'running';
   #onAttemptEnded: (() => void) | undefined;
+  /** Ends the attempts that wait in line. Undefined until one does. */
+  #closing: AbortController | undefined;
 
   constructor(parts: KeyParts, list: KeptList<StoredSend>, rules: SystemMessages) {
     this.#parts = parts;
@@ -300,7 +311,7 @@ export class Outbox implements WorkingPart {
     this.#lanes.releaseHeld(message.to);
     if (before.asker && !message.asker) rules?.undeliverable?.(this, before.asker, error);
     rules?.failed?.(parts, message, error);
-    reportFailure(parts, message);
+    reportFailure(parts, message, error);
   }
 
   #queueDueRetries(): void {
@@ -387,11 +398,18 @@ export class Outbox implements WorkingPart {
   #callReceiver(number: number, message: StoredSend): Promise<unknown> {
     const { id, sinceMs, to, method, args, context } = message;
     if (id !== undefined)
-      return inContext(contextFrom(context), () =>
-        deliver(this.#system, this.#caller, message, { id, sinceMs: sinceMs! }),
-      );
+      return inContext(contextFrom(context), () => this.#deliverSend(message, { id, sinceMs: sinceMs! }));
     const all = this.#rules.get(method)?.marksDuplicates ? [...args, number < this.#firstUntried] : args;
     return this.#system.ask(this.#caller, addressOf(to), method, all, { timeout: DELIVERY_MS });
+  }
+
+  #deliverSend(message: Message, delivery: Delivery): Promise<unknown> {
+    const [system, caller] = [this.#system, this.#caller];
+    return deliver(system, caller, message, delivery).catch((error: unknown) => {
+      if (!isOfLoad(error) || this.#phase === 'closed') throw error;
+      this.#closing ??= new AbortController();
+      return waitInLine(system, caller, message, { ...delivery, signal: this.#closing.signal }, error);
+    });
   }
 
   // ---- For the storage and the tools ----
@@ -465,6 +483,7 @@ export class Outbox implements WorkingPart {
   close(): void {
     this.#phase = 'closed';
     this.#system.clock.clearTimeout(this.#timer);
+    this.#closing?.abort(this.#parts.lostError());
     if (this.#caller.pendingCalls !== undefined)
       this.#system.calls.pending.rejectAllOf(this.#caller, this.#parts.lostError());
   }

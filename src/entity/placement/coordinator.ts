@@ -276,8 +276,11 @@ export class Coordinator {
     }));
     // Begins with another shard each time, so that not always the same keys move.
     const first = Math.floor(nowMs);
-    for (let i = 0; surplus > 0 && moves > 0 && i < length; i += 1) {
-      const shard = (first + i) % length;
+    const busy = new Set(report.entities[entity]!.busy);
+    const atRest = Array.from({ length }, (_, i) => (first + i) % length).filter((shard) => !busy.has(shard));
+    // A host that leaves pauses all its shards by itself.
+    for (const shard of isLeaving ? atRest : [...atRest, ...busy]) {
+      if (surplus <= 0 || moves <= 0) break;
       if (!owners.mayMove(shard, host)) continue;
       const to = others.reduce<(typeof others)[number] | undefined>(
         (best, other) =>
@@ -285,7 +288,9 @@ export class Coordinator {
         undefined,
       );
       if (to === undefined || (!isLeaving && to.count >= Math.floor(to.share))) break;
-      give.push(this.orderMove(report, entity, shard, to.name));
+      // A request for a pause takes no place among the moves, so it holds up no other host.
+      if (busy.has(shard)) give.push({ entity, shard, to: to.name, isConflict: false, isBusy: true });
+      else give.push(this.orderMove(report, entity, shard, to.name));
       to.count += 1;
       surplus -= 1;
       moves -= 1;

@@ -42,6 +42,10 @@ export interface EntityReport {
   readonly standing?: Standing | undefined;
   /** Shards with a key that newer code has stored. Only after release 0.1.0. */
   readonly unreadable?: readonly number[] | undefined;
+  /**
+   * Shards that cannot move now, because steps run in them (`../host/steps.ts`). Only after release 0.2.0.
+   */
+  readonly busy?: readonly number[] | undefined;
   readonly owned: readonly number[];
   readonly giving: readonly Move[];
   /** Shards that other hosts have taken over since this host last got an answer to a report. */
@@ -116,7 +120,7 @@ export class Holdings {
     return new Set([...claims.possible].filter((shard) => !this.has(shard)));
   }
 
-  report(): EntityReport {
+  report(busy: readonly number[] = []): EntityReport {
     const { seat } = this;
     // A term would confirm an unlisted shard to a second host.
     if (seat !== undefined)
@@ -129,6 +133,7 @@ export class Holdings {
       ...(awaited && { quorum: { tenure: seat.tenure, awaited } }),
       ...(this.standing && { standing: this.standing }),
       ...(this.unreadable.size > 0 && { unreadable: [...this.unreadable] }),
+      ...(busy.length > 0 && { busy }),
       owned: [...this.owned],
       giving: [...this.giving],
       // A copy, because moves that end while the report is sent belong to the next report.

@@ -33,6 +33,8 @@ export interface Around {
   missing(): readonly MissingHost[];
   /** The version of the table of owners that this node has. */
   table(): string;
+  /** See `EntityReport.busy`. */
+  busy?(entity: string): readonly number[];
 }
 
 /** Shards that go to another host together. `isConflict`: the other host has run them too. */

@@ -418,7 +418,9 @@ export class HostMachine {
       partSize: this.partSize,
       part: this.part && { id: this.part.id, ageMs: nowMs - this.part.startMs },
       neighbours: this.detector.mutual(),
-      entities: Object.fromEntries([...this.entities].map(([name, holdings]) => [name, holdings.report()])),
+      entities: Object.fromEntries(
+        [...this.entities].map(([name, holdings]) => [name, holdings.report(around.busy?.(name))]),
+      ),
       table: this.hasJoined ? around.table() : '',
     };
     this.asked = { report, atMs: nowMs };

@@ -233,6 +233,10 @@ export class Unanswered {
     this.#open.set(id, { untilMs, waiting: [] });
   }
 
+  get ids(): string[] {
+    return [...this.#open.keys()];
+  }
+
   holds(call: PendingCall): boolean {
     const open = this.#open.get(call.once!.id);
     if (open === undefined) return false;

@@ -7,15 +7,17 @@
  * give it up too, but set a failure as its outcome.
  */
 import { strict as assert } from 'node:assert';
-import { BeamishError, messageOf, ReplyError } from '../../errors.ts';
+import { ReplyError } from '../../errors.ts';
 import { type CallContext, inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
 import { isolated } from '../../platform/scope.ts';
 import type { Process, ProcessSystem } from '../../process/index.ts';
+import type { RunningStep } from '../key/steps.ts';
 import { AttemptScope, type Watched } from './attempt-scope.ts';
 import type { AttemptPlan } from './definition.ts';
 import type { StepContext } from './interface.ts';
 import { type Failure, type Result, refused, returned, Undelivered } from './results.ts';
+import { checkResponse, resultOfStep, whyUnstorable } from './unstored.ts';
 
 /** The log names a function that still runs this long after its cancellation. */
 const DEAF_MS = 60_000;
@@ -32,6 +34,8 @@ export class Attempt {
   hasBegun = false;
   /** For a `call()`: whether no earlier attempt may have run. */
   isFirst = false;
+  /** For a `step()`: its entry among the running steps of the host. */
+  hosted: RunningStep | undefined;
   readonly #system: ProcessSystem;
   readonly #ended: () => void;
   readonly #controller = new AbortController();
@@ -73,14 +77,16 @@ export class Attempt {
       }, timeout);
     const context = { attempt, idempotencyKey, signal: this.#controller.signal };
     // The function may return a query builder, which runs for each call of its `then`. So await it only here.
-    const call = (): Promise<unknown> => this.#during(async () => await isolated(run, context));
+    const call = (): Promise<unknown> =>
+      this.#during(async () => checkResponse(await isolated(run, context)));
     this.#scope.watch(work);
     this.#warn = work.warn;
     if (context.signal.aborted)
       this.#warnIfDeaf('Its signal was aborted before it began, so call signal.throwIfAborted() first');
     this.#system.calls.pending.listener?.attempts?.(this.#scope);
     (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
-      (value) => this.#encode(() => returned(value)),
+      (value) =>
+        this.plan.kind === 'step' ? this.#end(resultOfStep(value)) : this.#encode(() => returned(value)),
       (error) => {
         // The scope has not seen a refusal by a worker pool, because that is no call of a process.
         this.#scope.failed(error, 'a call');
@@ -96,14 +102,13 @@ export class Attempt {
   }
 
   /**
-   * Ends with a result. A result that cannot be stored is a final failure, because the effect has happened.
+   * Ends with an answer. If that cannot be stored, the failure is final, because a retry would get it again.
    */
   #encode(result: () => Result): void {
     try {
       this.#end(result());
     } catch (cause) {
-      const text = cause instanceof BeamishError ? cause.message : `its result: ${messageOf(cause)}`;
-      this.#end({ error: new TypeError(text, { cause }), kind: 'final' });
+      this.#end({ error: new TypeError(whyUnstorable(cause), { cause }), kind: 'final' });
     }
   }
 

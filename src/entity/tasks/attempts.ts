@@ -2,7 +2,8 @@
  * The attempts of one run's steps and calls, in one process. `open-steps.ts` says when a step is due, and
  * `attempt.ts` runs the user's function. An attempt goes through these calls:
  *
- * 1. `prepare`, during a commit, records that the step is `running`, and asks the crash counts for admission.
+ * 1. `prepare`, during a commit, and unless the step is held (`held-steps.ts`), records that the step is
+ * `running`, and asks the crash counts for admission.
  * 2. `launch`, after that commit, lets the function begin as soon as the commit point is durable.
  * 3. The function ends beside the handlers. Its attempt notes the outcome, and asks for a turn.
  * 4. `recordOutcomes`, at the start of that turn, ends the step, or schedules a retry.
@@ -10,20 +11,22 @@
  * Other changes of a run wait for a commit point, so that an undo need not touch the run. Outcomes are
  * recorded earlier, because they are facts, whatever the body does with them.
  */
-import { RetryAfterError } from '../../errors.ts';
 import { COMPOSED_FORMAT } from '../../storage/appended.ts';
-import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
+import { labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { whyStuck } from '../key/deaths/work.ts';
-import { isExhausted, mayBeCommitted, pauseAfter, short, sinceAfter, textOf } from '../outbox/retry.ts';
+import { mayBeCommitted, short, sinceAfter, textOf } from '../outbox/retry.ts';
 import { Attempt } from './attempt.ts';
 import { cancellation } from './cancellation.ts';
-import { attemptOfCall, cancelChild, STARTED } from './children.ts';
+import { attemptOfCall, cancelChild, otherReceiver, STARTED } from './children.ts';
 import type { AttemptPlan } from './definition.ts';
 import { isSuspect, NOT_STORED } from './failed-writes.ts';
+import { logFailure, pauseBeforeRetry, thrownOf } from './failures.ts';
+import { HeldSteps } from './held-steps.ts';
 import type { StepContext } from './interface.ts';
 import { type RunningTask, type TaskOwner, workOf } from './owner.ts';
-import { exhaustionOf, type Failure, type Problem } from './results.ts';
+import { exhaustionOf, type Failure, type Problem, type Result } from './results.ts';
 import type { Run } from './run.ts';
+import { logAborted, warnOfRun } from './run-warnings.ts';
 import { mayHaveChild, phaseOf } from './step-machine.ts';
 import { StepPermits } from './step-permits.ts';
 
@@ -34,6 +37,7 @@ const STARTED_WITHOUT =
 export class Attempts {
   /** Undefined until a step of this run needs a limiter. */
   permits: StepPermits | undefined;
+  readonly held: HeldSteps;
   readonly #task: RunningTask;
   readonly #owner: TaskOwner;
   readonly #run: Run;
@@ -44,6 +48,7 @@ export class Attempts {
   readonly #ended = new Set<number>();
 
   constructor(task: RunningTask, owner: TaskOwner, run: Run) {
+    this.held = new HeldSteps(owner, run);
     this.#task = task;
     this.#owner = owner;
     this.#run = run;
@@ -57,9 +62,47 @@ export class Attempts {
     return this.#ended.size > 0;
   }
 
+  /** Whether the run needs its process, because attempts are open or wait to begin. */
+  get areUnderWay(): boolean {
+    return this.#open.size > 0 || this.held.isAny;
+  }
+
   usePermits(): StepPermits {
     this.permits ??= new StepPermits(this.#task, this.#owner, this.#run, this.#open);
     return this.permits;
+  }
+
+  /** Gives back the permits that have arrived for steps which are paused. */
+  returnPermits(): void {
+    if (this.permits !== undefined) for (const index of this.held.paused) this.permits.drop(index);
+  }
+
+  releaseHeld(): void {
+    if (!this.held.isAny) return;
+    const { isPauseOver } = this.held;
+    // A step may have ended during its pause, and nothing else would return its permit.
+    if (isPauseOver) this.returnPermits();
+    this.held.release(isPauseOver);
+  }
+
+  #add(step: StepRecord, attempt: Attempt): void {
+    const [{ kind, retry }, owner] = [attempt.plan, this.#owner];
+    this.#open.set(step.index, attempt);
+    if (kind === 'call') this.held.openCalls += 1;
+    else {
+      const [sinceMs, hasTimeout] = [owner.system.clock.nowMs(), Number.isFinite(retry.timeout)];
+      attempt.hosted = { key: owner, task: this.#task.name, step: labelOf(step), sinceMs, hasTimeout };
+      owner.parts.owner.steps.running.add(attempt.hosted);
+    }
+  }
+
+  #delete(index: number): void {
+    const attempt = this.#open.get(index);
+    if (attempt?.plan.kind === 'call') this.held.openCalls -= 1;
+    if (attempt?.hosted !== undefined) this.#owner.parts.owner.steps.running.delete(attempt.hosted);
+    this.#open.delete(index);
+    this.#ended.delete(index);
+    this.permits?.drop(index);
   }
 
   // ---- The start ----
@@ -75,11 +118,10 @@ export class Attempts {
       this.#ended.add(index);
       wake();
     });
-    this.#open.set(index, attempt);
+    this.#add(step, attempt);
     if (plan.kind === 'call') {
       if (mayHaveChild(step) && plan.to !== step.to) {
-        const text = `"${labelOf(step)}" may have called ${step.to}, and the code now calls ${plan.to}. Keep the old call until the old runs have ended`;
-        this.#task.markStuck({ text, step: labelOf(step) });
+        this.#task.markStuck({ text: otherReceiver(step, plan.to), step: labelOf(step) });
         return;
       }
       attempt.isFirst = !mayHaveChild(step);
@@ -90,11 +132,10 @@ export class Attempts {
       // Earlier processes have run this step and could not write. See `failed-writes.ts`.
       attempt.outcome = { error: new Error(NOT_STORED, { cause: lostWrites.error }), kind: 'lost' };
       this.#ended.add(index);
-    } else if (plan.kind === 'call') this.#prepared.push(index);
-    else this.#askCrashCounts(index, attempt);
+    } else this.#askCrashCounts(index, attempt);
   }
 
-  /** A step that may have ended earlier OS processes must wait for its slot, or is stuck. */
+  /** A step or call that may have ended earlier OS processes must wait for its slot, or is stuck. */
   #askCrashCounts(index: number, attempt: Attempt): void {
     const [run, { deaths, parts }] = [this.#run, this.#owner];
     const work = workOf(run, index);
@@ -181,20 +222,37 @@ export class Attempts {
       this.#ended.delete(index);
       // `leave` has discarded this outcome.
       if (outcome === undefined) continue;
-      this.#open.delete(index);
-      this.permits?.drop(index);
+      this.#delete(index);
       this.#run.touched.add(index);
-      if ('error' in outcome) {
-        if (outcome.kind !== 'revoked') problem = this.#recordFailure(index, attempt, outcome) ?? problem;
-        continue;
-      }
-      this.#task.count('step_done');
-      const hasChild = attempt.plan.kind === 'call' && outcome.value === STARTED;
-      if (hasChild) this.#run.changeStep(index, { type: 'await child' });
-      else this.#task.endStep(index, outcome);
-      this.#owner.failedWrites.forgetAfterNextWrite();
+      if (!('error' in outcome)) this.#recordResult(index, attempt, outcome);
+      else if (outcome.kind === 'revoked')
+        problem = this.#recordLostPermit(index, attempt, outcome) ?? problem;
+      else problem = this.#recordFailure(index, attempt, outcome) ?? problem;
     }
     return problem;
+  }
+
+  #recordResult(index: number, { plan }: Attempt, result: Result): void {
+    const [run, owner] = [this.#run, this.#owner];
+    this.#task.count('step_done');
+    if (plan.kind === 'call' && result.value === STARTED) {
+      run.changeStep(index, { type: 'await child' });
+      owner.deaths.clear(workOf(run, index));
+    } else this.#task.endStep(index, result);
+    owner.failedWrites.forgetAfterNextWrite();
+    if (!result.isUnstored) return;
+    const step = run.steps[index]!;
+    const text = `has finished "${labelOf(step)}", but cannot store its result, so any use of that makes the run stuck. Return nothing, or only the plain data that you need: ${(result.value as Unstored).why}`;
+    warnOfRun(owner, run, 'STEP_RESULT_NOT_STORED', text, step);
+  }
+
+  /** A function that blocks its thread loses its permit in each attempt, so only the first loss is free. */
+  #recordLostPermit(index: number, attempt: Attempt, { error }: Failure): Problem | undefined {
+    if (!attempt.hasBegun) return undefined;
+    if (this.#run.steps[index]!.wasRevoked)
+      return this.#recordFailure(index, attempt, { error, kind: 'transient' });
+    this.#run.changeStep(index, { type: 'revoked' });
+    return undefined;
   }
 
   #recordFailure(index: number, { plan, isFirst }: Attempt, failure: Failure): Problem | undefined {
@@ -206,6 +264,7 @@ export class Attempts {
     const step = run.changeStep(index, {
       type: 'failure',
       error: textOf(error),
+      thrown: thrownOf(error, plan),
       retryAtMs: parts.nowMs + (pauseMs ?? 0),
       isLost: kind === 'lost',
       isRefused: kind === 'final' && plan.kind === 'call',
@@ -213,9 +272,11 @@ export class Attempts {
     });
     this.#task.tell('failure', step.name, step.error);
     // A requested cancellation will end this step anyway.
-    if (pauseMs !== undefined || run.cancelPhase === 'requested') return undefined;
-    if (plan.retry.onExhausted === 'stuck' || kind !== 'transient')
+    if (run.cancelPhase === 'requested') return undefined;
+    if (pauseMs === undefined && (plan.retry.onExhausted === 'stuck' || kind !== 'transient'))
       return { text: exhaustionOf(step), step: labelOf(step), cause: error, isExhausted: true };
+    logFailure(this.#owner, run, step, failure, pauseMs);
+    if (pauseMs !== undefined) return undefined;
     if (mayHaveRun) cancelChild(parts, run.head, step, false);
     this.#task.useFormat(COMPOSED_FORMAT);
     this.#task.endStep(index, { outcome: 'exhausted' });
@@ -231,9 +292,7 @@ export class Attempts {
   drop(index: number, reason: () => Error): void {
     const attempt = this.#open.get(index);
     if (attempt?.outcome === undefined) attempt?.giveUp(reason());
-    this.#open.delete(index);
-    this.#ended.delete(index);
-    this.permits?.drop(index);
+    this.#delete(index);
   }
 
   dropAll(reason: () => Error): void {
@@ -250,21 +309,12 @@ export class Attempts {
    * steps.
    */
   leave(reason: Error): void {
-    for (const attempt of this.#open.values())
+    for (const [index, attempt] of this.#open) {
+      if (attempt.isRunning && attempt.plan.kind === 'step') logAborted(this.#owner, this.#run, index);
       if (attempt.outcome === undefined) attempt.giveUp(reason);
       else if ('error' in attempt.outcome) attempt.outcome = undefined;
+    }
     this.permits?.dropAll();
     this.recordOutcomes();
   }
-}
-
-/** Returns the milliseconds until the next attempt, or undefined if this failure was the last one. */
-function pauseBeforeRetry(step: StepRecord, { retry }: AttemptPlan, failure: Failure): number | undefined {
-  const { error, kind } = failure;
-  const failures = (step.failures ?? 0) + 1 - (step.forgiven ?? 0);
-  // One outage of the storage makes no run stuck, even with `retries: 0`.
-  const isSpared = kind === 'lost' && step.wasLost !== true;
-  if (kind === 'final' || (isExhausted(retry, failures) && !isSpared)) return undefined;
-  if (error instanceof RetryAfterError && Number.isFinite(error.ms)) return Math.max(0, error.ms);
-  return pauseAfter(retry, failures);
 }

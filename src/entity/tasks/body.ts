@@ -12,27 +12,30 @@
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
 import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../checks.ts';
-import { ReplyError, StepFailedError, stackOf } from '../../errors.ts';
+import { ReplyError, stackOf } from '../../errors.ts';
 import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
-import { labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
+import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
 import { storable } from '../state/shadow.ts';
 import type { Savepoint } from '../state/transaction.ts';
 import { Cancelled, cancellation } from './cancellation.ts';
+import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
+import { stepFailedError } from './failures.ts';
 import type { AddedOptions, RetryOptions, StepOptions, TaskContext } from './interface.ts';
 import type { TaskOwner } from './owner.ts';
 import { Replay } from './replay.ts';
 import { ResultOrder } from './result-order.ts';
-import { exhaustionOf, type Problem, type Result, refused, returned } from './results.ts';
+import { type Problem, type Result, refused, returned } from './results.ts';
 import type { Run } from './run.ts';
 import { awaitsChild, hasAttempts } from './step-machine.ts';
 import { endingErrorOf, UnawaitedSteps, WaitPromise } from './unawaited.ts';
+import { standIn } from './unstored.ts';
 import { UpdateCopies } from './update-copies.ts';
 
 interface Wait {
@@ -194,14 +197,21 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Returns or throws what the body gets for a step. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
+    if (step.kind === 'unstored') return this.#standInFor(labelOf(step), value as Unstored);
     if (outcome === 'value') return copyOf(value);
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
     this.#unawaited.excuseWaits();
     if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
-    if (outcome === 'exhausted')
-      throw new StepFailedError(`${exhaustionOf(step)}: ${step.error}`, labelOf(step), step.failures!);
-    throw replyFrom(copyOf(value as ReplyParts));
+    throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
+  }
+
+  #standInFor(label: string, { why, isArray }: Unstored): object {
+    return standIn(isArray, () => {
+      const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
+      this.#fail(text, label);
+      throw new TypeError(text);
+    });
   }
 
   /** Ends a turn, and checks the place at which the body has come to rest. */
@@ -287,11 +297,12 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.#owner.parts.refuseMerge('a task with call()');
     checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
     const retry = retryOf(options, { ...this.#code.retry, timeout: DELIVERY_MS });
+    const hasDeadline = options.timeout !== undefined && retry.onExhausted === 'throw';
     const awaited = (): void =>
       this.#fail(`call("${name}") calls no method. Write await call(name, Entity(key)).method(…)`, name);
     return methodsAt(
       to,
-      (message) => this.#wait(name, { ...message, kind: 'call', retry }, options),
+      (message) => this.#wait(name, { ...message, kind: 'call', retry, hasDeadline }, options),
       awaited,
     );
   };
@@ -311,7 +322,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #wait(name: string, plan: Plan, options: AddedOptions, ms?: number): Promise<unknown> {
     const step = this.#visit(plan.kind, name, options, ms);
-    if (step === undefined) return never();
+    if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
+      this.#fail(otherReceiver(step, plan.to), labelOf(step));
+    if (step === undefined || this.problem !== undefined) return never();
     let settle!: Wait['settle'];
     const promise = new WaitPromise((resolve, reject) => {
       settle = (result) => {

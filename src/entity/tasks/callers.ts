@@ -36,6 +36,9 @@ export const HAS_RUN = 'run';
 /** How long the receipt of `confirmUnknown` stays. */
 const CONFIRMATION_MS = 60_000;
 
+/** After a move, a caller who waits has found the key's new process within this time. */
+const FOLLOW_MS = 2_000;
+
 /** How a run has ended. For an error and a cancellation, the value is `ReplyParts`. */
 export interface RunOutcome {
   readonly outcome: 'value' | 'error' | 'cancelled';
@@ -143,13 +146,34 @@ export class Callers {
   /** By callId: the runs that are open or queued, as of the last commit point. */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
   readonly #waiters = new Map<string, Set<Waiter>>();
+  /** The call ids of the open children whose parents' keys have a caller who waits. */
+  readonly #awaitedAbove = new Set<string>();
+  readonly #sinceMs: number;
+  /** Whether a run was started by a caller that is no parent. */
+  #hasClient = false;
 
   constructor(parts: SendingParts) {
     this.#parts = parts;
+    this.#sinceMs = parts.nowMs;
   }
 
-  add({ ticket: callId, call }: StoredCaller, owner: RunOwner): void {
+  add({ ticket: callId, call, parent }: StoredCaller, owner: RunOwner): void {
     this.#open.set(callId, { call, owner });
+    if (parent?.isAwaited) this.#awaitedAbove.add(callId);
+    this.#hasClient ||= parent === undefined;
+  }
+
+  /** Whether a caller waits for an open run of this key, or for a run above one. */
+  get isAnyWaiting(): boolean {
+    for (const callId of this.#waiters.keys()) if (this.#open.has(callId)) return true;
+    return this.#awaitedAbove.size > 0;
+  }
+
+  /**
+   * Also true in the first moments of a process, in which a caller may still have to follow the key's move.
+   */
+  get mayAnyBeWaiting(): boolean {
+    return this.isAnyWaiting || (this.#hasClient && this.#parts.nowMs - this.#sinceMs < FOLLOW_MS);
   }
 
   find(callId: string): { readonly call: string; readonly owner: RunOwner } | undefined {
@@ -161,6 +185,7 @@ export class Callers {
     const parts = this.#parts;
     const receipt = { id: callId, call, untilMs: parts.nowMs + keepMs };
     this.#open.delete(callId);
+    this.#awaitedAbove.delete(callId);
     if (parent) this.tell(parent, outcome);
     if (parent !== undefined) parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN });
     else

@@ -13,20 +13,21 @@
  * no error, because the child may have done its work.
  */
 import { ReplyError } from '../../errors.ts';
-import { Once, OWN_METHOD } from '../../process/index.ts';
+import { addressOf, Once, OWN_METHOD } from '../../process/index.ts';
 import type { Parent } from '../../storage/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { atom } from '../../term/atom.ts';
+import { isOfLoad, waitInLine } from '../outbox/backpressure.ts';
 import { callerOn, deliver } from '../outbox/delivery.ts';
 import type { SendingParts } from '../outbox/index.ts';
 import { kindOfFailure } from '../outbox/retry.ts';
-import type { KeyParts } from '../state/index.ts';
 import type { CallPlan } from './definition.ts';
 import type { StepContext } from './interface.ts';
+import type { TaskParts } from './owner.ts';
 import { Undelivered } from './results.ts';
 import type { Run } from './run.ts';
 import type { Head } from './run-machine.ts';
-import { phaseOf } from './step-machine.ts';
+import { awaitsChild, phaseOf } from './step-machine.ts';
 
 /** The answer to a `call()` whose method has returned a run. */
 export const STARTED = atom('$beamish:started');
@@ -57,21 +58,31 @@ function parentOf(address: string, { name, run }: Head, { index }: StepRecord): 
 
 /** Returns the function for one attempt of a call. Only a `ReplyError` of the method counts as a result. */
 export function attemptOfCall(
-  { life, fullKey }: KeyParts,
+  { life, fullKey, usedCallers }: TaskParts,
   head: Head,
   step: StepRecord,
   plan: CallPlan,
 ): (context: StepContext) => Promise<unknown> {
   const { system } = life.process;
   const ancestors = [...(head.caller?.parent?.ancestors ?? []), shortRunId(head.run)].slice(-MAX_ANCESTORS);
+  const isAwaited = life.holdsShard || usedCallers?.mayAnyBeWaiting === true;
   const delivery = {
     id: idempotencyKeyOf(head, step),
     sinceMs: step.sinceMs!,
-    parent: { ...parentOf(fullKey, head, step), ancestors },
+    parent: { ...parentOf(fullKey, head, step), ancestors, ...(isAwaited && { isAwaited }) },
     timeout: plan.retry.timeout,
   };
+  const call = async (signal: AbortSignal): Promise<unknown> => {
+    const [caller, attempt] = [callerOn(system), { ...delivery, signal }];
+    try {
+      return await deliver(system, caller, plan, attempt);
+    } catch (error) {
+      if (!isOfLoad(error) || plan.hasDeadline) throw error;
+      return await waitInLine(system, caller, plan, attempt, error);
+    }
+  };
   return ({ signal }) =>
-    deliver(system, callerOn(system), plan, { ...delivery, signal }).catch((error: unknown) => {
+    call(signal).catch((error: unknown) => {
       switch (kindOfFailure(error)) {
         case 'answered':
           throw error;
@@ -82,6 +93,21 @@ export function attemptOfCall(
           throw error instanceof ReplyError ? new Undelivered(error, 'transient') : error;
       }
     });
+}
+
+/** Explains why a run is stuck whose code calls another receiver than the recorded one. */
+export const otherReceiver = (step: StepRecord, to: string): string =>
+  `"${labelOf(step)}" may have called ${step.to}, and the code now calls ${to}. Keep the old call until the old runs have ended. In a loop, name each call after its item`;
+
+/**
+ * Whether a replayed call would get the result of another receiver. A key of a renamed entity is the same
+ * receiver: nobody hosts its old address any more.
+ */
+export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: string): boolean {
+  const hasAnswer = awaitsChild(step) || step.end?.outcome === 'value' || step.end?.outcome === 'error';
+  if (!hasAnswer || step.to === undefined || step.to === to) return false;
+  const recorded = addressOf(step.to);
+  return recorded.key !== addressOf(to).key || !life.process.system.router!.lacksHost(recorded);
 }
 
 /** @param awaits - whether the step goes on waiting, for the child's outcome or a confirmation */

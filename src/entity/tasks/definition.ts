@@ -44,6 +44,10 @@ export type AttemptPlan = CallPlan | StepPlan;
 export interface CallPlan extends Message {
   readonly kind: 'call';
   readonly retry: Retry;
+  /**
+   * Whether the body has set a timeout and handles its end. Such a call does not wait for a busy receiver.
+   */
+  readonly hasDeadline: boolean;
 }
 
 export interface StepPlan {

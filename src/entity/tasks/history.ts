@@ -1,5 +1,5 @@
 /** The last ended runs of a task, as events of a feed of its own. They have no arguments and no results. */
-import { type EndedRun, historyOf, labelOf, type PastStep } from '../../storage/stored-tasks.ts';
+import { type EndedRun, historyOf, kindOf, labelOf, type PastStep } from '../../storage/stored-tasks.ts';
 import type { Feeds } from '../state/feeds.ts';
 import type { PastRun } from './interface.ts';
 import type { Run } from './run.ts';
@@ -18,7 +18,7 @@ export function remember(feeds: Feeds, { head, steps }: Run, finished: Head, kee
     ...(thrownBy && { step: thrownBy }),
   };
   const past = steps.slice(-KEPT_STEPS).map((step): PastStep => {
-    const { kind, beganMs, failures = 0, end: stepEnd } = step;
+    const [kind, { beganMs, failures = 0, end: stepEnd }] = [kindOf(step), step];
     // `failures` lacks the attempt that has ended the step.
     const hasLast = stepEnd?.outcome === 'value' || stepEnd?.outcome === 'error';
     const attempts = hasAttempts(kind) ? failures + Number(hasLast) : 0;

@@ -3,8 +3,8 @@
  * attempts are due. The object lives as long as the run's body does in this process. Only the steps that the
  * body has reached count, because only those have a plan.
  *
- * Usually the agenda names the few steps that need a look. In two situations the run is *held*, and a commit
- * point looks at all open steps to choose those that may go on:
+ * Usually the agenda names the few steps that need a look. In two situations the run is *restricted*, and a
+ * commit point looks at all open steps to choose those that may go on:
  *
  * - **The body is behind its record**, because a deploy has inserted a step before recorded ones. Only the
  *   inserted steps go on, or other branches would begin new steps before the body has caught up.
@@ -49,9 +49,10 @@ export class OpenSteps {
     this.#agenda = new Agenda(run);
   }
 
-  /** Whether an attempt has ended, or a time has come. */
+  /** Whether an attempt has ended, a time has come, or a held step may begin. */
   get hasNews(): boolean {
-    return this.attempts.hasOutcomes || (this.dueMs ?? Infinity) <= this.#owner.parts.nowMs;
+    const { hasOutcomes, held } = this.attempts;
+    return hasOutcomes || (this.dueMs ?? Infinity) <= this.#owner.parts.nowMs || held.canRelease;
   }
 
   close(reason: () => Error): void {
@@ -67,27 +68,28 @@ export class OpenSteps {
     if (!isBlocked || attempts.permits?.hasArrivals || this.hasNews || body.unvisited !== undefined)
       this.#lookAtSteps();
     if (this.#isClosed) return;
-    const hasWork = body.canGoOn || attempts.open.size > 0;
+    const hasWork = body.canGoOn || attempts.areUnderWay;
     run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
   }
 
   #lookAtSteps(): void {
     const [run, { body }, { parts }] = [this.#run, this, this.#owner];
     const { nowMs } = parts;
-    const isHeld = body.unvisited !== undefined || run.cancelPhase === 'requested';
-    // The times of the steps that are held back must not wake the key.
-    if (isHeld) this.#agenda = new Agenda(run);
-    const steps = isHeld
-      ? this.#chooseWhileHeld()
+    const isRestricted = body.unvisited !== undefined || run.cancelPhase === 'requested';
+    this.attempts.releaseHeld();
+    // The times of the steps that may not go on must not wake the key.
+    if (isRestricted) this.#agenda = new Agenda(run);
+    const steps = isRestricted
+      ? this.#chooseWhileRestricted()
       : this.#agenda.take(nowMs).map((index) => run.steps[index]!);
     for (const step of steps) {
       const plan = body.waits.get(step.index)?.plan;
       if (plan !== undefined && !awaitsChild(step)) this.#lookAt(step, plan, nowMs);
       if (this.#isClosed) return;
     }
-    this.attempts.permits?.dropUnused();
-    // When the hold ends, the agenda must learn of all open steps again.
-    if (isHeld) for (const index of run.open) run.touched.add(index);
+    this.attempts.permits?.dropUnused(this.attempts.held.paused);
+    // When the restriction ends, the agenda must learn of all open steps again.
+    if (isRestricted) for (const index of run.open) run.touched.add(index);
     const hasChildren = run.children.size > 0 || run.head.asksMs !== undefined;
     this.dueMs = earliest(
       this.#agenda.dueMs,
@@ -109,10 +111,13 @@ export class OpenSteps {
     else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: holds }) });
   }
 
-  /** Prepares the attempt of a step that is due, unless the step must wait for a permit. */
+  /** Prepares the attempt of a step that is due, unless the step is held or must wait for a permit. */
   #attempt(step: StepRecord, plan: AttemptPlan): void {
     const limiter = plan.kind === 'step' ? plan.limiter : undefined;
-    const usesLimiter = limiter !== undefined || phaseOf(step) === 'awaiting permit';
+    const isQueued = phaseOf(step) === 'awaiting permit';
+    // A pause does not take a step out of its limiter's queue.
+    if (!(isQueued && limiter !== undefined) && this.attempts.held.holds(step)) return;
+    const usesLimiter = limiter !== undefined || isQueued;
     if (!usesLimiter || this.attempts.usePermits().admit(step, limiter))
       this.attempts.prepare(step.index, plan);
     else this.#agenda.keep(this.#run.steps[step.index]!);
@@ -133,10 +138,10 @@ export class OpenSteps {
     }
   }
 
-  // ---- A run that is held ----
+  // ---- A run that is restricted ----
 
   /** Returns the open steps that may go on. */
-  #chooseWhileHeld(): StepRecord[] {
+  #chooseWhileRestricted(): StepRecord[] {
     const [run, { body }] = [this.#run, this];
     const reached = run.openSteps().filter(({ index }) => body.waits.has(index));
     const inserted = body.unvisited === undefined ? [] : reached.filter(({ isInserted }) => isInserted);

@@ -7,6 +7,7 @@ import type { LostWrites } from '../key/alarm-starts.ts';
 import type { DeathCounts } from '../key/deaths/counts.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
 import type { Work } from '../key/deaths/work.ts';
+import type { KeyWithSteps } from '../key/steps.ts';
 import type { SendingParts } from '../outbox/index.ts';
 import type { Callers } from './callers.ts';
 import type { TaskCode } from './definition.ts';
@@ -19,10 +20,12 @@ import type { Run } from './run.ts';
 export interface TaskParts extends SendingParts {
   /** Made at the first read. */
   readonly callers: Callers;
+  /** Unlike `callers`, a read of this field makes nothing. */
+  readonly usedCallers: Callers | undefined;
 }
 
 /** What all tasks of one key share. `tasks.ts` implements this. */
-export interface TaskOwner {
+export interface TaskOwner extends KeyWithSteps {
   readonly parts: TaskParts;
   readonly system: ProcessSystem;
   /** The name of the entity. */
@@ -34,6 +37,8 @@ export interface TaskOwner {
   readonly failedWrites: FailedWrites;
   /** Asks for a turn. */
   readonly wake: () => void;
+  /** Whether the host lets steps begin now. If not, it calls `wake` later. */
+  mayBeginSteps(): boolean;
   /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
   whenDurable(begin: () => void): void;
 }

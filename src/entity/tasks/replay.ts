@@ -8,7 +8,7 @@
  * The field `given` of a step says how many results the body had got when it made that call. So two steps
  * with the same `given` began side by side, as in `Promise.all`.
  */
-import { labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
+import { kindOf, labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { KeyParts } from '../state/index.ts';
 import type { AddedOptions } from './interface.ts';
 import type { ResultOrder } from './result-order.ts';
@@ -64,7 +64,7 @@ export class Replay {
     const isAlike = step.end !== undefined && hasAttempts(kind) && hasAttempts(step.kind);
     if (step.kind !== kind && !isAlike)
       this.#fail(
-        `"${labelOf(step)}" was recorded by ${step.kind}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
+        `"${labelOf(step)}" was recorded by ${kindOf(step)}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
         labelOf(step),
       );
     // Only their order tells parallel calls with one name apart. If the body has just called an inserted

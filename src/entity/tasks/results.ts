@@ -6,7 +6,10 @@ import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tas
 import { storable } from '../state/shadow.ts';
 
 /** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */
-export type Result = Pick<StepEnd, 'outcome' | 'value'>;
+export interface Result extends Pick<StepEnd, 'outcome' | 'value'> {
+  /** Set if the step's own value cannot be stored. `value` is then an `Unstored`. */
+  readonly isUnstored?: true;
+}
 
 /** The end of an attempt without a result. */
 export interface Failure {
@@ -15,7 +18,8 @@ export interface Failure {
    * - `transient`: the retry policy decides.
    * - `final`: another attempt would fail in the same way, and could repeat the side effect.
    * - `lost`: the attempt ran in an earlier process, and the storage did not take its result.
-   * - `revoked`: the attempt has lost its permit. That is not the step's fault, and uses no retry.
+   * - `revoked`: the attempt has lost its permit. That may be the limiter's fault, so the first
+   *   loss uses no retry.
    */
   readonly kind: 'transient' | 'final' | 'lost' | 'revoked';
 }

@@ -78,6 +78,21 @@ export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Bod
   return undefined;
 }
 
+/** For a running step whose key's process ends. */
+export function logAborted(owner: TaskOwner, run: Run, index: number): void {
+  const step = run.steps[index]!;
+  const why = owner.deathWatch.isLeaving()
+    ? 'its node stops. Give stop() a drain time that is longer than your steps'
+    : `the process of its key ends (${owner.parts.life.order})`;
+  warnOfRun(
+    owner,
+    run,
+    'STEP_ABORTED',
+    `aborts its step "${labelOf(step)}", which will run again, because ${why}`,
+    step,
+  );
+}
+
 /** Warns if a new `sleep` or `until` has got a timestamp instead of a duration. */
 export function logTimestamp(owner: TaskOwner, run: Run, step: StepRecord): void {
   const { kind, beganMs, dueMs = Infinity } = step;

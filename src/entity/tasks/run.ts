@@ -11,8 +11,9 @@
 import { strict as assert } from 'node:assert';
 import { type CallContext, contextFrom } from '../../platform/call-context.ts';
 import type { QueuedRun } from '../../storage/stored-sends.ts';
-import { labelOf, type StepEnd, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
+import { labelOf, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
 import { capture } from '../state/shadow.ts';
+import type { Result } from './results.ts';
 import {
   type CancelPhase,
   cancelPhaseOf,
@@ -113,13 +114,16 @@ export class Run {
   /** Returns the new record of the step. */
   changeStep(index: number, event: Exclude<StepEvent, { type: 'end' }>): StepRecord {
     const step = nextStep(this.steps[index]!, event);
+    // The record of the end must not follow this one into the feed.
+    if (event.type === 'retry unstored') this.#recent = this.#recent.filter((one) => one.index !== index);
     this.#record(step);
     this.#recentOpen.add(index);
     return step;
   }
 
-  endStep(index: number, end: Omit<StepEnd, 'order'>): void {
-    const step = nextStep(this.steps[index]!, { type: 'end', end: { order: this.#nextOrder, ...end } });
+  endStep(index: number, atMs: number, { isUnstored, ...result }: Result): void {
+    const end = { order: this.#nextOrder, atMs, ...result };
+    const step = nextStep(this.steps[index]!, { type: 'end', end, isUnstored });
     this.#record(step);
     this.#recentOpen.delete(index);
     this.#recent.push(step);

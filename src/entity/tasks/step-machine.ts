@@ -10,13 +10,13 @@
  * | awaiting permit | is in the queue of its limiter, and asks again at `asksMs` | `scheduled`; `running` if an earlier attempt was interrupted; `ended` |
  * | awaiting child | is a `call` whose receiver will send an outcome, or confirm a cancellation | `child lost`, `running`, `ended` |
  * | child lost | will never get that outcome, so its run is stuck | `awaiting child`, `scheduled`, `running`, `ended` |
- * | ended | has its result, and never changes again | |
+ * | ended | has its result | `scheduled`, only if that result is unstored and an operator repeats the step |
  *
  * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the fields that
  * earlier releases read and write too. `StepRecord` explains each field.
  */
 import { strict as assert } from 'node:assert';
-import type { StepEnd, StepKind, StepRecord } from '../../storage/stored-tasks.ts';
+import type { StepEnd, StepRecord, Thrown } from '../../storage/stored-tasks.ts';
 
 export type StepPhase =
   | 'waiting'
@@ -28,7 +28,8 @@ export type StepPhase =
   | 'ended';
 
 /** Whether steps of this kind have attempts, failures and retries. */
-export const hasAttempts = (kind: StepKind): boolean => kind === 'step' || kind === 'call';
+export const hasAttempts = (kind: StepRecord['kind']): boolean =>
+  kind === 'step' || kind === 'call' || kind === 'unstored';
 
 export function phaseOf(step: StepRecord): StepPhase {
   if (step.end !== undefined) return 'ended';
@@ -62,11 +63,14 @@ export const isQueuedAt = (step: StepRecord, limiter: string | undefined): boole
 export type StepEvent =
   /** The next attempt of a `step` is due. */
   | { readonly type: 'attempt' }
+  /** A new `step` may not begin yet. */
+  | { readonly type: 'postpone'; readonly nowMs: number }
   /** An attempt of a `call` is due. */
   | { readonly type: 'call'; readonly to: string; readonly nowMs: number }
   | {
       readonly type: 'failure';
       readonly error: string;
+      readonly thrown?: Thrown | undefined;
       readonly retryAtMs: number;
       /** Whether the attempt had a result, which the storage did not take. */
       readonly isLost: boolean;
@@ -75,11 +79,13 @@ export type StepEvent =
       /** Since when the receiver may have committed the call. Undefined if it surely has not. */
       readonly sinceMs: number | undefined;
     }
+  /** The attempt has lost its permit for the first time, and is repeated. */
+  | { readonly type: 'revoked' }
   /** The step has ended its OS process too often. */
   | { readonly type: 'crash loop'; readonly error: string; readonly nowMs: number }
   | { readonly type: 'request permit'; readonly limiter: string; readonly nowMs: number }
-  /** The step has its permit, or no longer wants one. */
-  | { readonly type: 'leave queue' }
+  /** The step has its permit, for which it has waited at `place`, or no longer wants one. */
+  | { readonly type: 'leave queue'; readonly place?: number | undefined }
   /** The receiver has started a child. Or the run is cancelled, and the receiver must confirm that. */
   | { readonly type: 'await child' }
   /** The receiver has confirmed the cancellation. The step ends when the body gets that cancellation. */
@@ -87,15 +93,20 @@ export type StepEvent =
   | { readonly type: 'child lost'; readonly how: NonNullable<StepRecord['lostChild']> }
   /** The run asks its children again, because a lost one may have been restored. */
   | { readonly type: 'ask child' }
-  /** The three effects of `beamish tasks retry`. */
-  | { readonly type: 'retry attempt' | 'retry permit' | 'retry child'; readonly nowMs: number }
-  | { readonly type: 'end'; readonly end: StepEnd };
+  /** The effects of `beamish tasks retry`. */
+  | {
+      readonly type: 'retry attempt' | 'retry permit' | 'retry child' | 'retry unstored';
+      readonly nowMs: number;
+    }
+  | { readonly type: 'end'; readonly end: StepEnd; readonly isUnstored?: true | undefined };
 
 /** The phases in which each event may come. */
 export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[]>> = {
   attempt: ['scheduled'],
+  postpone: ['running'],
   call: ['running', 'scheduled'],
   failure: ['running'],
+  revoked: ['running'],
   'crash loop': ['running'],
   'request permit': ['running', 'scheduled', 'awaiting permit'],
   'leave queue': ['awaiting permit'],
@@ -106,6 +117,7 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   'retry attempt': ['scheduled', 'awaiting permit'],
   'retry permit': ['awaiting permit'],
   'retry child': ['child lost'],
+  'retry unstored': ['ended'],
   end: ['waiting', 'running', 'scheduled', 'awaiting permit', 'awaiting child', 'child lost'],
 };
 
@@ -123,28 +135,38 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'attempt':
       assert(step.kind === 'step', 'the attempt of a call must record its receiver');
       return without(step, 'dueMs');
+    case 'postpone':
+      return { ...step, dueMs: event.nowMs };
     case 'call':
       assert(step.kind === 'call', 'only a call has a receiver');
       assert(!mayHaveChild(step) || step.to === event.to, 'a call that may have run keeps its receiver');
       return { ...without(step, 'dueMs', 'isRefused'), to: event.to, sinceMs: step.sinceMs ?? event.nowMs };
     case 'failure':
       return {
-        ...without(step, 'wasLost', 'sinceMs'),
+        ...without(step, 'wasLost', 'sinceMs', 'thrown', 'place'),
         failures: (step.failures ?? 0) + 1,
         error: event.error,
+        ...(event.thrown && { thrown: event.thrown }),
         dueMs: event.retryAtMs,
         ...(event.isLost && { wasLost: true }),
         ...(event.sinceMs !== undefined && { sinceMs: event.sinceMs }),
         ...(event.isRefused && { isRefused: true }),
       };
+    case 'revoked':
+      return { ...step, wasRevoked: true };
     case 'crash loop':
       // The step becomes `scheduled`, because a cancellation would repeat a `running` one.
-      return { ...step, failures: step.failures ?? 0, error: event.error, dueMs: event.nowMs };
+      return {
+        ...without(step, 'thrown'),
+        failures: step.failures ?? 0,
+        error: event.error,
+        dueMs: event.nowMs,
+      };
     case 'request permit':
       assert(step.kind === 'step', 'only a step has a limiter');
       return withRequest(step, event.limiter, event.nowMs);
     case 'leave queue':
-      return without(step, 'asksMs');
+      return { ...without(step, 'asksMs'), ...(event.place !== undefined && { place: event.place }) };
     case 'await child':
       assert(step.kind === 'call' && mayHaveChild(step), 'only a call that may have run can have a child');
       return { ...without(step, 'dueMs'), awaits: true };
@@ -166,10 +188,17 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
       const unsent = without(step, 'lostChild', 'awaits', 'sinceMs');
       return { ...(step.lostChild === 'ended' ? withNewKey(unsent) : unsent), dueMs: event.nowMs };
     }
+    case 'retry unstored':
+      assert(step.kind === 'unstored', 'a step whose result is stored never runs again');
+      // Later steps may be recorded already. A replay lets an inserted step go before those.
+      return { ...without(step, 'end'), kind: 'step', isInserted: true, dueMs: event.nowMs };
     case 'end': {
-      const { dueMs: _, awaits: __, asksMs: ___, sinceMs, ...rest } = step;
-      // A call that was given up may still have a child, which the end of the run must cancel.
-      return { ...rest, ...(event.end.outcome === 'exhausted' && sinceMs && { sinceMs }), end: event.end };
+      const { end, isUnstored } = event;
+      const ended = { ...without(step, 'dueMs', 'awaits', 'asksMs', 'place', 'wasRevoked'), end };
+      // A call that was given up may still have a child, which the end of the run must cancel. And each
+      // replay throws the last error again.
+      if (end.outcome === 'exhausted') return ended;
+      return { ...without(ended, 'sinceMs', 'thrown'), ...(isUnstored && { kind: 'unstored' }) };
     }
     default:
       return event satisfies never;

@@ -86,7 +86,8 @@ export class StepPermits {
     const { outbox, fullKey: address, nowMs } = this.#owner.parts;
     const step = this.#run.changeStep(index, { type: 'request permit', limiter, nowMs });
     const { name: task, run } = this.#run.head;
-    const holder: Holder = { address, task, run, index, count: step.permits!, label: labelOf(step) };
+    const [count, label, { place }] = [step.permits!, labelOf(step), step];
+    const holder: Holder = { address, task, run, index, count, label, ...(place !== undefined && { place }) };
     requestPermit(outbox, limiter, holder, isRepeat);
     this.#task.useFormat(COMPOSED_FORMAT);
   }
@@ -127,9 +128,13 @@ export class StepPermits {
     this.#held.delete(index);
   }
 
-  /** Drops the new permits for which this commit point has prepared no attempt. */
-  dropUnused(): void {
-    for (const index of this.#arrived.keys()) if (!this.#attempts.has(index)) this.drop(index);
+  /**
+   * Drops the new permits for which this commit point has prepared no attempt.
+   * @param paused - the steps whose host decides when their permits go back
+   */
+  dropUnused(paused: ReadonlySet<number>): void {
+    for (const index of this.#arrived.keys())
+      if (!this.#attempts.has(index) && !paused.has(index)) this.drop(index);
   }
 
   dropAll(): void {

@@ -78,7 +78,10 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
   try {
     outcome = outcomeOf(task, body.end!);
   } catch (cause) {
-    return withoutOutcome({ text: 'its caller cannot get what the body has returned', cause });
+    // The body has a problem by now if it has returned the stand-in for an unstored result.
+    return withoutOutcome(
+      body.problem ?? { text: 'its caller cannot get what the body has returned', cause },
+    );
   }
   // Earlier processes could not write. A probe is a write without the outcome: if the storage takes that, the
   // outcome was the cause. See `failed-writes.ts`.

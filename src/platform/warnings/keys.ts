@@ -386,6 +386,39 @@ export const KEY_WARNINGS = {
    */
   TASK_STUCK: ['warn', 'process', 'minute'],
   /**
+   * An attempt of a step or a `call()` has failed, and the run goes on: the step is retried, or it throws a
+   * `StepFailedError` into the body. The line has the original error and its stack. After a short outage of a
+   * service, nothing needs to be done. Otherwise fix the cause: `beamish tasks` lists the runs that wait.
+   */
+  STEP_FAILED: ['warn', 'process', 'minute'],
+  /**
+   * A running step was aborted, and will run again, perhaps while the first attempt still runs. Its node has
+   * stopped without a drain, or the drain has reached its limit. Give `stop()` a drain time that is longer
+   * than your steps, or split long steps. Steps are also aborted if two nodes have run their key, if new code
+   * is loaded in development, or if their shard has a key that only newer code can read.
+   */
+  STEP_ABORTED: ['warn', 'process', 'minute'],
+  /**
+   * An attempt has run for over an hour, and its step has no `timeout`. If the attempt hangs, its run never
+   * ends, and later starts of the task are skipped or wait. Give the step a `timeout`, and pass its `signal`
+   * to your I/O. A step that rightly takes so long gets no line if it has a longer `timeout`.
+   */
+  STEP_HANGS: ['warn', 'process', 'hour'],
+  /**
+   * A step has returned a value that cannot be stored, such as the result of `pg` or `fetch`. The step is
+   * done, and is not repeated. If the run uses that value, the run is stuck, and only `beamish tasks retry`
+   * repeats the step. Return nothing, or the plain data that you need, as in `async () => (await
+   * db.query(…)).rows`.
+   */
+  STEP_RESULT_NOT_STORED: ['warn', 'process', 'hour'],
+  /**
+   * The storage has runs, sends or alarms that are ten minutes overdue, and no connected node hosts their
+   * entity. Most likely, a deploy has dropped or renamed the entity. Host it again until its work has ended,
+   * or copy its keys to the new name. If the work is no longer wanted, remove those keys with `beamish
+   * states`.
+   */
+  WORK_WITHOUT_HOST: ['warn', 'process', 'hour'],
+  /**
    * A run has ended as failed, because its body has thrown a `ReplyError` or a `StepFailedError`. No caller
    * waits for the run, and it is not repeated. If the error is expected, catch it in the body. Otherwise fix
    * its cause, and start the task again.
@@ -464,7 +497,8 @@ export const KEY_WARNINGS = {
   WAIT_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
    * `sleep()` or `until()` has got a timestamp instead of a duration, so the run waits for decades. Cancel
-   * this run. In the code, subtract the current time in an `update()`, and pass its result.
+   * this run. In the code, subtract the current time in an `update()`, and pass its result. If a
+   * `RetryAfterError` has got the timestamp, subtract the current time there, and use `beamish tasks retry`.
    */
   WAIT_DURATION_IS_TIMESTAMP: ['warn', 'process', 'hour'],
   /**
@@ -567,6 +601,12 @@ export const KEY_WARNINGS = {
    */
   OUTBOX_MESSAGE_STUCK: ['warn', 'process', 'minute'],
   /**
+   * An attempt to deliver a message of the outbox has failed, and is retried. If the receiver's method has
+   * thrown, the receiver's node logs that error too. Fix the cause within about five minutes, or the message
+   * becomes stuck.
+   */
+  OUTBOX_MESSAGE_FAILED: ['warn', 'process', 'minute'],
+  /**
    * A message that Beamish sends for a task, to a parent, a child or a limiter, has failed more than 20
    * times. Beamish goes on repeating it. Fix the error in the line, for example by starting a host of the
    * receiver. Only if that key is gone for good, drop the message with `beamish tasks cancel --force`.
@@ -597,8 +637,8 @@ export const KEY_WARNINGS = {
   LIMITER_WAITER_UNKNOWN: ['warn', 'process', 'hour'],
   /**
    * A running step has lost its permit, because the limiter has taken the permit back or has not answered for
-   * 20 seconds. The attempt is aborted and repeated. Check the limiter's host and the connection to it, and
-   * look for code that blocks the event loop.
+   * 20 seconds. The attempt is aborted and repeated. From the second loss on, it counts as failed. Check the
+   * limiter's host and the connection to it, and look for code that blocks the event loop.
    */
   PERMIT_LOST: ['warn', 'process', 'minute'],
 } as const satisfies Readonly<Record<string, WarningRule>>;

@@ -42,6 +42,10 @@ function checkOut(pool: Pool): Promise<PoolClient> {
   );
 }
 
+/** Whether the next request must wait in the queue of the pool. */
+const isFull = (pool: Pool): boolean =>
+  pool.totalCount >= pool.options.max && pool.waitingCount >= pool.idleCount;
+
 const checkIn = (client: PoolClient): void => client.off('error', ignore).release();
 
 function run(client: PoolClient, statements: readonly Statement[]): Promise<Row[]> {
@@ -63,31 +67,40 @@ function run(client: PoolClient, statements: readonly Statement[]): Promise<Row[
 export class Connections {
   readonly #place: string;
   readonly #connectMs: number;
-  readonly #source: Pool | (() => Pool);
+  readonly #newPool: () => Pool;
+  readonly #given: Pool | undefined;
   readonly #running = new Set<Promise<unknown>>();
   #own: Pool | undefined;
   /** How many connections run our statements now. */
   #inUse = 0;
+  /** How many of our statements have, or wait for, a connection of the user's pool. */
+  #atGiven = 0;
   /** Set while logins fail in the way that `login.ts` describes. */
   #badLogin: { trial?: Promise<void> | undefined } | undefined;
 
-  /** @param source - the user's pool, or a function that makes one of ours */
-  constructor(source: Pool | (() => Pool), place: string, connectMs: number) {
-    this.#source = source;
+  /** @param given - the user's pool. Then one of ours is made only if the app's queries fill that pool */
+  constructor(newPool: () => Pool, place: string, connectMs: number, given?: Pool) {
+    this.#newPool = newPool;
+    this.#given = given;
     this.#place = place;
     this.#connectMs = connectMs;
   }
 
   /** Whether a connection is open that is free, or runs a statement of ours. */
   get isConnected(): boolean {
-    const pool = typeof this.#source === 'function' ? this.#own : this.#source;
-    return this.#inUse + (pool?.idleCount ?? 0) > 0;
+    return this.#inUse + (this.#own?.idleCount ?? 0) + (this.#given?.idleCount ?? 0) > 0;
   }
 
   /** Runs the statements in one transaction, and returns the rows of the last one. @throws Failure */
   send(statements: readonly Statement[], timeoutMs: number, how: Sending = {}): Promise<Row[]> {
-    const result = this.#send(statements, timeoutMs, how);
-    const forget = (): unknown => this.#running.delete(result);
+    const pool = this.#pool();
+    const atGiven = Number(pool === this.#given);
+    const result = this.#send(pool, statements, timeoutMs, how);
+    const forget = (): void => {
+      this.#running.delete(result);
+      this.#atGiven -= atGiven;
+    };
+    this.#atGiven += atGiven;
     this.#running.add(result);
     result.then(forget, forget);
     return result;
@@ -101,8 +114,7 @@ export class Connections {
     await pool?.end();
   }
 
-  async #send(statements: readonly Statement[], timeoutMs: number, how: Sending): Promise<Row[]> {
-    const pool = this.#pool();
+  async #send(pool: Pool, statements: readonly Statement[], timeoutMs: number, how: Sending): Promise<Row[]> {
     for (let idle = pool.idleCount; ; idle -= 1) {
       const client = await this.#connect(pool);
       const sentMs = performance.now();
@@ -128,11 +140,17 @@ export class Connections {
   }
 
   #pool(): Pool {
-    if (typeof this.#source === 'function') this.#own ??= this.#source();
-    const pool = this.#own ?? (this.#source as Pool);
+    const given = this.#given && !this.#isTakenByApp(this.#given) ? this.#given : undefined;
+    if (given === undefined) this.#own ??= this.#newPool();
+    const pool = given ?? this.#own!;
     // The pool reports here that an idle connection was lost. Without a listener, that would end the program.
     if (pool.listenerCount('error') === 0) pool.on('error', ignore);
     return pool;
+  }
+
+  /** A save that waits behind the app's queries times out, and the step whose result it has runs again. */
+  #isTakenByApp(pool: Pool): boolean {
+    return isFull(pool) && pool.totalCount - pool.idleCount + pool.waitingCount > this.#atGiven;
   }
 
   /** @param needsNoLogin - whether the pool will use a connection that is open already */
@@ -159,7 +177,7 @@ export class Connections {
   }
 
   async #connect(pool: Pool): Promise<PoolClient> {
-    const isQueued = pool.totalCount >= pool.options.max && pool.waitingCount >= pool.idleCount;
+    const isQueued = isFull(pool);
     const connecting = this.#checkOut(pool, isQueued || pool.idleCount > 0);
     try {
       const client = await within(connecting, this.#connectMs, () =>

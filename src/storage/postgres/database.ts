@@ -34,6 +34,8 @@ export interface Snapshots {
 
 /** We wait this much longer than the server, so that we usually learn that a statement has not committed. */
 const GRACE_MS = 1_000;
+/** How many connections we open beside a pool of the user, while the app's own queries fill that pool. */
+const SPARE_CONNECTIONS = 3;
 const NO_TRANSACTION = '25P01';
 const MAX_MS = 3_600_000;
 /** The longest time that a timer takes. */
@@ -81,9 +83,10 @@ export class Database {
     const { host, port, database } = serverOf(this.#config);
     this.host = host.startsWith('/') ? undefined : host;
     this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;
-    const pool = this.#given ?? (() => this.#newPool({ max: this.poolSize }));
+    const max = this.#given === undefined ? this.poolSize : Math.min(this.poolSize, SPARE_CONNECTIONS);
+    const newPool = (): pg.Pool => this.#newPool({ max, ...(this.#given && { min: 0 }) });
     this.#own = perProcess(() => ({
-      pool: new Connections(pool, this.place, this.#connectMs),
+      pool: new Connections(newPool, this.place, this.#connectMs, this.#given),
       preparation: new Preparation(this, () => void this.#finishIndex()),
     }));
   }

@@ -264,6 +264,15 @@ export const METRICS: readonly Metric[] = [
       ),
   },
   {
+    name: 'beamish_entity_old_work',
+    type: 'gauge',
+    help: 'Work that will probably not end by itself, by entity and kind. hung: attempts that have run for over an hour without a timeout. unhosted: keys with runs, sends or alarms that are ten minutes overdue, of an entity that no node hosts.',
+    read: ({ entities }) =>
+      entities.oldWork
+        .counts()
+        .map(({ entity, kind, count }) => ({ labels: { entity, kind }, value: count })),
+  },
+  {
     name: 'beamish_entity_task_events',
     type: 'counter',
     help: 'Runs of tasks, by entity and event: started, done, failed or stuck.',

@@ -70,9 +70,19 @@ export function timelineLines(io: Io, timeline: Timeline): string[] {
     ...columns(facts),
     ...(timeline.steps.length === 0 ? [] : ['', ...stepLines(io, timeline, nowMs)]),
     ...more(timeline.steps.length, timeline.stepCount, 'steps'),
+    ...stackLines(timeline),
     ...endedRuns.flatMap((run) => ['', runLine(run), ...stepLines(io, run, nowMs)]),
     ...more(endedRuns.length, endedRunCount, 'ended runs'),
   ];
+}
+
+/** Shows one stack: that of the step at which the task stands, or else that of the last step with one. */
+function stackLines({ step: current, steps }: Timeline): string[] {
+  const failed = steps.filter(({ stack }) => stack !== undefined);
+  const { step, stack } = failed.find((one) => one.step === current) ?? failed.at(-1) ?? {};
+  if (step === undefined) return [];
+  const frames = stack!.split('\n').map((frame) => `    ${printable(frame)}`);
+  return ['', `The last failed attempt of ${printable(step)} has thrown`, ...frames];
 }
 
 function runLine({ status, startedAt, stoppedAt, error, steps, stepCount }: RunRow): string {

@@ -32,6 +32,7 @@ import {
   PendingCall,
   type Process,
   type ProcessSystem,
+  type Progress,
   SHUTDOWN,
 } from '../../../process/index.ts';
 import type { CallFailure, CallOrigin } from '../../../process/pending-calls.ts';
@@ -417,6 +418,14 @@ export class Router implements AddressRouter {
       : ((await this.#core.peers.call(owner, 'whereis', [to.entity, to.key]).catch(() => undefined)) as
           | Pid
           | undefined);
+  }
+
+  async progressOf(to: EntityAddress): Promise<Progress | undefined> {
+    const { hosted, routes, peers } = this.#core;
+    const [here, owner] = [hosted.get(to.entity)?.keyProcessOf(to.key), routes.ownerOf(to.entity, to.key)];
+    if (here !== undefined || this.#isAway(owner)) return here?.state.progress;
+    const answer = await peers.call(owner, 'keyHere', [to.entity, to.key]).catch(() => undefined);
+    return (answer as { readonly progress?: Progress } | undefined)?.progress;
   }
 
   whenReplaced(to: EntityAddress, node: string, listener: () => void): () => void {

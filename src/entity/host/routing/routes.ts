@@ -30,6 +30,11 @@ export class Routes {
     return this.#entities.has(entity);
   }
 
+  /** False if the table has an entity only because of hosts that have left. */
+  hasOwners(entity: string): boolean {
+    return this.#entities.get(entity)?.owners.some((owner) => owner >= 0) === true;
+  }
+
   /** The version that this node reports. The coordinator sends its table only if that has another one. */
   get trustedVersion(): string {
     return this.#isDoubted ? '' : this.version;

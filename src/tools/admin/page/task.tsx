@@ -212,7 +212,7 @@ function Steps({ run, ...props }: StepProps & { readonly run: Pick<RunRow, 'run'
 }
 
 function Step({ step: { to, ...step }, nowMs, open }: StepProps & { readonly step: StepRow }) {
-  const { number, kind, status, startedAt, attempts, error, result } = step;
+  const { number, kind, status, startedAt, attempts, error, stack, result } = step;
   const took = tookText(step);
   const notes = [
     step.awaits ? '' : took === '' ? status : `${status} after ${took}`,
@@ -231,6 +231,7 @@ function Step({ step: { to, ...step }, nowMs, open }: StepProps & { readonly ste
       </p>
       <p class="soft">{notes.filter((note) => note !== '').join(', ')}</p>
       {error !== undefined && <p class={`clipped ${status === 'done' ? 'soft' : 'bad'}`}>{error}</p>}
+      {stack !== undefined && <pre class="soft">{stack}</pre>}
       {result !== undefined && <Folded text={result} />}
     </li>
   );

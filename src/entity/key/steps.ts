@@ -1,0 +1,40 @@
+/** What the tasks of a key and their host tell each other about steps. `../host/steps.ts` has the story. */
+import type { Leave } from './key-machine.ts';
+
+/**
+ * Who would notice if the steps of a key paused.
+ * - `nobody`: no caller waits for the key.
+ * - `result`: a caller waits for a run's result. That wait outlasts a move of the key.
+ * - `reply`: a caller waits for a deferred reply or reads a stream, which a move would end.
+ */
+export type Waiter = 'nobody' | 'result' | 'reply';
+
+export interface KeyWithSteps {
+  readonly life: { readonly fullKey: string; readonly order: Leave | undefined };
+  readonly shard: number;
+  readonly waiter: Waiter;
+  /** Called when the key may begin steps again. */
+  wake(): void;
+  /** Gives back the permits of the steps that are paused, so that other steps can use them. */
+  returnPermits(): void;
+}
+
+/** One attempt of a `step()`, from the commit that prepares it until its outcome is recorded. */
+export interface RunningStep {
+  readonly key: KeyWithSteps;
+  readonly task: string;
+  /** The label of the step. */
+  readonly step: string;
+  /** On the clock of this node. */
+  readonly sinceMs: number;
+  readonly hasTimeout: boolean;
+}
+
+export interface StepHost {
+  /** A shard with such a step does not move, and a drain waits for the step. */
+  readonly running: Set<RunningStep>;
+  /** Returns whether the key may begin steps now. If not, the key gets `wake` as soon as it may. */
+  admits(key: KeyWithSteps): boolean;
+  /** Called when the process of the key ends. */
+  forget(key: KeyWithSteps): void;
+}

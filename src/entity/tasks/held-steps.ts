@@ -1,0 +1,76 @@
+/**
+ * The steps of one run that are due, and may not begin yet. `attempts.ts` asks here before each attempt.
+ *
+ * - The host has *paused* the key's steps, because the key is about to move (`../host/steps.ts`).
+ * - The run's *window* of calls is full. Without it, a parent with 100,000 children would start all their
+ *   keys at once. A call holds its place only during an attempt, and not while its child runs.
+ *
+ * A held step uses no attempt, and its timeout has not begun. `release` hands it back to the agenda.
+ */
+import type { StepRecord } from '../../storage/stored-tasks.ts';
+import type { TaskOwner } from './owner.ts';
+import type { Run } from './run.ts';
+import { phaseOf } from './step-machine.ts';
+
+const CALL_WINDOW = 1_000;
+
+export class HeldSteps {
+  /** How many attempts of calls are open. */
+  openCalls = 0;
+  /** This set and the next one have indexes of steps. A step may have ended since it was added. */
+  readonly paused = new Set<number>();
+  readonly #behindWindow = new Set<number>();
+  /** A new iterator for each call would pass all deleted entries again. */
+  readonly #nextInWindow = this.#behindWindow.values();
+  readonly #owner: TaskOwner;
+  readonly #run: Run;
+  /** A step with a lower index may have been attempted by an earlier process. */
+  readonly #firstNew: number;
+
+  constructor(owner: TaskOwner, run: Run) {
+    this.#owner = owner;
+    this.#run = run;
+    this.#firstNew = run.steps.length;
+  }
+
+  get isAny(): boolean {
+    return this.paused.size + this.#behindWindow.size > 0;
+  }
+
+  /** Whether `release` would hand a step back. */
+  get canRelease(): boolean {
+    return (this.#behindWindow.size > 0 && this.openCalls < CALL_WINDOW) || this.isPauseOver;
+  }
+
+  get isPauseOver(): boolean {
+    return this.paused.size > 0 && this.#owner.mayBeginSteps();
+  }
+
+  /** Returns whether a step that is due must wait. Call this only during a commit. */
+  holds(step: StepRecord): boolean {
+    const { index, kind, permits } = step;
+    if (kind === 'call' && this.openCalls >= CALL_WINDOW) this.#behindWindow.add(index);
+    else if (this.#owner.mayBeginSteps()) return false;
+    else this.paused.add(index);
+    // A new step is `running` from the start. A cancellation would take it for an interrupted one, and run
+    // it.
+    const isNew = kind === 'step' && index >= this.#firstNew && permits === undefined;
+    if (isNew && phaseOf(step) === 'running')
+      this.#run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
+    return true;
+  }
+
+  /** Lets the next look at the run's steps include those that may begin now. */
+  release(isPauseOver: boolean): void {
+    const { touched } = this.#run;
+    if (isPauseOver) {
+      for (const index of this.paused) touched.add(index);
+      this.paused.clear();
+    }
+    for (let room = CALL_WINDOW - this.openCalls; room > 0 && this.#behindWindow.size > 0; room -= 1) {
+      const index = this.#nextInWindow.next().value!;
+      this.#behindWindow.delete(index);
+      touched.add(index);
+    }
+  }
+}
