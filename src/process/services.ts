@@ -136,7 +136,7 @@ export interface AddressRouter {
   lacksHost(to: RoutedAddress): boolean;
   /** What to add to the error of a call whose target has no such method. */
   readonly noMethodAdvice: string;
-  /** Asks the owner of the address. Resolves with undefined if no process runs, or that node cannot tell. */
+  /** Asks the owner of the address. Resolves with undefined if no node can tell. */
   progressOf(to: RoutedAddress): Promise<Progress | undefined>;
   /** Resolves with the pid of the process, or with undefined if it does not run. */
   whereis(to: RoutedAddress): Promise<Pid | undefined>;

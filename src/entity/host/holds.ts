@@ -5,7 +5,7 @@
  * A key that is held still takes calls, and may always owe some reply. So only those count that it owed when
  * the move was first refused. The process gives the others while it leaves (`key-process.ts`).
  */
-import type { Give } from '../placement/reports.ts';
+import type { StepsReport } from '../placement/holdings.ts';
 import type { KeyHost, KeyProcess } from './key-process.ts';
 import type { HostedSteps } from './steps.ts';
 
@@ -43,18 +43,15 @@ export class Holds {
     );
   }
 
-  /** Returns the shards for which the coordinator should give no order now. */
-  toReport(): number[] {
-    return this.#entity.isOutOfTime ? [] : this.#entity.steps.toReport();
+  toReport(): StepsReport | undefined {
+    return this.#entity.isOutOfTime ? undefined : this.#entity.steps.toReport();
   }
 
   /** Returns the shards that stay in spite of their orders. */
-  refuse(orders: readonly Give[], nowMs: number): ReadonlySet<number> {
+  refuse(ordered: ReadonlySet<number>, nowMs: number): ReadonlySet<number> {
     const [entity, refused] = [this.#entity, this.#refused];
-    const ordered = new Set(orders.map(({ shard }) => shard));
-    const held = entity.isOutOfTime || orders.length === 0 ? new Set<number>() : entity.steps.busyShards();
-    if (orders.some(({ shard, isBusy }) => isBusy || held.has(shard)))
-      entity.steps.rebalance(orders.flatMap(({ shard, isBusy }) => (isBusy ? shard : [])));
+    const held = entity.isOutOfTime || ordered.size === 0 ? new Set<number>() : entity.steps.busyShards();
+    for (const shard of ordered) if (held.has(shard)) entity.steps.pause(shard);
     for (const [shard, { lastMs }] of refused) if (nowMs - lastMs > FORGET_MS) refused.delete(shard);
     for (const one of entity.isOutOfTime ? [] : entity.keyProcesses()) {
       for (const { resumes } of one.process.extras?.streams ?? [])

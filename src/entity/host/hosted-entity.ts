@@ -6,7 +6,7 @@
 import { FencedError } from '../../errors.ts';
 import { type Clock, upkeepOf } from '../../platform/clock.ts';
 import { backoffMs } from '../../platform/wait.ts';
-import { addressOf, EntityAddress, type Process } from '../../process/index.ts';
+import { addressOf, EntityAddress, type Process, type Progress } from '../../process/index.ts';
 import { messageToJson } from '../../process/json-messages.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import { APPENDED_FORMAT, type AppendingStorage, NEWEST_FORMAT } from '../../storage/appended.ts';
@@ -301,6 +301,14 @@ export class HostedEntity implements KeyHost {
     for (const { state } of this.keyProcesses())
       if ((state.tasks?.waiter ?? 'nobody') !== 'nobody') return true;
     return false;
+  }
+
+  /** A key that has not begun waits in the start queue, so its senders get the progress of that queue. */
+  progressOf(key: string): Progress | undefined {
+    const [keyProcess, { openedMs }] = [this.keyProcessOf(key), this.starts];
+    if (keyProcess?.hasBegun) return keyProcess.state.progress;
+    if (!this.owns(key) || openedMs === undefined) return undefined;
+    return { sinceAnswerMs: this.#links.system.clock.nowMs() - openedMs, deferred: [] };
   }
 
   running(): string[] {

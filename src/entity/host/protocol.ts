@@ -91,6 +91,7 @@ const report = fields<Report>({
       standing: optional(oneOf('able', 'steady', 'barred', 'lost')),
       unreadable: optional(shards),
       busy: optional(shards),
+      pausing: optional(shards),
       owned: shards,
       giving: moves,
       given: moves,
@@ -108,9 +109,7 @@ const OF_REPLY = {
   partSize: number,
   part,
   take: recordOf(shards),
-  give: listOf(
-    fields<Give>({ entity: string, shard, to: string, isConflict: boolean, isBusy: optional(boolean) }),
-  ),
+  give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
   stay: strings,
   evicted: optional(strings),
   quorum: optional(

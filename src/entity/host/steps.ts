@@ -7,9 +7,10 @@
  *
  * **A drain** pauses all shards until the node has stopped.
  *
- * **A rebalance** moves the shards that are at rest. After the host has refused an order, its reports list
- * the busy shards, so the coordinator orders others. If those are too few, the coordinator names busy shards
- * that it would like to move. Each of these pauses for up to 15 s, and then works undisturbed for minutes.
+ * **A rebalance** pauses a busy shard when the host refuses the order to move it. The host's reports then
+ * list the shard, so the coordinator keeps a place for it at the new owner, and repeats the order when the
+ * shard is at rest. If that takes over 15 s, the shard works undisturbed for minutes, and others move in its
+ * place.
  *
  * **A caller who waits** must not time out because of a pause, so that caller's key goes on beginning steps.
  * But the wait for a run's result outlasts a move. So if nothing else runs in the shard, such a key holds its
@@ -17,13 +18,11 @@
  */
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import type { KeyWithSteps, RunningStep, StepHost } from '../key/steps.ts';
-import type { Holdings } from '../placement/holdings.ts';
+import type { Holdings, StepsReport } from '../placement/holdings.ts';
 
 /** A rebalance pauses a shard for at most the first time within the second. */
 const PAUSE_MS = 15_000;
 const PAUSE_PERIOD_MS = 300_000;
-/** The coordinator repeats its orders each second. After this time without one, it wants no more moves. */
-const ORDER_MS = 3_000;
 /** A chance lasts for the first time, and a shard gets at most one within the second. */
 const CHANCE_MS = 300;
 const CHANCE_PERIOD_MS = 3_000;
@@ -44,10 +43,8 @@ export class HostedSteps implements StepHost {
   readonly #holdings: Holdings;
   readonly #links: StepLinks;
   #isDraining = false;
-  /** Until then, a rebalance is under way. */
-  #rebalancesUntilMs = Number.NEGATIVE_INFINITY;
-  /** By shard: when its pause began, and when the coordinator last asked for that pause. */
-  readonly #pauses = new Map<number, { readonly firstMs: number; readonly lastMs: number }>();
+  /** By shard: when its last pause for a rebalance began. */
+  readonly #pauses = new Map<number, number>();
   /** By shard: when its last chance began. */
   readonly #chances = new Map<number, number>();
   /** The keys that have a step to begin, and may not. */
@@ -72,32 +69,23 @@ export class HostedSteps implements StepHost {
     return shards;
   }
 
-  /**
-   * Called when a rebalance has met busy shards.
-   * @param wanted - the shards that the coordinator asks this host to pause
-   */
-  rebalance(wanted: readonly number[]): void {
+  /** Called when the host has refused to move this busy shard. */
+  pause(shard: number): void {
     const nowMs = this.#links.clock.nowMs();
-    this.#rebalancesUntilMs = nowMs + ORDER_MS;
-    for (const [shard, { firstMs }] of this.#pauses)
-      if (nowMs - firstMs >= PAUSE_PERIOD_MS) this.#pauses.delete(shard);
-    for (const shard of wanted)
-      this.#pauses.set(shard, { firstMs: this.#pauses.get(shard)?.firstMs ?? nowMs, lastMs: nowMs });
+    if (nowMs - (this.#pauses.get(shard) ?? Number.NEGATIVE_INFINITY) >= PAUSE_PERIOD_MS)
+      this.#pauses.set(shard, nowMs);
   }
 
-  /**
-   * Returns the busy shards for a report, in the order in which the coordinator should ask for pauses: those
-   * that pause now come first, and those that have used up their pause last. Without a move, the list is
-   * empty, because a report that stays the same is cheaper to send.
-   */
-  toReport(): number[] {
-    const nowMs = this.#links.clock.nowMs();
-    if (!this.#isDraining && nowMs >= this.#rebalancesUntilMs) return [];
-    const rankOf = (shard: number): number => {
-      const pause = this.#pauses.get(shard);
-      return pause === undefined ? 1 : nowMs - pause.firstMs < PAUSE_MS ? 0 : 2;
+  /** Lists only the shards that a move concerns, because a report that stays the same is cheaper to send. */
+  toReport(): StepsReport {
+    if (this.#isDraining) return { busy: [...this.busyShards()], pausing: [] };
+    const [nowMs, pauses] = [this.#links.clock.nowMs(), this.#pauses];
+    for (const [shard, sinceMs] of pauses)
+      if (nowMs - sinceMs >= PAUSE_PERIOD_MS || !this.#holdings.has(shard)) pauses.delete(shard);
+    return {
+      busy: pauses.size === 0 ? [] : [...this.busyShards()].filter((shard) => pauses.has(shard)),
+      pausing: [...pauses.keys()].filter((shard) => this.#isPaused(shard)),
     };
-    return [...this.busyShards()].sort((one, other) => rankOf(one) - rankOf(other));
   }
 
   // ---- The start of a step ----
@@ -126,9 +114,11 @@ export class HostedSteps implements StepHost {
   }
 
   #isPaused(shard: number): boolean {
-    const pause = this.#pauses.get(shard);
-    if (pause === undefined || this.#isDraining) return this.#isDraining;
-    return this.#links.clock.nowMs() < Math.min(pause.firstMs + PAUSE_MS, pause.lastMs + ORDER_MS);
+    const sinceMs = this.#pauses.get(shard);
+    return (
+      this.#isDraining ||
+      (sinceMs !== undefined && this.#links.clock.nowMs() - sinceMs < PAUSE_MS - 2 * CHECK_MS)
+    );
   }
 
   /** Begins a chance if one is due. Returns whether the shard has a chance to move now. */

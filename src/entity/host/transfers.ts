@@ -45,12 +45,10 @@ export class Transfers {
   #withoutHeld(orders: readonly Give[]): readonly Give[] {
     const held = new Map<string, ReadonlySet<number>>();
     for (const [name, { holds }] of this.#core.hosted) {
-      const ours = orders.filter(({ entity }) => entity === name);
-      held.set(name, holds.refuse(ours, this.#core.system.clock.nowMs()));
+      const shards = orders.flatMap(({ entity, shard }) => (entity === name ? [shard] : []));
+      held.set(name, holds.refuse(new Set(shards), this.#core.system.clock.nowMs()));
     }
-    return orders.filter(
-      ({ entity, shard, isConflict, isBusy }) => isConflict || !(isBusy || held.get(entity)?.has(shard)),
-    );
+    return orders.filter(({ entity, shard, isConflict }) => isConflict || !held.get(entity)?.has(shard));
   }
 
   /**

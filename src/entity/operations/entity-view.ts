@@ -2,11 +2,10 @@
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { CallTimeoutError, messageOf } from '../../errors.ts';
-import type { EntityAddress } from '../../process/index.ts';
+import type { EntityAddress, Progress } from '../../process/index.ts';
 import { indexOf } from '../../storage/abilities.ts';
 import { shardOf, shardsOf } from '../../storage/shards.ts';
 import type { FailingAlarm } from '../key/failing-alarms.ts';
-import type { KeyState } from '../key/key-state.ts';
 import type { EntityMove, EntityOfHost, Host, Question } from './host.ts';
 import { byUnit } from './search/key-orders.ts';
 import { storedKeys } from './stored-keys.ts';
@@ -137,7 +136,7 @@ interface KeyHere {
   readonly members: number | undefined;
   readonly failingAlarms?: readonly FailingAlarm[];
   /** For senders that wait. Only after release 0.2.0. */
-  readonly progress?: KeyState['progress'] | undefined;
+  readonly progress?: Progress | undefined;
 }
 
 interface KeysHere {
@@ -265,7 +264,7 @@ export class EntityView {
       coordinator: this.#host.coordinator,
       members: onPartition === 'stop' && hosted.leases === undefined ? members : undefined,
       failingAlarms: hosted.alarms.failing.of(key),
-      progress: keyProcess?.state.progress,
+      progress: hosted.progressOf(key),
     };
   }
 

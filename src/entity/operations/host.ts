@@ -1,6 +1,6 @@
 /** What queries and the views for the tools need from the host on their node. `../host/` provides it. */
 
-import type { ProcessSystem } from '../../process/index.ts';
+import type { ProcessSystem, Progress } from '../../process/index.ts';
 import type { CopyKeeper } from '../../storage/copies/keeper.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { AlarmStarts } from '../key/alarm-starts.ts';
@@ -45,6 +45,7 @@ export interface EntityOfHost extends PeekedEntity {
   readonly alarms: AlarmStarts;
   readonly newerKeys: Pick<NewerKeys, 'list'>;
   shardOf(key: string): number;
+  progressOf(key: string): Progress | undefined;
   /** Returns the keys whose processes have their state. */
   running(): string[];
   keyProcessOf(key: string): KeyOfHost | undefined;
@@ -57,7 +58,7 @@ export interface KeyOfHost {
   readonly hasBegun: boolean;
   /** Milliseconds since 1970. */
   readonly startedAtMs: number;
-  readonly state: Pick<KeyState, 'alarms' | 'deaths' | 'hasAlarms' | 'progress'>;
+  readonly state: Pick<KeyState, 'alarms' | 'deaths' | 'hasAlarms'>;
 }
 
 /** Shards (groups of keys) of one entity that have moved from one node to another at about the same time. */

@@ -276,10 +276,9 @@ export class Coordinator {
     }));
     // Begins with another shard each time, so that not always the same keys move.
     const first = Math.floor(nowMs);
-    const busy = new Set(report.entities[entity]!.busy);
-    const atRest = Array.from({ length }, (_, i) => (first + i) % length).filter((shard) => !busy.has(shard));
-    // A host that leaves pauses all its shards by itself.
-    for (const shard of isLeaving ? atRest : [...atRest, ...busy]) {
+    const rotation = Array.from({ length }, (_, i) => (first + i) % length);
+    const [busy, { pausing = [] }] = [new Set(report.entities[entity]!.busy), report.entities[entity]!];
+    for (const shard of new Set([...pausing, ...rotation.filter((one) => !busy.has(one))])) {
       if (surplus <= 0 || moves <= 0) break;
       if (!owners.mayMove(shard, host)) continue;
       const to = others.reduce<(typeof others)[number] | undefined>(
@@ -288,11 +287,12 @@ export class Coordinator {
         undefined,
       );
       if (to === undefined || (!isLeaving && to.count >= Math.floor(to.share))) break;
-      // A request for a pause takes no place among the moves, so it holds up no other host.
-      if (busy.has(shard)) give.push({ entity, shard, to: to.name, isConflict: false, isBusy: true });
-      else give.push(this.orderMove(report, entity, shard, to.name));
       to.count += 1;
       surplus -= 1;
+      // The shard keeps its part of the surplus until its steps have ended. Otherwise only idle shards would
+      // move, and a new host would get no work.
+      if (busy.has(shard)) continue;
+      give.push(this.orderMove(report, entity, shard, to.name));
       moves -= 1;
     }
   }

@@ -31,7 +31,15 @@ export interface Seat {
   firstLeaseMs: number;
 }
 
-export interface EntityReport {
+/** What running steps mean for the moves of a host (`../host/steps.ts`). Release 0.2.0 ignores both lists. */
+export interface StepsReport {
+  /** The shards for which the host would refuse an order. */
+  readonly busy?: readonly number[] | undefined;
+  /** The shards that have got an order, and begin no steps now so that they can move soon. */
+  readonly pausing?: readonly number[] | undefined;
+}
+
+export interface EntityReport extends StepsReport {
   readonly shards: number;
   /** An encoded `CodeVersion`. */
   readonly version: number;
@@ -42,10 +50,6 @@ export interface EntityReport {
   readonly standing?: Standing | undefined;
   /** Shards with a key that newer code has stored. Only after release 0.1.0. */
   readonly unreadable?: readonly number[] | undefined;
-  /**
-   * Shards that cannot move now, because steps run in them (`../host/steps.ts`). Only after release 0.2.0.
-   */
-  readonly busy?: readonly number[] | undefined;
   readonly owned: readonly number[];
   readonly giving: readonly Move[];
   /** Shards that other hosts have taken over since this host last got an answer to a report. */
@@ -120,7 +124,7 @@ export class Holdings {
     return new Set([...claims.possible].filter((shard) => !this.has(shard)));
   }
 
-  report(busy: readonly number[] = []): EntityReport {
+  report({ busy = [], pausing = [] }: StepsReport = {}): EntityReport {
     const { seat } = this;
     // A term would confirm an unlisted shard to a second host.
     if (seat !== undefined)
@@ -134,6 +138,7 @@ export class Holdings {
       ...(this.standing && { standing: this.standing }),
       ...(this.unreadable.size > 0 && { unreadable: [...this.unreadable] }),
       ...(busy.length > 0 && { busy }),
+      ...(pausing.length > 0 && { pausing }),
       owned: [...this.owned],
       giving: [...this.giving],
       // A copy, because moves that end while the report is sent belong to the next report.

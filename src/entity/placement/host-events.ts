@@ -1,6 +1,7 @@
 /** What happens to a host, and what it does: the events and actions of `host-machine.ts`. */
 
 import type { Beat } from './failure-detector.ts';
+import type { StepsReport } from './holdings.ts';
 import type { DECLARED, PeerState } from './peer-states.ts';
 import type { Give, Reply, Report, TableData } from './reports.ts';
 
@@ -33,8 +34,7 @@ export interface Around {
   missing(): readonly MissingHost[];
   /** The version of the table of owners that this node has. */
   table(): string;
-  /** See `EntityReport.busy`. */
-  busy?(entity: string): readonly number[];
+  steps?(entity: string): StepsReport | undefined;
 }
 
 /** Shards that go to another host together. `isConflict`: the other host has run them too. */

@@ -419,7 +419,7 @@ export class HostMachine {
       part: this.part && { id: this.part.id, ageMs: nowMs - this.part.startMs },
       neighbours: this.detector.mutual(),
       entities: Object.fromEntries(
-        [...this.entities].map(([name, holdings]) => [name, holdings.report(around.busy?.(name))]),
+        [...this.entities].map(([name, holdings]) => [name, holdings.report(around.steps?.(name))]),
       ),
       table: this.hasJoined ? around.table() : '',
     };

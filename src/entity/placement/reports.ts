@@ -74,11 +74,6 @@ export interface Give {
   readonly shard: number;
   readonly to: string;
   readonly isConflict: boolean;
-  /**
-   * Set if this is no order to move, but asks the host to pause the steps of a shard that it has reported as
-   * `busy`. So no host of release 0.2.0 gets one.
-   */
-  readonly isBusy?: boolean | undefined;
 }
 
 export interface Reply {

@@ -31,6 +31,8 @@ export async function startSuccessor(): Promise<Successor> {
   });
   // Without this listener, an error after the last answer would end this program.
   child.on('error', () => {});
+  // Node.js queues a message that has no listener, and throws if the channel has been closed meanwhile.
+  child.on('message', () => {});
   const release = (): void => {
     child.unref();
     if (child.connected) child.disconnect();

@@ -422,8 +422,8 @@ export class Router implements AddressRouter {
 
   async progressOf(to: EntityAddress): Promise<Progress | undefined> {
     const { hosted, routes, peers } = this.#core;
-    const [here, owner] = [hosted.get(to.entity)?.keyProcessOf(to.key), routes.ownerOf(to.entity, to.key)];
-    if (here !== undefined || this.#isAway(owner)) return here?.state.progress;
+    const [here, owner] = [hosted.get(to.entity)?.progressOf(to.key), routes.ownerOf(to.entity, to.key)];
+    if (here !== undefined || this.#isAway(owner)) return here;
     const answer = await peers.call(owner, 'keyHere', [to.entity, to.key]).catch(() => undefined);
     return (answer as { readonly progress?: Progress } | undefined)?.progress;
   }
