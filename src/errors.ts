@@ -308,7 +308,8 @@ export class StepFailedError extends BeamishError {
 
 /**
  * A step throws it to choose the delay before its next attempt, as a `Retry-After` header asks. The attempt
- * counts as failed, and `maxBackoff` does not limit the delay.
+ * counts as failed, and `maxBackoff` does not limit the delay. Pass a duration: for a timestamp, the step
+ * would wait for decades, and the log warns.
  */
 export class RetryAfterError extends BeamishError {
   readonly code = 'RetryAfterError';

@@ -80,6 +80,7 @@ export interface StopOptions {
    *   calls from outside a process. Calls between processes of this node still work.
    * - Handlers that run, and calls and messages that have arrived, are finished. A function that runs as a
    *   process counts as finished while it waits in `receive()`.
+   * - Running steps of tasks are finished, and new ones wait for the key's next node.
    *
    * The node stops as soon as all work is done.
    *

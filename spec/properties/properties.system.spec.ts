@@ -29,6 +29,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   tablesAreSortedMaps: 40,
   tasksCompose: 40,
   limitsHold: 40,
+  deploysRepeatNothing: 8,
   arbitratedReadsAreFresh: 40,
   denseMembership: 10,
   denseNames: 10,
@@ -74,7 +75,13 @@ function seedsOf(name: string): number[] {
 }
 
 /** Properties that `.ci/run` leaves to `--all`, to keep its time limit. */
-const SLOW = ['costsAreBounded', 'portMapperOutagesEnd', 'restartsKeepStates', 'splitEntitiesMerge'];
+const SLOW = [
+  'costsAreBounded',
+  'deploysRepeatNothing',
+  'portMapperOutagesEnd',
+  'restartsKeepStates',
+  'splitEntitiesMerge',
+];
 
 describe('in a simulated cluster', () => {
   for (const [name, property] of Object.entries(PROPERTIES)) {

@@ -35,6 +35,7 @@ import { assert, names, randomOf, replayOf, simulate, strategyOf, TICK_MS } from
 import { tasksCompose } from './compose.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
 import { densePlan, type Planner } from './dense.ts';
+import { deploysRepeatNothing } from './deploys.ts';
 import { limitsHold, lostPermitsEnd } from './limiters.ts';
 import { locksAreFreed } from './locks.ts';
 import { startingNodesRespectNames } from './starting-nodes.ts';
@@ -537,6 +538,7 @@ export const PROPERTIES = noticingAssertions({
   tasksCompose,
   limitsHold,
   lostPermitsEnd,
+  deploysRepeatNothing,
   arbitratedReadsAreFresh,
   // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.
   denseMembership: (seed) => membershipConverges(seed, densePlan),

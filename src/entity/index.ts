@@ -28,8 +28,8 @@
  * moves all its shards in this way, and then stops. It need not wait for the shards of lost hosts. If there
  * is no other host, it first waits until each connected host has answered.
  *
- * A shard stays while one of its keys has an open stream, in a drain until the limit. Feeds do not count,
- * because their readers go on at the new host.
+ * A shard stays while one of its keys runs a step (`host/steps.ts`) or has an open stream, in a drain until
+ * the limit. Feeds do not count, because their readers go on at the new host.
  *
  * **A host crashes.** The other nodes lose their connections to it. If its port refuses connections, its
  * program has ended, and its shards are free at once. Otherwise it may still run, and its shards are free

@@ -43,12 +43,15 @@ export interface Limiter extends AnyEntity {
  * few milliseconds per period below the limit.
  *
  * A holder renews its permit while its function runs. If the limiter does not answer for 20 s, the attempt is
- * aborted and repeated, which counts as no failure. After 30 s, the permit goes to the next step. So only a
- * frozen node, a function that ignores its `signal`, or clocks that disagree exceed a limit. With a storage
- * backend that allows split brain, each side of a network partition counts by itself.
+ * aborted and repeated. Only from the second time on does that count as a failure of the step. After 30 s,
+ * the permit goes to the next step. So only a frozen node, a function that ignores its `signal`, or clocks
+ * that disagree exceed a limit. With a storage backend that allows split brain, each side of a network
+ * partition counts by itself.
  *
  * A deploy may change the numbers. `cancel()` of a task ends its wait for a permit. Only a step whose attempt
  * was interrupted still gets its turn, because its outcome is unknown.
+ *
+ * A key that has no waiters, permits or counted starts is removed from the storage.
  *
  * The log names a limiter that no node hosts, and the holders of one whose `concurrency` has let nothing
  * begin for ten minutes. If a limiter loses its storage, waiting steps ask again after an hour, and whenever

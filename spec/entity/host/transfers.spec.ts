@@ -22,9 +22,8 @@ it('a renewal that is due when shards begin to move is sent', async () => {
   const keys = new Keys('room', holdings, { storage: 'shared', merges: false });
   const performed: Action[] = [];
   const transfers = new Transfers({
-    driver: new Driver(host, new Map([['room', keys]]), [arbitration]),
     hosted: new Map(),
-    around: () => ({ nowMs: 0, wallMs: 0 }),
+    decide: (ask) => ask(new Driver(host, new Map([['room', keys]]), [arbitration]), { nowMs: 0, wallMs: 0 }),
     perform: (actions: Action[]) => performed.push(...actions),
   } as never);
   await transfers.give([]);

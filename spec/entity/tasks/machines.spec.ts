@@ -11,8 +11,8 @@ const END = { type: 'end', end: { order: 0, atMs: 5, outcome: 'value' } };
 const after = (step, ...events) => events.reduce((last, event) => nextStep(Object.freeze(last), event), step);
 
 describe('the step machine', () => {
-  const withoutData = ['attempt', 'leave queue', 'await child', 'child cancelled', 'ask child'];
-  const retries = ['retry attempt', 'retry permit', 'retry child'];
+  const withoutData = ['attempt', 'leave queue', 'await child', 'child cancelled', 'ask child', 'revoked'];
+  const retries = ['retry attempt', 'retry permit', 'retry child', 'retry unstored', 'postpone', 'granted'];
   const events = [
     ...withoutData.map((type) => ({ type })),
     ...retries.map((type) => ({ type, nowMs: 3 })),
@@ -22,6 +22,7 @@ describe('the step machine', () => {
     CALL,
     REQUEST,
     END,
+    { ...END, isUnstored: true },
   ];
 
   /** Returns each change of the phase that any order of events can cause. */

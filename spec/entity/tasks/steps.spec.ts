@@ -507,7 +507,10 @@ describe('a mistake makes the task stuck at once, and the key goes on', () => {
       ({ update }) => update('u', (state: Any) => void Object.assign(state, { n: () => {} })),
       /self\.state\.n/,
     ],
-    'a result that cannot be stored': [({ step }) => step('s', () => new Response()), /attempt 1.*Response/],
+    'the use of a result that cannot be stored': [
+      async ({ step }) => (await step('s', () => new Response())).ok,
+      /"s".*Response/,
+    ],
     'an async condition': [({ until }) => until('c', async () => true), /condition of "c".*synchronous/],
     'a condition that throws': [({ until }) => until('c', (state: Any) => state.a.b), /condition of "c"/],
     'a wrong option': [({ step }) => step('s', () => {}, { retry: 1 }), /retry/],

@@ -71,7 +71,7 @@ export async function world(
   const handlers: Any[] = [];
   let Job = define(first);
   let node = await cluster.start('a@a.sim', {
-    entities: [Job, ...others.map((one: Any) => one.with({ storage: disk.storage }))],
+    entities: [Job, ...others.map((one: Any) => one.with({ storage: storage ?? disk.storage }))],
     ...more,
   });
   const call = (method: string, ...args: unknown[]): Promise<Any> =>
@@ -107,7 +107,7 @@ export async function world(
       await cluster.advance(downMs);
       Job = define(program);
       node = await cluster.start('a@a.sim', {
-        entities: [Job, ...others.map((one: Any) => one.with({ storage: disk.storage }))],
+        entities: [Job, ...others.map((one: Any) => one.with({ storage: storage ?? disk.storage }))],
         ...more,
       });
     },

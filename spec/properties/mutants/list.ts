@@ -6,6 +6,7 @@
  */
 import type { PROPERTIES } from '../properties.ts';
 import type { RUN_RULES } from '../run-rules.ts';
+import { DEPLOY_MUTANTS } from './deploys.ts';
 import { LIMITER_MUTANTS } from './limiters.ts';
 import { RUN_MUTANTS } from './runs.ts';
 
@@ -601,4 +602,5 @@ export const MUTANTS: readonly Mutant[] = [
   },
   ...RUN_MUTANTS,
   ...LIMITER_MUTANTS,
+  ...DEPLOY_MUTANTS,
 ];

@@ -159,7 +159,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a RetryAfterError has the usual backoff',
-    ATTEMPTS,
+    'entity/tasks/failures.ts',
     'error instanceof RetryAfterError &&',
     'false &&',
     'a step chooses its next delay, and its exhaustion fails the run',
@@ -267,7 +267,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a parent asks again and again for its child',
     ATTEMPTS,
-    "this.#run.changeStep(index, { type: 'await child' });",
+    "run.changeStep(index, { type: 'await child' });",
     "this.#run.changeStep(index, { type: 'crash loop', error: '', nowMs: this.#owner.parts.nowMs + 10_000 });",
     'a parent waits for days without a process',
   ),

@@ -291,15 +291,14 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await addAll(stale)).toEqual(KEYS.map(() => 2));
   });
 
-  it('a node is not ready while its pool is exhausted', { tags: 'slow' }, async () => {
+  it('a node saves while the queries of the app fill its pool', async () => {
     const pool = new pg.Pool({ connectionString: running.server.url, max: 1 });
     onTestFinished(() => pool.end());
-    const node = await start(pool, {}, { connectTimeout: 1_000 });
+    const node = await start(pool);
     await addAll(node);
     const held = await pool.connect();
-    await expect.poll(() => notReady(node)).toMatch(/cannot load or save.*pool are taken/);
+    expect(await addAll(node)).toEqual(KEYS.map(() => 2));
     held.release();
-    await expect.poll(() => notReady(node)).toBe('');
   });
 
   it('a node is not ready while its new connections are read-only, and its metrics count the errors', {

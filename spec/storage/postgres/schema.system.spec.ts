@@ -220,11 +220,36 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const database = new Database(pool, { schema: newSchema(), timeout: 60_000, connectTimeout: 1_500 });
     const own = database.ownConnection();
     expect(await own.query('SELECT current_user', [], 60_000)).toEqual([{ current_user: 'postgres' }]);
-    await expect(database.query('SELECT')).rejects.toThrow(
+    expect(await database.query('SELECT current_user')).toEqual([{ current_user: 'postgres' }]);
+    busy.release();
+    await Promise.all([own.close(), database.close(), pool.end()]);
+  });
+
+  it("opens no spare connection if only its own statements fill the user's pool", async () => {
+    const pool = new pg.Pool({ connectionString: running.server.url, max: 2 });
+    const database = new Database(pool, { schema: newSchema(), timeout: 60_000, connectTimeout: 60_000 });
+    const pids = await Promise.all(
+      Array.from({ length: 20 }, () => database.look('SELECT pg_backend_pid() AS pid')),
+    );
+    expect(new Set(pids.map(([row]) => row!.pid)).size).toBe(2);
+    await pool.end();
+  });
+
+  it('says so if its own statements leave no connection free', async () => {
+    const database = new Database(running.server.url, {
+      poolSize: 1,
+      timeout: 60_000,
+      connectTimeout: 1_500,
+    });
+    const release = await holding(running.server, 'SELECT pg_advisory_xact_lock(7)');
+    await database.look('SELECT');
+    const blocked = database.look('SELECT pg_advisory_xact_lock(7)');
+    await expect(database.look('SELECT')).rejects.toThrow(
       /no free connection within 1500 ms.*pool are taken/,
     );
-    busy.release();
-    await Promise.all([own.close(), pool.end()]);
+    await release();
+    await blocked;
+    await database.close();
   });
 
   it('leaves no connection open for each retry while the password function throws, and names it', async () => {

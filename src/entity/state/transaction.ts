@@ -55,7 +55,7 @@ type Removal =
   | { readonly phase: 'none' }
   /** The next commit point removes the key. */
   | { readonly phase: 'wanted' }
-  /** The code at `site` has saved, set an alarm or started a task. The key stays, but its earlier work ends. */
+  /** Code at `site` has saved, set an alarm or started a task. The key stays, but its earlier work ends. */
   | { readonly phase: 'taken back'; readonly site: Site };
 
 const NO_REMOVAL: Removal = { phase: 'none' };

@@ -20,7 +20,7 @@ import { cancellation } from './cancellation.ts';
 import { attemptOfCall, cancelChild, otherReceiver, STARTED } from './children.ts';
 import type { AttemptPlan } from './definition.ts';
 import { isSuspect, NOT_STORED } from './failed-writes.ts';
-import { logFailure, pauseBeforeRetry, thrownOf } from './failures.ts';
+import { logFailure, pauseBeforeRetry } from './failures.ts';
 import { HeldSteps } from './held-steps.ts';
 import type { StepContext } from './interface.ts';
 import { type RunningTask, type TaskOwner, workOf } from './owner.ts';
@@ -29,6 +29,7 @@ import type { Run } from './run.ts';
 import { logAborted, warnOfRun } from './run-warnings.ts';
 import { mayHaveChild, phaseOf } from './step-machine.ts';
 import { StepPermits } from './step-permits.ts';
+import { thrownOf } from './thrown.ts';
 
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
 const STARTED_WITHOUT =

@@ -26,14 +26,14 @@ import type { Savepoint } from '../state/transaction.ts';
 import { Cancelled, cancellation } from './cancellation.ts';
 import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
-import { stepFailedError } from './failures.ts';
 import type { AddedOptions, RetryOptions, StepOptions, TaskContext } from './interface.ts';
 import type { TaskOwner } from './owner.ts';
 import { Replay } from './replay.ts';
 import { ResultOrder } from './result-order.ts';
 import { type Problem, type Result, refused, returned } from './results.ts';
 import type { Run } from './run.ts';
-import { awaitsChild, hasAttempts } from './step-machine.ts';
+import { hasAttempts } from './step-machine.ts';
+import { stepFailedError } from './thrown.ts';
 import { endingErrorOf, UnawaitedSteps, WaitPromise } from './unawaited.ts';
 import { standIn } from './unstored.ts';
 import { UpdateCopies } from './update-copies.ts';
@@ -75,6 +75,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** The label of the last step that has thrown an error into the body. */
   thrownBy: string | undefined;
   readonly cancelled = new Cancelled();
+  /** The waits of steps and calls. Each result asks `isOver`, which must not look at all waits. */
+  readonly #withAttempts = new Map<number, Wait>();
   readonly #run: Run;
   readonly #code: TaskCode;
   readonly #owner: TaskOwner;
@@ -124,21 +126,20 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Whether the function has ended, and the run may end too, which aborts its open steps. */
   get isOver(): boolean {
-    const [{ end }, { steps }] = [this, this.#run];
+    const [{ end }, { steps, children }] = [this, this.#run];
     if (end === undefined) return false;
-    const open = [...this.waits].filter(([, { plan }]) => hasAttempts(plan.kind));
     // A removal ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the
     // outcome.
     const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
     // A cancelled run waits for its children, and for the steps that compensate in other branches.
-    if (cancelPhase !== 'none' && open.some(([index]) => steps[index] && awaitsChild(steps[index])))
-      return false;
-    if (cancelPhase === 'thrown') return open.length === 0 && !this.canGoOn;
+    if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
+    if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
+    if (end.error !== undefined) return true;
     // A step has lost a race if the body awaited it, and then went on with another result. A step that the
     // body never awaited, or began after its last result, must finish first.
-    const hasLostRace = ([index, { promise }]: (typeof open)[number]): boolean =>
-      promise.isAwaited && (steps[index]?.given ?? end.given) < end.given;
-    return end.error !== undefined || open.every(hasLostRace);
+    for (const [index, { promise }] of this.#withAttempts)
+      if (!promise.isAwaited || (steps[index]?.given ?? end.given) >= end.given) return false;
+    return true;
   }
 
   // ---- A turn ----
@@ -193,6 +194,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const step = this.#order.takeNext(this.unvisited);
     this.waits.get(step.index)!.settle(() => this.#resultOf(step, step.end!));
     this.waits.delete(step.index);
+    this.#withAttempts.delete(step.index);
   }
 
   /** Returns or throws what the body gets for a step. */
@@ -339,8 +341,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
         }
       };
     });
-    this.waits.set(step.index, { plan, promise, settle });
-    if (!hasAttempts(plan.kind)) this.#unawaited.addWait(step, promise);
+    const wait = { plan, promise, settle };
+    this.waits.set(step.index, wait);
+    if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
+    else this.#unawaited.addWait(step, promise);
     if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
     if (step.end !== undefined) this.#order.addReady(step.index);
     else this.#run.touched.add(step.index);

@@ -1,19 +1,14 @@
-/** What a failed attempt leaves behind: the time of the retry, the stored error, and a line in the log. */
-import { isError, messageOf, nameOf, RetryAfterError, StepFailedError, stackOf } from '../../errors.ts';
+/** What follows a failed attempt: the time of the retry, and a line in the log. */
+import { RetryAfterError } from '../../errors.ts';
 import { describeThrown } from '../../process/index.ts';
-import { labelOf, type StepRecord, type Thrown } from '../../storage/stored-tasks.ts';
-import { cut } from '../../term/print.ts';
+import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { isTimestamp, YEAR_MS } from '../key/warnings.ts';
-import { isExhausted, pauseAfter, short, textOf } from '../outbox/retry.ts';
+import { isExhausted, pauseAfter } from '../outbox/retry.ts';
 import type { AttemptPlan } from './definition.ts';
 import type { TaskOwner } from './owner.ts';
-import { exhaustionOf, type Failure } from './results.ts';
+import type { Failure } from './results.ts';
 import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
-
-const FRAMES = 5;
-const LINE_CHARACTERS = 200;
-const FRAME = /^\s+at /;
 
 /** Returns the milliseconds until the next attempt, or undefined if this failure was the last one. */
 export function pauseBeforeRetry(
@@ -28,30 +23,6 @@ export function pauseBeforeRetry(
   if (kind === 'final' || (isExhausted(retry, failures) && !isSpared)) return undefined;
   if (error instanceof RetryAfterError && Number.isFinite(error.ms)) return Math.max(0, error.ms);
   return pauseAfter(retry, failures);
-}
-
-const line = (text: string): string => cut(text.trim(), LINE_CHARACTERS).toWellFormed();
-
-/** Returns what is stored of an error beside its text. The stack of a call's error has only our own code. */
-export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefined {
-  if (!isError(error)) return undefined;
-  const lines = kind === 'step' ? stackOf(error).split('\n') : [];
-  const frames = lines.filter((one) => FRAME.test(one)).slice(0, FRAMES);
-  const message = short(messageOf(error));
-  return {
-    name: line(nameOf(error)),
-    ...(message !== textOf(error) && { message }),
-    ...(frames.length > 0 && { stack: frames.map(line).join('\n') }),
-  };
-}
-
-/** Returns what a step with `onExhausted: 'throw'` throws. Each replay must get the same from the record. */
-export function stepFailedError(step: StepRecord): StepFailedError {
-  const { name = 'Error', message = step.error, stack } = step.thrown ?? {};
-  const frames = stack?.replace(/^/gm, '\n    ').replaceAll('\n\n', '\n') ?? '';
-  const cause = Object.assign(new Error(message), { name, stack: `${name}: ${message}${frames}` });
-  const text = `${exhaustionOf(step)}: ${step.error}`;
-  return new StepFailedError(text, labelOf(step), step.failures!, { cause });
 }
 
 /**

@@ -31,7 +31,7 @@ function takeGrant(task: Task, holder: Holder, grant: Grant): boolean {
   // Without a body, nothing could run with the permit. The step asks again after the replay.
   if (steps === undefined) withdraw(task.owner.parts, run, step);
   else steps.attempts.usePermits().add(holder, grant);
-  run.changeStep(holder.index, { type: 'leave queue', place: grant.place });
+  run.changeStep(holder.index, { type: 'granted', place: grant.place, nowMs: task.owner.parts.nowMs });
   if (task.isActive) run.changeHead({ type: 'run' });
   return true;
 }

@@ -17,7 +17,9 @@
  * attempts that are due to the output gate (`attempts.ts`). So a function runs only when all before it is
  * durable.
  *
- * **A crash or a move.** The stored key has a time at which a task needs a process. While a step runs, that
+ * **A planned move** waits for the running steps. Meanwhile, new ones are held back (`held-steps.ts`).
+ *
+ * **A crash.** The stored key has a time at which a task needs a process. While a step runs, that
  * time is in the past. The next process repeats the attempts that have no recorded end.
  *
  * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`). A `call()` is a step that

@@ -32,7 +32,8 @@ export interface RetryOptions {
   readonly timeout?: number | undefined;
   /**
    * What follows the last failed attempt: the task is `'stuck'`, or the step `'throw'`s a `StepFailedError`,
-   * which the body may catch. A result that cannot be stored and a crash loop always make the task stuck.
+   * which the body may catch. A result that the storage backend refuses and a crash loop always make the task
+   * stuck.
    * @default 'stuck'
    */
   readonly onExhausted?: 'stuck' | 'throw' | undefined;
@@ -100,8 +101,9 @@ export interface StepContext {
   /** Counts from 1. An attempt that a crash or a deploy has interrupted is repeated with the same number. */
   readonly attempt: number;
   /**
-   * Is aborted by `cancel()`, at the `timeout`, and when the process or the run ends. At a move or a graceful
-   * shutdown, running steps get one second first. After `cancel()`, it may be aborted from the start.
+   * Is aborted by `cancel()`, at the `timeout`, and when the run ends. A drain or a rebalance waits for the
+   * step. At the limit of a drain, and in `stop()` without one, the step gets one more second. After
+   * `cancel()`, it may be aborted from the start.
    */
   readonly signal: AbortSignal;
   /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */
@@ -118,7 +120,9 @@ export interface TaskContext<State> {
    * concurrently with the handlers, and may read `self.state`. To report progress, it calls
    * `await self.commit(() => …)`; such changes stay if the attempt fails.
    *
-   * Its result must be plain data. If the storage backend refuses a result twice in a row, for example for
+   * Only plain data is stored as its result. With any other result, such as that of `pg`, the step is done,
+   * and any use of that result makes the run stuck. A `Response` with a status from 400 is a failed attempt.
+   * If the storage backend refuses a result twice in a row, for example for
    * its size, the attempt has failed.
    *
    * @throws ReplyError if the function throws one, with its `name`, `code` and `data`, but never its
@@ -150,6 +154,9 @@ export interface TaskContext<State> {
    * if its run would be queued behind one that waits for it, or if the receiver may have committed it longer
    * ago than its `idempotencyTtl`.
    *
+   * A run makes up to 1,000 calls at a time, and further ones wait. A child that has started does not count.
+   * A replay that calls another key than the recorded one is stuck.
+   *
    * When the body ends, the run waits for the children that it has never awaited, and is stuck if one of them
    * fails and the body catches nothing. A child that has given up throws the code `StepFailedError`.
    *
@@ -161,7 +168,9 @@ export interface TaskContext<State> {
    *
    * `beamish tasks` and the dashboard show which child a parent waits for.
    *
-   * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child
+   * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child.
+   *   While the receiver is busy with other calls, the attempt goes on waiting, unless the call has its own
+   *   `timeout` and `onExhausted: 'throw'`
    * @throws ReplyError if the method or the child throws one. For a child that was cancelled or removed, its
    *   code is `TaskCancelledError`. Other failures are retried, also refusals by `aroundCall`
    * @throws TaskCancelledError after `cancel()`

@@ -33,10 +33,10 @@ export class OpenSteps {
   readonly #run: Run;
   #agenda: Agenda;
   /**
-   * The index of one child for which a cancellation waits. Until that child ends, a commit point can skip its
-   * look at all steps. The middle child is chosen, because children tend to end in order.
+   * The index of one child or running step for which a cancellation waits. Until that one ends, a commit
+   * point can skip its look at all steps. The middle one is chosen, because steps tend to end in order.
    */
-  #awaitedChild: number | undefined;
+  #awaited: number | undefined;
   /** A look at one step can make the run stuck, which closes this object in the middle of the loop. */
   #isClosed = false;
 
@@ -64,7 +64,7 @@ export class OpenSteps {
   /** Ends the waits that are over, prepares the attempts that are due, and sets the status of the run. */
   settle(): void {
     const [run, { body, attempts }] = [this.#run, this];
-    const isBlocked = this.#awaitedChild !== undefined && run.children.has(this.#awaitedChild);
+    const isBlocked = this.#awaited !== undefined && this.#isUnderWay(this.#awaited);
     if (!isBlocked || attempts.permits?.hasArrivals || this.hasNews || body.unvisited !== undefined)
       this.#lookAtSteps();
     if (this.#isClosed) return;
@@ -149,6 +149,10 @@ export class OpenSteps {
     return inserted.length > 0 ? this.#skipInserted(inserted) : this.#cancelWhenIdle(reached);
   }
 
+  #isUnderWay(index: number): boolean {
+    return this.#run.children.has(index) || this.attempts.open.has(index);
+  }
+
   /** Whether a cancellation must wait for this step, because its effect may be under way. */
   #delaysCancellation(step: StepRecord): boolean {
     return awaitsChild(step) || (mayBeInterrupted(step) && step.index < this.#run.head.cancel!.asked);
@@ -156,7 +160,7 @@ export class OpenSteps {
 
   /** The body must get the cancellation where its record ends. So inserted steps that can be skipped are. */
   #skipInserted(inserted: readonly StepRecord[]): StepRecord[] {
-    this.#awaitedChild = undefined;
+    this.#awaited = undefined;
     for (const step of inserted)
       if (!this.#delaysCancellation(step)) this.#task.endStep(step.index, { outcome: 'skipped' });
     return inserted.filter((step) => this.#delaysCancellation(step));
@@ -165,8 +169,8 @@ export class OpenSteps {
   /** Cancels the open steps, unless some delay that. Returns those. */
   #cancelWhenIdle(reached: readonly StepRecord[]): StepRecord[] {
     const delaying = reached.filter((step) => this.#delaysCancellation(step));
-    const children = delaying.filter(awaitsChild);
-    this.#awaitedChild = children[children.length >> 1]?.index;
+    const underWay = delaying.filter(({ index }) => this.#isUnderWay(index));
+    this.#awaited = underWay[underWay.length >> 1]?.index;
     // A body that still has a result to get may go on to other steps first.
     if (delaying.length === 0 && reached.length > 0 && !this.body.canGoOn) {
       for (const { index } of reached) this.#task.endStep(index, { outcome: 'cancelled' });

@@ -15,8 +15,9 @@ export class ResultOrder {
   /** The highest `order` of the results that the body has got, plus one. */
   given = 0;
   readonly #run: Run;
-  /** The indexes of the waits whose steps have ended. */
-  readonly #ready: number[] = [];
+  /** The indexes of the waits whose steps have ended. Those before `#first` have got their results. */
+  #ready: number[] = [];
+  #first = 0;
   #isSorted = true;
   /** The inserted waits without a result. A wait that follows one of these in its branch takes its place. */
   readonly #inserted: { readonly index: number; readonly kind: StepKind }[] = [];
@@ -55,7 +56,10 @@ export class ResultOrder {
 
   /** Returns the step whose result comes next. Call this only if `hasNext` is true. */
   takeNext(unvisited: StepRecord | undefined): StepRecord {
-    const [index] = this.#ready.splice(this.#placeOfNext(unvisited), 1);
+    const place = this.#placeOfNext(unvisited);
+    // To remove the first of 100,000 entries would move all others.
+    const index = place === this.#first ? this.#ready[this.#first++] : this.#ready.splice(place, 1)[0];
+    if (this.#first === this.#ready.length) [this.#ready, this.#first] = [[], 0];
     const step = this.#run.steps[index!]!;
     this.given = Math.max(this.given, step.end!.order + 1);
     const at = step.isInserted
@@ -69,14 +73,23 @@ export class ResultOrder {
   /** Returns a position in `#ready`, or -1 if the body must wait. */
   #placeOfNext(unvisited: StepRecord | undefined): number {
     if (this.#ready.length === 0) return -1;
-    if (!this.#isSorted) this.#ready.sort((one, other) => this.#orderOf(one) - this.#orderOf(other));
-    this.#isSorted = true;
+    if (!this.#isSorted) this.#sort();
     // A result may pass the inserted waits if the first process had it before it reached the unvisited step.
-    if (this.#inserted.length === 0 || (unvisited?.given ?? Infinity) > this.#orderOf(this.#ready[0]!))
-      return 0;
+    if (
+      this.#inserted.length === 0 ||
+      (unvisited?.given ?? Infinity) > this.#orderOf(this.#ready[this.#first]!)
+    )
+      return this.#first;
     // Inserted waits of one kind keep their order too, so only the first of each kind may get its result.
     const firsts = new Map<StepKind, number>();
     for (const { index, kind } of this.#inserted.toReversed()) firsts.set(kind, index);
-    return this.#ready.findIndex((index) => [...firsts.values()].includes(index));
+    return this.#ready.findIndex((index, at) => at >= this.#first && [...firsts.values()].includes(index));
+  }
+
+  #sort(): void {
+    this.#ready = this.#ready
+      .slice(this.#first)
+      .sort((one, other) => this.#orderOf(one) - this.#orderOf(other));
+    [this.#first, this.#isSorted] = [0, true];
   }
 }

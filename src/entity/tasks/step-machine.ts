@@ -84,8 +84,10 @@ export type StepEvent =
   /** The step has ended its OS process too often. */
   | { readonly type: 'crash loop'; readonly error: string; readonly nowMs: number }
   | { readonly type: 'request permit'; readonly limiter: string; readonly nowMs: number }
-  /** The step has its permit, for which it has waited at `place`, or no longer wants one. */
-  | { readonly type: 'leave queue'; readonly place?: number | undefined }
+  /** The step has its permit, for which it has waited at `place`. */
+  | { readonly type: 'granted'; readonly place: number | undefined; readonly nowMs: number }
+  /** The step no longer wants a permit. */
+  | { readonly type: 'leave queue' }
   /** The receiver has started a child. Or the run is cancelled, and the receiver must confirm that. */
   | { readonly type: 'await child' }
   /** The receiver has confirmed the cancellation. The step ends when the body gets that cancellation. */
@@ -109,6 +111,7 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   revoked: ['running'],
   'crash loop': ['running'],
   'request permit': ['running', 'scheduled', 'awaiting permit'],
+  granted: ['awaiting permit'],
   'leave queue': ['awaiting permit'],
   'await child': ['running', 'scheduled', 'awaiting child', 'child lost'],
   'child cancelled': ['awaiting child', 'child lost'],
@@ -136,6 +139,7 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
       assert(step.kind === 'step', 'the attempt of a call must record its receiver');
       return without(step, 'dueMs');
     case 'postpone':
+      assert(step.kind === 'step', 'a call that has not begun needs no mark, because it has no `sinceMs`');
       return { ...step, dueMs: event.nowMs };
     case 'call':
       assert(step.kind === 'call', 'only a call has a receiver');
@@ -165,8 +169,15 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'request permit':
       assert(step.kind === 'step', 'only a step has a limiter');
       return withRequest(step, event.limiter, event.nowMs);
+    case 'granted':
+      return {
+        ...without(step, 'asksMs'),
+        ...(event.place !== undefined && { place: event.place }),
+        // The step was due when it asked. A later time comes from a clock that has been corrected since.
+        ...(step.dueMs !== undefined && { dueMs: Math.min(step.dueMs, event.nowMs) }),
+      };
     case 'leave queue':
-      return { ...without(step, 'asksMs'), ...(event.place !== undefined && { place: event.place }) };
+      return without(step, 'asksMs');
     case 'await child':
       assert(step.kind === 'call' && mayHaveChild(step), 'only a call that may have run can have a child');
       return { ...without(step, 'dueMs'), awaits: true };
@@ -194,6 +205,7 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
       return { ...without(step, 'end'), kind: 'step', isInserted: true, dueMs: event.nowMs };
     case 'end': {
       const { end, isUnstored } = event;
+      assert(!isUnstored || step.kind === 'step', 'only the function of a step can return anything');
       const ended = { ...without(step, 'dueMs', 'awaits', 'asksMs', 'place', 'wasRevoked'), end };
       // A call that was given up may still have a child, which the end of the run must cancel. And each
       // replay throws the last error again.

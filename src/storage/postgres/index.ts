@@ -60,8 +60,8 @@ export interface PostgresStorage extends Storage {
  * `UPDATE` of `state`. After a `DELETE` or `TRUNCATE`, the other rows of the deleted keys are swept.
  *
  * A node checks that it can load and save at its start, after a failure, and after 11 seconds without
- * traffic. The check finds an expired password, an exhausted pool and read-only sessions. It writes no row,
- * so it does not find a full disk.
+ * traffic. The check finds an expired password, a server without free connections, and read-only sessions. It
+ * writes no row, so it does not find a full disk.
  *
  * For short-lived passwords, pass a `Pool` whose `password` is a function. Each new connection calls it, also
  * that of the lease:
@@ -78,7 +78,8 @@ export interface PostgresStorage extends Storage {
  * In a simulation, give it the URL of a `pglite()`, such as `postgres://postgres@db.sim/app`.
  *
  * @param database - a URL, or a `Pool` of `pg`. `pg` reads `sslmode` and `sslrootcert` in the URL, and
- *   variables such as `PGPASSWORD`. `node.stop()` does not end a pool that you pass
+ *   variables such as `PGPASSWORD`. `node.stop()` does not end a pool that you pass. While your own queries
+ *   fill that pool, Beamish opens up to three more connections with the pool's settings
  * @throws OptionsError if the URL is missing or malformed, or an option is wrong
  */
 export function postgres(

@@ -1,0 +1,236 @@
+/** What a failed attempt, a result that cannot be stored, and work that hangs leave in the log and the tools. */
+import { describe, expect, it } from 'vitest';
+import { entity, memory, RetryAfterError, StepFailedError } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
+
+const LOGGED = { nodeOptions: {} };
+const withCode = (lines: string[], code: string) => lines.filter((line) => line.includes(`[${code}]`));
+const stepsOf = async (job: Any) =>
+  (await job.cluster.run(runtimeOf(job.node).entities.tasks.timelines('job', '1', 10)))[0].steps;
+
+class CardError extends Error {
+  override name = 'CardError';
+}
+
+function chargeCard(): never {
+  throw new CardError('the card is locked', { cause: new Error('status 423') });
+}
+
+describe('a failed attempt', () => {
+  it('is logged at once with its stack, and then once a minute', async () => {
+    using job = await world(
+      ({ step }) => step('pay', chargeCard, { retries: Infinity, maxBackoff: SECOND }),
+      LOGGED,
+    );
+    await job.call('start');
+    await job.advance(100);
+    expect(job.lines).toEqual([
+      expect.stringMatching(
+        /"pay".* attempt 1.*CardError: the card is locked \[STEP_FAILED]\n +at .*chargeCard/,
+      ),
+    ]);
+    await job.advance(150 * SECOND);
+    expect(job.lines).toHaveLength(3);
+  });
+
+  it('shows its first frames in the tools, until the step succeeds', async () => {
+    using job = await world(async ({ step, sleep }) => {
+      await step('pay', ({ attempt }) => attempt > 1 || chargeCard());
+      await sleep('rest', DAY);
+    });
+    await job.call('start');
+    await job.advance(100);
+    expect((await stepsOf(job))[0].stack).toMatch(/^at chargeCard .*(\nat .*){1,4}$/);
+    await job.advance(5 * SECOND);
+    expect((await stepsOf(job))[0]).not.toHaveProperty('stack');
+  });
+
+  it('gives a StepFailedError its name and message, also in a replay', async () => {
+    const seen: unknown[] = [];
+    const program: Program = async ({ step, sleep }) => {
+      const error = await step('pay', chargeCard, { retries: 0, onExhausted: 'throw' }).catch(
+        (thrown) => thrown,
+      );
+      seen.push([
+        error instanceof StepFailedError,
+        error.cause.name,
+        error.cause.message,
+        /chargeCard/.test(error.cause.stack),
+      ]);
+      await sleep('rest', DAY);
+    };
+    using job = await world(program, LOGGED);
+    await job.call('start');
+    await job.advance(SECOND);
+    await job.deploy(program);
+    await job.look();
+    expect(seen).toEqual(Array(2).fill([true, 'CardError', 'the card is locked', true]));
+    expect(withCode(job.lines, 'STEP_FAILED')).toEqual([
+      expect.stringContaining('has no retries left: CardError'),
+    ]);
+  });
+
+  it('warns if RetryAfterError gets a timestamp', async () => {
+    using job = await world(
+      ({ step }) =>
+        step('pay', () => Promise.reject(new RetryAfterError('later', job.cluster.clock.wallMs() + MINUTE))),
+      LOGGED,
+    );
+    await job.call('start');
+    await job.advance(SECOND);
+    expect(withCode(job.lines, 'WAIT_DURATION_IS_TIMESTAMP')).toEqual([
+      expect.stringContaining('RetryAfterError takes a duration'),
+    ]);
+  });
+
+  it('of a send is logged at once', async () => {
+    const Mailer = entity('mailer', { state: {} }, () => ({ send: chargeCard }));
+    using job = await world(() => {}, { ...LOGGED, more: [Mailer] });
+    await job.run((self) => self.outbox(Mailer('m')).send());
+    await job.advance(30 * SECOND);
+    expect(withCode(job.lines, 'OUTBOX_MESSAGE_FAILED')).toEqual([
+      expect.stringMatching(/attempt 1.*the card is locked/s),
+    ]);
+  });
+});
+
+describe('a result that cannot be stored', () => {
+  class Rows {
+    count = 7;
+  }
+  const cycle: Any = {};
+  cycle.self = cycle;
+
+  it.each([
+    ['an instance', new Rows()],
+    ['a list of instances', [new Rows()]],
+    ['a function', () => {}],
+    ['a cycle', cycle],
+    ['half of an emoji', '\ud83d'],
+    ['a Response', new Response('ok')],
+  ])('runs its step once if nothing uses it: %s', async (_, value) => {
+    let count = 0;
+    const program: Program = async ({ step, sleep }) => {
+      await Promise.all([step('write', () => ++count && value)]);
+      await sleep('rest', MINUTE);
+    };
+    using job = await world(program, LOGGED);
+    await job.call('start');
+    await job.advance(SECOND);
+    expect((await stepsOf(job))[0]).toMatchObject({
+      kind: 'step',
+      status: 'done',
+      result: expect.stringMatching(/^not stored/),
+    });
+    await job.deploy(program);
+    await job.advance(2 * MINUTE);
+    expect([count, (await job.look()).status]).toEqual([1, 'done']);
+    expect(job.lines).toEqual([expect.stringContaining('[STEP_RESULT_NOT_STORED]')]);
+  });
+
+  it.each<[string, (got: Any, context: Any) => unknown]>([
+    ['the body', (got) => got.count],
+    [
+      'a catch in the body',
+      (got) =>
+        Promise.resolve()
+          .then(() => ({ ...got }))
+          .catch(() => {}),
+    ],
+    ['an update', (got, { update }) => update('keep', (state: Any) => void Object.assign(state, { got }))],
+    ['a later step', (got, { step }) => step('use', () => JSON.stringify(got))],
+    ['the caller', (got) => got],
+  ])('makes the run stuck if %s uses it, and only a retry repeats the step', async (_, use) => {
+    let count = 0;
+    const returning =
+      (value: unknown): Program =>
+      async (context) => {
+        const got = await context.step('read', () => ++count && value);
+        for (let n = 0; n < 12; n += 1) await context.step('other', context.effect('other'));
+        return await use(got, context);
+      };
+    using job = await world(returning(new Rows()));
+    await expect(job.call('result')).rejects.toThrow('uses the result of "read"');
+    await job.deploy(returning({ count: 7 }));
+    await job.advance(MINUTE);
+    expect([count, (await job.look()).status]).toEqual([1, 'stuck']);
+    await job.command('retry');
+    await job.advance(MINUTE);
+    expect([count, job.done.length, (await job.look()).status]).toEqual([2, 12, 'done']);
+  });
+
+  it('is a failed attempt if it is a Response with a status from 400', async () => {
+    const statuses = [503, 400, 302];
+    using job = await world(
+      ({ step }) => step('post', () => new Response('', { status: statuses.shift()! })),
+      LOGGED,
+    );
+    await job.call('start');
+    await job.advance(MINUTE);
+    expect([statuses, (await job.look()).status]).toEqual([[], 'done']);
+    expect(job.lines[0]).toContain('a Response with the status 503');
+  });
+});
+
+describe('old work', () => {
+  const counts = (job: Any) => runtimeOf(job.node).entities.oldWork.counts();
+
+  it.each([
+    [{}, 2],
+    [{ timeout: DAY }, 0],
+  ])('is an attempt that has run for an hour, unless it has a timeout: %o', async (options, lines) => {
+    using job = await world(({ step }) => step('ask', () => new Promise(() => {}), options), LOGGED);
+    await job.call('start');
+    await job.advance(59 * MINUTE);
+    expect(job.lines).toEqual([]);
+    await job.advance(70 * MINUTE);
+    expect(job.lines).toEqual(
+      Array(lines).fill(expect.stringMatching(/"ask" of the task "main" of job\/1.*STEP_HANGS/)),
+    );
+    expect(counts(job)).toEqual([{ entity: 'job', kind: 'hung', count: Math.sign(lines) }]);
+  });
+
+  it('is the overdue work of a dropped entity, but not its stuck runs or expired receipts', async () => {
+    const Refund = entity('refund', { state: {} }, (self, key) => {
+      const pay = self.task('pay', ({ sleep }) =>
+        key === 'stuck' ? chargeCard() : sleep('wait', key === 'due' ? MINUTE : 9 * DAY),
+      );
+      return { go: () => (key === 'removed' ? self.remove() : pay.start()) };
+    });
+    const more = [Refund];
+    using job = await world(() => {}, { ...LOGGED, more, storage: memory() });
+    for (const key of ['due', 'later', 'stuck', 'removed'])
+      await job.cluster.run(job.node.client(Refund(key), { idempotencyKey: 'once' }).go());
+    more.pop();
+    await job.deploy(() => {}, 'stop');
+    await job.advance(2 * DAY);
+    expect(withCode(job.lines, 'WORK_WITHOUT_HOST')[0]).toMatch(/^refund\/due has an overdue run/);
+    expect(counts(job)).toContainEqual({ entity: 'refund', kind: 'unhosted', count: 1 });
+  });
+});
+
+it('a replayed call to another receiver is stuck, whether or not it has its result', async () => {
+  const Topic = entity('topic', { state: {} }, (self, key) => {
+    const study = self.task('study', ({ sleep }) => sleep('work', key === 'tea' ? 0 : DAY));
+    return { study: () => study.run() };
+  });
+  const calling =
+    (...topics: string[]): Program =>
+    ({ call }) =>
+      Promise.all(topics.map((topic) => call('study', Topic(topic)).study()));
+  using job = await world(calling('tea', 'milk'), { more: [Topic] });
+  await job.call('start');
+  await job.advance(SECOND);
+  for (const [topics, error] of [
+    [['milk', 'tea'], '"study" may have called topic/tea, and the code now calls topic/milk'],
+    [['tea', 'rum'], '"study#2" may have called topic/milk, and the code now calls topic/rum'],
+  ] as const) {
+    await job.deploy(calling(...topics));
+    await job.advance(MINUTE);
+    expect(await job.look()).toMatchObject({ status: 'stuck', error: expect.stringContaining(error) });
+  }
+  await job.deploy(calling('tea', 'milk'));
+  await job.advance(2 * DAY);
+  expect((await job.look()).status).toBe('done');
+});

@@ -1,0 +1,34 @@
+/** The part of `list.ts` that removes each rule of drains and rebalances in turn. */
+import type { Mutant } from './list.ts';
+
+const STEPS = 'entity/host/steps.ts';
+
+const mutant = (bug: string, file: string, find: string, replace: string): Mutant => ({
+  bug,
+  file,
+  find,
+  replace,
+  caughtBy: 'deploysRepeatNothing',
+});
+
+export const DEPLOY_MUTANTS: readonly Mutant[] = [
+  mutant('a shard moves although a step runs in it', STEPS, '    return shards;', '    return new Set();'),
+  mutant(
+    'a node that drains begins new steps',
+    STEPS,
+    'if (!this.#isPaused(shard)) return true;',
+    'if (true) return true;',
+  ),
+  mutant(
+    'a pause holds up a run for which a caller waits',
+    STEPS,
+    "(waiter === 'result' && !this.#takesChance(shard))",
+    'false',
+  ),
+  mutant(
+    'a pause holds up the child of a run for which a caller waits',
+    'entity/tasks/callers.ts',
+    'return this.#awaitedAbove.size > 0;',
+    'return false;',
+  ),
+];
