@@ -1,6 +1,11 @@
 /**
- * Compares the copies of one state. After a split of the cluster there may be several newest copies, because
- * each part has saved its own state.
+ * Compares copies for the storage `copies()`, which keeps states in the memory of several nodes. A *copy* is
+ * the result of one save of one key. Its `includes` is a version vector, which tells whether it was made from
+ * another copy. After a network partition, several copies may be left of which none was made from another,
+ * because each side has saved its own state.
+ *
+ * Here a *node* is one start of a node, named `"<node name> <creation>"`. Copies travel between hosts of
+ * different releases, so their fields must not change.
  */
 import type { SaveDetails } from '../index.ts';
 
@@ -13,7 +18,7 @@ export type Opening = readonly [number: number, node: string];
 export interface Copy extends SaveDetails {
   /** The call of `open` whose token was used to save this state. */
   readonly opening: Opening;
-  /** How often the key was changed, up to and including this change. */
+  /** Numbers the change that made this copy. Higher than that of each copy it was made from, with gaps. */
   readonly count: number;
   /**
    * For each node, the `count` of its last change that is part of this state. The change that has made this
@@ -22,7 +27,12 @@ export interface Copy extends SaveDetails {
   readonly includes: Readonly<Record<string, number>>;
   /** Undefined if the state was removed. */
   readonly bytes: Uint8Array | undefined;
+  /** How many nodes should have this copy: the argument of `copies()`, or for `remove` all nodes. */
   readonly wanted: number;
+  /**
+   * The nodes that were given this copy, as far as this node knows. Some may be gone. The first one that is
+   * connected makes new copies if there are too few.
+   */
   readonly holders: readonly string[];
 }
 
@@ -34,12 +44,13 @@ const MAX_NODES = 32;
 
 const finite = (value: number): number => Math.max(0, Math.min(value || 0, Number.MAX_SAFE_INTEGER));
 
-/** Returns a copy that the payload `etf` can carry, which has neither NaN nor Infinity. */
+/** Returns a copy that Erlang's term format (the payload `etf`) can carry: it has no NaN or Infinity. */
 export function sendable(copy: Copy): Copy {
   const { wanted, alarm } = copy;
   return { ...copy, wanted: finite(wanted), alarm: alarm === undefined ? undefined : finite(alarm) };
 }
 
+/** Negative if the first opening is earlier. The name of the node breaks a tie. */
 export function compareOpenings([one, oneNode]: Opening, [other, otherNode]: Opening): number {
   if (one !== other) return one - other;
   return oneNode < otherNode ? -1 : Number(oneNode > otherNode);
@@ -55,14 +66,15 @@ export function isIncluded(copy: Copy, includes: Copy['includes']): boolean {
 }
 
 /**
- * Adds a copy, and removes the copies that it replaces. Returns the same array if it already has this copy,
- * or a newer copy that was made from it.
+ * Adds a copy, removes the copies that it was made from, and sorts the newest first. Returns the same array
+ * if it already has this copy, or a newer copy that was made from it.
  */
 export function withCopy(copies: readonly Copy[], added: Copy): readonly Copy[] {
   if (copies.some(({ includes }) => isIncluded(added, includes))) return copies;
   return [...copies.filter((copy) => !isIncluded(copy, added.includes)), added].sort(newestFirst);
 }
 
+/** Returns the `includes` of a state that is made from all these copies. */
 export function unionOf(copies: readonly Copy[]): Record<string, number> {
   const union: Record<string, number> = {};
   for (const { includes } of copies)
@@ -71,7 +83,10 @@ export function unionOf(copies: readonly Copy[]): Record<string, number> {
   return Object.fromEntries(latest.slice(0, MAX_NODES));
 }
 
-/** Includes the states from which the copy was made, but not the copy, which a host may just have got. */
+/**
+ * Returns an `includes` that covers the states from which this copy was made, but not the copy itself. A host
+ * that is told to drop those states keeps this copy, which it may just have got.
+ */
 export function olderThan({ includes, opening, count }: Copy): Copy['includes'] {
   return { ...includes, [opening[1]]: count - 1 };
 }

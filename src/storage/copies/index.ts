@@ -1,3 +1,9 @@
+/**
+ * The storage `copies()`, as the user creates it. The object itself holds no states. Each node has a *keeper*
+ * (`keeper.ts`), which holds that node's copies and talks to the other keepers. A node that uses the storage
+ * passes its keeper to `onNode`, and gets a storage of its own. `copy.ts` compares copies, `removals.ts`
+ * keeps removed keys from coming back, and `reader.ts` serves the tools.
+ */
 import { checkInteger } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import { withAbilities } from '../abilities.ts';
@@ -6,6 +12,7 @@ import type { Storage } from '../index.ts';
 import type { CopyKeeper } from './keeper.ts';
 import { COPIES_ARE_READ_ONLY, copiesReader } from './reader.ts';
 
+/** The keeper of one node, and the storage that works through it. */
 interface OnNode {
   readonly keeper: CopyKeeper;
   readonly storage: AppendingStorage;
@@ -52,9 +59,11 @@ interface OnNode {
  */
 export function copies(count = 2): Storage {
   checkInteger('count', count, 1, 100);
-  // In the order of their start. By name, because a simulated node that crashes does not close its storage.
+  // The nodes of this OS process that use the storage, in the order of their start. They are kept by name, so
+  // that a restart replaces a simulated node that has crashed without closing its storage.
   const nodes = new Map<string, OnNode>();
-  const running = async (): Promise<OnNode> => {
+  // Direct calls of the storage go through the node that started last.
+  const newestNode = async (): Promise<OnNode> => {
     const last = [...nodes.values()].at(-1);
     if (last !== undefined) return last;
     throw new OptionsError(
@@ -63,25 +72,28 @@ export function copies(count = 2): Storage {
     );
   };
   const storage: AppendingStorage = {
-    open: async (...args) => (await running()).storage.open(...args),
-    save: async (...args) => (await running()).storage.save(...args),
-    remove: async (...args) => (await running()).storage.remove(...args),
-    due: async (...args) => (await running()).storage.due(...args),
-    keys: async (name) => (await running()).storage.keys(name),
+    open: async (...args) => (await newestNode()).storage.open(...args),
+    save: async (...args) => (await newestNode()).storage.save(...args),
+    remove: async (...args) => (await newestNode()).storage.remove(...args),
+    due: async (...args) => (await newestNode()).storage.due(...args),
+    keys: async (name) => (await newestNode()).storage.keys(name),
   };
-  const reader = copiesReader((...request) => running().then(({ keeper }) => keeper.askHosts(...request)));
+  const reader = copiesReader((...request) => newestNode().then(({ keeper }) => keeper.askHosts(...request)));
   return withAbilities(storage, {
     onNode: (keeper, merge) => {
       const own = keeper.storage(count, merge);
+      // `set` alone would leave a restarted node at its old position, and it must be the last.
       nodes.delete(keeper.node);
       nodes.set(keeper.node, { keeper, storage: own });
       const close = async (): Promise<void> => {
+        // A restart with the same name may have replaced this entry.
         if (nodes.get(keeper.node)?.keeper === keeper) nodes.delete(keeper.node);
-        // The keeper of an earlier release lacks this method.
+        // A program may give this storage to a node of an earlier release, whose keeper lacks `stop`.
         keeper.stop?.();
       };
       return { ...own, close };
     },
+    // A save may pass only what is new in the feeds and idempotency keys of a key.
     appends: true,
     inspection: { reader: () => reader, whyReadOnly: COPIES_ARE_READ_ONLY },
   });

@@ -1,9 +1,24 @@
 /**
- * The part of the storage `copies()` on one node: it keeps copies of states in memory, for all entities.
+ * The part of the storage `copies()` on one node. It keeps copies of states in memory, for all entities,
+ * answers the keepers of other nodes (`#answers`), and gives its own node a storage (`storage`).
  *
- * When a process of an entity starts, it calls `open`, which asks all connected nodes. Each node returns its
- * copies, and promises to refuse saves of earlier processes. So the process finds every state whose `save`
- * has resolved.
+ * - A *host* is a node that runs entities. Only hosts keep copies. Lists of hosts and *holders* (the hosts
+ *   that have a copy) name one start of each node, as `holderOf` does. `CopyLinks.call` takes plain node
+ *   names.
+ * - A *copy* is the result of one save of a key. Its `includes` is a version vector, which tells from which
+ *   copies it was made. A *removal* is a copy that says that the key does not exist.
+ * - An *opening* identifies one call of `open`, and is the fencing token: later calls have higher openings.
+ * - A *journal* is a state's bytes as a log, to which a save adds only what is new. It also has the key's
+ *   *receipts*, the records of calls with an idempotency key.
+ *
+ * **Open.** When the process of a key starts, it calls `open`, which asks all connected nodes. Each node
+ * returns its copies, and promises to refuse saves with earlier openings. So the process finds every state
+ * whose `save` has resolved. After a network partition it may find several, and merges them.
+ *
+ * **Save.** The copy goes to as many hosts as are `wanted`, and other nodes are told to drop older copies.
+ *
+ * **Join, leave, crash.** When the set of hosts changes, `tick` restores the number of copies. A node that
+ * stops first hands its copies to others, in `leave`.
  */
 import { ExitError, FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -28,15 +43,19 @@ import {
 import type { AskHosts } from './reader.ts';
 import { exists, Removals } from './removals.ts';
 
+/** Unites two stored values of a key that both sides of a partition have saved. `mine` has the newer. */
 export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
 
+/** What the keeper needs from its node. */
 export interface CopyLinks {
   readonly codec: StateCodec;
   readonly clock: Clock;
   readonly node: string;
+  /** Differs for each start of a node with the same name. */
   readonly creation: number;
   /** A node that hosts no entities keeps no copies. */
   readonly isHost: boolean;
+  /** The names of the other nodes that are connected and answer, hosts or not. */
   connected(): readonly string[];
   /** The connected nodes that host entities and answer. The function `holderOf` makes these names. */
   hosts(): readonly string[];
@@ -48,8 +67,8 @@ export interface CopyLinks {
   /** Whether a connected node may be a host, but has not answered since it connected or since a pause. */
   isAnyUnknown(): boolean;
   /**
-   * False after a pause of this program. Until then, this node does not know which other hosts run, and what
-   * they have saved.
+   * False after a pause of this program, until the node has renewed its lease. Meanwhile it does not know
+   * which other hosts run, and what they have saved.
    */
   hasLease(): boolean;
   /** False while a host that has started, or has paused and was not alone, may not know all hosts yet. */
@@ -69,19 +88,26 @@ function nodeOf(holder: string): string {
   return holder.slice(0, holder.lastIndexOf(' '));
 }
 
+/** What this node keeps for one key. */
 interface Known {
   /** The last call of `open` for this key. Only the process that made it can save. */
   opening: Opening;
-  /** There is more than one copy if separated parts of the cluster have both saved the key. */
+  /**
+   * The newest first. There are several if both sides of a partition have saved the key. Change it by `#set`.
+   */
   copies: readonly Copy[];
+  /** What `#alarms` has for this key. */
   indexed: SaveDetails | undefined;
+  /** When the key was last opened or stored. A removal is forgotten `REMEMBERED_MS` later. */
   usedMs: number;
   /** When the copies have receipts to delete. Undefined until a sweep has looked at them. */
   expiryMs: number | undefined;
 }
 
+/** What `open` gives to the process of a key. Each save updates it. */
 interface Token {
   readonly opening: Opening;
+  /** This and the next two fields describe the last save, or at first what `open` has found. */
   count: number;
   includes: Readonly<Record<string, number>>;
   holders: readonly string[];
@@ -89,24 +115,31 @@ interface Token {
   outdated: readonly string[];
   /** Whether a node may have a copy in which the key exists. */
   mayExist: boolean;
+  /** After `remove`, the token is invalid. */
   isRemoved: boolean;
-  /** Undefined unless the state has format 3. */
+  /** Undefined unless the state is stored as a journal. */
   journal: Journal | undefined;
 }
 
+/** `fenced`: the node knows a later opening. `leaving`: it is stopping, and takes no more copies. */
 type Stored = 'stored' | 'fenced' | 'leaving';
 type Entry = readonly [key: string, copy: Copy];
 
+/** The requests between keepers. Hosts of earlier releases send and answer them too: keep them compatible. */
 interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
+  /** Stores the copy of a save. */
   put(key: string, copy: Copy): Stored;
   /** Like `put`, but the bytes follow those of the previous save. `missing`: this node lacks that save. */
   append(key: string, copy: Copy): Stored | 'missing';
-  /** Stores copies of states that were saved before, because too few nodes have them. */
+  /** Stores copies of earlier saves, because too few nodes have them. Unlike `put`, it is never fenced. */
   keep(entries: readonly Entry[]): Stored;
   /** Deletes copies from which a newer state was made. */
   drop(key: string, includes: Copy['includes']): void;
-  /** With `ofAll`, it returns the shards that have such keys. Earlier releases ignore this argument. */
+  /**
+   * Returns the keys of a shard that have an alarm before `until`. With `ofAll`, it ignores `shard` and
+   * returns the shards that have such keys. Earlier releases ignore `ofAll`.
+   */
   due(
     shard: number,
     until: number,
@@ -120,7 +153,9 @@ const RETRY_MS = 50;
 const ABSENT_MS = 3_000;
 /** How long a removed state is remembered, so that a node that was away does not bring it back. */
 const REMEMBERED_MS = 3_600_000;
-const SWEEP_MS = 600_000;
+/** How often old removals are forgotten. */
+const FORGET_EVERY_MS = 600_000;
+/** The size at which a `keep` request is split, and an estimate of what a copy adds to its key and bytes. */
 const PART_BYTES = 1024 * 1024;
 const COPY_BYTES = 200;
 
@@ -132,6 +167,7 @@ function expiryOf([, known]: readonly [string, Known]): number {
   return known.expiryMs;
 }
 
+/** Whether the copy is the result of the save with this opening and count. */
 const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
   copy.count === count && compareOpenings(copy.opening, opening) === 0;
 
@@ -140,6 +176,7 @@ export class CopyKeeper {
   readonly #self: string;
   readonly #known = new Map<string, Known>();
   readonly #alarms = new AlarmIndex();
+  /** The hosts that have answered `leaving`. */
   readonly #leaving = new Set<string>();
   /**
    * Hosts that are connected with other nodes but not with this node, each with the time when we noticed it.
@@ -150,19 +187,23 @@ export class CopyKeeper {
   #isLeaving = false;
   #isStopped = false;
   /**
-   * Of all saves of this node. A key counts on from here, because in a partition `open` may find none of the
-   * earlier saves, and the copies that include those would seem to include the new one.
+   * The highest `count` of all saves of this node. A newly opened key counts on from here. In a partition,
+   * `open` may find none of the key's earlier saves, and with a lower count they would seem to include the
+   * new one.
    */
   #highestCount = 0;
   #isRestoring = false;
+  /**
+   * The list of hosts, joined to one string, for which `#restore` has run. Undefined if it must run again.
+   */
   #restoredFor: string | undefined;
   readonly #removals: Removals;
-  #sweptMs: number;
+  #forgotMs: number;
 
   constructor(links: CopyLinks) {
     this.#links = links;
     this.#self = holderOf(links.node, links.creation);
-    this.#sweptMs = links.clock.nowMs();
+    this.#forgotMs = links.clock.nowMs();
     this.#removals = new Removals(this.#self, this.#known, (host, key, includes) =>
       links.call(nodeOf(host), 'drop', [key, includes]),
     );
@@ -176,13 +217,17 @@ export class CopyKeeper {
     this.#isStopped = true;
   }
 
+  /** Answers a request of a keeper, which may be this one. */
   answer(method: keyof Answers, args: readonly unknown[]): unknown {
     return (this.#answers[method] as (...all: readonly unknown[]) => unknown)(...args);
   }
 
   readonly askHosts: AskHosts = async (method, args) => [...(await this.#askAll(method, args)).values()];
 
-  /** Each node sweeps its own copies. What a process appends fits a journal that was compacted. */
+  /**
+   * Deletes expired receipts by compacting journals. Each node sweeps only its own copies. That is safe,
+   * because what a process appends later also fits a compacted journal.
+   */
   readonly sweeper: Sweeper = {
     sweep: (host) =>
       sweepInMemory(host, this.#known, expiryOf, ([key, known], untilMs) => {
@@ -200,13 +245,13 @@ export class CopyKeeper {
   readonly #answers: Answers = {
     open: (key, opening) => {
       if (!this.#links.isHost) return { opening, copies: [] };
-      const known = this.#of(key);
+      const known = this.#useKey(key);
       if (compareOpenings(known.opening, opening) < 0) known.opening = opening;
       return { opening: known.opening, copies: known.copies };
     },
     put: (key, copy) => {
       if (this.#isLeaving) return 'leaving';
-      const known = this.#of(key);
+      const known = this.#useKey(key);
       if (compareOpenings(known.opening, copy.opening) > 0) return 'fenced';
       known.opening = copy.opening;
       this.#set(key, known, withCopy(known.copies, sendable(copy)));
@@ -222,7 +267,7 @@ export class CopyKeeper {
     keep: (entries) => {
       if (this.#isLeaving) return 'leaving';
       for (const [key, copy] of entries) {
-        const known = this.#of(key);
+        const known = this.#useKey(key);
         if (compareOpenings(known.opening, copy.opening) < 0) known.opening = copy.opening;
         this.#set(key, known, withCopy(known.copies, sendable(copy)));
       }
@@ -246,7 +291,8 @@ export class CopyKeeper {
         .map(([key]) => key.slice(prefix.length)),
   };
 
-  #of(key: string): Known {
+  /** Returns the entry of a key, which it creates if needed, and notes the time of this use. */
+  #useKey(key: string): Known {
     let known = this.#known.get(key);
     if (known === undefined) {
       known = { opening: [0, ''], copies: [], indexed: undefined, usedMs: 0, expiryMs: undefined };
@@ -263,6 +309,7 @@ export class CopyKeeper {
     known.indexed = copies[0];
   }
 
+  /** Returns the storage for this node's processes. @param count - how many hosts should have each state */
   storage(count: number, merge: Merge | undefined): AppendingStorage {
     const union = async (method: 'due' | 'keys', args: readonly unknown[]): Promise<string[]> => {
       const answers = await this.#askAll<readonly string[]>(method, args);
@@ -282,7 +329,9 @@ export class CopyKeeper {
       },
       due: (shard, until) => union('due', [shard, until]),
       dueShards: async (until) => {
-        const answers = await this.#askAll<ReturnType<Answers['due']>>('due', [0, until, true]);
+        const [ignoredShard, ofAll] = [0, true];
+        const answers = await this.#askAll<ReturnType<Answers['due']>>('due', [ignoredShard, until, ofAll]);
+        // An earlier release answers with keys. Then any shard may be due.
         const all = Array.from({ length: shardsOf(false) }, (_, shard) => shard);
         return [
           ...new Set([...answers.values()].flatMap((answer) => ('shards' in answer ? answer.shards : all))),
@@ -292,6 +341,7 @@ export class CopyKeeper {
     };
   }
 
+  /** @param toAppend - whether the process can save only what is new, and look receipts up by id */
   async #open(key: string, merge: Merge | undefined, toAppend: boolean): Promise<OpenedToAppend> {
     let [number] = this.#known.get(key)?.opening ?? [0];
     for (let isRepeated = false; ; isRepeated = true) {
@@ -323,6 +373,7 @@ export class CopyKeeper {
     }
   }
 
+  /** Decodes the copies that `open` has found, and merges them. Pass several only with `merge`. */
   #opened(
     key: string,
     token: Token,
@@ -336,15 +387,16 @@ export class CopyKeeper {
     const appends = toAppend && all.length <= 1;
     const states = all.map((bytes) => {
       if (!isJournal(bytes)) return codec.decode(bytes);
-      token.journal = new Journal(codec, bytes, false);
-      return token.journal.value(!appends);
+      const [isOwn, withReceipts] = [false, !appends];
+      token.journal = new Journal(codec, bytes, isOwn);
+      return token.journal.value(withReceipts);
     });
     const state =
       states.length === 0 ? undefined : states.reduce((mine, theirs) => merge!(mine, theirs, key));
     return { state, token, ...(appends && { findReceipt: (id) => token.journal?.findReceipt(id) }) };
   }
 
-  /** `added` is the end of `bytes`, if the rest is that of the last save. */
+  /** Returns all bytes of a state. If they only extend those of the last save, `added` is the new part. */
   #encode(state: unknown, token: Token, details: AppendDetails): { bytes: Buffer; added?: Buffer } {
     const { codec } = this.#links;
     if (!isAppended(state)) {
@@ -354,12 +406,20 @@ export class CopyKeeper {
     const entries = entriesOf(codec, state, details);
     const journal = details.appends ? token.journal : undefined;
     const isAdded = journal?.append(entries) === true;
-    token.journal = journal ?? new Journal(codec, entries, true);
+    const isOwn = true;
+    token.journal = journal ?? new Journal(codec, entries, isOwn);
     const { bytes } = token.journal;
     codec.checkLength(bytes.length);
     return isAdded ? { bytes, added: entries } : { bytes };
   }
 
+  /**
+   * Gives a new copy to `wanted` hosts, or to all if there are fewer, and retries until they have it. Then it
+   * tells other nodes to drop their older copies.
+   * @param bytes - undefined removes the key
+   * @param added - the end of `bytes`, if the rest is that of the last save
+   * @throws FencedError if another process has opened the key
+   */
   async #save(
     key: string,
     bytes: Uint8Array | undefined,
@@ -369,7 +429,8 @@ export class CopyKeeper {
     added?: Uint8Array,
   ): Promise<void> {
     const { opening } = token;
-    if (token.isRemoved || compareOpenings(this.#of(key).opening, opening) > 0) throw new FencedError(key);
+    if (token.isRemoved || compareOpenings(this.#useKey(key).opening, opening) > 0)
+      throw new FencedError(key);
     token.mayExist ||= exists(bytes);
     token.count += 1;
     const { count } = token;
@@ -380,14 +441,15 @@ export class CopyKeeper {
     const late = new Set<string>();
     for (let holders: readonly string[] = []; ; ) {
       if (!this.#links.hasLease()) await this.#checkOpening(key, opening);
-      const all = this.#takers();
+      const all = this.#acceptingHosts();
       const missing = Math.min(wanted, all.length) - holders.filter((host) => all.includes(host)).length;
       if (missing <= 0) {
+        // With too few hosts, wait for any connected node that may turn out to be one.
         if (all.length >= wanted || !this.#links.isAnyUnknown()) break;
         await this.#pause();
         continue;
       }
-      const rest = this.#inTurn(all, shard, holders);
+      const rest = this.#rotated(all, shard, holders);
       // The order is: this node, hosts that have the last state, other hosts, and at last hosts that did not
       // answer.
       const rank = (host: string): number =>
@@ -403,7 +465,7 @@ export class CopyKeeper {
       for (const [i, host] of chosen.entries()) if (answers[i] === undefined) late.add(host);
       if (answers.includes(undefined)) await this.#pause();
     }
-    this.#replace(key, copy);
+    this.#updateHolders(key, copy);
     const older = olderThan(copy);
     const nodes = copy.holders.map(nodeOf);
     const outdated = [...new Set([...token.outdated, ...token.holders.map(nodeOf)])].filter(
@@ -414,21 +476,27 @@ export class CopyKeeper {
     if (isSafe) for (const node of outdated) this.#askNode(node, 'drop', [key, older]).catch(() => {});
     token.outdated = isSafe ? [] : outdated;
     token.holders = copy.holders;
+    // Only a save that removes an existing key is announced to all hosts.
     if (!token.mayExist || exists(bytes)) return;
     token.mayExist = false;
     await this.#removals.announce(this.#links.hosts(), key, copy);
   }
 
-  /** @param added - the end of the bytes, if the host should have the rest */
+  /**
+   * Gives a copy to one host. Returns a `Stored`, or undefined if the host does not answer.
+   * @param added - the end of the bytes, if the host should have the rest. Then only this is sent at first
+   */
   async #put(host: string, key: string, copy: Copy, added: Uint8Array | undefined): Promise<unknown> {
     if (added !== undefined && host !== this.#self && !this.#oldHosts.has(host)) {
       const answer = await this.#links
         .call(nodeOf(host), 'append', [key, { ...copy, bytes: added }])
         .catch((error) => {
           if (!(error instanceof ExitError) || error.reason === NOCONNECTION) return undefined;
+          // The host was reached and the request failed there, so its release lacks `append`.
           this.#oldHosts.add(host);
           return 'missing';
         });
+      // After `leaving`, the `put` below gets the same answer, and `#ask` records it.
       if (answer !== 'missing' && answer !== 'leaving') return answer;
     }
     return await this.#ask(host, 'put', [key, copy]);
@@ -441,14 +509,16 @@ export class CopyKeeper {
       if (compareOpenings(answer.opening, opening) > 0) throw new FencedError(key);
   }
 
-  /** The order of the hosts differs by shard, so that all hosts get copies. */
-  #inTurn(hosts: readonly string[], shard: number, without: readonly string[]): string[] {
+  /**
+   * Returns the hosts that are not in `without`. The order differs by shard, so that all hosts get copies.
+   */
+  #rotated(hosts: readonly string[], shard: number, without: readonly string[]): string[] {
     const first = hosts.length === 0 ? 0 : shard % hosts.length;
     return [...hosts.slice(first), ...hosts.slice(0, first)].filter((host) => !without.includes(host));
   }
 
   /** Records which nodes have a copy now, if this node has that copy too. */
-  #replace(key: string, copy: Copy): void {
+  #updateHolders(key: string, copy: Copy): void {
     const known = this.#known.get(key);
     if (known !== undefined)
       this.#set(
@@ -462,11 +532,13 @@ export class CopyKeeper {
     return new Promise((resolve) => void this.#links.clock.setTimeout(resolve, RETRY_MS));
   }
 
-  #takers(): string[] {
+  /** Returns the hosts that take copies, including this node, in the same order on each node. */
+  #acceptingHosts(): string[] {
     const hosts = this.#links.hosts().filter((host) => !this.#leaving.has(host));
     return (this.#isLeaving ? hosts : [this.#self, ...hosts]).sort();
   }
 
+  /** Like `#askNode`, but takes the name of a holder, and notes if that host is leaving. */
   async #ask(host: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
     const answer = await this.#askNode(nodeOf(host), method, args);
     if (answer === 'leaving') this.#leaving.add(host);
@@ -538,6 +610,9 @@ export class CopyKeeper {
 
   // ---- The number of copies ----
 
+  /**
+   * The node calls this periodically. After a change of the hosts, it repeats removals and restores copies.
+   */
   tick(): void {
     const { clock } = this.#links;
     const connected = this.#links.hosts();
@@ -545,9 +620,9 @@ export class CopyKeeper {
     for (const host of this.#oldHosts) if (!connected.includes(host)) this.#oldHosts.delete(host);
     if (this.#absent.size > 0) this.#isAnyAbsent();
     if (this.#known.size === 0) return;
-    if (clock.nowMs() - this.#sweptMs > SWEEP_MS) this.#sweep();
+    if (clock.nowMs() - this.#forgotMs > FORGET_EVERY_MS) this.#forgetRemovals();
     void this.#removals.repeat(connected);
-    const hosts = this.#takers().join();
+    const hosts = this.#acceptingHosts().join();
     if (hosts === this.#restoredFor || this.#isRestoring || this.#isLeaving) return;
     this.#restoredFor = hosts;
     void this.#restore().then((isDone) => {
@@ -555,6 +630,7 @@ export class CopyKeeper {
     });
   }
 
+  /** Refuses new copies, and resolves when the remaining hosts have taken over those of this node. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
     while (this.#isRestoring || this.#isAnyAbsent() || !(await this.#restore())) await this.#pause();
@@ -566,28 +642,32 @@ export class CopyKeeper {
    */
   async #restore(): Promise<boolean> {
     this.#isRestoring = true;
-    const hosts = this.#takers();
-    const orders = new Map<string, Entry[]>();
+    const hosts = this.#acceptingHosts();
+    const entriesByHost = new Map<string, Entry[]>();
     for (const [key, { copies }] of this.#known)
       for (const copy of copies) {
         const live = copy.holders.filter((holder) => hosts.includes(holder));
         const missing = Math.min(copy.wanted, hosts.length) - live.length;
         if (missing <= 0 || copy.bytes === undefined) continue;
         if (!this.#isLeaving && live.length > 0 && live[0] !== this.#self) continue;
-        const chosen = this.#inTurn(hosts, copy.shard, live).slice(0, missing);
+        const chosen = this.#rotated(hosts, copy.shard, live).slice(0, missing);
         const kept = { ...copy, holders: [...live, ...chosen] };
-        this.#replace(key, kept);
+        this.#updateHolders(key, kept);
         for (const host of chosen) {
-          const entries = orders.get(host);
-          if (entries === undefined) orders.set(host, [[key, kept]]);
+          const entries = entriesByHost.get(host);
+          if (entries === undefined) entriesByHost.set(host, [[key, kept]]);
           else entries.push([key, kept]);
         }
       }
-    const given = await Promise.all([...orders].map(([host, entries]) => this.#give(host, entries)));
+    const given = await Promise.all([...entriesByHost].map(([host, entries]) => this.#give(host, entries)));
     this.#isRestoring = false;
     return !given.includes(false);
   }
 
+  /**
+   * Sends copies to a host, in parts that fit a message. Returns whether the host has stored all. The host is
+   * taken off the `holders` of the others.
+   */
   async #give(host: string, entries: readonly Entry[]): Promise<boolean> {
     const partBytes = Math.min(PART_BYTES, this.#links.codec.maxBytes / 2);
     let missed: readonly Entry[] = [];
@@ -611,7 +691,7 @@ export class CopyKeeper {
       start = end;
     }
     for (const [key, copy] of missed)
-      this.#replace(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
+      this.#updateHolders(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
     return missed.length === 0;
   }
 
@@ -619,9 +699,10 @@ export class CopyKeeper {
     return this.#known.get(key)?.copies.some((copy) => isSave(copy, opening, count)) === true;
   }
 
-  #sweep(): void {
+  /** Forgets the keys that have been unused for `REMEMBERED_MS`, and have no copy with bytes. */
+  #forgetRemovals(): void {
     const nowMs = this.#links.clock.nowMs();
-    this.#sweptMs = nowMs;
+    this.#forgotMs = nowMs;
     for (const [key, { copies, usedMs }] of this.#known)
       if (nowMs - usedMs > REMEMBERED_MS && copies.every(({ bytes }) => bytes === undefined))
         this.#known.delete(key);

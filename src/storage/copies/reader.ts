@@ -1,4 +1,10 @@
-/** Reads the states of `copies()`, with the requests that `keeper.ts` answers. */
+/**
+ * Lets tools read the states of `copies()` without disturbing the processes of their keys. The states are in
+ * the memory of the *hosts* (the nodes that run entities), so each read asks all hosts. `keeper.ts` answers.
+ *
+ * The bytes of a state are either one encoded value or a *journal*: a log that also has the key's events and
+ * receipts (the records of calls with an idempotency key).
+ */
 
 import { isJournal, valueIn } from '../journal.ts';
 import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
@@ -9,10 +15,19 @@ import { type Copy, type Opening, withCopy } from './copy.ts';
 
 /** The arguments of each request. Hosts of earlier releases answer too, so these must not change. */
 interface Requests {
+  /** Answered with the host's copies of the key. An opening is the fencing token: a number and a node. */
   readonly open: readonly [key: string, opening: Opening];
+  /** Answered with the keys that exist and have this prefix. */
   readonly keys: readonly [prefix: string];
-  /** With `ofAllShards`, the answer lists shards instead of keys, and `shard` is ignored. */
+  /**
+   * Answered with the keys of the shard that have an alarm before `untilMs`. With `ofAllShards`, the answer
+   * lists the shards that have such keys, and `shard` is ignored.
+   */
   readonly due: readonly [shard: number, untilMs: number, ofAllShards?: boolean];
+}
+
+interface DueShards {
+  readonly shards?: readonly number[];
 }
 
 /** Sends a request to all hosts, and returns their answers. */
@@ -30,20 +45,21 @@ export const COPIES_ARE_READ_ONLY =
 /**
  * An `open` fences the processes with earlier openings. No opening is earlier than this, so it only reads.
  */
-const FIRST: Opening = [0, ''];
+const READ_ONLY_OPENING: Opening = [0, ''];
 
 export function copiesReader(ask: AskHosts): Reader {
   const codec = new StateCodec();
   const due = async (shard: number, until: number): Promise<string[]> =>
     (await ask('due', [shard, until])).flat() as string[];
   const dueShards = async (until: number): Promise<number[]> => {
-    // Earlier releases answer with an array of keys.
-    const answers = (await ask('due', [0, until, true])) as { readonly shards?: readonly number[] }[];
+    const [ignoredShard, ofAllShards] = [0, true];
+    // Earlier releases ignore `ofAllShards` and answer with an array of keys. Then any shard may be due.
+    const answers = (await ask('due', [ignoredShard, until, ofAllShards])) as DueShards[];
     return [...new Set(answers.flatMap(({ shards }) => shards ?? [...Array(SHARDS).keys()]))];
   };
   const bytesOf = async (key: string): Promise<Buffer | undefined> => {
-    const answers = (await ask('open', [key, FIRST])) as { readonly copies: readonly Copy[] }[];
-    // `withCopy` sorts the newest copy first. After a split, the key's next process merges the others.
+    const answers = (await ask('open', [key, READ_ONLY_OPENING])) as { readonly copies: readonly Copy[] }[];
+    // `withCopy` sorts the newest copy first. After a partition, the key's next process merges the others.
     const [newest] = answers.flatMap(({ copies }) => copies).reduce(withCopy, []);
     const bytes = newest?.bytes;
     return bytes && Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
@@ -51,8 +67,10 @@ export function copiesReader(ask: AskHosts): Reader {
   return {
     keys: async ({ entity, withAbsent }) => {
       const saved = (await ask('keys', [''])).flat() as string[];
-      const waking = withAbsent ? await keysWithAlarms({ due, dueShards }, SHARDS) : [];
-      return [...new Set([...saved, ...waking])].filter((key) => isOf(entity, key));
+      // `withAbsent` also asks for removed keys that still have receipts. The request `keys` omits these, but
+      // each has an alarm, at which it is deleted.
+      const withAlarms = withAbsent ? await keysWithAlarms({ due, dueShards }, SHARDS) : [];
+      return [...new Set([...saved, ...withAlarms])].filter((key) => isOf(entity, key));
     },
     head: async (key) => headOfBytes(codec, await bytesOf(key)),
     snapshot: async (key, work) => await work(snapshotOfBytes(codec, await bytesOf(key))),

@@ -1,10 +1,16 @@
 /**
- * Keeps removed keys of `copies()` from coming back. A removal is a copy too: one without bytes, or the
- * journal of an absent key that still has receipts. Any other host may have an older copy, so they all get a
- * `drop`: at the removal, and whenever the hosts change.
+ * Keeps removed keys of `copies()` from coming back.
  *
- * They do not get the removal itself. It would hide the alarms and fence the process of a state that another
- * part of a split cluster has saved.
+ * `copies()` keeps each saved state as a *copy* in the memory of several hosts, the copy's `holders`. A
+ * *removal* is a copy too (a tombstone): one without bytes, or one whose bytes say that the key is absent and
+ * has only receipts of idempotency keys or an outbox.
+ *
+ * A host that is not a holder of the removal may still have an older copy. So all such hosts get the request
+ * `drop`, which deletes the copies that its argument `includes` covers. They get it at the removal, and
+ * whenever the set of hosts changes. They do not get the removal itself: it would hide the alarms and fence
+ * the process of a state that the other side of a network partition has saved.
+ *
+ * In this file, `hosts` are the connected hosts without this node.
  */
 import { isUnsendable } from '../../process/index.ts';
 import { isOfAbsentKey } from '../journal.ts';
@@ -24,9 +30,13 @@ export class Removals {
   readonly #self: string;
   readonly #known: CopiesByKey;
   readonly #send: SendDrop;
-  /** The hosts that have been told all removals, or are being told. Undefined if one may have missed some. */
+  /**
+   * The list of hosts, joined to one string, that have been told all removals or are being told. Undefined if
+   * a host may have missed some, so that the next `repeat` tells them again.
+   */
   #told: string | undefined;
 
+  /** @param known - the live map of this node's copies */
   constructor(self: string, known: CopiesByKey, send: SendDrop) {
     this.#self = self;
     this.#known = known;
@@ -41,8 +51,8 @@ export class Removals {
   }
 
   /**
-   * Tells the hosts all removals, unless they know them. For each removal, the first connected node in
-   * `holders` does this.
+   * Tells the hosts all removals, unless they know them. Call it periodically. For each removal, only the
+   * first connected node in `holders` does this. A round stops when `#told` changes.
    */
   async repeat(hosts: readonly string[]): Promise<void> {
     const round = hosts.join();
@@ -59,7 +69,10 @@ export class Removals {
       );
   }
 
-  /** Returns false if the request should be repeated. */
+  /**
+   * Sends one `drop`. Returns false if it should be repeated. A request that cannot be encoded counts as
+   * done, because it would fail again.
+   */
   drop(host: string, key: string, includes: Copy['includes']): Promise<boolean> {
     return this.#send(host, key, includes).then(() => true, isUnsendable);
   }

@@ -1,11 +1,17 @@
 /**
- * The crash counts of the steps and alarms of one key, in one process. `rules.ts` has the story.
+ * The crash counts of the steps and alarms of one key, in one *process* (the key's actor, and not the OS
+ * process). `rules.ts` has the story.
  *
  * Before *work* (a step or an alarm) begins, its key stores a *mark*: the name of this start of the node.
- * Success deletes the marks. So a mark that a later process finds is a *death*: the OS process has ended
- * while that work ran. `SOME_NODE` is a mark that counts as a death on every node. Work with several deaths
- * has a `rank`, and waits for its turn among the suspects. At `LAST_RANK` it runs alone, because one more
- * death makes it stuck.
+ * Success, or a minute alive, deletes the marks. So a mark of a node that is gone is a *death*: the OS
+ * process has ended while that work ran. `SOME_NODE` is a mark that always counts as a death.
+ *
+ * Work with several deaths is a *suspect*. It has a `rank`, and waits for its *turn*, which `watch.turns`
+ * gives for the whole OS process. At `LAST_RANK` it runs alone, because one more death makes it *stuck*: it
+ * then does not run until an operator retries it.
+ *
+ * A *trial* follows one piece of work from `ask`, through `begin`, to `clear`, `withdraw` or the end of its
+ * minute. In each phase but `waiting`, the last mark of the work is that of its trial.
  */
 import type { TimerHandle } from '../../../platform/clock.ts';
 import type { StoredDeaths } from '../../../storage/envelope.ts';
@@ -44,8 +50,11 @@ export class DeathCounts {
   readonly #watch: DeathWatch;
   readonly #fullKey: string;
   readonly #store: () => Promise<unknown>;
-  /** This and the next map have the ids of work. No list is empty, and none ever changes. */
+  /**
+   * The marks of each piece of work, by its id, the oldest first. A list is never empty or changed in place.
+   */
   readonly #marks = new Map<string, readonly string[]>();
+  /** By the id of the work. */
   readonly #trials = new Map<string, Trial>();
   #isClosed = false;
 
@@ -82,7 +91,7 @@ export class DeathCounts {
     else this.#marks.set(id, marks);
   }
 
-  /** For work that may have begun without a mark. */
+  /** Counts a first death for work that may have begun elsewhere without a mark. */
   inherit(work: Work): void {
     if (!this.has(work)) this.#set(idOf(work), [SOME_NODE]);
   }
@@ -124,9 +133,10 @@ export class DeathCounts {
   // ---- The start of a trial ----
 
   /**
-   * Called before each attempt.
-   * @param resume - called after the answer `waits`, when the work may run
-   * @param isCommitting - whether the caller is about to write, and lets the work wait for that write
+   * Asks whether the work may run, and opens its trial if it has none. Call it before each attempt.
+   * @param resume - called after the answer `waits`, when the work may run. Never called after `close`
+   * @param isCommitting - whether the caller is about to write, and lets the work wait for that write. If
+   * not, this class writes the mark itself, and the work waits for that
    */
   ask(work: Work, resume: () => void, isCommitting: boolean): 'runs' | 'waits' | 'stuck' {
     const id = idOf(work);
@@ -163,7 +173,10 @@ export class DeathCounts {
     return this.#trials.get(trial.id) === trial;
   }
 
-  /** The turns learn a little later that a trial has ended. */
+  /**
+   * Stores the mark, and then lets the work begin. The trial may have ended already, because `watch.turns`
+   * learns that a little later.
+   */
   #admit(trial: Trial): void {
     if (!this.#isOpen(trial)) return;
     this.#mark(trial);
@@ -187,7 +200,11 @@ export class DeathCounts {
     this.#set(trial.id, marks);
   }
 
-  /** A long handler of its key must not hold up the other suspects. A last trial needs a new turn then. */
+  /**
+   * Lets the work begin, and limits its turn: a long handler of its key must not hold up the other suspects.
+   * After a minute, work that has not begun gives up its turn but may still begin. A last trial must run
+   * alone, so it ends instead, and needs a new turn.
+   */
   #ready(trial: Trial): void {
     this.#advance(trial, 'marking', 'ready');
     this.#setTimer(trial, CLEARED_MS, () => {
@@ -197,7 +214,10 @@ export class DeathCounts {
     });
   }
 
-  /** Called when the code of the work begins. Returns undefined if it runs without a mark. */
+  /**
+   * Call it when the code of the work begins, after the answer `runs`. Returns what an uncaught error of that
+   * code is blamed on, or undefined if the work has no trial.
+   */
   begin(work: Work): Blame | undefined {
     const trial = this.#trials.get(idOf(work));
     if (trial === undefined || trial.phase === 'running') return trial?.blame;
@@ -207,6 +227,7 @@ export class DeathCounts {
     return trial.blame;
   }
 
+  /** Deletes all marks of the work when it has been alive for a minute. After `ended`, it only cleans up. */
   #awaitMinute(trial: Trial): void {
     this.#setTimer(trial, trial.blame.countsUntilMs - this.#watch.system.clock.nowMs(), () => {
       if (this.#isClosed) return void this.close();
@@ -221,7 +242,7 @@ export class DeathCounts {
     trial.timer = clock.setTimeout(run, Math.max(0, ms));
   }
 
-  // ---- The end of a trial. The callers of the public methods write ----
+  // ---- The end of a trial. After a public method, the caller must write `stored()` ----
 
   #end(trial: Trial, outcome: Outcome): void {
     const { id, phase, blame } = trial;
@@ -251,7 +272,9 @@ export class DeathCounts {
     this.#clear(idOf(work));
   }
 
-  /** For work that is gone, or was retried. */
+  /**
+   * Deletes the marks of work that is gone, or that an operator has retried. `isOver` gets the id of work.
+   */
   forget(isOver: (id: string) => boolean): void {
     for (const id of [...this.#marks.keys(), ...this.queued()]) if (isOver(id)) this.#clear(id);
   }
@@ -269,8 +292,10 @@ export class DeathCounts {
   }
 
   /**
-   * The process ends, and no OS process has died. Returns whether the storage has marks of this process.
-   * @param nodeStays - whether the code of the work goes on here, and may still end the OS process
+   * Ends all trials without a death, because the process ends gracefully. Returns whether the storage has
+   * marks of this process, so that the caller should write.
+   * @param nodeStays - whether the key moves away while the code of its work goes on here, and may still end
+   * the OS process
    */
   close(nodeStays = false): boolean {
     const trials = [...this.#trials.values()];
@@ -286,8 +311,8 @@ export class DeathCounts {
   }
 
   /**
-   * The process has ended. After a crash, its marks stay in the storage, and the code of its work may go on.
-   * So the next process on this node continues those minutes and turns.
+   * Call it when the process has ended, in any way. After a crash, its marks stay in the storage, and the
+   * code of its work may go on. So the key's next process on this node takes over the running trials.
    */
   ended(): void {
     for (const { blame } of this.#trials.values()) this.withdraw(blame.work);

@@ -1,8 +1,12 @@
 /**
- * Crash-loop detection for one key in one process, for both kinds of state. `rules.ts` has the story.
+ * Crash-loop detection for one key in one *process* (the key's actor, and not the OS process). This file
+ * makes the key's crash counts (`counts.ts`) when they are first needed, and applies them to the key's
+ * alarms. Tasks use the same counts for their steps. `rules.ts` has the story.
  *
- * This file makes the key's crash counts (`counts.ts`) when they are first needed, and applies them to the
- * key's alarms. Tasks use the same counts for their steps.
+ * Before a step or a suspected alarm begins, the key stores a *mark* that names this start of the node. A
+ * mark that is left when that node is gone counts as a crash, or *death*. After several deaths, the step or
+ * alarm must wait for *admission*, so that few suspects run at a time. After five it is *stuck*, and does not
+ * run until an operator retries it.
  */
 import { deathsIn, type Envelope, type StoredDeaths } from '../../../storage/envelope.ts';
 import { entriesOf } from '../../../storage/stored-alarms.ts';
@@ -39,33 +43,41 @@ export class KeyDeaths {
     return this.counts;
   }
 
-  /** Takes the stored counts. An alarm that was overdue when this node got the key may have fired before. */
+  /**
+   * Takes the counts from the key's stored value. An alarm that was overdue when this host got the key's
+   * shard (`claimedMs`) may have ended the OS process of the last host, so it starts with one death.
+   */
   load(loaded: Envelope): void {
     const [{ storage, alarms }, { key }] = [this.#owner, this.#life];
     if (loaded.deaths !== undefined) this.useCounts(loaded.deaths);
     for (const [alarm, atMs] of entriesOf(loaded)) {
+      // An alarm with failed attempts has already rung on this host, and the OS process has survived.
       const isInherited = atMs <= alarms.claimedMs && alarms.failing.attempts(key, alarm) === 0;
       if (isInherited && storage !== undefined) this.useCounts().inherit({ alarm });
     }
   }
 
+  /** Returns the field that each write of the key must include. */
   saved(): Pick<Envelope, 'deaths'> {
     return deathsIn({ deaths: this.counts?.stored() });
   }
 
   /**
-   * Called as soon as it is certain that the process leaves, so that the work which it interrupts does not
-   * count as a crash. Only the first call counts, and the moment depends on the order:
+   * Takes back the marks of this process, so that the work which its end interrupts does not count as a
+   * crash. Call it as soon as it is certain that the process ends. Only the first call counts. The moment
+   * depends on `why`:
    *
-   * - `shutdown`: when the order arrives, because the running handler may outlast the node.
-   * - `idle`: after the final state, because the process may still stay.
+   * - `shutdown`: when the process is told to stop, because the running handler may outlast the node.
+   * - `idle`: after the process has made its final state, because until then it may still stay.
    * - others: after the running handler, which may still end the OS process.
    */
   leaves(why: Leave): void {
-    const hasMarkers = this.counts?.close(why === 'moved' && !this.#owner.deathWatch.isLeaving());
+    // After a move, code of the work may go on here and end this OS process, so some marks must stay.
+    const nodeStays = why === 'moved' && !this.#owner.deathWatch.isLeaving();
+    const hasMarks = this.counts?.close(nodeStays);
     // Skip the write if another process may have opened this key, because fencing would refuse it. The
-    // markers that stay in the storage are harmless: they count as crashes only if this node has ended.
-    if (hasMarkers && !mayHaveRival(why, this.#owner)) void this.#store.storeDeaths();
+    // marks that stay in the storage are harmless: they count as crashes only if this node has ended.
+    if (hasMarks && !mayHaveRival(why, this.#owner)) void this.#store.storeDeaths();
   }
 
   // ---- Alarms ----
@@ -77,7 +89,9 @@ export class KeyDeaths {
 
   /** Returns whether the alarm may ring now. If the alarm must wait, `resume` is called when it may. */
   admit(alarm: string, resume: () => void): boolean {
-    return this.useCounts().ask({ alarm }, resume, false) === 'runs';
+    // No write precedes an alarm, so the counts must store its mark themselves.
+    const isCommitting = false;
+    return this.useCounts().ask({ alarm }, resume, isCommitting) === 'runs';
   }
 
   /** Whether the alarm is stuck, or waits for its admission. */
@@ -92,6 +106,7 @@ export class KeyDeaths {
     return deathWatch.run(this.#lastAlarm, handler);
   }
 
+  /** Clears the count of the alarm. A later uncaught error of its handler no longer counts against it. */
   succeeded(alarm: string): void {
     this.counts?.clear({ alarm });
     if (this.#lastAlarm !== undefined) this.#lastAlarm.countsUntilMs = Number.NEGATIVE_INFINITY;
@@ -123,6 +138,7 @@ export class KeyDeaths {
       const name = alarmIn(id);
       return name !== undefined && alarms?.timeOf(name) === undefined;
     });
+    // `forget` has left only alarms that have a time.
     const stuck = this.#stuckAlarms().map((name) => ({ name, dueMs: alarms!.timeOf(name)! }));
     if (stuck.length > 0) stuckAlarms.set(key, stuck);
     else stuckAlarms.delete(key);

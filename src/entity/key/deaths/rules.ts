@@ -1,28 +1,32 @@
 /**
- * Finds the step or alarm that keeps ending its OS process (a poison pill), and lets all other work go on.
- * This file decides, without I/O. `counts.ts` carries it out for one key, and `watch.ts` for a node.
+ * Crash-loop detection: finds the step or alarm that keeps ending its OS process (a poison pill), and lets
+ * all others go on. This file decides, without I/O. `counts.ts` carries it out for one key, and `watch.ts`
+ * for a node. *Work* is a step of a task, or an alarm. A *process* is the actor of a key, and not the OS
+ * process.
  *
- * **Counting.** A process that dies can store nothing. So before work begins, its key stores a *mark*: the
- * name of this start of the node. Success, or a minute alive, deletes all marks of the work. A process that
- * leaves in order takes back only its own, and one that crashes hands them to the next process on its node.
- * Each other mark that a process finds is a death, unless that node still runs, as after fencing.
- *
- * A move leaves the code of the work behind, where it may still end the OS process. So the mark of work that
- * has a death stays, and counts if a later process finds that this node is gone. It may have stopped in
- * order, so the mark of a last trial does not stay.
+ * **Counting.** An OS process that dies can store nothing. So before work begins, its key stores a *mark*:
+ * the name of this start of the node. Success, or a minute alive, deletes all marks of the work. A process
+ * that ends gracefully takes back only its own mark, and one that crashes hands it to the key's next process
+ * on its node. Each other mark that a process finds is a *death*, unless the node that it names still runs.
  *
  * The mark of a step is a part of the write that the step waits for anyway. An alarm has no such write, so it
  * gets marks only if it was due before its host got the key. That counts as its first death, because nobody
  * knows whether it has rung.
  *
- * **Narrowing down.** A death hits all work of the OS process. Work with two deaths is a *suspect*. The n
- * suspects begin in groups of √n, and from their third death singly. A turn ends when its marks are gone, so
- * after a minute at most. Those with the fewest deaths go first, so a crash loop with another cause spreads
- * its deaths over all suspects.
+ * **Narrowing down.** A death hits all work of the OS process. Work with two deaths is a *suspect*, and waits
+ * for its *turn*. The n suspects begin in groups of √n, and from their third death singly. A turn ends when
+ * its marks are gone, so after a minute at most. Those with the fewest deaths go first, so a crash loop with
+ * another cause spreads its deaths over all suspects.
  *
- * **The verdict.** Work with five deaths is stuck until `beamish tasks retry`. A death cannot store who
- * caused it, so the last trial runs *alone*: it waits until all other work has succeeded or had its minute,
- * and until it ends, no new step or alarm begins in this OS process.
+ * **Giving up.** Work with five deaths is *stuck*: it does not run until `beamish tasks retry`. A death
+ * cannot store who caused it, so the *last trial*, the run with the fifth mark, is *alone*: it waits until
+ * all other work has succeeded or had its minute, and until it ends, no new step or alarm begins in this OS
+ * process.
+ *
+ * **Moves.** When a key moves to another node, code that its work has started may go on here, and may still
+ * end this OS process. So running work that has died before leaves its mark stored. That mark becomes a death
+ * once this node is gone, even after a graceful stop. A last trial therefore takes its mark back: a graceful
+ * stop must not make work stuck.
  */
 
 /** Work that has been alive for this time has not caused the earlier deaths. */
@@ -30,17 +34,33 @@ export const CLEARED_MS = 60_000;
 export const FATAL_DEATHS = 5;
 const SUSPECT_DEATHS = 2;
 
-/** The keys of a new host load one by one. Suspects gather while more arrive, to learn their number. */
+/**
+ * The keys of a new host load one by one, and the size of a group depends on the number of suspects. So the
+ * first turn waits until no suspect has arrived for `GATHER_MS`, but at most `MAX_GATHERINGS` times.
+ */
 const GATHER_MS = 200;
 const MAX_GATHERINGS = 25;
 
-/** The mark of a death whose node is not known, or must not be asked. */
+/** A mark that names no node, and so always counts as a death. */
 export const SOME_NODE = '';
 
 /** The rank of the trial whose death makes the work stuck. */
 export const LAST_RANK = FATAL_DEATHS - SUSPECT_DEATHS - 1;
 
-/** The queue in which work waits, from 0. Undefined if it is no suspect. */
+/**
+ * Returns the *rank* of work that is about to begin: the queue in which it waits. Lower ranks go first.
+ *
+ * `marks` counts the stored marks of the work, and `deaths` those of them whose node is gone, so
+ * `deaths <= marks`. The other marks may still become deaths. That is why `marks` decides on the last trial.
+ *
+ * | marks | deaths | rank | the work begins |
+ * |---|---|---|---|
+ * | up to 3 | 0 or 1 | undefined | at once: it is not a suspect |
+ * | up to 3 | 2 | 0 | in a group |
+ * | 3 | 3 | 1 | singly, beside work that is not a suspect |
+ * | 4 | any | 2, `LAST_RANK` | alone |
+ * | 5 or more | any | throws | never: it is stuck |
+ */
 export function rankOf(deaths: number, marks: number): number | undefined {
   if (marks >= FATAL_DEATHS) throw new Error(`work with ${marks} marks is stuck, and has no rank`);
   if (marks === FATAL_DEATHS - 1) return LAST_RANK;
@@ -48,44 +68,48 @@ export function rankOf(deaths: number, marks: number): number | undefined {
 }
 
 export type SuspectEvent<Work> =
-  /** Work that is no suspect may begin at once, unless `holdsOthers` is true. */
+  /** Work without a rank may begin at once, unless `holdsOthers` is true. Other work waits for `admit`. */
   | { readonly type: 'arrived'; readonly work: Work; readonly rank: number | undefined }
-  /** Its mark is no longer stored, or its process has ended. It may come twice. */
+  /** The mark of the work is no longer stored, or its process has ended. This event may come twice. */
   | { readonly type: 'gone'; readonly work: Work }
   | { readonly type: 'timer' };
 
 export type SuspectAction<Work> =
-  /** These suspects have the next turn. */
+  /** For the log: these suspects have the next turn, and `waiting` others are still queued. */
   | { readonly type: 'announce'; readonly group: readonly Work[]; readonly waiting: number }
+  /** This work may begin now. The group may be empty. */
   | { readonly type: 'admit'; readonly group: readonly Work[] }
   | { readonly type: 'set timer'; readonly ms: number }
   | { readonly type: 'clear timer' };
 
-/** The suspects of one OS process, and the work beside them. */
+/** A state machine that gives turns to the suspects of one OS process. The caller performs its actions. */
 export class Suspects<Work> {
   /**
-   * - `idle`: there are none.
-   * - `gathering`: the timer runs.
+   * - `idle`: there are no suspects.
+   * - `gathering`: the timer runs, while more suspects may arrive.
    * - `trying`: a group or one suspect has its turn.
    * - `draining`: a last trial has its turn, and waits until no other work has a mark.
    * - `alone`: that trial runs.
    */
   phase: 'idle' | 'gathering' | 'trying' | 'draining' | 'alone' = 'idle';
-  /** By their rank. */
+  /** The suspects that wait, by their rank. */
   readonly #queues = Array.from({ length: LAST_RANK + 1 }, () => new Set<Work>());
+  /** The suspects whose turn it is. */
   readonly #turn = new Set<Work>();
-  /** Work that is no suspect: what has been admitted, and what waits for the end of a last trial. */
+  /** Work that is not a suspect, and may run. A last trial waits until this set is empty. */
   readonly #others = new Set<Work>();
+  /** Work that is not a suspect, and waits for the end of a last trial. */
   readonly #held = new Set<Work>();
-  /** The most suspects that have waited for a group since the phase `idle`. */
-  #most = 0;
+  /** The n of √n: the most suspects that have waited for a group since the phase `idle`. */
+  #mostQueued = 0;
   #gatherings = 0;
-  #hasNews = false;
+  #hasNewSuspects = false;
 
   get #waiting(): number {
     return this.#queues.reduce((sum, { size }) => sum + size, 0);
   }
 
+  /** Whether even work that is not a suspect must wait. */
   get holdsOthers(): boolean {
     return this.phase === 'draining' || this.phase === 'alone';
   }
@@ -98,7 +122,7 @@ export class Suspects<Work> {
         return this.#gone(event.work);
       case 'timer':
         if (this.phase !== 'gathering') throw new Error(`a timer of suspects in the phase ${this.phase}`);
-        return this.#hasNews && this.#gatherings < MAX_GATHERINGS ? this.#gather() : this.#nextTurn();
+        return this.#hasNewSuspects && this.#gatherings < MAX_GATHERINGS ? this.#gather() : this.#nextTurn();
     }
   }
 
@@ -108,8 +132,8 @@ export class Suspects<Work> {
       return [];
     }
     this.#queues[rank]!.add(work);
-    this.#most = Math.max(this.#most, this.#queues[0]!.size);
-    this.#hasNews = true;
+    this.#mostQueued = Math.max(this.#mostQueued, this.#queues[0]!.size);
+    this.#hasNewSuspects = true;
     return this.phase === 'idle' ? this.#gather() : [];
   }
 
@@ -117,19 +141,20 @@ export class Suspects<Work> {
     this.#others.delete(work);
     if (this.phase === 'idle') return [];
     for (const waiting of [...this.#queues, this.#held]) waiting.delete(work);
-    if (this.#turn.delete(work) && this.#turn.size === 0) return [this.#release(), ...this.#nextTurn()];
+    if (this.#turn.delete(work) && this.#turn.size === 0) return [this.#admitHeld(), ...this.#nextTurn()];
     if (this.phase === 'draining') return this.#drain();
-    return this.phase === 'gathering' && this.#waiting === 0 ? this.#rest() : [];
+    return this.phase === 'gathering' && this.#waiting === 0 ? this.#becomeIdle() : [];
   }
 
-  /** Held work begins between two last trials, so it waits for two minutes at most. */
-  #release(): SuspectAction<Work> {
+  /** Admits the held work. It begins between two last trials, so it waits for two minutes at most. */
+  #admitHeld(): SuspectAction<Work> {
     const group = [...this.#held];
     this.#held.clear();
     for (const work of group) this.#others.add(work);
     return { type: 'admit', group };
   }
 
+  /** Admits the last trial if no other work is left, and otherwise goes on waiting. */
   #drain(): SuspectAction<Work>[] {
     this.phase = this.#others.size > 0 ? 'draining' : 'alone';
     return this.phase === 'alone' ? [{ type: 'admit', group: [...this.#turn] }] : [];
@@ -138,14 +163,14 @@ export class Suspects<Work> {
   #gather(): SuspectAction<Work>[] {
     this.phase = 'gathering';
     this.#gatherings += 1;
-    this.#hasNews = false;
+    this.#hasNewSuspects = false;
     return [{ type: 'set timer', ms: GATHER_MS }];
   }
 
   #nextTurn(): SuspectAction<Work>[] {
     const queue = this.#queues.find(({ size }) => size > 0);
-    if (queue === undefined) return this.#rest();
-    const size = queue === this.#queues[0] ? Math.ceil(Math.sqrt(this.#most)) : 1;
+    if (queue === undefined) return this.#becomeIdle();
+    const size = queue === this.#queues[0] ? Math.ceil(Math.sqrt(this.#mostQueued)) : 1;
     for (const work of queue) {
       queue.delete(work);
       if (this.#turn.add(work).size === size) break;
@@ -157,9 +182,9 @@ export class Suspects<Work> {
     return [announce, { type: 'admit', group }];
   }
 
-  #rest(): SuspectAction<Work>[] {
+  #becomeIdle(): SuspectAction<Work>[] {
     this.phase = 'idle';
-    this.#most = 0;
+    this.#mostQueued = 0;
     this.#gatherings = 0;
     return [{ type: 'clear timer' }];
   }

@@ -1,6 +1,11 @@
 /**
- * What the keys of one node share to count deaths (`rules.ts`): the mark of the node, the turns of suspects,
- * and the log lines that name the work whose code ends the OS process.
+ * What the keys of one node share for crash-loop detection: the mark of the node, the turns of suspects, and
+ * the log lines that name the work whose code ends the OS process. `rules.ts` has the story.
+ *
+ * Before *work* (a step or an alarm) begins, its key stores a *mark* that names this start of the node.
+ * Success, or a minute alive, deletes the marks. A mark whose node is gone is a *death*. Work with several
+ * deaths is a *suspect*, and waits for its *turn*, so that few suspects run at a time. With `FATAL_DEATHS` it
+ * is *stuck* until an operator retries it. A *process* is the actor of a key, and not the OS process.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock, TimerHandle } from '../../../platform/clock.ts';
@@ -28,11 +33,13 @@ export interface Blame {
 export interface Candidate {
   readonly blame: Blame;
   readonly deaths: number;
-  /** The queue in which a suspect waits. At `LAST_RANK` it runs alone. Undefined if it is no suspect. */
+  /** The queue in which a suspect waits. At `LAST_RANK` it runs alone. Undefined if it is not a suspect. */
   readonly rank: number | undefined;
+  /** Called when work that had to wait may begin. */
   admit(): void;
 }
 
+/** How many suspects of a group its log line names. */
 const NAMED_SUSPECTS = 3;
 /** So many stuck steps and alarms get their own lines from one start of a node. */
 const NAMED_STUCK = 100;
@@ -66,6 +73,9 @@ class Turns {
     return work.rank === undefined && !this.holdsOthers;
   }
 
+  /**
+   * Ends the turn or the wait of the work. Call it for all work that has arrived. A second call is harmless.
+   */
   leave(work: Candidate): void {
     this.#step({ type: 'gone', work });
   }
@@ -106,7 +116,10 @@ export class DeathWatch {
   /** Names this start of the node. */
   readonly mark: string;
   readonly turns: Turns;
-  /** By full key: what crashed processes leave to their successors, for a minute at most. */
+  /**
+   * By full key: the crash counts of a process that has crashed while its work ran. The key's next process
+   * takes them over. They stay for a minute at most.
+   */
   readonly crashed = new Map<string, { close(): void }>();
   /** Whether the node drains or stops. */
   readonly isLeaving: () => boolean;
@@ -115,7 +128,10 @@ export class DeathWatch {
   #endings: Endings | undefined;
   #stopListening: (() => void) | undefined;
 
-  /** @param livePeers - returns the marks of the other hosts that answer */
+  /**
+   * @param endings - reports uncaught errors and `process.exit()`. Without it, no work is blamed for them
+   * @param livePeers - returns the marks of the other hosts that answer
+   */
   constructor(
     system: ProcessSystem,
     endings: Endings | undefined,
@@ -135,15 +151,16 @@ export class DeathWatch {
 
   /** Returns those of the stored marks that count as deaths. */
   deathsAmong(marks: readonly string[]): string[] {
+    // `causesAllCrashes`: in a simulation in which only the test ends OS processes, no work is to blame.
     if (marks.length === 0 || this.system.calls.pending.listener?.causesAllCrashes) return [];
     const alive = [this.mark, ...this.#livePeers()];
     return marks.filter((mark) => !alive.includes(mark));
   }
 
   /**
-   * Returns the stored marks that a new process keeps. A mark names a start of a node that has begun the
-   * work, and has not cleared it. Marks of live peers may still become deaths. They fill the list only to one
-   * below `FATAL_DEATHS`, so they never make work stuck.
+   * Returns those stored marks of one piece of work that a new process keeps: none if there is no death among
+   * them. Otherwise it keeps the deaths, and the marks of live peers, which may still become deaths. The
+   * latter fill the list only to one below `FATAL_DEATHS`, so they never make work stuck.
    */
   loaded(marks: readonly string[]): string[] {
     const deaths = this.deathsAmong(marks);
@@ -162,14 +179,14 @@ export class DeathWatch {
     const { logger } = this.system;
     const name = describeWork(work, fullKey);
     if (this.#namedStuck.size < NAMED_STUCK) this.#namedStuck.add(name);
-    // Each name has its own rate, which is safe because `NAMED_STUCK` limits their number.
+    // `per` gives each name its own rate limit in the log. That is safe, because there are few names.
     if (this.#namedStuck.has(name))
       return void logger.report('CRASH_LOOP_STUCK', line, { ...about(work, fullKey), per: name });
     const more = `more than ${NAMED_STUCK} steps and alarms are stuck by deaths of the OS process. \`beamish tasks --status stuck\` lists all`;
     logger.report('CRASH_LOOP_MANY_STUCK', more);
   }
 
-  /** Runs the code of a step or an alarm. */
+  /** Runs the code of a step or an alarm in an async context from which `#onUncaught` can read the blame. */
   run<T>(blame: Blame, code: () => T): T {
     if (this.#endings === undefined) return code();
     this.#stopListening ??= this.#endings.listen(this.#onUncaught);
@@ -182,7 +199,7 @@ export class DeathWatch {
     blame.isGuilty = true;
     const next = this.system.clock.nowMs() < blame.countsUntilMs ? LIMIT : UNCOUNTED;
     const line = `code that ${describeWork(blame.work, blame.fullKey)} has started ${what}. ${next}`;
-    // A program that survives its uncaught errors may have many.
+    // A program that survives its uncaught errors may have many, so the logger limits the rate of this line.
     this.system.logger.report('CRASH_IN_STEP_OR_ALARM', line, about(blame.work, blame.fullKey));
   };
 

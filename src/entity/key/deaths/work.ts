@@ -1,4 +1,18 @@
-/** The stored form of the deaths that `rules.ts` counts, and the words for them. */
+/**
+ * The ids, the stored form and the log texts of crash-loop detection. `rules.ts` has the story.
+ *
+ * *Work* is a step of a task, or an alarm. Before work begins, its key stores a *mark* that names this start
+ * of the node. A mark that is left when that node is gone is a *death* of the OS process. Work with
+ * `FATAL_DEATHS` is *stuck* until an operator retries it.
+ *
+ * A key stores a list of `[id, marks]`. Other releases read it, so these forms of an id must not change:
+ *
+ * | id | stands for |
+ * |---|---|
+ * | `"daily"`, with the quotes | the alarm `daily` |
+ * | `3 ship` | the step with the index 3 of the task `ship` |
+ * | `*3:BQ== ship` | steps 3 and 5 of `ship`: bit i of the Base64 bytes, lowest first, is step 3 + i |
+ */
 import type { StoredDeaths } from '../../../storage/envelope.ts';
 import { FATAL_DEATHS } from './rules.ts';
 
@@ -6,19 +20,23 @@ export type Work =
   | { readonly task: string; readonly index: number; readonly step: string }
   | { readonly alarm: string };
 
-/** The name of an alarm is written as JSON, because it may have half of a surrogate pair. */
+/**
+ * Returns the id of work. An alarm's name is written as JSON, because it may have half of a surrogate pair.
+ */
 export const idOf = (work: Work): string =>
   'alarm' in work ? JSON.stringify(work.alarm) : `${work.index} ${work.task}`;
 
+/** Returns the name of the alarm, or undefined for the id of a step. */
 export const alarmIn = (id: string): string | undefined => (id[0] === '"' ? JSON.parse(id) : undefined);
 
+/** Returns the name of the task, or undefined for the id of an alarm. */
 export const taskIn = (id: string): string | undefined =>
   id[0] === '"' ? undefined : id.slice(id.indexOf(' ') + 1);
 
-/** Each write has the marks of all running steps. So more of them are stored as sets. */
+/** Each write of a key has the marks of all running steps. Above this many ids, bit sets keep it small. */
 const MAX_UNPACKED = 4;
 
-/** The steps of a task that have the same marks get one id: `*`, their first index, and a bit for each. */
+/** Returns the stored form of marks by id. Steps of one task that have the same marks may share a `*` id. */
 export function packed(all: ReadonlyMap<string, readonly string[]>): StoredDeaths {
   if (all.size <= MAX_UNPACKED) return [...all];
   const alarms: StoredDeaths[number][] = [];
@@ -41,6 +59,7 @@ export function packed(all: ReadonlyMap<string, readonly string[]>): StoredDeath
   return [...alarms, ...ofSteps];
 }
 
+/** The reverse of `packed`: yields one entry for each step or alarm. */
 export function* unpacked(stored: StoredDeaths): Generator<StoredDeaths[number]> {
   for (const [id, marks] of stored) {
     const [, first, set] = /^\*(\d+):(\S+) /.exec(id) ?? [];
@@ -60,11 +79,11 @@ const nameOf = (work: Work): string =>
 export const describeWork = (work: Work, fullKey: string): string =>
   `${nameOf(work)} of ${'alarm' in work ? '' : `the task "${work.task}" of `}${fullKey}`;
 
-/** People paste the command into a shell. */
+/** Quotes an argument for a shell, because people paste the command of `whyStuck` there. */
 const quoted = (text: string): string =>
   /^[\w/:.@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 
-/** A process that starts cannot know why the last one has ended. */
+/** A hint for log lines: a node that starts cannot tell a crash from a deliberate kill. */
 export const OTHER_CAUSE =
   'A restart without node.stop() is a death too, as by Ctrl+C, kill -9 or process.exit(): use the option stopOnSignals';
 

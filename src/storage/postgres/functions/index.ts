@@ -1,9 +1,12 @@
 /**
- * The functions of today's schema. Each stands whole in this folder, and its earlier bodies are only in git.
- * A migration (`../schema.ts`) changes the tables first, and then installs all of these functions once.
+ * The SQL functions of today's schema. Each stands whole in this folder, and its earlier bodies are only in
+ * git.
  *
- * To change a function, edit it here. A database gets the change with its next version, so a release that
- * changes a function needs a new version, even if it changes no table.
+ * A database stores the *version* of its schema. A migration (`../schema.ts`) applies the versions that the
+ * database lacks, which change tables, and then installs all of these functions once.
+ *
+ * To change a function, edit it here. A database gets the change only with its next version. So a release
+ * that changes a function must add a version to `MIGRATIONS` in `../schema.ts`, even if it changes no table.
  *
  * Nodes of earlier releases call today's functions, so keep their calls working. CREATE OR REPLACE keeps the
  * owner and the grants of a function, but cannot change its parameters or its result. For that, drop the old
@@ -21,6 +24,7 @@ interface Definition {
   readonly types?: string;
   /** The first version that has a function with this name and these types. */
   readonly since: number;
+  /** Returns PL/pgSQL that creates or replaces the function. `schema` is a quoted name. */
   readonly sql: (schema: string) => string;
 }
 
@@ -42,14 +46,16 @@ const DEFINITIONS: readonly Definition[] = [
 ];
 
 export const ALL_FUNCTIONS = DEFINITIONS.map(({ name }) => name);
-/** The functions that nodes call. */
+/** The functions that nodes call: all but the trigger functions. */
 export const FUNCTIONS = DEFINITIONS.filter(({ types }) => types !== undefined).map(({ name }) => name);
 
 /**
- * Returns PL/pgSQL that installs the functions. Its variable `applied` has the versions that this migration
- * has applied. If there are none, the functions stay as they are: they may be those of a newer release.
+ * Returns the part of the migration's PL/pgSQL block that installs the functions. The block's variable
+ * `applied` lists the versions that this migration has applied. If there are none, the functions stay as they
+ * are: they may be those of a newer release.
  *
- * A function that exists before its first version belongs to the application, and must not be replaced.
+ * A function that exists before its version `since` belongs to the application. The migration then fails, so
+ * that it does not replace that function.
  */
 export const installFunctions = (schema: string): string =>
   DEFINITIONS.map(

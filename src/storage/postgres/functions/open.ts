@@ -1,19 +1,32 @@
-/** The function `open`, which gives keys a new token, and so fences off their earlier openers. */
+/**
+ * The SQL function `open`, which loads keys and gives them a new *token*. A write needs the latest token of
+ * its key, so this fences off earlier openers. `number` counts the writes with that token.
+ *
+ * A key that exists has a row in `states`. Any other key gets a row in `absent`, to hold its token. `id` is
+ * the hash of the key. The column `bytes` has the key's *head*: its stored value without its *lists*, which
+ * are the events of its feeds and its *receipts* (the records of calls with an idempotency key). A row of
+ * `absent` has `bytes` only while the key still has receipts or an outbox.
+ */
 import { settings } from './settings.ts';
 
-/** How long `absent` keeps a key that was only read. */
+/** How long `absent` keeps a row without `bytes`: that of a key that was only read, or was removed. */
 export const UNUSED_HOURS = 24;
 /** How much of the events and receipts of a key comes with its head. */
 export const FIRST_PAGE_BYTES = 32_000;
 
 /**
- * Returns a row for each key that it has opened, with the first page of its lists. `n` is the position in
- * `ids`, and bytes are in Base64. It skips keys that others have locked, as `write.ts` explains.
+ * The SQL function returns a row for each key that it has opened. `n` is the position in `ids`, from 1, and
+ * bytes are in Base64. The row has the first page of the lists, and `rest` says where the next page starts.
+ * `with_receipts` says for each key whether the lists include receipts.
  *
- * A commit is visible before a standby has it, if its wait for the standby was cut off. The sync of `open`
- * makes durable what it has read, so `open` skips it only if none of its keys had a row. A crash may lose the
- * row of an `open` without a sync, which makes its token invalid. A second `open` finds that row and syncs,
- * so the last opener still wins.
+ * A key that another transaction has locked gets no row, and the caller tries it again. Keys are taken in the
+ * order of `id`, as in `write`, so that their inserts cannot deadlock. Each call also deletes unused rows of
+ * `absent`: up to 64 more than it can add, so that they do not pile up.
+ *
+ * A *sync* is the wait of a commit for the disk and the standby (`synchronous_commit`). A commit is visible
+ * before a standby has it, if that wait was cut off. The sync of `open` makes durable what it has read, so
+ * `open` skips it only if none of its keys had a row. A crash may lose the row of an `open` without a sync,
+ * which makes its token invalid. A second `open` finds that row and syncs, so the last opener still wins.
  */
 export const open = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.open(ids bytea[], with_receipts boolean[])

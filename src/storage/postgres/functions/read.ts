@@ -1,12 +1,24 @@
-/** The functions that read pages of what belongs to a key: its events and receipts, and its rows. */
+/**
+ * The SQL functions that read pages of what belongs to one key: the events of its feeds, its *receipts* (the
+ * records of calls with an idempotency key), and the rows of its tables. `key_id` is the hash of the key.
+ *
+ * Both functions are STABLE, so they see the snapshot of the calling statement. Their loops stop when a page
+ * is full. `enable_sort = off` makes them follow the index, because a sort would first read all rows.
+ */
 import { settings } from './settings.ts';
 
 /** A page of rows ends with the row that exceeds this. */
 const PAGE_BYTES = 1_000_000;
 
 /**
- * Returns a page of the events of a key, and then of its receipts. `rest` is the `start` of the next page.
- * Only a page with a `start` can exceed `max_bytes`, with a single entry. It sees the snapshot of its caller.
+ * `read_lists` returns a page of the events of a key, and then of its receipts, as JSON arrays of Base64. An
+ * empty list is NULL.
+ *
+ * `start` is NULL for the first page, and otherwise `{ feed, number }` or `{ receipt }` of the first entry.
+ * `rest` is the `start` of the next page, or NULL after the last page.
+ *
+ * The first page never exceeds `max_bytes`, even if it must stay empty. A later page takes at least one entry
+ * of any size, so that the caller makes progress.
  */
 export const readLists = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.read_lists(
@@ -50,8 +62,12 @@ $$;
 `;
 
 /**
- * Returns a page of the rows of one table. `row_list` has keys and values in turns, or is NULL if the table
- * is missing. The function sees the snapshot of its caller.
+ * `read_rows` returns a page of the rows of the key's table with the id `wanted`. `entity_tables` maps that
+ * id to the number under which `entity_rows` has the rows.
+ *
+ * The range is `first <= key < beyond`, where `key` is the key of a row. `row_list` alternates keys in
+ * hexadecimal and values in Base64, or is NULL if the table is missing. `is_last` is true if neither
+ * `max_rows` nor `PAGE_BYTES` has ended the page.
  */
 export const readRows = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.read_rows(

@@ -1,7 +1,18 @@
-/** The function `renew`, which makes the database an arbiter (`../hosts.ts`). */
+/**
+ * The SQL function `renew`, which makes the database the *arbiter*: it decides which host (a node that runs
+ * entities) owns which shard (a group of keys).
+ *
+ * Each *run* of a host has a row in `hosts`, and renews it to keep its lease. `shards` has the owner of each
+ * shard. Deleting a row of `hosts` frees its shards, by ON DELETE CASCADE.
+ */
 import { STAMP } from '../version-8.ts';
 
-/** An SQL expression: all rows of the table `hosts` as JSON, the oldest first. */
+/**
+ * An SQL expression: all rows of the table `hosts` as JSON, the oldest first.
+ *
+ * `STAMP` identifies this database and this start of its server. A row with another stamp may have been
+ * copied from another cluster, so its port is listed as `formerPort`, which no node joins.
+ */
 export const listOfHosts = (schema: string): string => `(
     SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'port' || jsonb_build_object(
       CASE WHEN stamp = ${STAMP} THEN 'port' ELSE 'formerPort' END, port,
@@ -9,11 +20,24 @@ export const listOfHosts = (schema: string): string => `(
     FROM ${schema}.hosts h)`;
 
 /**
- * Carries out a `Renewal` of `../../arbiter.ts`. This is a function, so that one statement has a lock timeout
- * of its own, also through PgBouncer.
+ * Carries out one renewal. Its argument `r` is a `Renewal` of `../../arbiter.ts`, with the fields of its
+ * `change` at the top level:
  *
- * No two renewals wait for each other in a circle: each locks its own row, skips the locked rows of others,
- * and either claims shards, in order, or frees them.
+ * 1. `host` is set until a renewal of the run was answered. The function then creates the run's row. It
+ *    deletes the row of the run that this one `replaces`, and rows without entities that were not renewed for
+ *    a minute.
+ * 2. The row gets the new `number`, if its present one is at least `after` (the last that was answered) and
+ *    less than the new one. Otherwise the renewal is refused, and the result is NULL.
+ * 3. With the `type` `evict`, it deletes those of `rows` that have not been renewed since the caller saw
+ *    them. `release` frees `shards`, a list of `[entity, numbers]`. `claim` takes those that have no owner.
+ *
+ * The result is JSON: `hosts`, and after a claim in `claimed` those of `shards` that the run owns now.
+ *
+ * This is a function, so that one statement has a lock timeout of its own, even through PgBouncer. It raises
+ * `synchronous_commit`, because a lower level can lose a claim in a failover.
+ *
+ * Renewals cannot deadlock: each locks its own row, skips the locked rows of others, and either claims
+ * shards, in order, or frees them.
  *
  * `renewed_at` is for people and for discovery. Ownership never depends on the clock of the server.
  */

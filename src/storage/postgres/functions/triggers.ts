@@ -1,14 +1,34 @@
 /**
- * The trigger functions, each with its triggers. They also cover what people and earlier releases do.
+ * The trigger functions, each with its triggers. They keep the other tables consistent with `states` and
+ * `absent`, even if a person or an earlier release changes those two.
  *
- * CREATE TRIGGER blocks writes to its table. So only the migration that applies the trigger's version runs
- * it, and that version names the table in `alters` (`../schema.ts`).
+ * A key has a row in at most one of the two. `id` is the hash of the key, and `bytes` is its stored value.
+ *
+ * | row | the key |
+ * |---|---|
+ * | in `states` | exists |
+ * | in `absent`, with `bytes` | does not exist, but still has an outbox or receipts (idempotency keys) |
+ * | in `absent`, without `bytes` (*blank*) | has nothing but a fencing token. A sweep deletes the row |
+ *
+ * `events`, `receipts` and `entity_tables` refer to a key by its `id`. Setting `entity_tables.id` to NULL
+ * *drops* that table of the key: a periodic sweep (`../sweep.ts`) then deletes its rows in batches.
+ *
+ * Each text here becomes part of the migration's PL/pgSQL block (`../schema.ts`), whose variable `applied`
+ * lists the schema versions that this migration has applied.
+ *
+ * - A migration that applies any version replaces all function bodies. So a changed body reaches existing
+ *   databases only if you add a version to `MIGRATIONS` there.
+ * - CREATE TRIGGER blocks writes to its table. So it runs only with the version that introduces the trigger,
+ *   as in `IF 2 = ANY (applied)`. That version must name the table in its `alters`.
  */
 import { PREFIX_LENGTH } from '../version-2.ts';
 import { STEM_BYTES, stemOfPlace } from '../version-6.ts';
 import { settings } from './settings.ts';
 
-/** Refuses a change by hand to the columns that are only copies. */
+/**
+ * Refuses a change by hand to `entity`, `key` and `state`, which are only readable copies. A write of a node
+ * passes, because it changes `number`, the count of writes.
+ */
 export const refuseUpdate = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.refuse_update() RETURNS trigger LANGUAGE plpgsql AS $$
 BEGIN
@@ -25,8 +45,11 @@ END IF;
 `;
 
 /**
- * Deletes the events and receipts of a removed key, and drops its tables. It leaves a blank row until the
- * sweep, so that the next `open` syncs, and makes the removal durable (`open.ts`).
+ * Deletes the events and receipts of a removed key, and drops its tables. A key that has only moved between
+ * `states` and `absent` keeps them, so a move must insert the new row before it deletes the old one.
+ *
+ * The function leaves a blank row. The next `open` of the key waits for the disk and the standby only if it
+ * finds a row, and that wait makes the removal durable (`open.ts`).
  */
 export const deleteLists = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.delete_lists() RETURNS trigger ${settings(schema)} AS $$
@@ -50,7 +73,10 @@ IF 1 = ANY (applied) THEN
 END IF;
 `;
 
-/** Cleans up as `delete_lists` does, but after a TRUNCATE, which runs no trigger for rows. */
+/**
+ * Deletes the events and receipts, and drops the tables, of all keys that have no stored value after a
+ * TRUNCATE. A TRUNCATE fires no row triggers, so `delete_lists` does not run.
+ */
 export const dropTables = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.drop_tables() RETURNS trigger
 LANGUAGE plpgsql SET search_path = ${schema}, pg_temp AS $$
@@ -71,7 +97,13 @@ IF 5 = ANY (applied) THEN
 END IF;
 `;
 
-/** Copies the changes of `states.terms` to `index_terms`. */
+/**
+ * Copies the changes of `states.terms` to `index_terms`, where queries look keys up.
+ *
+ * A *term* is the hash of one fact about a key, such as "status is 'waiting'". `times` says how often the key
+ * has the term, for example with two tasks of one status. `prefix` is the start of the key, by which results
+ * are sorted: an index cannot hold long keys. HAVING skips the terms whose count has not changed.
+ */
 export const copyTerms = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.copy_terms() RETURNS trigger ${settings(schema)} AS $$
 BEGIN
@@ -113,7 +145,12 @@ IF 2 = ANY (applied) THEN
 END IF;
 `;
 
-/** Copies the changes of `states.places` to `index_places`. */
+/**
+ * Copies the changes of `states.places` to `index_places`, from which queries list keys in order.
+ *
+ * A *place* is a sort key in bytes. A key has one for each order that it can be listed in. An index cannot
+ * hold long values, so a place is split into its *stem*, the first `STEM_BYTES`, and the rest.
+ */
 export const copyPlaces = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.copy_places() RETURNS trigger ${settings(schema)} AS $$
 DECLARE

@@ -1,5 +1,10 @@
 /**
- * The function `write`, which saves and removes keys.
+ * The SQL function `write`, which saves and removes keys.
+ *
+ * A key that exists has a row in `states`. A key that was only opened, or has only an outbox or *receipts*
+ * (the records of calls with an idempotency key), has a row in `absent`. The row holds the fencing *token* of
+ * the last `open`, the `number` of the last write with that token, and in `bytes` the *head*: the stored
+ * value without its events, receipts and table rows. When a key loses its row, a trigger deletes those too.
  *
  * `open` and `write` serve many keys in one transaction. They skip rows that others have locked, and the
  * caller tries these again. They wait only for inserts of each other, in the order of `id`, so they cannot
@@ -7,21 +12,35 @@
  */
 import { settings } from './settings.ts';
 
-/** An SQLSTATE of our own. */
+/** Our own SQLSTATE: a write needs a table of its key that `entity_tables` lacks. */
 export const MISSING_TABLE = 'ZB001';
 
-/** Takes the text of `entryText` apart. */
+/**
+ * SQL expressions for the two parts of an element of `term_lists`. `entryText` in `../columns.ts` makes it.
+ */
 export const termsIn = (text: string): string => `nullif(split_part(${text}, ' ', 1), '')::uuid[]`;
 export const placesIn = (text: string): string => `nullif(split_part(${text}, ' ', 2), '')::bytea[]`;
 
 /**
- * Returns a row for each key that it has not written. A write applies if the row has its token, and a number
- * from that of the last acknowledged write to its own. So it can be repeated, and cannot replace a newer one.
+ * Each argument is an array with one element for each write:
  *
- * A write without a head removes its key. `lists` is the `ListChange` of `../states.ts`.
+ * - `ids`: the hash of the key. `entities`, `keys` and `copies` are the key and its state in readable form.
+ * - `tokens`, `afters`, `numbers`: a write applies if the row has its token, and a number from `after` (the
+ *   last acknowledged write) to its own. So it can be repeated, and cannot replace a newer one.
+ * - `presents`, `heads`: a present key goes to `states`, and another key with a head to `absent`. A write
+ *   without a head removes its key.
+ * - `shard_list`, `alarms`: the key's shard, and the time of its next alarm.
+ * - `list_changes`: NULL, or JSON with the changes of events, receipts and tables (`ListChange` in
+ *   `../states.ts`). `clears` first deletes all events and receipts. `firsts` has for each feed the number of
+ *   the first event that stays.
+ * - `signatures`, `term_lists`: the key's index entry. The signature says which fields are indexed. An
+ *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
+ *   *places* (sort keys). Releases before schema version 6 send no places, and those of version 1 omit both
+ *   arguments. Their writes empty these columns.
  *
- * An element of `term_lists` has the terms of a key and, after a space, its places. Releases before version 6
- * send no places, and those of version 1 omit the last two arguments. Their writes empty these columns.
+ * The function returns a row for each write that it has not applied. `n` is its position, from 1. `refusal`
+ * is `locked` (try again), `fenced` (the token or the number does not match) or `missing` (the key has no
+ * row).
  */
 export const write = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.write(
