@@ -289,8 +289,8 @@ export class TaskCancelledError extends BeamishError {
 
 /**
  * A step with `onExhausted: 'throw'` has no retries left. Its last attempt may have had its effect. `cause`
- * is an `Error` with the `name`, the `message` and the first stack frames of that attempt's error. It is not
- * an instance of your class, because a replay must get the same error from the storage.
+ * is an `Error` with the `name`, the `message`, the `code` and the first stack frames of that attempt's
+ * error. It is not an instance of your class, because a replay must get the same error from the storage.
  */
 export class StepFailedError extends BeamishError {
   readonly code = 'StepFailedError';

@@ -74,7 +74,7 @@ export interface StopOptions {
    * Graceful shutdown: milliseconds for the node to finish its work before it stops. During this time:
    *
    * - `/ready` of the option `admin` answers 503. The node's processes leave their groups, and its discovery
-   *   stops.
+   *   stops when its keys have left.
    * - New calls, remote spawns and `rpc` to this node fail with an `ExitError` whose `reason` is the atom
    *   `draining`. They have not begun, so the caller can retry them on another node. This includes local
    *   calls from outside a process. Calls between processes of this node still work.

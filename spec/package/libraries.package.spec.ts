@@ -50,7 +50,7 @@ process.exit();
 
 it(
   'a step that returns the result of pg, Kysely, Drizzle or fetch runs once',
-  needs('postgres'),
+  needs('PostgreSQL'),
   async () => {
     const [project, server] = [
       mkdtempSync(join(tmpdir(), 'beamish-libraries-')),

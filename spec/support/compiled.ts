@@ -25,6 +25,7 @@ const MODULES = [
   'src/web/index',
   'src/tools/cli/main',
   'src/beamish-epmd',
+  'spec/entity/host/deployed',
   'spec/entity/host/sibling',
   'spec/cluster/small-heap-program',
   'spec/entity/key/deaths/program',

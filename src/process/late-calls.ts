@@ -95,6 +95,12 @@ export function describeReceiver(call: PendingCall): string {
     : describeTarget(call);
 }
 
+/** A send of an outbox has no timeout that its user could change. */
+function adviceFor({ once }: PendingCall): string {
+  if (once?.durable === undefined) return '. To wait longer, use client() with a timeout';
+  return once.durable.parent === undefined ? '' : '. To wait longer, give call() the option timeout';
+}
+
 interface Question {
   readonly askedMs: number;
   answeredMs?: number;
@@ -127,7 +133,7 @@ export class LateCalls {
       ? this.#system.router!.whyWaiting(target)
       : target instanceof Process && target.state === BUSY && call.owner === target
         ? 'its own code has made this call, and it answers only when the running method has ended. Do not await the call in that method'
-        : `${this.#whatRuns(call)}. To wait longer, ${call.once?.durable ? 'give call() the option timeout' : 'use client() with a timeout'}`;
+        : `${this.#whatRuns(call)}${adviceFor(call)}`;
     return `call of ${call.method} failed: ${late}; ${why}`;
   }
 

@@ -219,7 +219,7 @@ export interface RemoteSpawner {
 
 /** What tells a busy entity from a hung one. */
 export interface Progress {
-  /** How long ago the process last finished a method. Undefined if it has finished none. */
+  /** How long ago the process last answered a call. Undefined if it has answered none. */
   readonly sinceAnswerMs: number | undefined;
   /** The idempotency keys of the calls whose replies it has deferred. */
   readonly deferred: readonly string[];

@@ -22,8 +22,8 @@ export interface Parent {
   readonly index: number;
   /** The beginnings of the ids of its run, and of the runs above that. */
   readonly ancestors: readonly string[];
-  /** Set if a caller waited for that key when it made the call. No move pauses the steps of such a child. */
-  readonly isAwaited?: true;
+  /** Until then, a caller counts as waiting for this call, so no move pauses the steps of its child. */
+  readonly awaitedUntilMs?: number;
 }
 
 /** Who gets the outcome of a run. */

@@ -21,6 +21,7 @@ export type StepKind = 'step' | 'update' | 'sleep' | 'until' | 'call';
 /** What is kept of the error of a failed attempt, beside `StepRecord.error`. */
 export interface Thrown {
   readonly name: string;
+  readonly code?: string;
   /** Absent if it equals `StepRecord.error`, which may also have the message of a cause. */
   readonly message?: string;
   /** The first frames, one in each line. */
@@ -61,6 +62,8 @@ export interface StepRecord {
   readonly wasLost?: true;
   /** Whether newer code has put it before recorded steps. */
   readonly isInserted?: true;
+  /** Of an `unstored` step that is open again: the value of its earlier end. */
+  readonly unstored?: Unstored;
   /** Of a `call`: its receiver, and since when that may have committed it. */
   readonly to?: string;
   readonly sinceMs?: number;

@@ -76,7 +76,7 @@ async function deployUnderLoad(count: number, storage: object) {
   };
 }
 
-describe('rolling deploys repeat no step and fail no call', needs('postgres'), () => {
+describe('rolling deploys repeat no step and fail no call', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer();
 
   it('with three hosts on PostgreSQL, and with two on local()', async () => {

@@ -25,7 +25,7 @@ describe('beside a host of 0.2.0', needsCommit(RELEASE), () => {
   async function shop(work: (key: string, step: string) => unknown) {
     const [nodes, folder] = [await Nodes.open(), mkdtempSync(join(tmpdir(), 'beamish-steps-'))];
     onTestFinished(() => nodes.close().then(() => rmSync(folder, { recursive: true })));
-    return async ({ entity, files, startNode }: typeof current, name: string) => {
+    return async ({ entity, files, hosts, startNode }: typeof current, name: string, other?: string) => {
       const Job = entity('job', { state: {} }, (self, key) => {
         const task = self.task('work', async ({ step, until }) => {
           for (const name of ['first', 'second']) await step(name, () => work(key, name));
@@ -34,7 +34,12 @@ describe('beside a host of 0.2.0', needsCommit(RELEASE), () => {
         return { start: () => task.start(), status: () => task.status };
       });
       const { env: _, ...options } = nodes.options({ name: nodes.name(name), log: 'silent' });
-      const node = await startNode({ ...options, entities: [Job], storage: files(folder) });
+      const node = await startNode({
+        ...options,
+        entities: [Job],
+        storage: files(folder),
+        ...(other && { discovery: hosts([other]) }),
+      });
       nodes.atEnd(() => node.stop());
       return { node, job: (key: string) => node.client(Job(key), { timeout: 60_000 }) };
     };
@@ -53,8 +58,8 @@ describe('beside a host of 0.2.0', needsCommit(RELEASE), () => {
     const ours = await start(current, name);
     await Promise.all(KEYS.map((key) => ours.job(key).start()));
     await expect.poll(() => begun.length).toBe(KEYS.length);
-    const theirs = await start(earlier, 'm');
-    await theirs.node.connect(ours.node.name);
+    const theirs = await start(earlier, 'm', ours.node.name);
+    await theirs.node.joined();
     await sleep(GRACE_MS);
     const stopped = ours.node.stop({ drain: 120_000 });
     await sleep(2 * GRACE_MS);

@@ -25,15 +25,18 @@ function world() {
     const Job: Any = entity('job', { state: {} }, (self, key) => {
       let reply: Any;
       const work = self.task('work', async ({ step, call, update }, times: number[], options: Any = {}) => {
-        for (const [at, ms] of times.entries()) {
-          const run = async () => {
-            begun.push({ step: `${key} ${at}`, host, atMs: cluster.clock.nowMs() });
-            await pause(ms);
-            if (options.helper) await cluster.node(host).client(options.helper).help();
-          };
-          await step(`step ${at}`, run, options.isLimited ? { limiter: Gate('all') } : {});
-        }
-        if (options.child) await call('child', Job(options.child)).run(times);
+        const lane = async (all: number[], first: number) => {
+          for (const [at, ms] of all.entries()) {
+            const run = async () => {
+              begun.push({ step: `${key} ${first + at}`, host, atMs: cluster.clock.nowMs() });
+              await pause(ms);
+              if (options.helper) await cluster.node(host).client(options.helper).help();
+            };
+            await step(`step ${first + at}`, run, options.isLimited ? { limiter: Gate('all') } : {});
+          }
+        };
+        await Promise.all([lane(times, 0), lane(options.beside ?? [], times.length)]);
+        if (options.child) await call('child', Job(options.child)).run(options.childTimes ?? times);
         update('reply', () => void reply?.reply('replied'));
         return 'done';
       });
@@ -160,6 +163,40 @@ describe('a drain', () => {
     expect(await w.cluster.run(answer)).toBe(how === 'defer' ? 'replied' : 'done');
     await w.cluster.run(stopped);
     expect([w.repeated(), w.codes]).toEqual([0, []]);
+  });
+
+  it('of the only node aborts no step if another host starts meanwhile', async () => {
+    using w = world();
+    const a = await w.start(A);
+    await w.startAll(a, list(8), [12 * SECOND, SECOND]);
+    await w.cluster.advance(100);
+    const stopped = a.stop(DRAIN);
+    await w.cluster.advance(SECOND);
+    const b = await w.start(B);
+    await w.cluster.run(stopped);
+    await w.cluster.advance(5 * SECOND);
+    expect([w.begun.length, await w.statuses(b, list(8)), w.codes]).toEqual([16, new Set(['done']), []]);
+  });
+
+  it('moves an awaited run whose parallel branches leave no gap', async () => {
+    using w = world();
+    const [a, b] = await w.pair();
+    const answer = w.job(a, await w.keyOn(b)).run(Array(12).fill(4_100), { beside: Array(12).fill(4_700) });
+    await w.cluster.advance(SECOND);
+    await w.cluster.run(b.stop(DRAIN));
+    expect([await w.cluster.run(answer), w.begun.length, w.codes]).toEqual(['done', 24, []]);
+  });
+
+  it('of the only node pauses a long child whose caller has left', async () => {
+    using w = world();
+    const a = await w.start(A, [A]);
+    const answer = w
+      .job(a, 'parent', { timeout: 15 * SECOND })
+      .run([12 * SECOND], { child: 'child', childTimes: Array(30).fill(7 * SECOND) });
+    await expect(w.cluster.run(answer)).rejects.toThrow('no answer');
+    await w.cluster.advance(2 * MINUTE);
+    await w.cluster.run(a.stop(DRAIN));
+    expect(w.codes).toEqual([]);
   });
 
   it('moves a long run for which a caller waits between two of its steps', async () => {

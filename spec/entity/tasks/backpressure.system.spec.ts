@@ -9,7 +9,14 @@ const [A, B] = ['a@a.sim', 'b@b.sim'];
 const list = (count: number) => Array.from({ length: count }, (_, at) => `${at}`);
 
 /** The senders are on one node, and the printer is on another one, unless `isLocal`. */
-async function shop({ ms = 2 * SECOND, hangsAt = Infinity, isLocal = false, options = {}, call = {} }) {
+async function shop({
+  ms = 2 * SECOND,
+  hangsAt = Infinity,
+  isLocal = false,
+  options = {},
+  call = {},
+  storage = memory(),
+}) {
   const cluster = new SimCluster({ seed: 1, record: false });
   const pause = (time: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, time));
   const Printer = entity('printer', { state: { labels: 0 }, ...options }, (self) => ({
@@ -24,11 +31,12 @@ async function shop({ ms = 2 * SECOND, hangsAt = Infinity, isLocal = false, opti
       context.call('print', Printer('p'), call)[method](),
     );
     return {
+      idle: () => {},
       send: () => self.outbox(Printer('p')).print(),
       call: (method = 'print') => task.start(method as 'print'),
     };
   });
-  const [printed, codes, storage] = [{ count: 0 }, new Set<string>(), memory()];
+  const [printed, codes] = [{ count: 0 }, new Set<string>()];
   const note = (_: string, { code }: Any) => codes.add(code);
   const common = {
     storage,
@@ -88,6 +96,17 @@ describe('senders become stuck', () => {
     await w.burst(20, 'send');
     await w.cluster.advance(15 * MINUTE);
     expect([w.printed.count, await w.stuck()]).toEqual([hangsAt, 20 - hangsAt]);
+  });
+
+  it.each(['open', 'save'])('if each %s of the receiver fails, while other keys work', async (method) => {
+    const inner: Any = memory();
+    const broken = (key: string, ...rest: unknown[]) =>
+      key === 'printer/p' ? Promise.reject(new Error('the row is damaged')) : inner[method](key, ...rest);
+    using w = await shop({ isLocal: true, ms: 0, storage: { ...inner, [method]: broken } });
+    await w.burst(1, 'send');
+    for (const key of list(40))
+      await w.cluster.run(w.order(`other ${key}`).idle()).then(() => w.cluster.advance(20 * SECOND));
+    expect(await w.stuck()).toBe(1);
   });
 
   it('if the receiver answers others, and never gives their deferred reply', async () => {

@@ -184,7 +184,10 @@ describe('a step that is repeated after its cancellation', () => {
     await w.call('cancel');
     await w.deploy(program, 'stop');
     await w.advance(10 * MINUTE);
-    expect(w.lines).toEqual([expect.stringMatching(/"listen".*still runs a minute.*throwIfAborted/)]);
+    expect(w.lines).toEqual([
+      expect.stringContaining('[STEP_ABORTED]'),
+      expect.stringMatching(/"listen".*still runs a minute.*throwIfAborted/),
+    ]);
   });
 
   it('is logged if the cancellation waits for its limiter', async () => {
@@ -194,7 +197,7 @@ describe('a step that is repeated after its cancellation', () => {
     await w.advance(SECOND);
     await w.deploy(program, 'stop');
     await w.advance(MINUTE);
-    expect(w.lines).toEqual([]);
+    expect(w.lines.splice(0)).toEqual([expect.stringContaining('[STEP_ABORTED]')]);
     await w.call('cancel');
     await w.advance(10 * MINUTE);
     expect(w.lines).toEqual([expect.stringMatching(/job\/1 is cancelled.*rare\/a.*"ask".*cancel --force/)]);

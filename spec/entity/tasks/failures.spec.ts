@@ -11,6 +11,7 @@ const stepsOf = async (job: Any) =>
 
 class CardError extends Error {
   override name = 'CardError';
+  code = 'LOCKED';
 }
 
 function chargeCard(): never {
@@ -56,6 +57,7 @@ describe('a failed attempt', () => {
         error instanceof StepFailedError,
         error.cause.name,
         error.cause.message,
+        error.cause.code,
         /chargeCard/.test(error.cause.stack),
       ]);
       await sleep('rest', DAY);
@@ -65,7 +67,7 @@ describe('a failed attempt', () => {
     await job.advance(SECOND);
     await job.deploy(program);
     await job.look();
-    expect(seen).toEqual(Array(2).fill([true, 'CardError', 'the card is locked', true]));
+    expect(seen).toEqual(Array(2).fill([true, 'CardError', 'the card is locked', 'LOCKED', true]));
     expect(withCode(job.lines, 'STEP_FAILED')).toEqual([
       expect.stringContaining('has no retries left: CardError'),
     ]);
@@ -140,6 +142,11 @@ describe('a result that cannot be stored', () => {
     ],
     ['an update', (got, { update }) => update('keep', (state: Any) => void Object.assign(state, { got }))],
     ['a later step', (got, { step }) => step('use', () => JSON.stringify(got))],
+    [
+      'a step without retries',
+      (got, { step }) => step('use', () => got.count, { retries: 0, onExhausted: 'throw' }),
+    ],
+    ['a condition', (got, { until }) => until('enough', () => got.count > 0)],
     ['the caller', (got) => got],
   ])('makes the run stuck if %s uses it, and only a retry repeats the step', async (_, use) => {
     let count = 0;
@@ -158,6 +165,36 @@ describe('a result that cannot be stored', () => {
     await job.command('retry');
     await job.advance(MINUTE);
     expect([count, job.done.length, (await job.look()).status]).toEqual([2, 12, 'done']);
+  });
+
+  it('lets a cancellation end the run that is stuck at it, and its step does not run again', async () => {
+    let count = 0;
+    using job = await world(async ({ step, effect }) => {
+      try {
+        return (await step('read', () => ++count && new Rows())).count;
+      } finally {
+        await step('undo', effect('undo'));
+      }
+    });
+    await expect(job.call('result')).rejects.toThrow('is stuck');
+    await job.call('cancel');
+    await job.advance(SECOND);
+    expect([count, job.done, (await job.look()).status]).toEqual([1, ['undo'], 'failed']);
+  });
+
+  it('is not taken for a skipped step if the run is cancelled after further steps', async () => {
+    using job = await world(async ({ step }) => {
+      const got = await step('read', () => new Rows());
+      await step('other', () => {});
+      return got?.count;
+    });
+    await expect(job.call('result')).rejects.toThrow('is stuck');
+    await job.call('cancel');
+    await job.advance(SECOND);
+    expect(await job.look()).toMatchObject({
+      status: 'stuck',
+      error: expect.stringContaining('uses the result'),
+    });
   });
 
   it('is a failed attempt if it is a Response with a status from 400', async () => {

@@ -12,7 +12,7 @@ const after = (step, ...events) => events.reduce((last, event) => nextStep(Objec
 
 describe('the step machine', () => {
   const withoutData = ['attempt', 'leave queue', 'await child', 'child cancelled', 'ask child', 'revoked'];
-  const retries = ['retry attempt', 'retry permit', 'retry child', 'retry unstored', 'postpone', 'granted'];
+  const retries = ['retry attempt', 'retry permit', 'retry child', 'reopen', 'postpone', 'granted'];
   const events = [
     ...withoutData.map((type) => ({ type })),
     ...retries.map((type) => ({ type, nowMs: 3 })),

@@ -59,7 +59,7 @@ describe('a start that is skipped', () => {
     await w.run((_, task) => [task.start(), task.start()]);
     await w.advance(10 * SECOND);
     await w.call('start');
-    expect(w.lines).toEqual([]);
+    expect(w.lines).toEqual([expect.stringContaining('[STEP_FAILED]')]);
     await w.advance(20 * MINUTE);
     await w.call('start');
     expect(skips(w)).toEqual([expect.stringMatching(/"send" of its last run has failed \d+ times/)]);
@@ -98,7 +98,8 @@ describe('calls with the idempotency key of a step', () => {
     await cluster.run(node.client(Invoice('1')).post());
     await cluster.advance(20 * SECOND);
     expect(await cluster.run(node.client(Invoice('1')).status())).toBe('done');
-    return { sum: await cluster.run(node.client(Account('ada')).sum()), lines };
+    const mistakes = lines.filter((line) => !line.includes('[STEP_FAILED]'));
+    return { sum: await cluster.run(node.client(Account('ada')).sum()), lines: mistakes };
   }
 
   const MERGED = {

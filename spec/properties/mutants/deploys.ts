@@ -22,13 +22,13 @@ export const DEPLOY_MUTANTS: readonly Mutant[] = [
   mutant(
     'a pause holds up a run for which a caller waits',
     STEPS,
-    "(waiter === 'result' && !this.#takesChance(shard))",
+    "(waiter === 'result' && !this.#waitsForMove(key))",
     'false',
   ),
   mutant(
     'a pause holds up the child of a run for which a caller waits',
     'entity/tasks/callers.ts',
-    'return this.#awaitedAbove.size > 0;',
-    'return false;',
+    'this.#awaitedAboveMs > this.#parts.nowMs;',
+    'false;',
   ),
 ];

@@ -343,8 +343,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'an answer leaves before its commit point is durable',
     file: 'entity/durable/call.ts',
-    find: 'if (gate.isOpen) return value;',
-    replace: 'if (gate) return value;',
+    find: 'if (gate.isOpen) {',
+    replace: 'if (true) {',
     caughtBy: 'onlyDurableStatesShow',
   },
   {

@@ -39,7 +39,7 @@ export interface CallParts extends OwnParts {
 export interface CallOwner {
   readonly parts: CallParts;
   readonly unanswered: Unanswered;
-  /** When a method last returned or threw a `ReplyError`, on the clock of this node. */
+  /** When a result or a `ReplyError` last left the gate, on the clock of this node. */
   answeredMs: number | undefined;
   /** From now on, the running call gets its answer only through the result. */
   takeCaller(): Deferred;
@@ -118,7 +118,6 @@ export class Call implements MethodCall {
 
   returned(result: unknown): unknown {
     const [keyed, { transaction, gate }] = [this.#keyed, this.#owner.parts];
-    this.#noteProgress();
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
@@ -134,7 +133,10 @@ export class Call implements MethodCall {
       value = copyOf(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }
-    if (gate.isOpen) return value;
+    if (gate.isOpen) {
+      this.#noteProgress();
+      return value;
+    }
     this.#reachesGate();
     gate.pass(this.#output({ value }));
     return undefined;
@@ -185,7 +187,6 @@ export class Call implements MethodCall {
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
-    if (isAnswer) this.#noteProgress();
     // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
     // never tried again after a refusal, and a late duplicate of it must start no run.
     const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);
@@ -237,7 +238,13 @@ export class Call implements MethodCall {
     const drop = (reason: unknown): void => {
       if (reason !== undefined && !this.#isRepeatable) fail(reason);
     };
-    if ('value' in outcome) return { send: () => reply(outcome.value), drop };
+    if ('value' in outcome) {
+      const send = (): void => {
+        this.#noteProgress();
+        reply(outcome.value);
+      };
+      return { send, drop };
+    }
     const { error } = outcome;
     const reason =
       error instanceof ReplyError
@@ -245,7 +252,11 @@ export class Call implements MethodCall {
         : isOfAncestor(error)
           ? QUEUES_BEHIND_ANCESTOR
           : undoneReason(error);
-    return { send: () => fail(reason), drop };
+    const send = (): void => {
+      if (error instanceof ReplyError) this.#noteProgress();
+      fail(reason);
+    };
+    return { send, drop };
   }
 
   /**

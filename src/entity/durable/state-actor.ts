@@ -94,7 +94,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   }
 
   get progress(): Progress {
-    const sinceAnswerMs = this.answeredMs && this.#process.system.clock.nowMs() - this.answeredMs;
+    const sinceAnswerMs =
+      this.answeredMs === undefined ? undefined : this.#process.system.clock.nowMs() - this.answeredMs;
     return { sinceAnswerMs, deferred: this.#unanswered?.ids ?? [] };
   }
 

@@ -38,6 +38,12 @@ export class Departure {
     this.#hosted = core.hosted;
   }
 
+  get #hasSteps(): boolean {
+    return [...this.#hosted.values()].some(
+      ({ steps, isOutOfTime }) => steps.running.size > 0 && !isOutOfTime,
+    );
+  }
+
   get hasShards(): boolean {
     return [...this.#hosted.values()].some(({ holdings }) => holdings.owned.size > 0);
   }
@@ -89,9 +95,13 @@ export class Departure {
       this.#core.step({ type: 'leave' });
     });
     const left = moved.then(() => this.#core.copies.leave());
+    // Without another host, nothing else notices the end of the last step at once.
+    if (this.#hasSteps) void this.#waitWhile(() => this.#hasSteps, endMs).then(() => this.checkLeft());
     await atMost(clock, limitMs, left);
     const isHeld = [...this.#hosted.values()].some(({ holds }) => holds.isAny);
-    for (const hosted of this.#hosted.values()) hosted.isOutOfTime = true;
+    // Otherwise the drain still has time, in which a host may join, and must take no busy shard.
+    if (this.#left !== undefined) for (const hosted of this.#hosted.values()) hosted.isOutOfTime = true;
+    this.checkLeft();
     if (this.#left !== undefined && isHeld) {
       this.#core.step({ type: 'report' });
       await atMost(clock, LAST_MOVES_MS, left);
@@ -115,7 +125,9 @@ export class Departure {
   /** Called whenever the last key may have gone. */
   checkLeft(): void {
     if (this.#left === undefined) return;
-    let isBusy = !this.#core.sendQueue.isEmpty;
+    // Keys that stay for lack of another host wait for their steps too. One may start meanwhile, and take
+    // them.
+    let isBusy = !this.#core.sendQueue.isEmpty || this.#hasSteps;
     for (const [name, { holdings, keys }] of this.#hosted) {
       const { owned, giving, given } = holdings;
       if (!this.#machine.stay.includes(name)) isBusy ||= owned.size > 0 || keys.machines.size > 0;

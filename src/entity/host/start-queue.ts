@@ -102,8 +102,8 @@ function dueMsOf({ held, sinceMs }: Waiting): number {
 }
 
 export class StartQueue {
-  /** When a key last read its state, on the clock of this node. */
-  openedMs: number | undefined;
+  /** When a key last read its state while others waited here, on the clock of this node. */
+  advancedMs: number | undefined;
   readonly #system: ProcessSystem;
   readonly #budget: KeyBudget;
   readonly #limit = new StartLimit();
@@ -182,7 +182,7 @@ export class StartQueue {
       this.#expect(entity, key.weight);
       this.ended(key.process);
     };
-    this.openedMs = this.#system.clock.nowMs();
+    if (!this.isEmpty) this.advancedMs = this.#system.clock.nowMs();
     if (this.#running.has(key.process)) this.#system.scheduler.enqueue({ queued: false, run });
   }
 

@@ -14,7 +14,8 @@
  *
  * **A caller who waits** must not time out because of a pause, so that caller's key goes on beginning steps.
  * But the wait for a run's result outlasts a move. So if nothing else runs in the shard, such a key holds its
- * next step back for a moment, which is the shard's *chance* to move.
+ * next step back for a moment, which is the shard's *chance* to move. Parallel branches of a run may never
+ * leave such a gap. So once its callers have proved patient, a key also waits for its own running steps.
  */
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import type { KeyWithSteps, RunningStep, StepHost } from '../key/steps.ts';
@@ -26,6 +27,8 @@ const PAUSE_PERIOD_MS = 300_000;
 /** A chance lasts for the first time, and a shard gets at most one within the second. */
 const CHANCE_MS = 300;
 const CHANCE_PERIOD_MS = 3_000;
+/** Twice the default timeout of a call. A caller who has waited for so long has a long timeout, or none. */
+const PATIENT_MS = 10_000;
 /** How often paused keys are checked. */
 const CHECK_MS = 50;
 
@@ -110,7 +113,7 @@ export class HostedSteps implements StepHost {
     if (this.#holdings.giving.has(shard)) return false;
     if (!this.#isPaused(shard)) return true;
     const { waiter } = key;
-    return waiter === 'reply' || (waiter === 'result' && !this.#takesChance(shard));
+    return waiter === 'reply' || (waiter === 'result' && !this.#waitsForMove(key));
   }
 
   #isPaused(shard: number): boolean {
@@ -121,10 +124,18 @@ export class HostedSteps implements StepHost {
     );
   }
 
+  /**
+   * Whether a key whose result is awaited should hold its next step back, because that lets its shard move.
+   */
+  #waitsForMove(key: KeyWithSteps): boolean {
+    if (!this.#links.hasOtherHosts()) return false;
+    const beside = [...this.running].filter((step) => step.key.shard === key.shard);
+    if (beside.length === 0) return this.#takesChance(key.shard);
+    return key.waitedMs >= PATIENT_MS && beside.every((step) => step.key === key);
+  }
+
   /** Begins a chance if one is due. Returns whether the shard has a chance to move now. */
   #takesChance(shard: number): boolean {
-    for (const { key } of this.running) if (key.shard === shard) return false;
-    if (!this.#links.hasOtherHosts()) return false;
     const nowMs = this.#links.clock.nowMs();
     if (nowMs - (this.#chances.get(shard) ?? Number.NEGATIVE_INFINITY) >= CHANCE_PERIOD_MS)
       this.#chances.set(shard, nowMs);
@@ -136,16 +147,17 @@ export class HostedSteps implements StepHost {
     // If the only host stops, no other step could use a permit, and the limiter would offer it to each
     // waiter.
     const keepsPermits = this.#isDraining && !links.hasOtherHosts() && !links.isAnyKeyAwaited();
-    let isUrgent = false;
+    const nowMs = links.clock.nowMs();
+    let hasChance = false;
     for (const key of this.#paused) {
       if (!keepsPermits) key.returnPermits();
       if (this.#mayBegin(key)) {
         this.#paused.delete(key);
         key.wake();
-      } else isUrgent ||= key.waiter === 'result';
+      } else hasChance ||= nowMs - (this.#chances.get(key.shard) ?? Number.NEGATIVE_INFINITY) < CHANCE_MS;
     }
     this.#timer =
       this.#paused.size === 0 ? undefined : links.clock.setTimeout(() => this.#checkPaused(), CHECK_MS);
-    if (isUrgent) links.report();
+    if (hasChance) links.report();
   }
 }

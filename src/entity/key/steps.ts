@@ -13,6 +13,8 @@ export interface KeyWithSteps {
   readonly life: { readonly fullKey: string; readonly order: Leave | undefined };
   readonly shard: number;
   readonly waiter: Waiter;
+  /** How long the latest of the callers who wait for a result has waited. */
+  readonly waitedMs: number;
   /** Called when the key may begin steps again. */
   wake(): void;
   /** Gives back the permits of the steps that are paused, so that other steps can use them. */

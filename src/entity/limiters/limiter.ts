@@ -182,8 +182,10 @@ class Limiter {
   async rang(): Promise<void> {
     this.#alarmMs = Number.POSITIVE_INFINITY;
     this.#expire();
-    if (this.#self.state.waiting + this.#held.size + this.#counting.size > 0) await this.advance();
-    else void this.#self.remove();
+    const { waiting, movedMs } = this.#self.state;
+    const isUnused = waiting + this.#held.size + this.#counting.size === 0;
+    if (isUnused && Math.abs(this.#nowMs() - movedMs) >= AWAKE_MS) void this.#self.remove();
+    else await this.advance();
   }
 
   // ---- Permits ----

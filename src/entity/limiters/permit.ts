@@ -23,7 +23,10 @@ export class Permit {
   readonly released: Promise<void>;
   /** The release message, until the limiter has answered it. A leaving process puts it into its outbox. */
   unansweredRelease: readonly [to: string, method: string, args: readonly unknown[]] | undefined;
+  /** Resolves when the limiter has answered the release, or the permit has expired there. */
+  readonly returned: Promise<void>;
   #onReleased!: () => void;
+  #onReturned!: () => void;
   readonly #system: ProcessSystem;
   readonly #caller: Caller;
   readonly #id: string;
@@ -50,6 +53,9 @@ export class Permit {
     this.#onLost = onLost;
     this.released = new Promise((resolve) => {
       this.#onReleased = resolve;
+    });
+    this.returned = new Promise((resolve) => {
+      this.#onReturned = resolve;
     });
     const ageMs = system.clock.wallMs() - grant.atMs;
     this.#isConfirmed = Math.abs(ageMs) < FRESH_MS;
@@ -108,9 +114,11 @@ export class Permit {
       void this.#ask(RELEASE, mayHaveBegun)
         .then(() => {
           this.unansweredRelease = undefined;
+          this.#onReturned();
         })
         .catch(() => {
-          if (clock.nowMs() < endMs && !this.#system.stopping) this.#setTimer(send, RENEW_MS / 10);
+          if (clock.nowMs() >= endMs) this.#onReturned();
+          else if (!this.#system.stopping) this.#setTimer(send, RENEW_MS / 10);
         })
         .then(this.#onReleased);
     send();

@@ -125,7 +125,11 @@ export function waitInLine(
     line.waiting.set(giveUp, id);
     try {
       return await within([signal, hung.signal], (ended) =>
-        deliver(system, caller, message, { ...delivery, timeout: IN_LINE_MS, signal: ended }),
+        deliver(system, caller, message, {
+          ...delivery,
+          waitMs: Math.max(timeout, IN_LINE_MS),
+          signal: ended,
+        }),
       );
     } finally {
       line.waiting.delete(giveUp);

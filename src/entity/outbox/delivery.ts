@@ -30,6 +30,11 @@ export interface Delivery extends Durable {
   /** The idempotency key. */
   readonly id: string;
   readonly timeout?: number;
+  /**
+   * How long the call may wait for its answer, if that is longer than `timeout`. The router still repeats it
+   * only within `timeout`, so a call whose write keeps failing does not restart its receiver for so long.
+   */
+  readonly waitMs?: number;
   readonly signal?: AbortSignal;
 }
 
@@ -47,11 +52,15 @@ export function deliver(
   system: ProcessSystem,
   caller: Caller,
   { to, method, args }: Message,
-  { id, timeout = DELIVERY_MS, signal, ...durable }: Delivery,
+  { id, timeout = DELIVERY_MS, waitMs = timeout, signal, ...durable }: Delivery,
 ): Promise<unknown> {
   const once = Once.of('durable', id, true, timeout, system.clock.nowMs());
   once.durable = durable;
-  return system.ask(caller, addressOf(to), method, args, { once, timeout, ...(signal && { signal }) });
+  return system.ask(caller, addressOf(to), method, args, {
+    once,
+    timeout: waitMs,
+    ...(signal && { signal }),
+  });
 }
 
 /** Returns the active span for storage. The later lines are left out, because they may have baggage. */

@@ -294,14 +294,12 @@ export class Attempts {
     const attempt = this.#open.get(index);
     if (attempt?.outcome === undefined) attempt?.giveUp(reason());
     this.#delete(index);
+    if (attempt !== undefined) this.#owner.deaths.withdraw(workOf(this.#run, index));
   }
 
   dropAll(reason: () => Error): void {
     this.permits?.dropAll();
-    for (const index of this.#open.keys()) {
-      this.drop(index, reason);
-      this.#owner.deaths.withdraw(workOf(this.#run, index));
-    }
+    for (const index of this.#open.keys()) this.drop(index, reason);
   }
 
   /**

@@ -19,10 +19,12 @@ import { isPromise } from '../../platform/listeners.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
 import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
+import { currentOrigin } from '../key/origins.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
 import { storable } from '../state/shadow.ts';
 import type { Savepoint } from '../state/transaction.ts';
+import { AttemptScope } from './attempt-scope.ts';
 import { Cancelled, cancellation } from './cancellation.ts';
 import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
@@ -211,8 +213,11 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #standInFor(label: string, { why, isArray }: Unstored): object {
     return standIn(isArray, () => {
       const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
+      const [error, user] = [new TypeError(text), currentOrigin()];
       this.#fail(text, label);
-      throw new TypeError(text);
+      // Whatever a later step makes of this error must not be recorded as its outcome.
+      if (user instanceof AttemptScope) user.givenUp ??= error;
+      throw error;
     });
   }
 

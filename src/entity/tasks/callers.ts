@@ -38,6 +38,11 @@ const CONFIRMATION_MS = 60_000;
 
 /** After a move, a caller who waits has found the key's new process within this time. */
 const FOLLOW_MS = 2_000;
+/**
+ * A child does not learn when the caller above it leaves. So the child counts as awaited only for this time.
+ * Otherwise a child that runs for hours would begin steps during each drain, and repeat the last one.
+ */
+const AWAITED_MS = 60_000;
 
 /** How a run has ended. For an error and a cancellation, the value is `ReplyParts`. */
 export interface RunOutcome {
@@ -146,9 +151,11 @@ export class Callers {
   /** By callId: the runs that are open or queued, as of the last commit point. */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
   readonly #waiters = new Map<string, Set<Waiter>>();
-  /** The call ids of the open children whose parents' keys have a caller who waits. */
-  readonly #awaitedAbove = new Set<string>();
+  /** By call id: the `awaitedUntilMs` of the open runs that are children. */
+  readonly #awaitedAbove = new Map<string, number>();
   readonly #sinceMs: number;
+  /** When a caller last began to wait. */
+  #followedMs = 0;
   /** Whether a run was started by a caller that is no parent. */
   #hasClient = false;
 
@@ -159,21 +166,40 @@ export class Callers {
 
   add({ ticket: callId, call, parent }: StoredCaller, owner: RunOwner): void {
     this.#open.set(callId, { call, owner });
-    if (parent?.isAwaited) this.#awaitedAbove.add(callId);
+    if (parent?.awaitedUntilMs !== undefined) this.#awaitedAbove.set(callId, parent.awaitedUntilMs);
     this.#hasClient ||= parent === undefined;
   }
 
   /** Whether a caller waits for an open run of this key, or for a run above one. */
   get isAnyWaiting(): boolean {
-    for (const callId of this.#waiters.keys()) if (this.#open.has(callId)) return true;
-    return this.#awaitedAbove.size > 0;
+    return this.#hasWaiter || this.#awaitedAboveMs > this.#parts.nowMs;
   }
 
-  /**
-   * Also true in the first moments of a process, in which a caller may still have to follow the key's move.
-   */
-  get mayAnyBeWaiting(): boolean {
-    return this.isAnyWaiting || (this.#hasClient && this.#parts.nowMs - this.#sinceMs < FOLLOW_MS);
+  /** How long the latest caller has waited for this process. 0 if a caller above may have come just now. */
+  get waitedMs(): number {
+    const { nowMs } = this.#parts;
+    return this.#awaitedAboveMs > nowMs ? 0 : nowMs - this.#followedMs;
+  }
+
+  get #hasWaiter(): boolean {
+    for (const callId of this.#waiters.keys()) if (this.#open.has(callId)) return true;
+    return false;
+  }
+
+  get #awaitedAboveMs(): number {
+    let lastMs = 0;
+    for (const untilMs of this.#awaitedAbove.values()) lastMs = Math.max(lastMs, untilMs);
+    return lastMs;
+  }
+
+  /** Returns the `awaitedUntilMs` for a call that a run of this key makes now. */
+  awaitedUntilMs(): number | undefined {
+    const { nowMs, life } = this.#parts;
+    // In the first moments of a process, a caller may still have to follow the key's move.
+    const mayFollow = this.#hasClient && nowMs - this.#sinceMs < FOLLOW_MS;
+    const untilMs =
+      life.holdsShard || this.#hasWaiter || mayFollow ? nowMs + AWAITED_MS : this.#awaitedAboveMs;
+    return untilMs > nowMs ? untilMs : undefined;
   }
 
   find(callId: string): { readonly call: string; readonly owner: RunOwner } | undefined {
@@ -241,6 +267,7 @@ export class Callers {
       if (waiters.delete(waiter) && waiters.size === 0) this.#waiters.delete(callId);
     });
     this.#waiters.set(callId, waiters.add(waiter));
+    this.#followedMs = this.#parts.nowMs;
     if (this.#open.has(callId)) this.#failIfStuck(callId);
     else void this.#lookUp(callId);
     return waiter;

@@ -58,18 +58,18 @@ function parentOf(address: string, { name, run }: Head, { index }: StepRecord): 
 
 /** Returns the function for one attempt of a call. Only a `ReplyError` of the method counts as a result. */
 export function attemptOfCall(
-  { life, fullKey, usedCallers }: TaskParts,
+  { life, fullKey, callers }: TaskParts,
   head: Head,
   step: StepRecord,
   plan: CallPlan,
 ): (context: StepContext) => Promise<unknown> {
   const { system } = life.process;
   const ancestors = [...(head.caller?.parent?.ancestors ?? []), shortRunId(head.run)].slice(-MAX_ANCESTORS);
-  const isAwaited = life.holdsShard || usedCallers?.mayAnyBeWaiting === true;
+  const awaitedUntilMs = callers.awaitedUntilMs();
   const delivery = {
     id: idempotencyKeyOf(head, step),
     sinceMs: step.sinceMs!,
-    parent: { ...parentOf(fullKey, head, step), ancestors, ...(isAwaited && { isAwaited }) },
+    parent: { ...parentOf(fullKey, head, step), ancestors, ...(awaitedUntilMs && { awaitedUntilMs }) },
     timeout: plan.retry.timeout,
   };
   const call = async (signal: AbortSignal): Promise<unknown> => {

@@ -42,6 +42,7 @@ export class HeldSteps {
     return (this.#behindWindow.size > 0 && this.openCalls < CALL_WINDOW) || this.isPauseOver;
   }
 
+  /** If the answer is no, the host notes the key, and wakes it when the pause ends. */
   get isPauseOver(): boolean {
     return this.paused.size > 0 && this.#owner.mayBeginSteps();
   }

@@ -19,9 +19,14 @@ import type { Body } from './body.ts';
 import { askChildren } from './children.ts';
 import type { AttemptPlan, Plan } from './definition.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
+import type { Result } from './results.ts';
 import type { Run } from './run.ts';
 import { watchCancellation } from './run-warnings.ts';
 import { awaitsChild, mayBeInterrupted, phaseOf } from './step-machine.ts';
+
+/** A step that was to be repeated has run before, so the body must not take it for one that has not. */
+const resultOfSkip = ({ unstored }: StepRecord): Result =>
+  unstored === undefined ? { outcome: 'skipped' } : { outcome: 'value', value: unstored, isUnstored: true };
 
 export class OpenSteps {
   readonly body: Body;
@@ -133,7 +138,10 @@ export class OpenSteps {
       throw new TypeError('it must be synchronous, and only read the state');
     } catch (cause) {
       const label = labelOf(step);
-      this.#task.markStuck({ text: `the condition of "${label}" has thrown`, step: label, cause });
+      // The body has a problem by now if the condition has used a result that was not stored.
+      this.#task.markStuck(
+        this.body.problem ?? { text: `the condition of "${label}" has thrown`, step: label, cause },
+      );
       return false;
     }
   }
@@ -162,7 +170,7 @@ export class OpenSteps {
   #skipInserted(inserted: readonly StepRecord[]): StepRecord[] {
     this.#awaited = undefined;
     for (const step of inserted)
-      if (!this.#delaysCancellation(step)) this.#task.endStep(step.index, { outcome: 'skipped' });
+      if (!this.#delaysCancellation(step)) this.#task.endStep(step.index, resultOfSkip(step));
     return inserted.filter((step) => this.#delaysCancellation(step));
   }
 

@@ -8,6 +8,7 @@ import type { DeathCounts } from '../key/deaths/counts.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
 import type { Work } from '../key/deaths/work.ts';
 import type { KeyWithSteps } from '../key/steps.ts';
+import type { Permit } from '../limiters/index.ts';
 import type { SendingParts } from '../outbox/index.ts';
 import type { Callers } from './callers.ts';
 import type { TaskCode } from './definition.ts';
@@ -35,6 +36,8 @@ export interface TaskOwner extends KeyWithSteps {
   readonly deathWatch: DeathWatch;
   readonly originals: Originals;
   readonly failedWrites: FailedWrites;
+  /** The permits that steps have dropped, until the limiter has answered their release. */
+  readonly droppedPermits: Set<Permit>;
   /** Asks for a turn. */
   readonly wake: () => void;
   /** Whether the host lets steps begin now. If not, it calls `wake` later. */

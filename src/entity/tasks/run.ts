@@ -115,7 +115,7 @@ export class Run {
   changeStep(index: number, event: Exclude<StepEvent, { type: 'end' }>): StepRecord {
     const step = nextStep(this.steps[index]!, event);
     // The record of the end must not follow this one into the feed.
-    if (event.type === 'retry unstored') this.#recent = this.#recent.filter((one) => one.index !== index);
+    if (event.type === 'reopen') this.#recent = this.#recent.filter((one) => one.index !== index);
     this.#record(step);
     this.#recentOpen.add(index);
     return step;

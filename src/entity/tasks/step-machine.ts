@@ -10,13 +10,13 @@
  * | awaiting permit | is in the queue of its limiter, and asks again at `asksMs` | `scheduled`; `running` if an earlier attempt was interrupted; `ended` |
  * | awaiting child | is a `call` whose receiver will send an outcome, or confirm a cancellation | `child lost`, `running`, `ended` |
  * | child lost | will never get that outcome, so its run is stuck | `awaiting child`, `scheduled`, `running`, `ended` |
- * | ended | has its result | `scheduled`, only if that result is unstored and an operator repeats the step |
+ * | ended | has its result | `scheduled`, only if that result is unstored and the run is stuck at it |
  *
  * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the fields that
  * earlier releases read and write too. `StepRecord` explains each field.
  */
 import { strict as assert } from 'node:assert';
-import type { StepEnd, StepRecord, Thrown } from '../../storage/stored-tasks.ts';
+import type { StepEnd, StepRecord, Thrown, Unstored } from '../../storage/stored-tasks.ts';
 
 export type StepPhase =
   | 'waiting'
@@ -97,9 +97,11 @@ export type StepEvent =
   | { readonly type: 'ask child' }
   /** The effects of `beamish tasks retry`. */
   | {
-      readonly type: 'retry attempt' | 'retry permit' | 'retry child' | 'retry unstored';
+      readonly type: 'retry attempt' | 'retry permit' | 'retry child';
       readonly nowMs: number;
     }
+  /** An unstored step becomes due again. `isPassed`: the body has begun further steps since its end. */
+  | { readonly type: 'reopen'; readonly nowMs: number; readonly isPassed: boolean }
   | { readonly type: 'end'; readonly end: StepEnd; readonly isUnstored?: true | undefined };
 
 /** The phases in which each event may come. */
@@ -120,7 +122,7 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   'retry attempt': ['scheduled', 'awaiting permit'],
   'retry permit': ['awaiting permit'],
   'retry child': ['child lost'],
-  'retry unstored': ['ended'],
+  reopen: ['ended'],
   end: ['waiting', 'running', 'scheduled', 'awaiting permit', 'awaiting child', 'child lost'],
 };
 
@@ -199,14 +201,20 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
       const unsent = without(step, 'lostChild', 'awaits', 'sinceMs');
       return { ...(step.lostChild === 'ended' ? withNewKey(unsent) : unsent), dueMs: event.nowMs };
     }
-    case 'retry unstored':
+    case 'reopen':
       assert(step.kind === 'unstored', 'a step whose result is stored never runs again');
-      // Later steps may be recorded already. A replay lets an inserted step go before those.
-      return { ...without(step, 'end'), kind: 'step', isInserted: true, dueMs: event.nowMs };
+      return {
+        ...without(step, 'end'),
+        kind: 'step',
+        unstored: step.end!.value as Unstored,
+        dueMs: event.nowMs,
+        // A replay lets an inserted step go before the recorded ones that follow it.
+        ...(event.isPassed && { isInserted: true }),
+      };
     case 'end': {
       const { end, isUnstored } = event;
       assert(!isUnstored || step.kind === 'step', 'only the function of a step can return anything');
-      const ended = { ...without(step, 'dueMs', 'awaits', 'asksMs', 'place', 'wasRevoked'), end };
+      const ended = { ...without(step, 'dueMs', 'awaits', 'asksMs', 'place', 'wasRevoked', 'unstored'), end };
       // A call that was given up may still have a child, which the end of the run must cancel. And each
       // replay throws the last error again.
       if (end.outcome === 'exhausted') return ended;

@@ -124,8 +124,12 @@ export class StepPermits {
   }
 
   drop(index: number): void {
-    this.#held.get(index)?.abandon();
+    const [permit, { droppedPermits }] = [this.#held.get(index), this.#owner];
+    if (permit === undefined) return;
     this.#held.delete(index);
+    permit.abandon();
+    droppedPermits.add(permit);
+    void permit.returned.then(() => droppedPermits.delete(permit));
   }
 
   /**

@@ -5,6 +5,7 @@
  * result. The body gets a *stand-in*, in the first process and in each replay, and any use of the stand-in
  * makes the run stuck.
  */
+import { inspect } from 'node:util';
 import { BeamishError, messageOf } from '../../errors.ts';
 import type { Unstored } from '../../storage/stored-tasks.ts';
 import { short } from '../outbox/retry.ts';
@@ -26,7 +27,10 @@ export function resultOfStep(value: unknown): Result {
 /** @param onUse - must throw */
 export function standIn(isArray: boolean, onUse: () => never): object {
   // No trap sees `Array.isArray`, so the target must give the right answer. And each `await` reads `then`.
-  return new Proxy(isArray ? [] : {}, {
+  const target = Object.assign(isArray ? [] : {}, {
+    [inspect.custom]: () => '[a result that was not stored]',
+  });
+  return new Proxy(target, {
     get: (_, name) => (name === 'then' ? undefined : onUse()),
     has: onUse,
     ownKeys: onUse,
@@ -46,13 +50,13 @@ function isResponse(value: unknown): value is Response {
 
 /**
  * `fetch` resolves for an answer such as 503. A step that returns that `Response` has not looked at its
- * status, and the body cannot. So this function throws for such a value, and returns any other.
+ * status, and the body cannot. So this function throws for such a value, also in the array from a
+ * `Promise.all`, and returns any other.
  */
 export function checkResponse(value: unknown): unknown {
-  if (!isResponse(value)) return value;
-  const { status, body } = value;
-  if (!(status >= 400)) return value;
+  const failed = (Array.isArray(value) ? value : [value]).find((one) => isResponse(one) && one.status >= 400);
+  if (failed === undefined) return value;
   // An unread body would keep its connection. In other implementations of `fetch`, it has no `cancel`.
-  body?.cancel?.().catch(() => {});
-  throw new Error(`the step has returned a Response with the status ${status}`);
+  failed.body?.cancel?.().catch(() => {});
+  throw new Error(`the step has returned a Response with the status ${failed.status}`);
 }
