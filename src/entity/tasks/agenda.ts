@@ -1,7 +1,10 @@
 /**
- * Knows which open steps of a run a commit point must look at, so that a commit point costs no more in a run
- * with thousands of open steps. `take` hands steps out, and the caller gives back with `keep` those that go
- * on waiting. Any change of a record puts its step into `run.touched`, and so hands it out again.
+ * Knows which open steps of a run need a look at a commit point (the end of each handler), so that a commit
+ * point costs no more in a run with thousands of open steps.
+ *
+ * `take` hands steps out and forgets them. The caller must `keep` each one that goes on waiting for a time or
+ * a condition. Any other step comes back only when its index is added to `run.touched`, as each change of its
+ * record does.
  */
 import { encodePart } from '../../storage/key-order.ts';
 import { entriesIn, type SortedMap, without, withValue } from '../../storage/sorted-map.ts';
@@ -15,7 +18,7 @@ export class Agenda {
   readonly #run: Run;
   /** The indexes of the `until` steps, whose conditions each commit point checks. */
   readonly #conditions = new Set<number>();
-  /** By time and index. An entry is stale if its step has another record by now. */
+  /** By time and index. Records never change in place, so an entry is stale if its step has another one. */
   #timers: SortedMap<StepRecord>;
 
   constructor(run: Run) {
@@ -43,7 +46,7 @@ export class Agenda {
       this.#timers = withValue(this.#timers, encodePart(dueMs)! + encodePart(index), step);
   }
 
-  /** The earliest time of a waiting step. Reading it drops the stale entries before that. */
+  /** The earliest time of a kept step. Reading it drops the stale entries before that. */
   get dueMs(): number | undefined {
     for (const { key, value } of entriesIn(this.#timers)) {
       if (this.#run.steps[value.index] === value) return timeOf(value);

@@ -1,7 +1,7 @@
 /**
- * The async context of one attempt of a step. It watches the calls that the function makes, and logs two
- * mistakes: two calls that share one idempotency key, and a call that middleware refuses for lack of a
- * context.
+ * The async context of one attempt, which is one call of a step's function. It watches the calls that the
+ * function makes, and logs two mistakes: two calls that share one idempotency key, and a call that middleware
+ * refuses because the run has no *context*, the data that `withContext()` attaches to calls.
  */
 import type { WarningCode } from '../../platform/logger.ts';
 import type { TracedStep } from '../../platform/tracing.ts';
@@ -9,6 +9,7 @@ import { describeDestination, isRefusal, isStream, type PendingCall } from '../.
 import { StepScope } from '../state/scopes.ts';
 import type { Retry } from './definition.ts';
 
+/** What the warnings need to know of the attempt's step. */
 export interface Watched extends TracedStep {
   readonly fullKey: string;
   readonly retry: Retry;
@@ -23,6 +24,7 @@ export class AttemptScope extends StepScope {
   /** Cleared when the attempt ends, because a pooled connection may keep this scope in memory for ever. */
   #watch: { readonly step: Watched; readonly answered: Set<string>; isRefused: boolean } | undefined;
 
+  /** Begins to watch an attempt. Undefined ends the watch. */
   watch(step: Watched | undefined): void {
     this.#watch = step && { step, answered: new Set(), isRefused: false };
   }
@@ -43,7 +45,7 @@ export class AttemptScope extends StepScope {
     }
     const { step, answered } = this.#watch;
     const key = options?.idempotencyKey;
-    // A stream that resumes repeats its call.
+    // Only calls of entities count, with a key made from the step's. A stream that resumes repeats its call.
     if (routed === undefined || !key?.includes(step.idempotencyKey) || isStream(outcome)) return;
     const receiver = describeDestination(routed);
     const id = JSON.stringify([receiver, key]);

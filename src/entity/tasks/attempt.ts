@@ -1,6 +1,7 @@
 /**
- * One call of the function of a step, beside the handlers. `attempts.ts` makes an attempt, begins it later,
- * and records its outcome.
+ * An *attempt* is one call of a step's function, or one delivery of a `call()`. It runs concurrently with the
+ * entity's handlers. `attempts.ts` makes an attempt, begins it later, and records its *outcome*: a result for
+ * the task's body, or a failure. A `transient` failure may be retried, and a `final` one is not.
  *
  * An attempt can be interrupted in three ways. After `cancel`, its signal is aborted, but its outcome still
  * counts. After `giveUp`, it has no outcome, and its function can no longer commit. `revoke` and the timeout
@@ -20,7 +21,7 @@ import { type Failure, type Result, refused, returned, Undelivered } from './res
 import { checkResponse, resultOfStep, whyUnstorable } from './unstored.ts';
 
 /** The log names a function that still runs this long after its cancellation. */
-const DEAF_MS = 60_000;
+const CANCEL_WARNING_MS = 60_000;
 
 interface Work extends Watched {
   readonly run: (context: StepContext) => unknown;
@@ -30,6 +31,7 @@ interface Work extends Watched {
 export class Attempt {
   /** Set once, unless the attempt is given up before. */
   outcome: Result | Failure | undefined;
+  /** What the body has asked for: the function or the call, and its retry policy. */
   readonly plan: AttemptPlan;
   hasBegun = false;
   /** For a `call()`: whether no earlier attempt may have run. */
@@ -82,7 +84,8 @@ export class Attempt {
     this.#scope.watch(work);
     this.#warn = work.warn;
     if (context.signal.aborted)
-      this.#warnIfDeaf('Its signal was aborted before it began, so call signal.throwIfAborted() first');
+      this.#warnIfIgnored('Its signal was aborted before it began, so call signal.throwIfAborted() first');
+    // Only a simulation has a listener.
     this.#system.calls.pending.listener?.attempts?.(this.#scope);
     (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
       (value) =>
@@ -132,19 +135,20 @@ export class Attempt {
   /** Aborts the signal. The run's cancellation, and so the next run, wait until the function has ended. */
   cancel(reason: Error): void {
     this.#abort(reason);
-    if (this.hasBegun) this.#warnIfDeaf('Pass on its signal');
+    if (this.hasBegun) this.#warnIfIgnored('Pass on its signal');
   }
 
-  #warnIfDeaf(cure: string): void {
+  /** Warns later if the function still runs. An attempt with a timeout has a timer already, and will end. */
+  #warnIfIgnored(cure: string): void {
     const text = `still runs a minute after its cancellation. ${cure}, or give it a timeout`;
     if (this.outcome === undefined)
       this.#timer ??= this.#system.clock.setTimeout(
         () => this.#warn!('STEP_IGNORES_CANCELLATION', text),
-        DEAF_MS,
+        CANCEL_WARNING_MS,
       );
   }
 
-  /** Ends an attempt that has lost its permit, whether or not the attempt has begun. */
+  /** Ends an attempt that has lost the permit of its limiter, whether or not the attempt has begun. */
   revoke(reason: Error): void {
     if (this.outcome !== undefined || this.#scope.givenUp !== undefined) return;
     this.giveUp(reason);

@@ -1,15 +1,26 @@
 /**
- * The attempts of one run's steps and calls, in one process. `open-steps.ts` says when a step is due, and
- * `attempt.ts` runs the user's function. An attempt goes through these calls:
+ * The attempts of one run's steps and calls, in one process. An *attempt* (`attempt.ts`) is one call of a
+ * step's function, or one delivery of a `call()`. `open-steps.ts` says when a step is due. An attempt goes
+ * through these calls:
  *
- * 1. `prepare`, during a commit, and unless the step is held (`held-steps.ts`), records that the step is
- * `running`, and asks the crash counts for admission.
- * 2. `launch`, after that commit, lets the function begin as soon as the commit point is durable.
- * 3. The function ends beside the handlers. Its attempt notes the outcome, and asks for a turn.
+ * 1. `prepare`, during a commit, records that the step is `running`. It asks the crash counts (`deaths`) for
+ *    admission, because a step that has crashed the OS process before must wait, or may not run at all.
+ * 2. `launch`, after that commit, lets the function begin as soon as the commit is durable.
+ * 3. The function ends beside the handlers. Its attempt notes the outcome, and asks for a *turn*: a handler
+ *    in which the task's body goes on.
  * 4. `recordOutcomes`, at the start of that turn, ends the step, or schedules a retry.
  *
- * Other changes of a run wait for a commit point, so that an undo need not touch the run. Outcomes are
- * recorded earlier, because they are facts, whatever the body does with them.
+ * Other changes of a run wait for the commit at the end of their handler, so that an undo need not touch the
+ * run. Outcomes are recorded earlier, because they are facts, whatever the body does with them.
+ *
+ * What follows a failure depends on its kind. A *stuck* run waits for an operator or for new code.
+ *
+ * | Kind | Cause | What follows |
+ * |---|---|---|
+ * | transient | an error or a timeout | a retry. With none left, `onExhausted` says: stuck, or throw |
+ * | final | a retry would fail alike | stuck |
+ * | lost | the result was not stored | a retry, always for the first in a row. With none left, stuck |
+ * | revoked | the limiter's permit is lost | repeated for free the first time, then as `transient` |
  */
 import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
@@ -19,7 +30,7 @@ import { Attempt } from './attempt.ts';
 import { cancellation } from './cancellation.ts';
 import { attemptOfCall, cancelChild, otherReceiver, STARTED } from './children.ts';
 import type { AttemptPlan } from './definition.ts';
-import { isSuspect, NOT_STORED } from './failed-writes.ts';
+import { NOT_STORED, writesKeepFailing } from './failed-writes.ts';
 import { logFailure, pauseBeforeRetry } from './failures.ts';
 import { HeldSteps } from './held-steps.ts';
 import type { StepContext } from './interface.ts';
@@ -38,6 +49,7 @@ const STARTED_WITHOUT =
 export class Attempts {
   /** Undefined until a step of this run needs a limiter. */
   permits: StepPermits | undefined;
+  /** The steps that are due but may not begin: the key is about to move, or too many calls are open. */
   readonly held: HeldSteps;
   readonly #task: RunningTask;
   readonly #owner: TaskOwner;
@@ -78,6 +90,7 @@ export class Attempts {
     if (this.permits !== undefined) for (const index of this.held.paused) this.permits.drop(index);
   }
 
+  /** Lets the held steps that may begin now come up again in `open-steps.ts`. */
   releaseHeld(): void {
     if (!this.held.isAny) return;
     const { isPauseOver } = this.held;
@@ -121,6 +134,7 @@ export class Attempts {
     });
     this.#add(step, attempt);
     if (plan.kind === 'call') {
+      // The recorded receiver may have committed the call, so new code must not send it to another one.
       if (mayHaveChild(step) && plan.to !== step.to) {
         this.#task.markStuck({ text: otherReceiver(step, plan.to), step: labelOf(step) });
         return;
@@ -129,14 +143,17 @@ export class Attempts {
       run.changeStep(index, { type: 'call', to: plan.to, nowMs: parts.nowMs });
     } else if (phaseOf(step) === 'scheduled') run.changeStep(index, { type: 'attempt' });
     const { lostWrites } = this.#task;
-    if (isSuspect(lostWrites) && index < lostWrites.steps && wasRunning) {
-      // Earlier processes have run this step and could not write. See `failed-writes.ts`.
+    // The first `lostWrites.steps` steps come from earlier processes, which ended because their writes
+    // failed. The result of one that was running may be the cause. So it fails without running again.
+    if (writesKeepFailing(lostWrites) && index < lostWrites.steps && wasRunning) {
       attempt.outcome = { error: new Error(NOT_STORED, { cause: lostWrites.error }), kind: 'lost' };
       this.#ended.add(index);
     } else this.#askCrashCounts(index, attempt);
   }
 
-  /** A step or call that may have ended earlier OS processes must wait for its slot, or is stuck. */
+  /**
+   * Admits the attempt now, or later through `resume`. A step in a crash loop makes the run stuck instead.
+   */
   #askCrashCounts(index: number, attempt: Attempt): void {
     const [run, { deaths, parts }] = [this.#run, this.#owner];
     const work = workOf(run, index);
@@ -145,7 +162,9 @@ export class Attempts {
       this.#prepared.push(index);
       this.launch();
     };
-    const answer = deaths.ask(work, resume, true);
+    // This commit stores the step's in-flight marker, so `deaths` need not write it.
+    const isCommitting = true;
+    const answer = deaths.ask(work, resume, isCommitting);
     if (answer === 'runs') {
       // The storage must have the in-flight marker before the function begins.
       run.requestWrite();
@@ -187,6 +206,7 @@ export class Attempts {
     if (run.cancelPhase === 'requested') attempt.abortFirst(cancellation(run));
     task.tell('attempt', name);
     const work = workOf(run, index);
+    // If an uncaught error of the function ends the OS process, that crash counts against this step.
     const blame = deaths.begin(work) ?? deathWatch.newBlame(parts.fullKey, work);
     const { kind, retry } = attempt.plan;
     attempt.begin({
@@ -236,6 +256,7 @@ export class Attempts {
   #recordResult(index: number, { plan }: Attempt, result: Result): void {
     const [run, owner] = [this.#run, this.#owner];
     this.#task.count('step_done');
+    // The receiver has started a child run. The step stays open until that run sends its outcome.
     if (plan.kind === 'call' && result.value === STARTED) {
       run.changeStep(index, { type: 'await child' });
       owner.deaths.clear(workOf(run, index));
@@ -260,7 +281,9 @@ export class Attempts {
     const [run, { parts }, { error, kind }] = [this.#run, this.#owner, failure];
     const before = run.steps[index]!;
     const pauseMs = pauseBeforeRetry(before, plan, failure);
+    const wasLastAttempt = pauseMs === undefined;
     this.#task.count('step_failed');
+    // Only for a call: whether its receiver may have committed it, in this attempt or an earlier one.
     const mayHaveRun = mayHaveChild(before) && mayBeCommitted(error, isFirst);
     const step = run.changeStep(index, {
       type: 'failure',
@@ -269,16 +292,20 @@ export class Attempts {
       retryAtMs: parts.nowMs + (pauseMs ?? 0),
       isLost: kind === 'lost',
       isRefused: kind === 'final' && plan.kind === 'call',
+      // Since when the receiver may have the call. `sinceAfter` keeps that time, unless the receiver has
+      // refused the call as too old: it must then stay too old, even with a longer `idempotencyTtl`.
       sinceMs: mayHaveRun ? sinceAfter(error, before.sinceMs!) : undefined,
     });
     this.#task.tell('failure', step.name, step.error);
     // A requested cancellation will end this step anyway.
     if (run.cancelPhase === 'requested') return undefined;
-    if (pauseMs === undefined && (plan.retry.onExhausted === 'stuck' || kind !== 'transient'))
+    if (wasLastAttempt && (plan.retry.onExhausted === 'stuck' || kind !== 'transient'))
       return { text: exhaustionOf(step), step: labelOf(step), cause: error, isExhausted: true };
     logFailure(this.#owner, run, step, failure, pauseMs);
-    if (pauseMs !== undefined) return undefined;
+    if (!wasLastAttempt) return undefined;
+    // The step gives up, so cancel a possible child. `false`: nothing waits for that child's end.
     if (mayHaveRun) cancelChild(parts, run.head, step, false);
+    // Releases before this format do not know the outcome `exhausted`, so they must not load this key.
     this.#task.useFormat(COMPOSED_FORMAT);
     this.#task.endStep(index, { outcome: 'exhausted' });
     return undefined;

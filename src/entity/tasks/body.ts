@@ -1,13 +1,19 @@
 /**
- * The user's function of a task, in one process, and the five functions that it gets. `turn.ts` drives it:
- * `goOn` starts the body or gives it one result, and `rest` ends the turn.
+ * The *body*: the user's function of a task, in one process, and the five functions that it gets. Each call
+ * of those is a *step* in the run's stored record. A new process runs the body again from its start, and
+ * gives it the recorded results: a *replay*.
+ *
+ * The body may run only in a *turn*, a handler of its entity that `turn.ts` drives: `goOn` starts the body or
+ * gives it one result, and `rest` ends the turn. The body's progress is counted in results: `given` is how
+ * many it had got at some moment.
  *
  * `step`, `call`, `sleep` and `until` only note a *wait*, and return its promise. `open-steps.ts` ends the
  * steps behind those waits. `update` runs at once, as a part of the turn, after a savepoint that can undo it.
  * `replay.ts` finds the record for each of these calls, and `result-order.ts` chooses the next result.
  *
- * If the code breaks a rule, the body gets a `problem`, and the run becomes stuck. The code never sees that
- * as an error that it could catch: its waits just do not end.
+ * The body must be deterministic: it awaits only its steps, and uses the entity only in an `update`. If the
+ * code breaks a rule, the body gets a `problem`, and the run becomes *stuck*, until an operator or new code
+ * resumes it. The code never sees that as an error that it could catch: its waits just do not end.
  */
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
@@ -105,10 +111,12 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   // ---- Where the body stands ----
 
+  /** The new steps of this turn, which are not in the record yet. */
   get begun(): Replay['begun'] {
     return this.#replay.begun;
   }
 
+  /** The first recorded step that the replay has not reached. Undefined once the body has caught up. */
   get unvisited(): StepRecord | undefined {
     return this.#replay.unvisited;
   }
@@ -133,7 +141,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     // A removal ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the
     // outcome.
     const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
-    // A cancelled run waits for its children, and for the steps that compensate in other branches.
+    // A cancelled run waits for the runs that its calls have started. Once the cancellation is `thrown` into
+    // the body, it also waits for the steps that compensate in other branches.
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;
@@ -158,6 +167,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     assert(this.canGoOn && this.problem === undefined, 'a body goes on only with a result');
     this.#savepoint ??= parts.transaction.savepoint();
     const goOn = (): void => (this.#phase === 'new' ? this.#start() : this.#giveNext());
+    // If the node watches unhandled rejections, those of the body go to `unhandledRejection`.
     const rejections = system.watchRejections();
     if (rejections === undefined) goOn();
     else rejections.run(this, goOn, undefined);
@@ -210,6 +220,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
   }
 
+  /** Returns a proxy in place of a result that could not be stored. Any use of it makes the run stuck. */
   #standInFor(label: string, { why, isArray }: Unstored): object {
     return standIn(isArray, () => {
       const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
@@ -327,6 +338,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#wait(name, plan, options, checkDuration('timeout', timeout));
   };
 
+  /** @param ms - the time of a `sleep`, or the timeout of an `until` */
   #wait(name: string, plan: Plan, options: AddedOptions, ms?: number): Promise<unknown> {
     const step = this.#visit(plan.kind, name, options, ms);
     if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
@@ -351,6 +363,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
     else this.#unawaited.addWait(step, promise);
     if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
+    // `touched` tells `open-steps.ts` that the body has reached this open step.
     if (step.end !== undefined) this.#order.addReady(step.index);
     else this.#run.touched.add(step.index);
     return promise;

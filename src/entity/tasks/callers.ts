@@ -3,8 +3,13 @@
  *
  * Each caller of `run()` has a *call id*: its idempotency key, or else a random id. While the run is open or
  * queued, its record has that id, in the field `ticket`. The caller then reads a stream whose only item is
- * the outcome, and opens that stream again after a move. The commit point that ends the run stores the
- * outcome as a receipt under the call id. A parent gets the outcome through the outbox instead.
+ * the outcome, and opens that stream again if the key moves to another node. The commit that ends the run
+ * stores the outcome in a *receipt*: a record under the call id, which answers repeated calls until it
+ * expires.
+ *
+ * The caller may be a *parent*: a run of a task that has used `call()`. The run here is then its *child*, and
+ * sends its outcome through the outbox instead. The callers *above* a child are those of its ancestors. The
+ * host wants to know of all who wait, here or above, before it pauses the key's steps for a move.
  */
 import { ExitError, ReplyError } from '../../errors.ts';
 import {
@@ -55,6 +60,7 @@ export const cancelled = (message: string): RunOutcome => ({
   value: { message, data: undefined, code: 'TaskCancelledError' } satisfies ReplyParts,
 });
 
+/** Undefined for a receipt that says only that the call has committed. */
 export const outcomeIn = ({ outcome, value }: Receipt): RunOutcome | undefined =>
   outcome === 'begun' ? undefined : { outcome: outcome === 'answer' ? 'value' : 'error', value };
 
@@ -69,6 +75,7 @@ export class StartedRun extends (Promise as new (executor: () => void) => object
   readonly callId: string | undefined;
   /** The task. Undefined for a run that an earlier call has started. */
   readonly task: string | undefined;
+  /** Set if the start was taken back, so that the run never begins. */
   isUndone = false;
   /** Set only until the method has returned, because middleware may rightly await the result. */
   onAwait: (() => void) | undefined;
@@ -151,8 +158,9 @@ export class Callers {
   /** By callId: the runs that are open or queued, as of the last commit point. */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
   readonly #waiters = new Map<string, Set<Waiter>>();
-  /** By call id: the `awaitedUntilMs` of the open runs that are children. */
+  /** By call id, for the open runs that are children: until when a caller above counts as waiting. */
   readonly #awaitedAbove = new Map<string, number>();
+  /** When this process made this object. */
   readonly #sinceMs: number;
   /** When a caller last began to wait. */
   #followedMs = 0;
@@ -192,7 +200,7 @@ export class Callers {
     return lastMs;
   }
 
-  /** Returns the `awaitedUntilMs` for a call that a run of this key makes now. */
+  /** For a `call()` that a run of this key makes now: until when its child counts as awaited, if at all. */
   awaitedUntilMs(): number | undefined {
     const { nowMs, life } = this.#parts;
     // In the first moments of a process, a caller may still have to follow the key's move.
@@ -212,6 +220,7 @@ export class Callers {
     const receipt = { id: callId, call, untilMs: parts.nowMs + keepMs };
     this.#open.delete(callId);
     this.#awaitedAbove.delete(callId);
+    // `parent` is null if the run is a child whose parent no longer waits.
     if (parent) this.tell(parent, outcome);
     if (parent !== undefined) parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN });
     else
@@ -223,6 +232,7 @@ export class Callers {
     this.#give(callId, () => endingOf(outcome));
   }
 
+  /** Sends a child's outcome to its parent. */
   tell({ address, task, run, index }: Parent, outcome: RunOutcome): void {
     this.#parts.outbox.addSystemMessage(address, CHILD_ENDED, [task, run, index, outcome]);
   }

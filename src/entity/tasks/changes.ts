@@ -1,7 +1,8 @@
 /**
  * The changes of tasks that the running handler has asked for: starts, cancellations, a removal, the end of a
- * turn, or an operator's command. They wait here until the commit point applies them in order, so an undo
- * only has to forget them. Meanwhile, this file tells the handler how its tasks will be after those changes.
+ * *turn* (a handler in which a task's body runs), or an operator's command. They wait here until the *commit
+ * point* at the end of the handler applies them in order, so an undo only has to forget them. Meanwhile, this
+ * file tells the handler how its tasks will be after those changes.
  */
 import { hasEnded, type RunStatus } from '../../storage/stored-tasks.ts';
 import type { Origin } from '../key/origins.ts';
@@ -50,7 +51,11 @@ export class TaskChanges {
     this.#changes.push({ type: 'other', task, apply });
   }
 
-  /** @param endsRun - a run whose last update has removed the key must still end with its own outcome */
+  /**
+   * Adds the end of a turn.
+   * @param endsRun - if so, it goes before a removal, so that a run whose last update has removed the key
+   * still ends with its own outcome
+   */
   addTurn(task: Task, apply: () => void, endsRun: boolean): void {
     const removal = endsRun ? this.#changes.findIndex(({ type }) => type === 'remove') : -1;
     if (removal < 0) this.add(task, apply);
@@ -99,7 +104,9 @@ export class TaskChanges {
   /** Whether a cancellation would change something. */
   canCancel(task: Task): boolean {
     const type = this.lastOf(task);
+    // After a cancellation or a removal in this handler, or without an open run, only a new start is left.
     if (type !== undefined || task.hasEnded) return type === 'start';
+    // A second cancellation still drops the run that waits to replace the cancelled one.
     return task.run!.cancelPhase === 'none' || (task.code?.overlap === 'replace' && task.queued > 0);
   }
 

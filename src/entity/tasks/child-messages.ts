@@ -1,6 +1,10 @@
 /**
- * Handles the system messages between a parent and its child. `children.ts` has the story, and sends the
- * parent's messages. `callers.ts` sends the child's outcome.
+ * Handles the system messages between a *parent*, a run that has used `call()`, and its *child*, the run that
+ * the called method has started. The parent may ask whether the child still exists, or cancel it
+ * (`children.ts`). The child's key sends the outcome (`callers.ts`), or says that none will come.
+ *
+ * The *call id* names one call at both keys. The child's key stores a *receipt* under that id, which
+ * remembers for a while that the call has committed, and with what answer.
  *
  * Each message may come twice, late, or before the answer to the call. The handlers cannot throw, so they may
  * change runs and the outbox directly.
@@ -61,6 +65,7 @@ async function onCancelChild(parts: Parts, callId: string, parent: Parent | null
   if (receipt?.value === HAS_RUN && receipt.outcome === 'begun')
     return parent === null ? undefined : await onAskChild(parts, callId, parent);
   const refusal = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
+  // The refusal must outlast any late copy of the call.
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
   if (receipt === undefined)
     parts.write({ id: callId, untilMs, call: '', outcome: 'error', value: refusal.value });
@@ -99,6 +104,7 @@ function takeOutcome(task: Task, index: number, { outcome, value }: RunOutcome):
   if (task.isActive) run.changeHead({ type: 'run' });
 }
 
+/** No outcome will come. The run becomes stuck, which leaves it to an operator, unless it is cancelled. */
 function onChildLost(parts: Parts, name: string, index: number, callId: string, loss: Loss): void {
   const task = parts.tasks?.named(name);
   const [run, step] = [task?.run, task?.run?.steps[index]];

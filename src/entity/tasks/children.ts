@@ -2,8 +2,9 @@
  * The parent's side of `call()`: what a run sends to the receivers of its calls. `child-messages.ts` has what
  * arrives. Except for an attempt, all of it goes through the outbox, so call it only during a commit.
  *
- * An attempt delivers the call. If the receiver's method returns a run, that run is a *child*, and the step
- * then waits for the child's outcome, without an attempt or a process.
+ * An *attempt* is one delivery of the call. If the receiver's method returns a run, that run is a *child*,
+ * and the step then waits for the child's outcome, without an attempt or a process. A run's *ancestors* are
+ * its parent, that run's parent, and so on.
  *
  * From the first attempt on, a child may exist, whatever the attempts have said. So a run that gives a call
  * up sends a cancellation, which also makes the receiver refuse the call if that arrives later.
@@ -45,6 +46,7 @@ const LONGEST_PAUSE_MS = 86_400_000;
 /** Names a run among the ancestors of a call. */
 export const shortRunId = (run: string): string => run.slice(0, 12);
 
+/** The same in each attempt. `refusals` changes it when an operator's retry must run the method anew. */
 const idempotencyKeyOf = ({ run }: Head, { index, refusals }: StepRecord): string =>
   `${run}-${index}${refusals === undefined ? '' : `-${refusals}`}`;
 
@@ -77,6 +79,7 @@ export function attemptOfCall(
     try {
       return await deliver(system, caller, plan, attempt);
     } catch (error) {
+      // A timeout or a full mailbox means a busy receiver. The attempt then waits, and uses no retry.
       if (!isOfLoad(error) || plan.hasDeadline) throw error;
       return await waitInLine(system, caller, plan, attempt, error);
     }
@@ -110,7 +113,10 @@ export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: stri
   return recorded.key !== addressOf(to).key || !life.process.system.router!.lacksHost(recorded);
 }
 
-/** @param awaits - whether the step goes on waiting, for the child's outcome or a confirmation */
+/**
+ * Cancels the child of a call, or makes the receiver refuse that call if it has not arrived yet.
+ * @param awaits - whether the step goes on waiting, for the child's outcome or a confirmation
+ */
 export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, awaits: boolean): void {
   const parent = awaits ? parentOf(parts.fullKey, head, step) : null;
   parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent]);
@@ -130,18 +136,20 @@ export function askChildren(parts: SendingParts, run: Run): number | undefined {
   return atMs;
 }
 
-/** Returns the step. */
+/** Asks one child, and returns its step. */
 function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): StepRecord {
   const step = run.steps[index]!;
   if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
   // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
   const method = run.cancelPhase === 'requested' ? CANCEL_CHILD : ASK_CHILD;
   const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step)];
-  outbox.addSystemMessage(step.to!, method, args, true);
+  // The outbox may drop the question after a few failures, because the run will ask again.
+  const isOptional = true;
+  outbox.addSystemMessage(step.to!, method, args, isOptional);
   return step;
 }
 
-/** For `beamish tasks retry`: calls the receivers of all lost children again. */
+/** For `beamish tasks retry`: repeats each call whose receiver has said that no outcome will come. */
 export function retryLostChildren(run: Run, nowMs: number): void {
   const lost = Array.from(run.children, (index) => run.steps[index]!).filter(
     (step) => phaseOf(step) === 'child lost',

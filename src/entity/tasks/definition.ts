@@ -33,7 +33,10 @@ export interface TaskCode {
   readonly keep: number;
 }
 
-/** What the body has asked of an open step. Plans are not stored: each process gets them from its replay. */
+/**
+ * What the task's function has asked of a step that has not ended. Plans are not stored: each process gets
+ * them by running that function again.
+ */
 export type Plan =
   | AttemptPlan
   | { readonly kind: 'until'; readonly condition: (state: object) => unknown }
@@ -54,6 +57,7 @@ export interface StepPlan {
   readonly kind: 'step';
   readonly run: (context: StepContext) => unknown;
   readonly retry: Retry;
+  /** The address of the limiter whose permit each attempt needs. */
   readonly limiter: string | undefined;
 }
 

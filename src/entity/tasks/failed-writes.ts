@@ -1,13 +1,13 @@
 /**
  * Notices when a storage keeps refusing the result of a step or a run, for example because of its size.
  *
- * A failed write ends the process. The next process would repeat the step, and fail in the same way, for
- * ever. So the host counts the failed writes of each key across its processes, until a result is durable.
- * From the second failure on, the result is a suspect:
+ * A failed write ends the key's process. The next process would repeat the step, and fail in the same way,
+ * for ever. So the host counts the failed writes of each key across its processes, until a result is durable.
+ * From the second failure on, the result itself may be the cause:
  *
  * - A step fails without running again (`attempts.ts`). The record of that failure is small.
- * - The end of a run first *probes* the storage, with a write that lacks only the last turn (`turn.ts`). If
- *   that write succeeds and the next ones fail again, the storage is not down, and the run is stuck.
+ * - The end of a run first *probes* the storage, with a write that lacks only that end (`turn.ts`). If that
+ *   write succeeds and the next ones fail again, the storage is not down, and the run is stuck.
  */
 import { backoffMs } from '../../platform/wait.ts';
 import type { LostWrites } from '../key/alarm-starts.ts';
@@ -19,8 +19,9 @@ export const NOT_STORED = 'its result could not be stored';
 const FIRST_PAUSE_MS = 10;
 const LONGEST_PAUSE_MS = 250;
 
-/** One failed write may be an outage. */
-export const isSuspect = (writes: LostWrites | undefined): writes is LostWrites => (writes?.count ?? 0) > 1;
+/** Whether more than one write has failed. A single one may be an outage. */
+export const writesKeepFailing = (writes: LostWrites | undefined): writes is LostWrites =>
+  (writes?.count ?? 0) > 1;
 
 export class FailedWrites {
   /** The host's counts, by key. */
@@ -41,7 +42,9 @@ export class FailedWrites {
   /** How long a new process waits before its first turn, so that a failing storage causes no tight loop. */
   get pauseMs(): number | undefined {
     const { known } = this;
-    return isSuspect(known) ? backoffMs(known.count - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS) : undefined;
+    return writesKeepFailing(known)
+      ? backoffMs(known.count - 1, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)
+      : undefined;
   }
 
   add(error: unknown): void {
@@ -53,12 +56,12 @@ export class FailedWrites {
     this.#all.set(this.#key, { count: 0, error: undefined, probedRun: run });
   }
 
-  /** Ends the suspicion when the next write succeeds. Call this if that write has a result, or a verdict. */
+  /** Resets the count when the next write succeeds. Call this if that write has a result, or gives one up. */
   forgetAfterNextWrite(): void {
     this.#hasResult = true;
   }
 
-  /** Whether `forget` is due as soon as the last commit point is durable. */
+  /** Whether `forget` is due as soon as the last commit is durable. */
   get areOver(): boolean {
     return this.#hasResult && this.#all.has(this.#key);
   }

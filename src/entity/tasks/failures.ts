@@ -1,4 +1,4 @@
-/** What follows a failed attempt: the time of the retry, and a line in the log. */
+/** What follows a failed attempt of a task's step: the time of the retry, and a line in the log. */
 import { RetryAfterError } from '../../errors.ts';
 import { describeThrown } from '../../process/index.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -17,8 +17,10 @@ export function pauseBeforeRetry(
   failure: Failure,
 ): number | undefined {
   const { error, kind } = failure;
+  // `step` does not count this failure yet. `forgiven` are the failures before an operator's last retry.
   const failures = (step.failures ?? 0) + 1 - (step.forgiven ?? 0);
-  // One outage of the storage makes no run stuck, even with `retries: 0`.
+  // `lost`: the storage did not take the result. The first such failure in a row is always retried, so that
+  // one outage makes no run stuck, even with `retries: 0`.
   const isSpared = kind === 'lost' && step.wasLost !== true;
   if (kind === 'final' || (isExhausted(retry, failures) && !isSpared)) return undefined;
   if (error instanceof RetryAfterError && Number.isFinite(error.ms)) return Math.max(0, error.ms);

@@ -1,4 +1,8 @@
-/** Handles a limiter's grant at the key of the step that has asked for it. */
+/**
+ * Handles a limiter's *grant*, the message that gives a step the permit for one attempt, at the key of that
+ * step. The `Holder` names the step and its request. A grant may come late or twice. One that no step wants
+ * is released, so that the limiter can give the permit to another step.
+ */
 import { type Grant, type Holder, releaseUnwanted } from '../limiters/index.ts';
 import type { TaskParts } from './owner.ts';
 import { phaseOf } from './step-machine.ts';
@@ -6,7 +10,10 @@ import { withdraw } from './step-permits.ts';
 import type { Task } from './task.ts';
 import type { Tasks } from './tasks.ts';
 
-/** The handler of the system message `GRANTED`. It cannot throw, so it may change the run directly. */
+/**
+ * The handler of the system message `GRANTED`. It cannot throw, so it may change the run directly.
+ * @param mayBeDuplicate - whether the limiter's outbox may have delivered this grant before
+ */
 export function onGranted(
   parts: TaskParts & { readonly tasks: Tasks | undefined },
   holder: Holder,
@@ -24,11 +31,12 @@ function takeGrant(task: Task, holder: Holder, grant: Grant): boolean {
   const { run, steps } = task;
   if (run?.head.run !== holder.run || !run.open.has(holder.index)) return false;
   const step = run.steps[holder.index]!;
-  // The grant answers an earlier request of this step.
+  // `step.permits` numbers the step's requests, and `holder.count` is the one that this grant answers.
   if (step.permits !== holder.count) return false;
   // A duplicate grant. While the attempt may be running, keep the permit. Otherwise it may be released.
   if (phaseOf(step) !== 'awaiting permit') return phaseOf(step) === 'running';
-  // Without a body, nothing could run with the permit. The step asks again after the replay.
+  // This process has not run the task's body yet, so it lacks the step's function. The step gives the permit
+  // back, and asks again when the body has reached it.
   if (steps === undefined) withdraw(task.owner.parts, run, step);
   else steps.attempts.usePermits().add(holder, grant);
   run.changeStep(holder.index, { type: 'granted', place: grant.place, nowMs: task.owner.parts.nowMs });

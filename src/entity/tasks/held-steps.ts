@@ -1,11 +1,13 @@
 /**
- * The steps of one run that are due, and may not begin yet. `attempts.ts` asks here before each attempt.
+ * The steps of one run that are due, and may not begin yet. `open-steps.ts` asks `holds` before each
+ * *attempt*, which is one call of a step's function or one delivery of a `call()`. There are two reasons:
  *
  * - The host has *paused* the key's steps, because the key is about to move (`../host/steps.ts`).
  * - The run's *window* of calls is full. Without it, a parent with 100,000 children would start all their
  *   keys at once. A call holds its place only during an attempt, and not while its child runs.
  *
- * A held step uses no attempt, and its timeout has not begun. `release` hands it back to the agenda.
+ * A held step uses no attempt, and its timeout has not begun. Nothing looks at it again until `release` adds
+ * it to `run.touched`, the steps that the next commit checks.
  */
 import type { StepRecord } from '../../storage/stored-tasks.ts';
 import type { TaskOwner } from './owner.ts';
@@ -15,12 +17,15 @@ import { phaseOf } from './step-machine.ts';
 const CALL_WINDOW = 1_000;
 
 export class HeldSteps {
-  /** How many attempts of calls are open. */
+  /** How many attempts of calls are open. `attempts.ts` keeps this count. */
   openCalls = 0;
   /** This set and the next one have indexes of steps. A step may have ended since it was added. */
   readonly paused = new Set<number>();
   readonly #behindWindow = new Set<number>();
-  /** A new iterator for each call would pass all deleted entries again. */
+  /**
+   * A new iterator for each call would pass all deleted entries again. Never advance this one while the set
+   * is empty: an iterator that has ended stays so.
+   */
   readonly #nextInWindow = this.#behindWindow.values();
   readonly #owner: TaskOwner;
   readonly #run: Run;
@@ -54,7 +59,7 @@ export class HeldSteps {
     else if (this.#owner.mayBeginSteps()) return false;
     else this.paused.add(index);
     // A new step is `running` from the start. A cancellation would take it for an interrupted one, and run
-    // it.
+    // it. So it is postponed. Once it has asked for `permits`, its record already shows whether it has run.
     const isNew = kind === 'step' && index >= this.#firstNew && permits === undefined;
     if (isNew && phaseOf(step) === 'running')
       this.#run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });

@@ -1,4 +1,7 @@
-/** The last ended runs of a task, as events of a feed of its own. They have no arguments and no results. */
+/**
+ * The last ended runs of a task, without arguments and results. They are the events of a *feed*, a stored
+ * list of the key that keeps only its latest entries.
+ */
 import { type EndedRun, historyOf, kindOf, labelOf, type PastStep } from '../../storage/stored-tasks.ts';
 import type { Feeds } from '../state/feeds.ts';
 import type { PastRun } from './interface.ts';
@@ -9,7 +12,11 @@ import { hasAttempts } from './step-machine.ts';
 /** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
 
-/** Adds a run to the history. Call this only during a commit. @param finished - the head after the end */
+/**
+ * Adds a run to the history. Call this only during a commit.
+ * @param finished - the run's status and times after its end
+ * @param keep - how many runs the history keeps
+ */
 export function remember(feeds: Feeds, { head, steps }: Run, finished: Head, keep: number): void {
   const { name, run, startedMs, error, step: thrownBy } = finished;
   const end = {

@@ -2,10 +2,13 @@
  * Tasks: work of an entity with `state` that lasts for days. They are built on its commit points
  * (`../state/`), its outbox and limiters. They know nothing of shards or storages.
  *
- * **A run** (`run.ts`) is the record of one start: a head and steps, which only `run-machine.ts` and
- * `step-machine.ts` change. **A body** (`body.ts`) is the user's function in one process. It gets the results
- * of its steps one at a time, in the recorded order. So a new process reaches the same place with the same
- * variables.
+ * A *key* is one instance of an entity. Its *process* is an actor that runs one *handler* at a time, such as
+ * a method. A *commit point* is the end of a handler: all its changes are applied, and then stored together.
+ *
+ * **A run** (`run.ts`) is the record of one start: a *head* with its status, and its *steps*, one for each
+ * `step`, `call`, `update`, `sleep` or `until`. Only `run-machine.ts` and `step-machine.ts` change these. **A
+ * body** (`body.ts`) is the user's function in one process. It gets the results of its steps one at a time,
+ * in the recorded order. So a new process reaches the same place with the same variables.
  *
  * **A start.** `start()` (`task-api.ts`) adds to the changes of its handler (`changes.ts`). The commit point
  * applies those, and the task (`task.ts`) begins or queues the run.
@@ -13,11 +16,12 @@
  * **A turn** (`turn.ts`) is a handler that gives the body a result, and lasts until the body waits again. The
  * result, the updates and the new steps are one commit point. `tasks.ts` schedules the turns.
  *
- * **Each commit point** checks the conditions and times of the open steps (`open-steps.ts`), and passes the
- * attempts that are due to the output gate (`attempts.ts`). So a function runs only when all before it is
- * durable.
+ * **Each commit point** checks the conditions and times of the steps that have not ended (`open-steps.ts`),
+ * and prepares an *attempt*, one call of a step's function, for those that are due (`attempts.ts`). That
+ * function runs only when the commit point is durable.
  *
- * **A planned move** waits for the running steps. Meanwhile, new ones are held back (`held-steps.ts`).
+ * **A planned move** of the key to another node waits for the running steps. Meanwhile, new ones are held
+ * back (`held-steps.ts`).
  *
  * **A crash.** The stored key has a time at which a task needs a process. While a step runs, that
  * time is in the past. The next process repeats the attempts that have no recorded end.

@@ -10,8 +10,12 @@ export type Synchronous<T, Hint = 'Await first, and then pass a function that re
 };
 
 /**
- * All keys for a promise, which no function has, and none for other types. As the type of a parameter, a
- * condition would refuse each generic caller. As keys, it stands for its branches other than `any`.
+ * The keys that `Synchronous<T>` demands of a function. For a promise they are `any`, which makes an index
+ * signature that no function satisfies. For other types there are none. The first test lets `any` and `never`
+ * pass, which would count as promises.
+ *
+ * A plain conditional type for the parameter would refuse each caller whose `T` is a type parameter. As keys,
+ * TypeScript takes such an undecided condition for its branches other than `any`, so it demands nothing.
  */
 type KeysIfPromise<T> = [T] extends [null | undefined]
   ? never

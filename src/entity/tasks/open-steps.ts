@@ -1,13 +1,20 @@
 /**
- * Decides at each commit point what the open steps of one run do next: which waits are over, and which
- * attempts are due. The object lives as long as the run's body does in this process. Only the steps that the
- * body has reached count, because only those have a plan.
+ * Decides at each commit point (the end of each handler) what the *open* steps of one run, those that have
+ * not ended, do next: which waits are over, and which attempts are due. The object lives as long as the run's
+ * *body*, the user's function, does in this process. Only the steps that the body has *reached* count,
+ * because only for those has it given a *plan*: the function, the call or the condition.
  *
- * Usually the agenda names the few steps that need a look. In two situations the run is *restricted*, and a
- * commit point looks at all open steps to choose those that may go on:
+ * Usually the *agenda* names the few steps that need a look, and forgets each one that it hands out. A step
+ * that goes on waiting for a time, a condition or a permit must be given back with `keep`. Any other step
+ * returns when its index is added to `run.touched`: by a change of its record, the end of its attempt, the
+ * release of a held step, or the body reaching it.
  *
- * - **The body is behind its record**, because a deploy has inserted a step before recorded ones. Only the
- *   inserted steps go on, or other branches would begin new steps before the body has caught up.
+ * In two situations the run is *restricted*, and a commit point looks at all open steps to choose those that
+ * may go on:
+ *
+ * - **The body is behind its record** (`body.unvisited`), because a deploy has inserted a step before
+ *   recorded ones. Only the inserted steps go on, or other branches would begin new steps before the body has
+ *   caught up.
  * - **A cancellation is requested.** Only the steps whose outcome is unknown go on. When none is left, all
  *   open steps end as cancelled, and so the body gets `TaskCancelledError`.
  */
@@ -24,7 +31,10 @@ import type { Run } from './run.ts';
 import { watchCancellation } from './run-warnings.ts';
 import { awaitsChild, mayBeInterrupted, phaseOf } from './step-machine.ts';
 
-/** A step that was to be repeated has run before, so the body must not take it for one that has not. */
+/**
+ * A step with `unstored` has run before, and was to be repeated because its result could not be stored. It
+ * gets that earlier end back, so that the body does not take it for a step that never ran.
+ */
 const resultOfSkip = ({ unstored }: StepRecord): Result =>
   unstored === undefined ? { outcome: 'skipped' } : { outcome: 'value', value: unstored, isUnstored: true };
 
@@ -116,12 +126,16 @@ export class OpenSteps {
     else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: holds }) });
   }
 
-  /** Prepares the attempt of a step that is due, unless the step is held or must wait for a permit. */
+  /**
+   * Prepares the attempt of a step that is due, unless the step must wait for a permit of its limiter, or is
+   * *held*: its key is about to move, or its run has too many open calls.
+   */
   #attempt(step: StepRecord, plan: AttemptPlan): void {
     const limiter = plan.kind === 'step' ? plan.limiter : undefined;
     const isQueued = phaseOf(step) === 'awaiting permit';
     // A pause does not take a step out of its limiter's queue.
     if (!(isQueued && limiter !== undefined) && this.attempts.held.holds(step)) return;
+    // A deploy may have removed the limiter of a queued step. `admit` then takes the step out of the queue.
     const usesLimiter = limiter !== undefined || isQueued;
     if (!usesLimiter || this.attempts.usePermits().admit(step, limiter))
       this.attempts.prepare(step.index, plan);
@@ -153,6 +167,7 @@ export class OpenSteps {
     const [run, { body }] = [this.#run, this];
     const reached = run.openSteps().filter(({ index }) => body.waits.has(index));
     const inserted = body.unvisited === undefined ? [] : reached.filter(({ isInserted }) => isInserted);
+    // With no inserted step open, none has to go first, and to hold back the others would halt the run.
     if (run.cancelPhase !== 'requested') return inserted.length > 0 ? inserted : reached;
     return inserted.length > 0 ? this.#skipInserted(inserted) : this.#cancelWhenIdle(reached);
   }
@@ -163,10 +178,14 @@ export class OpenSteps {
 
   /** Whether a cancellation must wait for this step, because its effect may be under way. */
   #delaysCancellation(step: StepRecord): boolean {
+    // `asked` is how many steps had begun at `cancel()`. A later one looks interrupted, but has never run.
     return awaitsChild(step) || (mayBeInterrupted(step) && step.index < this.#run.head.cancel!.asked);
   }
 
-  /** The body must get the cancellation where its record ends. So inserted steps that can be skipped are. */
+  /**
+   * Skips the inserted steps, because the body must get the cancellation where its record ends. Returns those
+   * that cannot be skipped.
+   */
   #skipInserted(inserted: readonly StepRecord[]): StepRecord[] {
     this.#awaited = undefined;
     for (const step of inserted)
@@ -174,7 +193,7 @@ export class OpenSteps {
     return inserted.filter((step) => this.#delaysCancellation(step));
   }
 
-  /** Cancels the open steps, unless some delay that. Returns those. */
+  /** Returns the steps that delay the cancellation. If there are none, ends the reached ones as cancelled. */
   #cancelWhenIdle(reached: readonly StepRecord[]): StepRecord[] {
     const delaying = reached.filter((step) => this.#delaysCancellation(step));
     const underWay = delaying.filter(({ index }) => this.#isUnderWay(index));

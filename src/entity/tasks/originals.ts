@@ -1,10 +1,12 @@
 /**
- * Watches the *originals* of which updates have stored copies (`update-copies.ts`), after their bodies have
- * ended. A variable of the setup may still hold an original. A method that changes it probably means the
- * state, where the change never arrives, so that is logged.
+ * When a task's `update` puts an object into the state, the state gets a copy (`update-copies.ts`). This file
+ * watches the *originals* after the task's body has ended. A variable of the entity's setup may still hold an
+ * original. A method that changes it probably means the state, where the change never arrives, so that is
+ * logged.
  *
- * The watch keeps no original alive. A commit point compares only a few originals with their shadows, and the
- * end of the process compares all.
+ * Changes are found by comparing an object with its *shadow*, a snapshot. The watch keeps no original alive.
+ * Each commit point (the end of a handler) compares only a few originals, and the end of the process compares
+ * all.
  */
 import { warn } from '../key/warnings.ts';
 import type { KeyParts } from '../state/index.ts';
@@ -32,7 +34,9 @@ export function objectsIn({ object, inner }: Shadow, found = new Set<object>()):
 const held = (object: object): { deref(): object } => ({ deref: () => object });
 
 /** An original that has become unreadable has changed no data. */
-export const isUnchanged = ({ original }: Pair): boolean => isSame(original, true);
+const SAME_IF_UNREADABLE = true;
+
+export const isUnchanged = ({ original }: Pair): boolean => isSame(original, SAME_IF_UNREADABLE);
 
 export class Originals {
   readonly #parts: KeyParts;
@@ -71,7 +75,8 @@ export class Originals {
   }
 
   /**
-   * Compares originals until the credit is spent, and drops those that are changed or gone. Returns the rest.
+   * Compares originals until the credit is spent, and drops those that are changed or gone. Returns the
+   * credit that is left, which is negative after a large object.
    */
   #check(given: number): number {
     const watched = this.#watched;

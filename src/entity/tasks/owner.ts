@@ -1,5 +1,6 @@
 /**
- * What the parts of a run need from above: from their key, from the tasks of that key, and from their task.
+ * What the parts of a *run*, one execution of a task, need from above: from their *key* (one instance of an
+ * entity), from the tasks of that key, and from their task.
  */
 import type { ProcessSystem, TaskEvent } from '../../process/index.ts';
 import { labelOf } from '../../storage/stored-tasks.ts';
@@ -34,11 +35,12 @@ export interface TaskOwner extends KeyWithSteps {
   /** The crash counts of the key's steps, and the node's watch for crash loops. See `../key/deaths/`. */
   readonly deaths: DeathCounts;
   readonly deathWatch: DeathWatch;
+  /** The objects of which updates have stored copies. */
   readonly originals: Originals;
   readonly failedWrites: FailedWrites;
   /** The permits that steps have dropped, until the limiter has answered their release. */
   readonly droppedPermits: Set<Permit>;
-  /** Asks for a turn. */
+  /** Asks for a turn: a handler in which a task's body gets its results and goes on. */
   readonly wake: () => void;
   /** Whether the host lets steps begin now. If not, it calls `wake` later. */
   mayBeginSteps(): boolean;
@@ -46,16 +48,23 @@ export interface TaskOwner extends KeyWithSteps {
   whenDurable(begin: () => void): void;
 }
 
-/** The task of a run. `task.ts` implements this, and describes the methods. */
+/** The task of a run. `task.ts` implements this. */
 export interface RunningTask {
   readonly name: string;
   readonly code: TaskCode | undefined;
-  /** The writes that earlier processes have lost. Only the first `steps` steps had begun in those. */
+  /**
+   * The failed writes that have ended earlier processes of this key. `steps` is how many steps the run had
+   * when this process loaded it. Only those can have caused the failures.
+   */
   readonly lostWrites: (LostWrites & { readonly steps: number }) | undefined;
   endStep(index: number, result: Result): void;
+  /** Stops the run until an operator or new code resumes it. `crashingWork` names a step in a crash loop. */
   markStuck(problem: Problem, crashingWork?: Work): void;
+  /** Keeps releases that do not know this storage format away from the key. */
   useFormat(format: number): void;
+  /** Tells a simulation what has happened. */
   tell(type: TaskEvent['type'], step?: string, error?: string): void;
+  /** Counts an event for the metrics. */
   count(what: string): void;
 }
 

@@ -1,5 +1,6 @@
 /**
- * Matches the calls that a body makes in one process with the recorded steps of its run.
+ * Matches the calls that a *body*, the user's function of a task, makes in one process with the recorded
+ * steps of its run. Each new process runs the body from its start, and a call *visits* its record.
  *
  * A call is identified by its name, and by how often the body has used that name. A call without a record is
  * a new step. If recorded steps are still unvisited then, the code no longer fits the run, unless the new

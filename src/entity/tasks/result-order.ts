@@ -1,12 +1,14 @@
 /**
- * Chooses which result a body gets next. This file does no I/O.
+ * Chooses which result a *body*, the user's function of a task, gets next. A *wait* is a step for which the
+ * body has a pending promise. This file does no I/O.
  *
- * A body gets one result at a time, in the order in which the steps have ended. That order is stored, so a
- * replay resolves its promises as the first process did, and each `Promise.race` has the same winner.
+ * A body gets one result at a time, in the order in which the steps have ended. That order is stored as
+ * `end.order`, so a new process that runs the body again resolves its promises as the first process did, and
+ * each `Promise.race` has the same winner. A step's `given` is this class's `given` at the time of its call.
  *
  * The exception is a wait that a deploy has *inserted* before recorded steps. Its branch had gone further in
  * the first process, so the inserted wait goes first. Otherwise another branch could overtake that branch,
- * win its race, or take its numbered names.
+ * win its race, or take its records, because steps with one name are told apart only by their order.
  */
 import type { StepKind, StepRecord } from '../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
@@ -66,6 +68,7 @@ export class ResultOrder {
       ? this.#inserted.findIndex((one) => one.index === index)
       : this.#inserted.length;
     this.#inserted.splice(at, 1);
+    // The inserted waits that the body calls next go where this one was, or else to the end.
     this.#fresh = { at, count: 0 };
     return step;
   }

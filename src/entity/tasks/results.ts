@@ -1,4 +1,7 @@
-/** How an attempt, an update or a body can end, in the form that is stored. */
+/**
+ * How the parts of a task can end, in the form that is stored: an *attempt* (one call of a step's function),
+ * an `update`, or the *body* (the task's own function).
+ */
 import { messageOf, type ReplyError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';
 import { partsOfReply } from '../../process/index.ts';
@@ -24,7 +27,7 @@ export interface Failure {
   readonly kind: 'transient' | 'final' | 'lost' | 'revoked';
 }
 
-/** Why a run is stuck. */
+/** Why a run is stuck: it keeps its record, and waits for an operator or for new code. */
 export interface Problem {
   readonly text: string;
   /** The label of the step, if one is at fault. */

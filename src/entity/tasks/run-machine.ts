@@ -1,7 +1,7 @@
 /**
- * The life of one run, as a machine without I/O. Its state is the run's *head*: the stored task without its
- * steps. `nextHead` is the only code that changes a head, and it asserts that each event comes in a phase
- * that allows it. The phase is the stored `status`.
+ * The life of one *run*, an execution of a task's function (its *body*), as a machine without I/O. Its state
+ * is the run's *head*: the stored task without its steps. `nextHead` is the only code that changes a head,
+ * and it asserts that each event comes in a phase that allows it. The phase is the stored `status`.
  *
  * | Phase | The run | What comes next |
  * |---|---|---|
@@ -49,6 +49,7 @@ export type RunEvent =
       readonly host: string;
       readonly error: string;
       readonly step: string | undefined;
+      /** Set if `step` has no attempts left. */
       readonly isExhausted: true | undefined;
     }
   | { readonly type: 'resume' }
@@ -60,7 +61,7 @@ export type RunEvent =
   | { readonly type: 'queue'; readonly length: number }
   /** The run has got something that releases before this format must not load. */
   | { readonly type: 'use format'; readonly format: number }
-  /** The parent no longer waits for the outcome. */
+  /** The parent, a run that has started this one with `call()`, no longer waits for the outcome. */
   | { readonly type: 'lose parent' }
   /** When the run next asks whether its children still exist. Undefined if it has none. */
   | { readonly type: 'plan question'; readonly atMs: number | undefined };

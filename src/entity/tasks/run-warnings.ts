@@ -1,10 +1,14 @@
 /**
- * What the log says about a run that ends, or should have ended. Most lines point to a body that does not do
- * what its author expects, such as a swallowed cancellation or a step that the end of the run aborts. Nothing
- * here changes a run.
+ * What the log says about a run that ends, or should have ended. Most lines point to a *body* (the user's
+ * function) that does not do what its author expects, such as a swallowed cancellation or a step that the end
+ * of the run aborts. Nothing here changes a run.
  *
- * The records show what happened in parallel: a step was open when another one ended if its `given` is at
- * most that other step's `end.order`.
+ * The records show what happened in parallel. `end.order` numbers the steps as they end, and `given` is how
+ * many results the body had got when it began a step. So a step was open when another one ended if its
+ * `given` is at most that other step's `end.order`.
+ *
+ * `hiddenAt` is the first step that has thrown the cancellation into the body. It is undefined once the body
+ * has tested that error with `instanceof`. A *child* is a run that a `call()` has started.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';

@@ -1,10 +1,11 @@
 /**
- * The record of one run of a task: its head and its steps. The two machines decide each change. This file
- * keeps the results, indexes them, and decides which records a write has. It knows nothing of the user's
- * code, and reads no clock.
+ * The record of one run of a task: its *head* (status, times, arguments) and its steps. `run-machine.ts` and
+ * `step-machine.ts` decide each change. This file keeps the results, indexes them, and decides which records
+ * a write has. It knows nothing of the user's code, and reads no clock.
  *
  * Each write has the whole stored task, so that holds only the recent records of steps. Older records move to
- * a feed of the task, where a later record of a step replaces an earlier one. Release 0.1.0 reads runs in the
+ * the task's *feed*, an append-only list in which a later record of a step replaces an earlier one. The
+ * caller must append to the feed whatever `takeOlder` and `takeAll` return. Release 0.1.0 reads runs in the
  * same way.
  */
 
@@ -34,9 +35,9 @@ export class Run {
   readonly steps: StepRecord[] = [];
   /** The indexes of the steps that have not ended. */
   readonly open = new Set<number>();
-  /** The indexes of the steps that wait for a child. */
+  /** The indexes of the calls that wait for a child, the run that their receiver has started. */
   readonly children = new Set<number>();
-  /** The indexes of the steps that the next commit point must look at. See `agenda.ts`. */
+  /** The indexes of the steps that the next commit must look at. `agenda.ts` empties this set. */
   readonly touched = new Set<number>();
   readonly context: CallContext | undefined;
   #head: Head;

@@ -1,4 +1,8 @@
-/** Warnings about a `start()` or `run()` that will not do what its code expects. They change nothing. */
+/**
+ * Warnings about a `start()` or `run()` of a task that will not do what its code expects. They change
+ * nothing. `changes` has the starts, cancellations and removals of the running handler, which are not applied
+ * yet.
+ */
 import { isDeepStrictEqual } from 'node:util';
 import type { WarningCode } from '../../platform/logger.ts';
 import type { Life } from '../key/life.ts';
@@ -30,6 +34,7 @@ export function warnIfBlocked(task: Task, changes: TaskChanges): boolean {
 
 function whyUnhealthy(task: Task, changes: TaskChanges): string | undefined {
   const last = changes.lastOf(task);
+  // The open run is one that this handler has just started.
   if (last === 'start') return undefined;
   if (changes.statusOf(task) === 'stuck')
     return `its last run is stuck. ${USE_TOOL}: ${task.run!.head.error}`;
@@ -80,7 +85,10 @@ export function warnOfRemovedStarts(life: Life, changes: TaskChanges): void {
       });
 }
 
-/** Called when a method returns a stream that resumes. Returns whether the method has started a task. */
+/**
+ * Called when a method returns a stream that resumes by running that method again. Returns whether the method
+ * has started a task.
+ */
 export function warnOfResumingStart({ life, handlers }: KeyParts, { lastStarted }: TaskChanges): boolean {
   if (lastStarted === undefined || lastStarted.origin !== handlers.origin) return false;
   const what = `has started the task "${lastStarted.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;

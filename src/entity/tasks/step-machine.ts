@@ -12,8 +12,15 @@
  * | child lost | will never get that outcome, so its run is stuck | `awaiting child`, `scheduled`, `running`, `ended` |
  * | ended | has its result | `scheduled`, only if that result is unstored and the run is stuck at it |
  *
+ * An *attempt* is one call of a step's function, or one delivery of a `call`. A *child* is a run that the
+ * receiver of a `call` has started. An `unstored` step has ended with a result that could not be stored.
+ *
  * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the fields that
- * earlier releases read and write too. `StepRecord` explains each field.
+ * earlier releases read and write too. The fields whose names say least:
+ *
+ * - `sinceMs`: since when the receiver of a `call` may have committed it.
+ * - `permits`: the number of the step's latest request to its limiter. `place`: its last place in that queue.
+ * - `forgiven`: how many of its `failures` came before an operator's last retry.
  */
 import { strict as assert } from 'node:assert';
 import type { StepEnd, StepRecord, Thrown, Unstored } from '../../storage/stored-tasks.ts';

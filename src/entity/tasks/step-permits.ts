@@ -1,9 +1,11 @@
 /**
- * The permits of one run's steps, in one process. `../limiters/index.ts` has the story. A run whose steps
- * have no limiter makes no such object.
+ * The permits of one run's steps, in one process. A step with a *limiter* needs a permit for each attempt of
+ * its function. It sends a request, and waits in the limiter's queue for the *grant*
+ * (`../limiters/index.ts`). A run whose steps have no limiter makes no such object.
  *
- * A grant arrives in a handler, and becomes a `Permit`. That handler's commit point either prepares an
- * attempt with the permit, or drops the permit. The end of the attempt drops it too.
+ * A grant arrives in a handler, and becomes a `Permit`. The commit point at the end of that handler either
+ * prepares an attempt with the permit, or *drops* the permit, which gives it back to the limiter. The end of
+ * the attempt drops it too.
  */
 import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -82,6 +84,9 @@ export class StepPermits {
     return false;
   }
 
+  /**
+   * @param isRepeat - whether the step is queued already, and asks again in case the limiter has lost that
+   */
   #request(index: number, limiter: string, isRepeat: boolean): void {
     const { outbox, fullKey: address, nowMs } = this.#owner.parts;
     const step = this.#run.changeStep(index, { type: 'request permit', limiter, nowMs });
@@ -89,6 +94,7 @@ export class StepPermits {
     const [count, label, { place }] = [step.permits!, labelOf(step), step];
     const holder: Holder = { address, task, run, index, count, label, ...(place !== undefined && { place }) };
     requestPermit(outbox, limiter, holder, isRepeat);
+    // Releases before this format know no limiters, so they must not load this key.
     this.#task.useFormat(COMPOSED_FORMAT);
   }
 
@@ -115,7 +121,7 @@ export class StepPermits {
     this.#arrived.set(holder.index, permit);
   }
 
-  /** Called when the commit point has its number. A permit may be released only once that is durable. */
+  /** Called after each commit. A new permit may be released only once that commit is durable. */
   committed(): void {
     const { gate, life } = this.#owner.parts;
     for (const permit of this.#arrived.values())
@@ -134,7 +140,7 @@ export class StepPermits {
 
   /**
    * Drops the new permits for which this commit point has prepared no attempt.
-   * @param paused - the steps whose host decides when their permits go back
+   * @param paused - the steps that wait for their key's move. The host decides when their permits go back
    */
   dropUnused(paused: ReadonlySet<number>): void {
     for (const index of this.#arrived.keys())

@@ -1,6 +1,9 @@
 /**
  * The object that `self.task()` returns. `interface.ts` documents its members. They change no task directly,
- * but add to the changes of the running handler (`changes.ts`).
+ * but add to the changes of the running handler (`changes.ts`), which are applied when that handler ends.
+ *
+ * Any code may call them, so they first ask `access`, which knows whether a handler, a task's body or other
+ * code is running, and what that code may read and change.
  */
 import { ExitError, LimitError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
@@ -75,6 +78,8 @@ function readStatus(task: Task, changes: TaskChanges): Status {
   const [{ name, run }, { views, access, life }] = [task, task.owner.parts];
   // The function of `self.latest()` sees only what is durable.
   if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
+  // A task's body must not read this, and becomes stuck. `reads` notes that the code sees uncommitted
+  // changes.
   const isRefused = access.refuses(`reads the status of the task "${name}"`);
   if (!isRefused && changes.has(task)) access.reads();
   // A handler that polls this status would wait for ever, because the task gets no turn meanwhile.
@@ -144,7 +149,7 @@ function queuedAfterStart(task: Task, changes: TaskChanges): number {
   );
 }
 
-/** Whether the new run would wait behind an open run that is one of its own ancestors. */
+/** Whether the new run would wait behind an open run that waits for it, through a chain of `call()`s. */
 function wouldDeadlock(task: Task, changes: TaskChanges, { parent }: StoredCaller): boolean {
   const isOpen = !task.hasEnded && changes.lastOf(task) !== 'remove';
   return isOpen && parent?.ancestors.includes(shortRunId(task.run!.head.run)) === true;

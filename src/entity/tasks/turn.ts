@@ -1,10 +1,12 @@
 /**
- * One turn of a task: a handler that gives the body its results, and lasts until the body has begun a new
- * step or has nothing more to get. So a whole replay is one turn.
+ * One *turn* of a task: a handler that gives the *body*, the user's function, the results of its steps, and
+ * lasts until the body has begun a new step or has nothing more to get. So a whole replay, in which a new
+ * process runs the body again with the recorded results, is one turn.
  *
- * While the body runs, its updates change the state, and its new steps are only noted. The turn's one commit
- * point records those steps, and ends the run if the body is over. If the body has broken a rule instead, the
- * turn is undone, and the commit point only marks the run as stuck.
+ * While the body runs, its updates change the state, and its new steps are only noted. The *commit point* at
+ * the end of the turn records those steps, and ends the run if the body is over. If the body has broken a
+ * rule instead, the turn is undone, and the commit point only marks the run as *stuck*: it then waits for an
+ * operator or for new code.
  */
 import { ReplyError, StepFailedError } from '../../errors.ts';
 import { methodError, partsOfReply } from '../../process/index.ts';
@@ -14,7 +16,7 @@ import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
 import { cancellation } from './cancellation.ts';
 import type { TaskChanges } from './changes.ts';
-import { isSuspect, NOT_STORED } from './failed-writes.ts';
+import { NOT_STORED, writesKeepFailing } from './failed-writes.ts';
 import { type Problem, refused, returned } from './results.ts';
 import { logEnd, logLostResult, logTimestamp } from './run-warnings.ts';
 import type { Task } from './task.ts';
@@ -40,7 +42,8 @@ export function takeTurn(task: Task, changes: TaskChanges): unknown {
   const commit = (verdict: Verdict): void => {
     const { type } = verdict;
     if (type === 'stuck' || type === 'probe') transaction.undo();
-    changes.addTurn(task, () => apply(task, verdict), type === 'finish' || type === 'finish as cancelled');
+    const endsRun = type === 'finish' || type === 'finish as cancelled';
+    changes.addTurn(task, () => apply(task, verdict), endsRun);
     transaction.commit();
   };
   return handlers.run(() => play(task), {
@@ -83,10 +86,11 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
       body.problem ?? { text: 'its caller cannot get what the body has returned', cause },
     );
   }
-  // Earlier processes could not write. A probe is a write without the outcome: if the storage takes that, the
-  // outcome was the cause. See `failed-writes.ts`.
+  // `lostWrites` are the failed writes of earlier processes. If they repeat, first *probe* with a write that
+  // lacks the outcome. If that succeeded for this run, and writes have failed again, the outcome is the
+  // cause.
   const { lostWrites } = task;
-  if (outcome.value === undefined || !isSuspect(lostWrites)) return { type: 'finish', body, outcome };
+  if (outcome.value === undefined || !writesKeepFailing(lostWrites)) return { type: 'finish', body, outcome };
   if (lostWrites.probedRun !== run.head.run) return { type: 'probe' };
   // The storage works, and refuses this outcome. Forget the failed writes, so that a retry writes it again.
   task.owner.failedWrites.forgetAfterNextWrite();

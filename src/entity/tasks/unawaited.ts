@@ -1,6 +1,6 @@
 /**
- * Finds the steps and waits that a body has never awaited. A forgotten `await` would silently lose a step's
- * error, or skip a `sleep`.
+ * Finds the steps and waits that a *body*, the user's function of a task, has never awaited. A forgotten
+ * `await` would silently lose a step's error, or skip a `sleep`. Here a *wait* is a `sleep` or an `until`.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';

@@ -1,9 +1,9 @@
 /**
  * The result of a step that cannot be stored, such as the result of `pg` or `fetch`.
  *
- * The step has had its effect, so it is done, and is recorded without its result. Most bodies ignore such a
- * result. The body gets a *stand-in*, in the first process and in each replay, and any use of the stand-in
- * makes the run stuck.
+ * The step has had its effect, so it is done, and is recorded without its result. Most tasks ignore such a
+ * result. The task's function gets a *stand-in*, in the first process and in each replay. Any use of the
+ * stand-in makes the run stuck, so that it waits for an operator.
  */
 import { inspect } from 'node:util';
 import { BeamishError, messageOf } from '../../errors.ts';

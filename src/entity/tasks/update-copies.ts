@@ -1,6 +1,7 @@
 /**
- * Makes an update store *copies* of the body's objects. A replay does not run the update again, so after a
- * restart the body's variables are not objects of the state. With copies, the first process behaves the same:
+ * Makes a task's `update` store *copies* of the objects of the *body*, the task's function. After a restart,
+ * the body runs again but its updates do not, so the body's variables are not objects of the state. With
+ * copies, the first process behaves the same:
  *
  * ```js
  * const line = { count: 1 };
@@ -9,7 +10,12 @@
  * ```
  *
  * Programs for earlier releases may have that mistake. So such a change is written through to the copy, and
- * logged. A *shadow* (`../state/shadow.ts`) is a snapshot of an object, by which changes are found.
+ * logged.
+ *
+ * A *shadow* is a snapshot of an object, by which changes are found: the `object`, its `values`, and in
+ * `inner` the shadows of those. `capture` makes one, and `restore` writes its values into its object. A
+ * `Pair` has the shadows of an original and of its copy, without `inner`, because nested objects have their
+ * own pairs.
  */
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
@@ -68,7 +74,7 @@ export class UpdateCopies {
     const known = objectsIn(before);
     // Forget the originals whose copies have left the state.
     for (const [object, { copy }] of this.#pairs) if (!known.has(copy.object)) this.#pairs.delete(object);
-    const detached = this.#own(now, known, before);
+    const detached = this.#copyNew(now, known, before);
     const stored = changed.length > 0 ? objectsIn(capture(detached, before, 'self.state')) : known;
     for (const pair of changed) if (stored.has(pair.copy.object)) this.#writeThrough(pair, known, label);
     return detached;
@@ -80,11 +86,11 @@ export class UpdateCopies {
    * @param known - the objects of the state before the update
    * @param before - what was in the same place then. An unchanged part has the same shadow, and is skipped
    */
-  #own(shadow: Shadow, known: ReadonlySet<object>, before?: Shadow): object {
+  #copyNew(shadow: Shadow, known: ReadonlySet<object>, before?: Shadow): object {
     const { object, inner } = shadow;
     if (shadow === before) return object;
     const values = shadow.values.map((value, at) =>
-      inner?.[at] === undefined ? value : this.#own(inner[at], known, before?.inner?.[at]),
+      inner?.[at] === undefined ? value : this.#copyNew(inner[at], known, before?.inner?.[at]),
     );
     const flat = { ...shadow, values, inner: undefined };
     if (known.has(object)) return restore(flat) as object;
@@ -104,7 +110,7 @@ export class UpdateCopies {
       const inner = now.inner?.[at];
       return inner === undefined
         ? value
-        : (this.#pairs.get(inner.object)?.copy.object ?? this.#own(inner, known));
+        : (this.#pairs.get(inner.object)?.copy.object ?? this.#copyNew(inner, known));
     });
     const next = { ...now, object: copy.object, values, inner: undefined };
     restore(next);
