@@ -1,9 +1,14 @@
 /**
  * One call, cast or message of an entity with `state`, from its handler until its answer.
  *
- * When the method returns, `returned` makes the commit point, with a receipt if the call has an idempotency
- * key. When the method throws, its changes are undone, and `thrown` stores a `ReplyError` as a receipt too.
- * Either answer then waits at the output gate until all earlier commit points are durable.
+ * When the method returns, `returned` makes the *commit point*, whose changes are stored together. For a call
+ * with an idempotency key, they include a *receipt*: the outcome with which repetitions are answered. When
+ * the method throws, its changes are undone, and `thrown` stores a `ReplyError` as a receipt too. Either
+ * answer then waits at the *output gate* until all earlier commit points are durable.
+ *
+ * Beside ordinary callers, there are two *senders*, which repeat their calls from a storage: the outbox of a
+ * key, whose messages are *sends*, and a *parent*, which is a task that has used `call()`. A *run* is one
+ * execution of a task. A run that the method starts for a parent is that parent's *child*.
  *
  * Three kinds of method do not answer with their result: one that calls `self.deferReply()`, one that returns
  * `task.run()`, whose caller follows that run, and one that a send of an outbox has called.
@@ -38,10 +43,11 @@ export interface CallParts extends OwnParts {
 
 export interface CallOwner {
   readonly parts: CallParts;
+  /** The calls with idempotency keys whose replies are deferred. Their repetitions wait there. */
   readonly unanswered: Unanswered;
   /** When a result or a `ReplyError` last left the gate, on the clock of this node. */
   answeredMs: number | undefined;
-  /** From now on, the running call gets its answer only through the result. */
+  /** Returns the means to answer the running call. The handler's return value then no longer answers it. */
   takeCaller(): Deferred;
 }
 
@@ -54,6 +60,7 @@ export function copyOfError(error: ReplyError): ReplyError {
   }
 }
 
+/** Whether a child was refused because it would queue behind a run that waits for it, which is a deadlock. */
 const isOfAncestor = (error: unknown): boolean =>
   error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR;
 
@@ -61,9 +68,11 @@ export class Call implements MethodCall {
   readonly kind = 'call';
   /** The name of the method, for warnings. */
   method = '';
+  /** What `task.run()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
+  /** The idempotency key. It makes the receipts, and has the method's outcome from before any middleware. */
   readonly #keyed: Keyed | undefined;
   /**
    * Whether the call has an idempotency key. Without an answer from this process, it goes to the next one.
@@ -86,6 +95,7 @@ export class Call implements MethodCall {
     this.#keyed = keyed;
   }
 
+  /** Makes the receipt for a commit point before the answer, which says only that the call has begun. */
   get begun(): Handler['begun'] {
     return (hasChanged) => {
       this.#hasCommitted ||= hasChanged || this.#owner.parts.gate.held > 0;
@@ -93,6 +103,7 @@ export class Call implements MethodCall {
     };
   }
 
+  /** Whether anybody gets the answer. */
   get isAwaited(): boolean {
     return this.#caller !== undefined && this.#sender !== 'outbox';
   }
@@ -103,6 +114,10 @@ export class Call implements MethodCall {
     return durable && (durable.parent === undefined ? 'outbox' : 'parent');
   }
 
+  /**
+   * For `task.run()`. Returns the record of who waits for the run, and the value that the method must return.
+   * @param id - names a caller that has no idempotency key
+   */
   startsRun(task: string, id: string): readonly [StoredCaller | undefined, StartedRun] {
     if (this.#run?.isUndone === false)
       throw new TypeError(
@@ -116,6 +131,7 @@ export class Call implements MethodCall {
     return [caller, this.#run];
   }
 
+  /** Returns the answer if it may leave at once. Otherwise the gate sends it later. */
   returned(result: unknown): unknown {
     const [keyed, { transaction, gate }] = [this.#keyed, this.#owner.parts];
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
@@ -142,7 +158,7 @@ export class Call implements MethodCall {
     return undefined;
   }
 
-  /** For a method whose stream resumes by another call of it. */
+  /** For a method whose stream resumes by another call of that method, which would repeat its changes. */
   #warnOfChanges(): void {
     const { life, transaction, tasks } = this.#owner.parts;
     if (tasks?.warnOfResumingStart() || !(this.#hasCommitted || transaction.hasChanges())) return;
@@ -154,16 +170,18 @@ export class Call implements MethodCall {
     });
   }
 
+  /** Senders that wait read this time, to tell a busy key from a hung one. */
   #noteProgress(): void {
     this.#owner.answeredMs = this.#owner.parts.life.process.system.clock.nowMs();
   }
 
-  /** From now on, the answer waits only for the storage. */
+  /** For the metrics: from now on, the answer waits only for the storage. */
   #reachesGate(): void {
     if (this.#caller instanceof PendingCall)
       this.#caller.timing?.enter('storage', this.#owner.parts.life.process.system.clock.nowMs());
   }
 
+  /** A method must return exactly the run that it has started. Only a repetition's run has no `task`. */
   #checkRun(result: unknown): void {
     const run = this.#run?.isUndone === false ? this.#run : undefined;
     if (run !== undefined && (result !== run || this.#ofUser !== undefined))
@@ -180,18 +198,22 @@ export class Call implements MethodCall {
   #commitRun({ callId }: StartedRun): unknown {
     const { transaction, callers } = this.#owner.parts;
     transaction.commit();
+    // A parent gets the outcome later, through the outbox. A client reads it from a stream.
     if (this.#sender === 'parent') return STARTED;
     return callId && callers.follow(callId);
   }
 
+  /** Called after the undo. A `ReplyError` is a deliberate answer, and any other error is a failure. */
   thrown(error: unknown): undefined {
     const [keyed, { parts }] = [this.#keyed, this.#owner];
     const isAnswer = error instanceof ReplyError;
     // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
     // never tried again after a refusal, and a late duplicate of it must start no run.
     const isKept = isAnswer && (error !== this.busyError || this.#sender !== undefined);
+    // Only an error of the method itself is stored, not one of middleware. The undo has left no change.
+    const hasChanged = false;
     if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
-      this.#record(keyed.outcome, false);
+      this.#record(keyed.outcome, hasChanged);
     if (this.#ofUser !== undefined && keyed !== undefined) {
       // The code that has the deferred reply may still answer, but the changes are undone.
       keyed.isAnswered = true;
@@ -200,15 +222,18 @@ export class Call implements MethodCall {
     if (isAnswer && this.#sender === 'parent') this.#cancelCommittedRun();
     this.#reachesGate();
     parts.gate.pass(this.#output({ error }));
+    // A `ReplyError` is logged only if no caller gets it.
     if (!isAnswer || this.#deferred!.from === undefined) this.#report(error);
     return undefined;
   }
 
-  /** Cancels a child that `self.save()` has committed before the method threw. No parent will wait for it. */
+  /** Cancels a child that `self.save()` has committed before the method threw. The parent gets the error. */
   #cancelCommittedRun(): void {
     const [callId, { parts }] = [this.#run?.callId, this.#owner];
     if (callId === undefined || this.#run!.isUndone || parts.gate.phase === 'failed') return;
-    parts.callers.find(callId)?.owner.cancelRunOf(callId, true);
+    // If the error is lost, the parent repeats its call, finds this run, and waits for its outcome.
+    const isAwaited = true;
+    parts.callers.find(callId)?.owner.cancelRunOf(callId, isAwaited);
     parts.transaction.commit();
   }
 
@@ -236,6 +261,7 @@ export class Call implements MethodCall {
     this.#deferred ??= this.#owner.takeCaller();
     const { reply, fail } = this.#deferred;
     const drop = (reason: unknown): void => {
+      // An undo gives no reason, and the call goes on waiting.
       if (reason !== undefined && !this.#isRepeatable) fail(reason);
     };
     if ('value' in outcome) {

@@ -1,6 +1,7 @@
 /**
  * Runs a command of `beamish tasks` or the dashboard as a handler of its key. The command names a task, or an
- * entry in the summary of the outbox. A command is no call, so no client can send one.
+ * entry such as `outbox:account/ada`, under which the tools list the outbox's failed messages to one
+ * receiver. A command is not a call, so no client can send one.
  */
 import { Tuple } from '../../term/tuple.ts';
 import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
@@ -11,6 +12,8 @@ import type { OwnParts } from './own-methods.ts';
 /**
  * Resolves when the command's change is durable. Resolves with undefined if the process has left for lack of
  * work before it saw the command, so that the caller can try the next process.
+ * Rejects if the process ends in any other way before that. The change may be stored then, or not.
+ * @param parts - the key. Unlike `outbox`, a read of `usedOutbox` does not create an outbox
  * @param id - the only run or send to change. System messages have the id '', and undefined means any
  */
 export function commandTask(
@@ -34,15 +37,19 @@ export function commandTask(
       const runBefore = runOfTask()?.run;
       const isApplied =
         parts.tasks?.command(name, command, id) || parts.usedOutbox?.command(name, command, id) || false;
+      // The run or send that the operator saw is gone, or is no longer the current one.
       const isLate = !isApplied && id !== undefined && id !== current()?.run;
       const answer = (): void => {
         stopListening();
         const status = current()?.status ?? 'idle';
+        // The command has ended the run, and `status` is that of a later one.
         const isNextRun = status !== 'idle' && runOfTask()?.run !== runBefore;
         resolve({ isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) });
       };
+      // The gate calls `answer` when this handler's changes are durable.
       parts.gate.hold({ send: answer });
     };
+    // `Due` is a message that runs a function in its turn in the mailbox.
     process.post(new Due(() => parts.handlers.run(handle)));
   });
 }

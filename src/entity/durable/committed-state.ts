@@ -1,9 +1,29 @@
 /**
- * One key with `state` in one process: the `KeyState` that the key's process drives.
+ * One key with `state` in one process: the `KeyState` that the key's process drives. A *key* is one instance
+ * of an entity, and its *setup* is the user's function that returns the methods. This class builds the parts
+ * of the key, and connects them with the process (`life`), its host (`owner`) and the storage (`#writer`).
  *
- * `load` reads the storage, and `begin` runs the setup. Most keys have only a state, so each other part is
- * made when the stored value or the code first needs it. At each write, `take` collects the value of the last
- * commit point from all parts. `stop` lets the parts finish, and `ended` closes them.
+ * - A *handler* is one run of a method, an alarm or the setup. Its end is a *commit point*, at which
+ *   `transaction` takes the changes of all parts together. One write may carry several commit points.
+ * - The *gate* holds answers and messages back until the commit points before them are durable. After a
+ *   failure of the storage its phase is `failed` for good, and the process leaves.
+ * - A *part* is stored beside the state: alarms, feeds (logs of events), rows (of tables), kept lists (the
+ *   entries of the outbox and of task queues), tasks and the outbox. The last two are *working parts*, which
+ *   also act between handlers. Most keys have only a state, so a part is made when it is first needed.
+ * - A *receipt* is the stored outcome of a call with an idempotency key.
+ * - An *envelope* is the stored value. Its `lists` have the receipts and the parts, apart from alarms. It is
+ *   *absent* if the key does not exist, but still has receipts or an outbox.
+ * - The *token* fences writes: the storage refuses this process once another one has opened the key.
+ *
+ * | Section | What it does |
+ * |---|---|
+ * | The parts | makes each part at its first use |
+ * | The start | `load` reads the storage, and `begin` runs the setup |
+ * | Messages, For `self` | pass messages, alarms and the uses of `self` on to the parts |
+ * | Commit points | asks for writes |
+ * | For `Rows`, For the `Writer` | `take` builds the envelope of each write, and a failure restarts the process |
+ * | For the host | says whether the key has work, and when it next needs a process |
+ * | The end | `stop` lets the parts finish, and `ended` closes them |
  *
  * A process can also run *without its setup*, for a key that does not exist. Such a process only delivers the
  * outbox of a removed key, or answers Beamish's own messages, and then leaves.
@@ -87,18 +107,23 @@ export class CommittedState
   readonly life: Life;
   readonly owner: StateOwner;
   readonly alarms: KeyAlarms;
+  /** The crash counts of the key's steps and alarms, which detect crash loops. */
   readonly deaths: KeyDeaths;
   readonly gate: Gate;
   readonly transaction: Transaction;
   readonly alarmChanges: AlarmChanges;
   readonly handlers: Handlers;
+  /** Decides what a use of `self` does, by whether a handler or other code makes it. */
   readonly access: Access;
   actor: StateActor | undefined;
   /** Undefined unless the code or the storage has a task. */
   tasks: Tasks | undefined;
+  /** The readers of `self.latest()`. */
   views: Views | undefined;
+  /** A limiter sets these two: to keep its process from being idle, and to set its alarm anew. */
   staysWhile: (() => boolean) | undefined;
   onClockJump: (() => void) | undefined;
+  /** Set if `load` has failed. The waiting calls with idempotency keys then go to the next process. */
   repeatsCalls = false;
   readonly #writer: Writer;
   #feeds: Feeds | undefined;
@@ -144,6 +169,8 @@ export class CommittedState
     return this.life.process.system.clock.wallMs();
   }
 
+  // ---- The parts ----
+
   get receipts(): Receipts {
     this.#receipts ??= new Receipts([], 0, this.#writer.findReceipt);
     return this.#receipts;
@@ -165,11 +192,13 @@ export class CommittedState
     return this.#kept;
   }
 
+  /** Those who wait for the outcomes of the tasks' runs. */
   get callers(): Callers {
     this.usedCallers ??= new Callers(this);
     return this.usedCallers;
   }
 
+  /** The first read declares a newer storage format. The entity's keys then avoid hosts that lack it. */
   get outbox(): Outbox {
     if (this.usedOutbox === undefined) {
       this.owner.usesFormat(COMPOSED_FORMAT);
@@ -211,6 +240,11 @@ export class CommittedState
 
   // ---- The start ----
 
+  /**
+   * Reads the key. Returns false if it does not exist and has no work, so that `begin` must not run.
+   * @param states - what earlier processes have handed over. `ONLY_IF_STORED` stands for a key that may have
+   *   been removed, and that this start must not create
+   */
   async load(states: readonly Envelope[]): Promise<boolean> {
     try {
       return await this.#load(states);
@@ -256,6 +290,7 @@ export class CommittedState
     this.#hasSetup = false;
     if (isAsked || this.usedOutbox !== undefined) return true;
     this.alarms.forgetFailures();
+    // The absent envelope was kept only for its receipts, and the last one has expired.
     if (isAbsent && receiptsUntilMs <= this.nowMs) await this.#writer.remove();
     return false;
   }
@@ -275,6 +310,7 @@ export class CommittedState
     const loaded = this.#loaded;
     this.#loaded = undefined;
     const isOld = loaded !== undefined && loaded.version !== (options.version ?? 1);
+    // `Upgrading` watches the user's `upgrade`, to warn of the fields that it loses.
     const upgrading = isOld && isPlain(loaded.state) ? new Upgrading(loaded.state as object) : undefined;
     const given = upgrading ? { ...loaded!, state: upgrading.argument } : loaded;
     const { state: saved, deleted } = upgraded(given, options, this.fullKey) ?? {};
@@ -299,12 +335,17 @@ export class CommittedState
 
   // ---- Messages ----
 
+  /** Returns a promise if the next message must wait: for a backlog of unwritten rows, or for the tasks. */
   takeTurns(): Promise<void> | undefined {
     if (this.#rows?.isBacklogged)
       return asStorageWait(this.life.process, this.gate.emptied()).then(() => this.tasks?.takeTurns());
     return this.tasks?.takeTurns();
   }
 
+  /**
+   * Whether a process without its setup must leave. It leaves for a message of the user, which the next
+   * process handles with the setup. It also leaves at a `WAKE`, an empty message, if no work is left.
+   */
   leavesFor(message: unknown): boolean {
     if (this.#hasSetup || isOwnCall(message)) return false;
     const { mailbox, extras } = this.life.process;
@@ -314,6 +355,7 @@ export class CommittedState
   handle(message: unknown): unknown {
     // Without its setup, the process leaves when it has nothing to do.
     if (!this.#hasSetup) this.life.process.post(WAKE);
+    // A `Due` is a function that the key has posted to itself, for example from a timer.
     if (message instanceof Due) return message.run();
     // A call from another node arrives as a tuple, from which `toCall` takes its idempotency key.
     const { process } = this.life;
@@ -328,6 +370,7 @@ export class CommittedState
     return commandTask(this, task, command, run);
   }
 
+  /** Runs the handler of an alarm, unless that is no longer due. If the handler throws, it is repeated. */
   ring(name: string): unknown {
     const { alarms, alarmChanges, transaction, gate } = this;
     if (!alarms.begin(name)) return undefined;
@@ -358,6 +401,7 @@ export class CommittedState
   }
 
   feed<T>(name: string, options: FeedOptions | undefined): Feed<T> {
+    // A stored state may have the result of `feed.state()`. In the setup, that moves into the feed.
     const takeOver = () =>
       takeFeed(this.transaction.value as Record<string, unknown>, name, this.life.definition.options.state!);
     return this.feeds.named(name, options, this.handlers.running?.kind === 'setup' ? takeOver : undefined);
@@ -380,6 +424,7 @@ export class CommittedState
 
   // ---- Commit points ----
 
+  /** Asks for a write of the last commit point, and of this receipt. Later outputs wait for that write. */
   write(receipt?: Receipt): void {
     if (receipt !== undefined) this.receipts.add(receipt);
     this.gate.addCommit();
@@ -399,6 +444,7 @@ export class CommittedState
     this.life.process.post(WAKE);
   }
 
+  /** Warns that a handler has taken back its own `self.remove()`. @param kept - names what stays */
   keptAnyway(site: Site, kept: readonly string[]): void {
     const some = kept.slice(0, MAX_NAMED).join(', ') + (kept.length > MAX_NAMED ? ' and more' : '');
     const what = `is not removed and keeps ${some}, because after self.remove() its handler has saved, set an alarm or started a task`;
@@ -407,6 +453,7 @@ export class CommittedState
     warn(this.life, { code: 'REMOVAL_TAKEN_BACK', what, site, cure });
   }
 
+  /** Stores a receipt alone. A removed key gets one only while other receipts keep it in the storage. */
   addReceipt(receipt: Receipt): void {
     if (!this.isRemoved || this.receipts.untilMs > this.nowMs) this.write(receipt);
   }
@@ -439,6 +486,7 @@ export class CommittedState
     if (this.#writer.findReceipt === undefined) this.#receiptsWeight = weightOf(stored?.lists?.receipts);
   }
 
+  /** Tells the host an estimate of the key's heap, by which it evicts keys. */
   weigh(): void {
     let parts = this.alarms.exist ? ALARMS_BYTES : 0;
     for (const { weight } of this.#working) parts += weight;
@@ -452,6 +500,7 @@ export class CommittedState
 
   // ---- For `Rows` ----
 
+  /** Whether the storage keeps rows outside of the envelope. */
   get keepsApart(): boolean {
     return this.#writer.keepsApart;
   }
@@ -461,6 +510,7 @@ export class CommittedState
       if (this.gate.phase !== 'failed')
         return await asHandlerWait(this.life.process, this.handlers.origin, this.#writer.readRows(range));
     } catch (error) {
+      // A restart would not repair a damaged row, so only this read fails.
       if (error instanceof DamagedError) throw error;
       if (this.gate.phase !== 'failed') this.#restart(error);
     }
@@ -536,6 +586,7 @@ export class CommittedState
     else if (stuckSends.size > 0) stuckSends.delete(this.key);
   }
 
+  /** Called when all is written. Frees memory, and lets a process without its setup check for its end. */
   rest(): void {
     if (!this.#hasSetup) this.life.process.post(WAKE);
     this.life.process.shrink();
@@ -561,10 +612,12 @@ export class CommittedState
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
   }
 
+  /** Called when another host may run the key now, so that nothing more may leave this process. */
   overtaken(error: FencedError): void {
     this.gate.fail(storageFailedReason(error));
   }
 
+  /** Returns the error for code that still waits for a write or a read when the process ends. */
   lostError(): BeamishError {
     if (!this.life.process.alive) return deadError(this.life.process);
     const { reason = NORMAL } = this.gate;
@@ -572,12 +625,13 @@ export class CommittedState
     return exitError(reason, this.fullKey, text);
   }
 
-  // ---- The end ----
+  // ---- For the host ----
 
   get keepsState(): boolean {
     return true;
   }
 
+  /** Whether the end of the process would interrupt work. The key is not idle then. */
   get isWorking(): boolean {
     const hasWork =
       !this.gate.isOpen ||
@@ -629,7 +683,9 @@ export class CommittedState
     return this.transaction.isRemoved;
   }
 
+  /** Called when another host may have run this key. Ends the process if its state may be out of date. */
   async check(): Promise<void> {
+    // A process with an `order` leaves anyway.
     if (this.life.order !== undefined || this.isRemoved) return;
     // Only a write shows whether the token is valid, and a key that was only read must not get one.
     if (!this.#exists) this.life.leave('merge');
@@ -637,12 +693,18 @@ export class CommittedState
     await this.gate.emptied();
   }
 
+  // ---- The end ----
+
+  /** Returns no envelope, because all that was committed is in the storage. */
   async finalState(): Promise<{ readonly envelope: undefined }> {
     await this.gate.emptied();
     return { envelope: undefined };
   }
 
-  /** The storage has all that anybody has seen, so the next process usually needs nothing else. */
+  /**
+   * Ends the work, and tells the host when the key next needs a process. Returns what that process gets in
+   * `load`: usually nothing, because the storage has all that anybody has seen.
+   */
   async stop(
     _: Envelope | undefined,
     onStop: () => Promise<void>,
@@ -664,8 +726,10 @@ export class CommittedState
     const isStuck = isWritten && this.#working.some((part) => part.isStuck);
     this.owner.alarms.set(this.life.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs, isStuck);
     if (!isWritten) await pauseBeforeRepeats(this.life);
+    // Both envelopes that this may hand over need the whole value, not only the last changes.
+    const isWhole = true;
     if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
-      return await this.#writer.open(true).catch((error: unknown) => {
+      return await this.#writer.open(isWhole).catch((error: unknown) => {
         const line = `${this.fullKey} moves to a host with another storage without its state, which cannot be read: ${messageOf(error)}`;
         return void this.life.process.system.logger.report('KEY_MOVED_WITHOUT_STATE', line, {
           key: this.fullKey,
@@ -673,8 +737,9 @@ export class CommittedState
       });
     if (!isWritten || !this.life.hasBegun) return undefined;
     if (this.isRemoved || !this.#hasSetup) return ONLY_IF_STORED;
+    // A *rival* is a second process that has run this key, for example during a network partition.
     const isMerge = mayHaveRival(why, this.owner) && this.#exists;
-    return isMerge ? { ...this.take(true)!, isStored: true } : undefined;
+    return isMerge ? { ...this.take(isWhole)!, isStored: true } : undefined;
   }
 
   /** Called when the process has ended. */

@@ -1,6 +1,10 @@
 /**
  * The `self` that an entity with `state` really gets: all that it sends passes the output gate.
  *
+ * The end of a handler is a *commit point*, whose changes are stored together. If the handler throws, they
+ * are *undone*. The *output gate* holds an output back until the commit points before it are durable, so that
+ * nobody sees a change that may still be lost.
+ *
  * Each member checks and copies its arguments at once, because the state may change before the message
  * leaves. A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call
  * (`#call`) waits only for earlier commit points. `spec/entity/state/members.spec.ts` lists the members that
@@ -42,7 +46,10 @@ export class GatedSelf extends StateSelf {
     });
   }
 
-  /** Throws now what the message would throw when it leaves. */
+  /**
+   * Throws now what the message would throw when it leaves: if this process has ended, or if the content for
+   * a receiver that is not a local process cannot be encoded. Without `to`, the content is not checked.
+   */
   #check(to: AnyDestination | Ref | undefined, content: unknown): void {
     const { alive, system } = this.#process;
     if (!alive) throw deadError(this.#process);
@@ -51,6 +58,7 @@ export class GatedSelf extends StateSelf {
     if (target !== undefined && !(target instanceof Process)) codec.encode(content);
   }
 
+  /** Hands `send` to the gate. Its error can only be logged, because the sending code has gone on by then. */
   #message(to: unknown, send: () => unknown): true {
     const scope = currentScope();
     const { system, label } = this.#process;
@@ -76,21 +84,23 @@ export class GatedSelf extends StateSelf {
     const scope = currentScope();
     const answer = new Promise<unknown>((resolve, reject) => {
       const failed = (error: unknown): void => {
+        // The end of the process must cause no unhandled rejection in code that has not awaited the call yet.
         if (gate.phase === 'failed') queueMicrotask(() => void answer.catch(() => {}));
         reject(error);
       };
+      // The metrics count the running handler's wait at the gate as time of the storage.
       const delaysHandler = !gate.isOpen && this.#entity.handlers.origin?.isCurrent;
-      const passed = !delaysHandler ? undefined : this.#process.system.meter?.awaitsStorage(this.#process);
+      const endWait = !delaysHandler ? undefined : this.#process.system.meter?.awaitsStorage(this.#process);
       gate.pass({
         send: () => {
-          passed?.();
+          endWait?.();
           void scope
             .run(begin)
             .then((value) => copyOf(value))
             .then(resolve, failed);
         },
         drop: () => {
-          passed?.();
+          endWait?.();
           failed(this.#entity.lostError());
         },
       });
@@ -135,6 +145,7 @@ export class GatedSelf extends StateSelf {
   }
 
   override exit(...args: [unknown] | [unknown, unknown]): never {
+    // `exit(reason)` ends this process, whose `terminate` waits at the gate. `exit(pid, reason)` is a signal.
     if (args.length === 1) return super.exit(args[0]);
     const [pid, reason] = [this.#process.system.genuine(args[0] as never), copyOf(args[1])];
     this.#check(undefined, reason);

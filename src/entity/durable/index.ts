@@ -2,6 +2,10 @@
  * Puts one key with the option `state` together: the commit points of `../state/`, the outbox, limiters and
  * tasks. The key's process (`../host/key-process.ts`) is the only caller.
  *
+ * A *key* is one instance of an entity. It runs one *handler* at a time, such as a method or an alarm. The
+ * end of a handler is a *commit point*, whose changes are stored together. The *output gate* holds answers
+ * and messages back until the changes before them are durable.
+ *
  * - `committed-state.ts` builds the parts from the stored value, says what each write has, and ends the parts
  *   with the process.
  * - `state-actor.ts` finds the method for a message, and runs it as a handler. `call.ts` commits that

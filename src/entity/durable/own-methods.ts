@@ -1,7 +1,7 @@
 /**
  * Beamish's own messages between keys with `state`: the handlers that each such key has, and what its outbox
- * must know to send them. The handlers run like any other. But `aroundCall` does not see them, and a key that
- * does not exist answers them without its setup.
+ * must know to send them. The handlers run like any other. But the middleware `aroundCall` does not see them,
+ * and a key that does not exist answers them without running the user's setup, which could create it.
  */
 import type { Method } from '../../actor/behaviour.ts';
 import { AWAIT_RUN, methodOf, PendingCall } from '../../process/index.ts';
@@ -12,16 +12,26 @@ import { onGranted } from '../tasks/grants.ts';
 import type { Tasks } from '../tasks/index.ts';
 import type { TaskParts } from '../tasks/owner.ts';
 
+/** The key on which these handlers work. */
 export interface OwnParts extends TaskParts {
   /** Undefined unless the code or the storage has a task. */
   readonly tasks: Tasks | undefined;
 }
 
+/** The outbox's rules for these messages, by the name of the method. */
 export const SYSTEM_MESSAGES: SystemMessages = new Map(
   Object.entries({ ...CHILD_MESSAGES, ...LIMITER_MESSAGES }),
 );
 
-/** The methods of a limiter are not here, because they need the limiter's setup. */
+/**
+ * The handlers, by the name of the method:
+ *
+ * - `AWAIT_RUN`: a client waits for the outcome of a task's run.
+ * - `GRANTED`: a limiter gives a step its permit.
+ * - `CHILD_METHODS`: the messages between a run and a run in another key that it has called, its *child*.
+ *
+ * The methods of a limiter are not here, because they need the limiter's setup.
+ */
 const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) => unknown>> = {
   [AWAIT_RUN]: ({ callers }, callId: string) => callers.follow(String(callId)),
   [GRANTED]: onGranted,

@@ -1,10 +1,12 @@
 /**
  * The actor of an entity with `state`. The base class finds the method for a message, and calls `invoke`,
- * which runs the method as a handler (`call.ts`).
+ * which runs the method as a *handler* (`call.ts`): its changes commit when it returns, and are undone if it
+ * throws. Its answer waits at the output *gate* until those changes are durable.
  *
  * A call with an idempotency key first looks for its *receipt*: the stored outcome of an earlier call with
  * that key. If there is one, a function that repeats the outcome takes the place of the method. Either
- * function runs inside of `aroundCall`, so middleware checks each repetition too.
+ * function runs inside of the middleware `aroundCall`, which thus checks each repetition too. A call that has
+ * started a *run* of a task gets its receipt only when that run ends.
  */
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
@@ -53,6 +55,7 @@ export interface ActorParts extends CallParts, SelfParts {
 
 export class StateActor extends ActorBehaviour implements CallOwner {
   readonly parts: ActorParts;
+  /** When a call was last answered, on the clock of this node. */
   answeredMs: number | undefined;
   #self: GatedSelf | undefined;
   #unanswered: Unanswered | undefined;
@@ -60,11 +63,13 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   /** @param hasSetup - false for a key that does not exist, and only does work of Beamish */
   constructor(parts: ActorParts, hasSetup: boolean) {
     const { process, definition, key } = parts.life;
+    // `Call` handles the errors of handlers. An error that still reaches the base class ends the process.
+    const onThrow = 'exit';
     super(
       process,
       hasSetup ? (definition.program as unknown as Setup) : () => {},
       definition.isSingleton ? [] : [key],
-      'exit',
+      onThrow,
     );
     this.parts = parts;
   }
@@ -88,11 +93,13 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     });
   }
 
+  /** The calls with idempotency keys whose replies are deferred. Their repetitions wait there. */
   get unanswered(): Unanswered {
     this.#unanswered ??= new Unanswered(this.#process);
     return this.#unanswered;
   }
 
+  /** Lets a sender that waits tell a busy key from a hung one. */
   get progress(): Progress {
     const sinceAnswerMs =
       this.answeredMs === undefined ? undefined : this.#process.system.clock.nowMs() - this.answeredMs;
@@ -112,6 +119,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     context?: CallContext,
   ): unknown {
     const { caller } = this;
+    // Beamish's own methods pass no middleware, and tolerate duplicates without a receipt.
     if (name.startsWith(OWN_METHOD))
       return this.parts.handlers.run(() => method(...copyArgs(args)), new Call(this, caller));
     const run = (call: Call, inner: Method): unknown => {
@@ -122,13 +130,16 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       const call = new Call(this, caller);
       return run(call, this.#process.system.aroundCall === undefined ? method : this.#observed(method, call));
     }
-    return this.#withReceipt(caller, (receipt) => run(...this.#once(caller, receipt, method, name, args)));
+    return this.#withReceipt(caller, (receipt) =>
+      run(...this.#prepareKeyed(caller, receipt, method, name, args)),
+    );
   }
 
   protected override run<M>(handler: (message: M) => unknown, message: M): unknown {
     return this.parts.handlers.run(() => handler(copyOf(message)), new Call(this));
   }
 
+  /** Keeps the base class from answering the running call. Only the returned object can answer it then. */
   takeCaller(): Deferred {
     return super.deferReply();
   }
@@ -188,7 +199,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   /**
    * Returns the handler for a call with an idempotency key, and the function to run in place of its method.
    */
-  #once(
+  #prepareKeyed(
     caller: PendingCall,
     receipt: Receipt | undefined,
     method: Method,
@@ -196,13 +207,16 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     args: readonly unknown[],
   ): [Call, Method] {
     const [once, { life, nowMs }] = [caller.once!, this.parts];
+    const isRepeatable = true;
     try {
+      // The hash detects the reuse of a key for another call. A key that `retry` has made is never reused.
       const hash = once.isExplicit ? hashOfCall(name, args) : '';
       if (receipt !== undefined && receipt.untilMs > nowMs)
-        return [new Call(this, caller, true), () => this.#repeat(caller, receipt, hash)];
+        return [new Call(this, caller, isRepeatable), () => this.#repeat(caller, receipt, hash)];
       const keyed = new Keyed(once, hash, life.process.system.clock, life.definition.options.idempotencyTtl);
+      // An earlier attempt may have committed, and its receipt may have expired since.
       if (keyed.mayBeForgotten)
-        return [new Call(this, caller, true), () => this.#refuse(IDEMPOTENCY_FORGOTTEN)];
+        return [new Call(this, caller, isRepeatable), () => this.#refuse(IDEMPOTENCY_FORGOTTEN)];
       // No record says which `idempotencyTtl` held at an earlier attempt. It may have been the default.
       if (keyed.isOlderThan(DAY_MS))
         warn(life, {
@@ -210,13 +224,14 @@ export class StateActor extends ActorBehaviour implements CallOwner {
           what: `runs ${name}() for a send or call that was first tried over a day ago`,
           cure: 'If you have raised idempotencyTtl since then, check whether it commits twice',
         });
-      const call = new Call(this, caller, true, keyed);
+      const call = new Call(this, caller, isRepeatable, keyed);
       return [call, this.#observed(method, call, keyed)];
     } catch (error) {
+      // For example, the arguments cannot be encoded for the hash. The call fails as if its method threw.
       const fail = (): never => {
         throw error;
       };
-      return [new Call(this, caller, true), fail];
+      return [new Call(this, caller, isRepeatable), fail];
     }
   }
 
@@ -224,6 +239,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     this.#call.deferAnyway().fail(reason);
   }
 
+  /** Answers a repetition from its receipt. `begun` means that the call has committed without an answer. */
   #repeat(caller: PendingCall, { id, call, outcome, value }: Receipt, hash: string): unknown {
     // A key that is used for other arguments is refused. But no other call can have the key of a send or a
     // `call()`, whose arguments a deploy may have changed.
@@ -258,7 +274,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     return function (this: unknown, ...args) {
       const apply = (): unknown => Reflect.apply(method, this, args);
       const isRunning = handlers.running === call;
-      // Middleware may try again, and may call the method from a queue, which loses the handler's origin.
+      // Middleware may try again after a failure. It may also call the method from a queue, which loses the
+      // *origin*: the async context that marks code as this handler's.
       if (isRunning) handlers.origin!.hasFailed = false;
       try {
         const result = isRunning ? handlers.inside(apply) : apply();
@@ -284,6 +301,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
           return controller.signal.aborted ? undefined : replyReason(copyOfError(error));
         const [kind] =
           error instanceof ExitError && error.reason instanceof Tuple ? error.reason.elements : [];
+        // The reader waits for a run that is stuck, or whose result has expired. The stream is not at fault.
         if (kind === STUCK || kind === FORGOTTEN) return reasonOf(error);
         // The reader learns of the failed write when the process ends.
         if (gate.phase === 'failed') return undefined;
@@ -298,7 +316,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
 
   // ---- The end ----
 
-  /** An exit signal must wait at the gate, too. */
+  /** Always true, because the exit signals of this process must wait at the gate too, in `terminate`. */
   override get hasTerminate(): boolean {
     return true;
   }
@@ -310,7 +328,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       handlers.interrupt();
       await (handlers.phase === 'closed' ? onStop() : handlers.run(onStop, handlers.plain('onStop')));
     } finally {
-      // The given reason may show a change that is lost.
+      // If the last write has failed, the given reason may show a change that is lost. So it is replaced.
       if (!(await gate.emptied()) && this.#process.exit !== undefined)
         this.#process.system.end(this.#process, tuple(SHUTDOWN, 'fenced'), undefined);
     }

@@ -1,4 +1,10 @@
-/** The public members that `self` has in an entity with `state`. Each checks its arguments, and passes on. */
+/**
+ * The public members that `self` has in an entity with `state`. Each checks its arguments, and passes them on
+ * to the key (`SelfParts`). The manual is generated from their docstrings.
+ *
+ * A *handler* is one run of a method, an alarm or the setup. Its end is a *commit point*, whose changes are
+ * stored together. The key's `access` decides what a use of `self` does in code that is not a handler.
+ */
 import { types } from 'node:util';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkFunction, isPlain, show, wrongOption } from '../../checks.ts';
@@ -16,6 +22,7 @@ import {
 import type { Table } from '../state/table.ts';
 import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from '../tasks/interface.ts';
 
+/** One key in one process. `committed-state.ts` implements this. */
 export interface SelfParts extends LimiterParts, SelfOwner {
   readonly views: LimiterParts['views'];
   latest(select: (state: never) => unknown): AsyncIterableIterator<unknown>;
@@ -47,6 +54,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * A change without `commit()` is logged with its line, and fails a simulation.
    */
   get state(): State {
+    // While the `select` of `latest()` runs, it sees the snapshot that it selects from.
     return (this.#entity.views?.selecting ?? this.#entity.access.state()) as State;
   }
 

@@ -2,10 +2,17 @@
  * The entity that `limiter()` defines: one key's queue of waiting steps, and its permits. `index.ts` has the
  * story.
  *
- * Three tables are stored: `queue` has the waiters in order, `places` finds a waiter by its permit id, and
- * `permits` has each permit that is held or still counts against the rate. The maps in memory are rebuilt
- * from `permits` at each start. Each method is a handler, and most end with `advance`, which grants what the
- * limits allow and sets the alarm.
+ * A step of a task, the *holder*, asks for a *permit* to run one attempt, and is a *waiter* until the grant.
+ * The permit is then *held* until the holder releases it, or has not renewed it for `RETURNS_MS`. At most
+ * `concurrency` permits are held. A rate allows `count` starts in `per` milliseconds: a permit *counts*
+ * against the rate from its grant until `per` after this limiter has heard that its attempt has *begun*.
+ *
+ * Three tables are stored: `queue` has the waiters by their *place*, a rising number, `places` finds a waiter
+ * by its permit id, and `permits` has each permit that is held or still counts. The maps in memory are
+ * rebuilt from `permits` at each start. Each method is a handler, and must not throw, because an undo would
+ * not restore those maps. Most end with `advance`, which grants what the limits allow and sets the alarm.
+ *
+ * `#nowMs()` is the wall clock, for all that is stored. `#clock.nowMs()` is monotonic, for renewals.
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Logger } from '../../platform/logger.ts';
@@ -20,7 +27,10 @@ export interface Limits {
   readonly rate: { readonly count: number; readonly per: number } | undefined;
 }
 
-/** `next` numbers the waiters. `movedMs` is the time of the last grant, or when the queue began to fill. */
+/**
+ * `next` is the next place, and `waiting` the length of the queue. `movedMs` is the time of the last grant,
+ * or when the queue began to fill. It is 0 until the first request.
+ */
 export const LIMITER_STATE = { next: 0, waiting: 0, movedMs: 0 };
 
 /** The method of `self` that makes a key a limiter. `limiter()` may be of another copy of this package. */
@@ -62,9 +72,14 @@ type StoredPermit = Holder | number;
 /** At most this many waiters, from the front of the queue, are in memory. */
 const FRONT = 256;
 const GRANTS_PER_COMMIT = 1_000;
+/** The log warns if waiters have seen no grant for this long. Its text says "ten minutes". */
 const STANDSTILL_MS = 600_000;
-/** A limiter with waiters wakes this often, so that its host counts them, also after a failover. */
+/**
+ * A limiter with waiters wakes this often, so that the metrics count them, even after a failover. An unused
+ * key also stays for this long before it is removed.
+ */
 const AWAKE_MS = 60_000;
+/** How many holders the warning of a standstill names. */
 const NAMED_HOLDERS = 5;
 
 const firstOf = <T>(map: Map<string, T>): T | undefined => map.values().next().value;
@@ -82,7 +97,7 @@ class Limiter {
   readonly #clock: Clock;
   readonly #nowMs: () => number;
   readonly #queue: Table<Waiter, number>;
-  /** The key of each waiter in `#queue`. This table and the next three collections are by permit id. */
+  /** The place of each waiter in `#queue`. This table and the next three collections are by permit id. */
   readonly #places: Table<number>;
   readonly #permits: Table<StoredPermit>;
   /** The permits that are out, the least recently renewed first. `heardMs` is on the clock of this node. */
@@ -91,6 +106,7 @@ class Limiter {
   readonly #counting = new Map<string, number>();
   /** How many held permits are not known to have begun. These count against the rate too. */
   #unbegun = 0;
+  /** A cache of the first rows of `#queue`, without gaps. `advance` fills it when it is empty. */
   #front: { readonly key: number; readonly value: Waiter }[] = [];
   /** A copy of `self.state.waiting`, for the metrics, which run outside of handlers. */
   #waiting = 0;
@@ -136,6 +152,7 @@ class Limiter {
    */
   async ask(holder: Holder, isRepeat: boolean, mayBeDuplicate: boolean): Promise<void> {
     const [{ state }, permitId] = [this.#self, permitIdOf(holder)];
+    // The request is granted already, or is in the queue.
     if (this.#held.has(permitId)) return;
     if ((isRepeat || mayBeDuplicate) && (await this.#places.get(permitId)) !== undefined) return;
     if (isRepeat) this.#logUnknown(holder);
@@ -145,11 +162,13 @@ class Limiter {
       this.#grant(holder, state.next++);
       return this.#setAlarm();
     }
-    // The key may have been removed since it gave the holder that place, and have given it to another one.
+    // A step that could not use its grant gets its old place back. But this key may have been removed since
+    // then, and have numbered its places anew.
     const { place = state.next } = holder;
-    const returns = place < state.next && (await this.#queue.get(place)) === undefined;
-    const row = { key: returns ? place : state.next++, value: { holder, sinceMs: this.#nowMs() } };
-    if (returns) this.#front = [];
+    const getsOldPlace = place < state.next && (await this.#queue.get(place)) === undefined;
+    const row = { key: getsOldPlace ? place : state.next++, value: { holder, sinceMs: this.#nowMs() } };
+    // An old place may lie inside the cache. A new one may be appended only if the cache is the whole queue.
+    if (getsOldPlace) this.#front = [];
     else if (this.#front.length === state.waiting && state.waiting < FRONT) this.#front.push(row);
     state.waiting += 1;
     this.#queue.set(row.key, row.value);
@@ -161,6 +180,7 @@ class Limiter {
   renew(permitId: string, hasBegun: boolean): boolean {
     const held = this.#held.get(permitId);
     if (held === undefined) return false;
+    // Moves the permit to the end of the map.
     this.#held.delete(permitId);
     this.#held.set(permitId, Object.assign(held, { heardMs: this.#clock.nowMs() }));
     if (!hasBegun || held.hasBegun) return true;
@@ -179,11 +199,13 @@ class Limiter {
     await this.advance();
   }
 
+  /** Handles the alarm. Removes the key if it has nothing to remember. */
   async rang(): Promise<void> {
     this.#alarmMs = Number.POSITIVE_INFINITY;
     this.#expire();
     const { waiting, movedMs } = this.#self.state;
     const isUnused = waiting + this.#held.size + this.#counting.size === 0;
+    // The wall clock may have been set back.
     if (isUnused && Math.abs(this.#nowMs() - movedMs) >= AWAKE_MS) void this.#self.remove();
     else await this.advance();
   }
@@ -225,6 +247,7 @@ class Limiter {
     if (this.#limits.rate !== undefined) this.#counting.set(permitId, this.#nowMs());
   }
 
+  /** @param mayHaveBegun - whether the attempt may have run. If so, the permit goes on counting */
   #takeBack(permitId: string, mayHaveBegun: boolean): void {
     const held = this.#held.get(permitId)!;
     if (!held.hasBegun && mayHaveBegun) this.#begun(permitId);
@@ -240,6 +263,7 @@ class Limiter {
     const nowMs = this.#nowMs();
     for (const [permitId, { heardMs }] of this.#held) {
       if (heardMs + RETURNS_MS > this.#clock.nowMs()) break;
+      // The holder may have begun its attempt before it fell silent.
       this.#takeBack(permitId, true);
     }
     for (const [permitId, sinceMs] of this.#counting) {
@@ -297,14 +321,15 @@ class Limiter {
     return this.#nowMs() + Math.max(AWAKE_MS, this.#counting.size > 0 ? this.#countsForMs : 0);
   }
 
+  /** Now, if `advance` has more to grant. Otherwise the next expiry, room in the rate, or regular wake. */
   #nextChangeMs(hasWaiters: boolean): number {
     const leftMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS - this.#clock.nowMs();
-    const returnsMs = this.#nowMs() + Math.ceil(leftMs);
-    const countsMs =
+    const expiresMs = this.#nowMs() + Math.ceil(leftMs);
+    const rateHasRoomMs =
       hasWaiters && this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
     return hasWaiters && this.#hasRoom
       ? this.#nowMs()
-      : Math.min(returnsMs, countsMs, this.#nowMs() + AWAKE_MS);
+      : Math.min(expiresMs, rateHasRoomMs, this.#nowMs() + AWAKE_MS);
   }
 
   #logUnknown(holder: Holder): void {

@@ -1,10 +1,15 @@
 /**
  * The holder's side of a limiter: one permit, from its grant until the function of its attempt has ended.
- * A permit uses only the node, not the key, because that function may outlast the process of its key.
+ * A permit lets a step of a task make one attempt. It is a lease: the limiter takes it back unless a timer
+ * here renews it. A permit uses only the node, not the step's key, because that function may outlast the
+ * process of its key.
  *
- * The step calls `stored` when the storage knows of the grant, `whenHeld` and `during` for its attempt, and
- * `abandon` when it no longer wants the permit. Meanwhile a timer renews the permit. If the limiter takes the
- * permit back or stays silent, the permit is *lost*, in any phase, and the attempt is aborted.
+ * The step calls `stored` when the storage knows that it has taken the grant, `whenHeld` and `during` for its
+ * attempt, and `abandon` when it no longer wants the permit. If the limiter takes the permit back or stays
+ * silent before the release, the permit is *lost*, and the attempt is aborted.
+ *
+ * A permit is never released before `stored`. If that write fails, the key's next process may get the same
+ * grant again, and would run with a permit that the limiter has given to another step.
  */
 import { inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
@@ -12,9 +17,11 @@ import { addressOf, type Caller, type ProcessSystem } from '../../process/index.
 import { callerOn } from '../outbox/delivery.ts';
 import { type Grant, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
 
-/** The holder gives up after this long without a renewal, well before `RETURNS_MS`. */
+/** The holder gives up after this long without a renewal, well before the limiter does (`RETURNS_MS`). */
 const LOST_MS = 20_000;
+/** The pauses between renewals, and between the attempts to release. */
 const RENEW_MS = 2_500;
+const RELEASE_RETRY_MS = 250;
 /** A grant that is older than this, or comes from the future, is renewed before its attempt begins. */
 const FRESH_MS = 2_000;
 
@@ -32,15 +39,16 @@ export class Permit {
   readonly #id: string;
   readonly #grant: Grant;
   readonly #onLost: (reason: Error) => void;
-  /** `running`: the function of the attempt has begun, and has not ended. */
+  /** `granted`: the function of the attempt has not begun. `released`: the release is sent. */
   #phase: 'granted' | 'running' | 'released' = 'granted';
   #isLost = false;
-  /** Until the storage knows that this process has used the grant, the next process may use it too. */
+  /** Whether `stored` was called. */
   #isStored = false;
   #isAbandoned = false;
   /** Whether the limiter is known to have held the permit at `#sinceMs`, on the clock of this node. */
   #isConfirmed: boolean;
   #sinceMs: number;
+  /** The `begin` of `whenHeld`, while it waits for the answer to a renewal. */
   #onConfirmed: (() => void) | undefined;
   #timer: TimerHandle;
 
@@ -64,6 +72,7 @@ export class Permit {
     this.#renewLater();
   }
 
+  /** The time until the permit counts as lost. */
   get #leftMs(): number {
     return this.#sinceMs + LOST_MS - this.#system.clock.nowMs();
   }
@@ -76,7 +85,7 @@ export class Permit {
     else this.#onConfirmed = begin;
   }
 
-  /** Runs the function of the attempt, and releases the permit at its end. */
+  /** Runs the function of the attempt, and releases the permit at its end. Call this after `whenHeld`. */
   async during(run: () => unknown): Promise<unknown> {
     this.#phase = 'running';
     // A rate counts from the start of the attempt, which the limiter learns from a renewal.
@@ -89,20 +98,30 @@ export class Permit {
     }
   }
 
-  /** Called when the storage knows that this process uses the grant. */
+  /** Called when the storage knows that this process uses the grant. Completes an earlier `abandon`. */
   stored(): void {
     this.#isStored = true;
     if (this.#isAbandoned) this.abandon();
   }
 
-  /** Gives the permit up. A function that still runs keeps the permit until it ends, or the node stops. */
+  /**
+   * Gives the permit up:
+   *
+   * - Before the attempt, a stored grant is released at once.
+   * - A grant that is not stored yet is only no longer renewed. `stored` releases it later. If the write
+   *   fails, the permit expires at the limiter.
+   * - A function that still runs keeps the permit until it ends, or the node stops.
+   */
   abandon(): void {
     this.#isAbandoned = true;
     if (this.#phase === 'granted' && this.#isStored) this.#release(false);
     else if (this.#phase === 'granted' || this.#system.stopping) this.#clearTimer();
   }
 
-  /** Sends the release, and repeats it until the permit would have expired anyway. */
+  /**
+   * Sends the release, and repeats it until the permit would have expired anyway.
+   * @param mayHaveBegun - whether the attempt has run, and so counts against the limiter's rate
+   */
   #release(mayHaveBegun: boolean): void {
     if (this.#phase === 'released') return;
     const { clock } = this.#system;
@@ -118,7 +137,7 @@ export class Permit {
         })
         .catch(() => {
           if (clock.nowMs() >= endMs) this.#onReturned();
-          else if (!this.#system.stopping) this.#setTimer(send, RENEW_MS / 10);
+          else if (!this.#system.stopping) this.#setTimer(send, RELEASE_RETRY_MS);
         })
         .then(this.#onReleased);
     send();
@@ -141,6 +160,7 @@ export class Permit {
   #ask(method: string, hasBegun: boolean): Promise<unknown> {
     const [system, to] = [this.#system, addressOf(this.#grant.limiter)];
     const ask = () => system.ask(this.#caller, to, method, [this.#id, hasBegun], { timeout: LOST_MS });
+    // The call belongs to no request of the user, so it gets neither a context nor a trace.
     return inContext(undefined, () => system.tracing?.detached(ask) ?? ask());
   }
 
@@ -153,6 +173,7 @@ export class Permit {
       this.#onConfirmed = undefined;
       if (begin !== undefined) this.whenHeld(begin);
     };
+    // A failed renewal needs no handling: the timer renews again, or finds the permit lost.
     this.#ask(RENEW, this.#phase === 'running').then(answered, () => {});
   }
 

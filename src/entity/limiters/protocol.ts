@@ -1,9 +1,21 @@
-/** The messages between a step and its limiter. They are stored in outboxes, and reach earlier releases. */
+/**
+ * The messages between a step of a task and its limiter. The step asks for a *permit* to run one attempt, and
+ * the limiter grants it. The step renews the permit while the attempt runs, and then releases it.
+ *
+ * These messages are stored in outboxes, and reach nodes of earlier releases. So keep their names and
+ * arguments compatible.
+ */
 import { OWN_METHOD } from '../../process/index.ts';
 
-/** To the limiter: `(holder, isRepeat, mayBeDuplicate)`. */
+/**
+ * To the limiter: `(holder, isRepeat, mayBeDuplicate)`. `isRepeat`: the step has waited for long, and asks
+ * again. The outbox adds `mayBeDuplicate`: whether it may have delivered this very message before.
+ */
 export const ASK = `${OWN_METHOD}ask`;
-/** To the limiter: `(permitId, hasBegun)`. The answer says whether the permit is still held. */
+/**
+ * To the limiter: `(permitId, hasBegun)`. The answer says whether the permit is still held. A rate counts
+ * starts, so this message and the next tell whether the attempt has begun.
+ */
 export const RENEW = `${OWN_METHOD}renew`;
 /** To the limiter: `(permitId, mayHaveBegun)`. This also withdraws a request. */
 export const RELEASE = `${OWN_METHOD}release`;
@@ -25,14 +37,17 @@ export interface Holder {
   readonly count: number;
   /** The name of the step, for the log. */
   readonly label: string;
-  /** The `place` of a grant that the step has not used up. Release 0.2.0 ignores it. */
+  /**
+   * The `place` of an earlier grant that the step has not used up. The step gets that place in the queue
+   * back. Release 0.2.0 ignores this field.
+   */
   readonly place?: number;
 }
 
 export interface Grant {
   /** The limiter's key. */
   readonly limiter: string;
-  /** In milliseconds since 1970. */
+  /** When the permit was granted, in milliseconds since 1970. */
   readonly atMs: number;
   /** Whether the limiter wants to know when the attempt has begun. */
   readonly hasRate: boolean;

@@ -1,6 +1,10 @@
 /**
- * How a step enters and leaves the queue of a limiter, through the outbox of the step's key. An undo does not
- * take these messages back, so call the functions only during a commit, or in a handler that cannot throw.
+ * How a step of a task enters and leaves the queue of a limiter, in which it waits for a *permit* to run one
+ * attempt. The messages go through the outbox of the step's key, which stores them and retries them without
+ * end. Only an *optional* message is dropped after a few failures.
+ *
+ * The undo of a handler that throws does not take these messages back. So call the functions only during a
+ * commit, or in a handler that cannot throw.
  */
 import { ExitError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';
@@ -39,6 +43,7 @@ function logIfNoLimiter(
   { to, args, isOptional }: StoredSend,
   error: unknown,
 ): void {
+  // The request was withdrawn, so no step waits.
   if (isOptional) return;
   const { router, logger } = life.process.system;
   const address = addressOf(to);
@@ -56,7 +61,10 @@ function logIfNoLimiter(
     log('NOT_A_LIMITER', `${entity} is no limiter there. Define it with limiter()`);
 }
 
-/** What the outbox must know about the messages of limiters. */
+/**
+ * What the outbox must know about the messages of limiters. `marksDuplicates` adds the argument
+ * `mayBeDuplicate`, and `topicOf` lets `makeOptional` find the messages about one permit.
+ */
 export const LIMITER_MESSAGES: Readonly<Record<string, MessageRules>> = {
   [ASK]: {
     marksDuplicates: true,

@@ -1,7 +1,8 @@
 /**
- * Lets a send or a `call()` wait in line at a busy receiver, so that the wait uses no retry.
+ * Lets a send of an outbox, or a `call()` of a task, wait in line at a busy receiver, so that the wait uses
+ * no retry. The receiver is a *key*, one instance of an entity, and its *host* is the node that runs it.
  *
- * An attempt first calls with its ordinary timeout. If that call times out or is refused for the load, the
+ * An attempt first calls with its ordinary timeout. If that call times out or meets a full mailbox, the
  * sender asks the receiver's host when the key last answered a call. If the key has answered others
  * meanwhile, it is busy, and not hung. The attempt then calls again, and keeps its place in the mailbox for
  * as long as the key goes on answering. One *line* for each receiver watches that for all senders of this
@@ -34,6 +35,7 @@ const LONGEST_PAUSE_MS = 60_000;
 const isMailboxFull = (error: unknown): boolean =>
   error instanceof ExitError && error.reason === MAILBOX_FULL;
 
+/** Whether a busy receiver may have caused this error. */
 export const isOfLoad = (error: unknown): error is BeamishError =>
   error instanceof CallTimeoutError || isMailboxFull(error);
 
@@ -41,12 +43,13 @@ export const isOfLoad = (error: unknown): error is BeamishError =>
 class Line {
   /** How many attempts use this line. */
   users = 0;
-  /** The calls that are in the receiver's mailbox, by their ids. Each function ends its call. */
+  /** The calls that are in the receiver's mailbox: a function that ends the call, and the call's id. */
   readonly waiting = new Map<() => void, string>();
   readonly #system: ProcessSystem;
   readonly #to: string;
   /** When the key last answered a call, on the clock of this node. It outlasts a move of the key. */
   #answeredMs = Number.NEGATIVE_INFINITY;
+  /** The ids of the calls that the key has taken, and whose replies it has deferred. */
   #deferred: ReadonlySet<string> = new Set();
   #asking: Promise<void> | undefined;
   #timer: TimerHandle | undefined;
@@ -75,6 +78,7 @@ class Line {
     return silentMs < Math.min(withinMs, HUNG_MS) && !this.#deferred.has(id);
   }
 
+  /** Checks regularly, and ends each call for which the line no longer moves. */
   #watch(): void {
     const check = async (): Promise<void> => {
       this.#watch();
@@ -106,7 +110,8 @@ async function withLine<T>(system: ProcessSystem, to: string, work: (line: Line)
 }
 
 /**
- * Continues an attempt whose call has failed with `first`, for which `isOfLoad` is true.
+ * Continues an attempt whose call has failed with `first`, for which `isOfLoad` is true. Resolves with the
+ * receiver's answer. If it rejects, the error's `mayHaveRun` covers all calls of the attempt.
  * @param delivery - its signal must be aborted when the sender's process ends
  */
 export function waitInLine(
@@ -144,10 +149,12 @@ export function waitInLine(
       await within([signal], () => line.refresh());
       // A full mailbox refuses at once, so the receiver first gets as much time as for an answer.
       const isEarly = isFull && clock.nowMs() - startMs < timeout;
+      // Only an answer since the first attempt of this message shows that the key is busy.
       if (!isEarly && !line.moves(id, clock.wallMs() - sinceMs)) break;
       try {
         return await callAgain(line);
       } catch (next) {
+        // `first` comes back if `giveUp` has ended a call that was in the mailbox, and so may still run.
         mayHaveRun ||= next === first || !(next instanceof BeamishError) || next.mayHaveRun;
         error = next;
         if (next === first) break;

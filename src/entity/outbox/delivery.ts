@@ -1,6 +1,9 @@
 /**
  * One attempt to deliver a send of the outbox, or a `call()` of a task. Both are calls with an idempotency
- * key, which also say since when they may have been committed (`../../process/once.ts`).
+ * key (`id`), which the receiver remembers for a limited time. So they also say since when an earlier attempt
+ * may have committed (`sinceMs`), and the receiver refuses a call that it may have forgotten.
+ *
+ * This file also makes the objects whose methods create such messages (`methodsAt`).
  */
 
 import { show, wrongOption } from '../../checks.ts';
@@ -21,6 +24,7 @@ import { storable } from '../state/shadow.ts';
 export const DELIVERY_MS = 20_000;
 
 export interface Message {
+  /** The address of the receiver, such as `order/42`. */
   readonly to: string;
   readonly method: string;
   readonly args: readonly unknown[];
@@ -29,6 +33,7 @@ export interface Message {
 export interface Delivery extends Durable {
   /** The idempotency key. */
   readonly id: string;
+  /** In milliseconds. @default DELIVERY_MS */
   readonly timeout?: number;
   /**
    * How long the call may wait for its answer, if that is longer than `timeout`. The router still repeats it
@@ -39,8 +44,8 @@ export interface Delivery extends Durable {
 }
 
 /**
- * Returns a caller for deliveries. The key's own process would deadlock when the key sends to itself, and a
- * drain would wait for the calls of `system.outside`.
+ * Returns a caller for deliveries. The sender's own process would deadlock when it sends to itself. And a
+ * graceful shutdown would wait for the calls of `system.outside`, the caller for code outside of processes.
  */
 export const callerOn = (system: ProcessSystem): Caller => ({
   pid: system.outside.pid,
@@ -54,7 +59,9 @@ export function deliver(
   { to, method, args }: Message,
   { id, timeout = DELIVERY_MS, waitMs = timeout, signal, ...durable }: Delivery,
 ): Promise<unknown> {
-  const once = Once.of('durable', id, true, timeout, system.clock.nowMs());
+  // The receiver keeps an explicit key for its `idempotencyTtl`. 'durable' keeps ours apart from the user's.
+  const isExplicit = true;
+  const once = Once.of('durable', id, isExplicit, timeout, system.clock.nowMs());
   once.durable = durable;
   return system.ask(caller, addressOf(to), method, args, {
     once,
@@ -63,7 +70,7 @@ export function deliver(
   });
 }
 
-/** Returns the active span for storage. The later lines are left out, because they may have baggage. */
+/** Returns the first line of the active span's text, for storage. The later lines may have baggage. */
 export function traceOf({ tracing }: ProcessSystem): string | undefined {
   const span = tracing?.active();
   return span && tracing!.toText(span).split('\n', 1)[0];
@@ -81,7 +88,7 @@ export function addressIn(option: string, address: unknown, what: string): strin
   throw wrongOption(option, `the address of ${what}`, got);
 }
 
-/** Libraries such as `JSON.stringify` probe any object for these names, which must send no message. */
+/** Names that send no message: those for which libraries probe any object, and Beamish's own methods. */
 const isNoMethod = (name: string): boolean =>
   name in Object.prototype || ['toJSON', 'asymmetricMatch'].includes(name) || name.startsWith(OWN_METHOD);
 

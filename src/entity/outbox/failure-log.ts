@@ -1,4 +1,10 @@
-/** Reports the messages of an outbox that have failed. */
+/**
+ * Reports the failed attempts of an outbox's messages. A *send* is a message of the user. It becomes *stuck*
+ * when it is refused or has no retries left, and then waits for an operator. A *system message* is one of
+ * Beamish's own, and is retried without end.
+ *
+ * The logger limits the rate of each code, separately for each value of `per`.
+ */
 import { describeThrown } from '../../process/index.ts';
 import { type StoredSend, taskOfSends } from '../../storage/stored-sends.ts';
 import type { KeyParts } from '../state/index.ts';
@@ -15,9 +21,10 @@ export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend, 
   const entity = life.definition.name;
   if (stuck !== undefined) {
     const line = `the send of ${method} from ${fullKey} to ${to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${error}`;
-    // The name of this task has the receiver's key, so as a field it would give each receiver its own rate.
+    // No field `task`: that name has the receiver's key, and would give each receiver its own rate limit.
     logger.report('OUTBOX_MESSAGE_STUCK', line, { key: fullKey, per: method, thrown });
     telemetry.count(`entity.task_stuck.${entity}`);
+    // Only a simulation has a listener.
     calls.pending.listener?.task?.({
       key: fullKey,
       task: taskOfSends(to),

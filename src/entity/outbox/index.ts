@@ -2,6 +2,9 @@
  * The outbox of a key: messages that are stored with a commit point, and repeated until their receivers have
  * committed them. This folder is built on `../state/`, and knows the meaning of no message.
  *
+ * A *key* is one instance of an entity, such as `account/ada`. A *commit point* is the end of one of its
+ * handlers, whose changes are stored together. The *output gate* holds messages back until that is durable.
+ *
  * **A send** comes from `self.outbox()`, and has an idempotency key, so its receiver commits it once. Before
  * the first attempt, the storage gets the time. From that time, the receiver can tell whether it may have
  * forgotten the idempotency key (`delivery.ts`).
@@ -20,8 +23,8 @@
  * (`backpressure.ts`). A send that is refused, or has no retries left, is stuck until an operator retries or
  * drops it. A system message is never stuck.
  *
- * **A crash or a move.** The head of the key has a summary of the outbox (`summary.ts`), whose time wakes the
- * key. The next process repeats each attempt that has no recorded outcome.
+ * **A crash or a move.** The key's stored value has a summary of the outbox (`summary.ts`), whose time wakes
+ * the key. The next process repeats each attempt that has no recorded outcome.
  *
  * A task's `call()` is not stored here, but has the same delivery and the same retry policy.
  */

@@ -1,5 +1,6 @@
 /**
  * Keeps the order of an outbox's messages to each receiver. Messages are named by their numbers, which rise.
+ * A *send* is a message of the user, and a *system message* is one of Beamish's own.
  *
  * The sends to one receiver form a *lane*, and only the first send of a lane may be attempted. A system
  * message waits for the sends with lower numbers. But once the first send has failed, system messages pass
@@ -34,6 +35,7 @@ export class Lanes {
     return this.#lanes.get(to)?.sends.size ?? 0;
   }
 
+  /** Put the message into `messages` first. Add the sends to one receiver in the order of their numbers. */
   add(number: number, message: StoredSend): void {
     const { to } = message;
     if (isSend(message)) {
@@ -63,8 +65,9 @@ export class Lanes {
     if (lane === undefined) return;
     const first = firstOf(lane.sends);
     const blocks = first !== undefined && this.#messages.get(first)!.failures === undefined;
-    const count = blocks ? lane.held.findIndex((number) => number > first) : -1;
-    for (const number of lane.held.splice(0, count < 0 ? Infinity : count)) this.#release(number);
+    const firstBlocked = blocks ? lane.held.findIndex((number) => number > first) : -1;
+    for (const number of lane.held.splice(0, firstBlocked < 0 ? Infinity : firstBlocked))
+      this.#release(number);
     if (first === undefined) this.#lanes.delete(to);
   }
 

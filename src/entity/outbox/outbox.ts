@@ -1,5 +1,12 @@
 /**
- * The outbox of one key, in one process. `index.ts` has the story.
+ * The outbox of one key, in one process: messages that are stored with the key's changes, and repeated until
+ * their receivers have committed them. `index.ts` has the story.
+ *
+ * - A *send* comes from `self.outbox()`. It has an idempotency key (`id`), so its receiver commits it once.
+ * - A *system message* is one of Beamish's own. It has no `id`, may arrive twice, and is never stuck.
+ * - A *commit point* is the end of a handler. The key's transaction then calls `commit`, and `committed` when
+ *   all parts of the key have committed. If the handler throws, the transaction calls `undo` instead.
+ * - The *gate* runs what it gets when all earlier commit points are durable.
  *
  * Each message has a number, and is in one of these places:
  *
@@ -43,16 +50,19 @@ import { afterFailure, afterRetry, isStuckOn } from './message-changes.ts';
 import { meantBy, type OutboxView, summaryOf } from './summary.ts';
 import type { Asker, SystemMessages } from './system-messages.ts';
 
-/** To one receiver. */
+/** How many sends may wait for one receiver. */
 const MAX_SENDS = 10_000;
-/** Of each queue. Retries have a queue of their own, so that they hold back no healthy receiver. */
+/**
+ * How many attempts of each queue run at once. Retries have a queue of their own, so that they hold back no
+ * healthy receiver.
+ */
 const MAX_ATTEMPTS = 1_000;
 
 /** A key with its outbox. */
 export interface SendingParts extends KeyParts {
   /**
-   * The first read creates the outbox and declares format 6. From then on, the entity's shards cannot move to
-   * a host that runs 0.1.0. So read this only when there is something to send.
+   * The first read creates the outbox and declares storage format 6. From then on, the entity's keys cannot
+   * move to a node that runs 0.1.0. So read this only when there is something to send.
    */
   readonly outbox: Outbox;
 }
@@ -75,12 +85,13 @@ export class Outbox implements WorkingPart {
   /** Tasks add system messages while they commit, so the outbox commits after them. */
   readonly rank = 1;
   readonly weight = OUTBOX_BYTES;
+  /** Whether this process has made a commit point with the outbox. If not, a crash was one of the setup. */
   hasRun = false;
   readonly #parts: KeyParts;
   readonly #system: ProcessSystem;
   readonly #rules: SystemMessages;
   readonly #caller: Caller;
-  /** All committed messages, by number. */
+  /** All committed messages, by number. The next commit point stores each change of this list. */
   readonly #list: KeptList<StoredSend>;
 
   readonly #uncommitted: (readonly [number, StoredSend])[] = [];
@@ -93,15 +104,16 @@ export class Outbox implements WorkingPart {
   readonly #backingOff = new Set<number>();
   readonly #stuck = new Set<number>();
 
-  /** The attempts that have ended since the last commit point, and those that this one has prepared. */
+  /** The messages whose attempts have ended since the last commit point. */
   readonly #ended: number[] = [];
+  /** The messages whose attempts `commit` has chosen, and `committed` has not yet passed to the gate. */
   readonly #prepared: number[] = [];
   /** The topics of `makeOptional` since the last commit point. */
   readonly #optionalTopics = new Set<string>();
   /** The time of the next retry, or an earlier time. */
   #retryMs: number | undefined;
   #timer: TimerHandle;
-  /** A message with a lower number may have reached its receiver before. */
+  /** A message with a lower number may have reached its receiver: it has failed, or was loaded. */
   #firstUntried: number;
   #needsWrite = false;
   /** Whether the mailbox has our request for a commit point. */
@@ -109,7 +121,7 @@ export class Outbox implements WorkingPart {
   /** `leaving`: the running attempts may end, but no new one begins. */
   #phase: 'running' | 'leaving' | 'closed' = 'running';
   #onAttemptEnded: (() => void) | undefined;
-  /** Ends the attempts that wait in line. Undefined until one does. */
+  /** Ends the attempts that wait in line at a busy receiver. Undefined until one does. */
   #closing: AbortController | undefined;
 
   constructor(parts: KeyParts, list: KeptList<StoredSend>, rules: SystemMessages) {
@@ -180,7 +192,10 @@ export class Outbox implements WorkingPart {
     this.#addUncommitted({ to, method, args, sentMs: this.#parts.nowMs });
   }
 
-  /** Makes the system messages with this topic optional. Call this only during a commit. */
+  /**
+   * Lets the outbox drop the system messages with this topic after a few failed attempts. The rule `topicOf`
+   * gives the topic of a message. Call this only during a commit.
+   */
   makeOptional(topic: string): void {
     this.#optionalTopics.add(topic);
   }
@@ -204,8 +219,8 @@ export class Outbox implements WorkingPart {
   hurry(isWanted: (message: StoredSend) => boolean, asker: Asker): boolean {
     for (const [number, message] of this.#list.entries) {
       if (!isWanted(message)) continue;
-      // A message that the receiver cannot store restarts the receiver, which then asks again. That repeated
-      // question must not reset the count of failures.
+      // A message without failures needs no hurry, and one with an asker is hurried already. A receiver that
+      // cannot store the message restarts and asks again, which must not reset the count of failures.
       if (message.failures === undefined || message.asker !== undefined) return true;
       this.#store(number, { ...message, failures: 0, asker });
       if (this.#backingOff.delete(number)) this.#fresh.numbers.add(number);
@@ -243,7 +258,7 @@ export class Outbox implements WorkingPart {
     }
   }
 
-  /** Names this start of the node. */
+  /** Names this start of the node. A send without retries left gets one attempt from each other start. */
   get #host(): string {
     return this.#parts.owner.deathWatch.mark;
   }
@@ -300,6 +315,7 @@ export class Outbox implements WorkingPart {
     const [parts, before] = [this.#parts, this.#get(number)];
     const rules = this.#rules.get(before.method);
     const message = afterFailure(before, { error, isFirst, nowMs: parts.nowMs, host: this.#host });
+    // An optional message has had its last attempt.
     if (message === undefined) {
       this.#remove(number);
       rules?.givenUp?.(parts, before, error);
@@ -309,6 +325,7 @@ export class Outbox implements WorkingPart {
     this.#store(number, message);
     this.#schedule(number);
     this.#lanes.releaseHeld(message.to);
+    // `afterFailure` removes the asker when a hurried message has failed too often.
     if (before.asker && !message.asker) rules?.undeliverable?.(this, before.asker, error);
     rules?.failed?.(parts, message, error);
     reportFailure(parts, message, error);
@@ -324,6 +341,10 @@ export class Outbox implements WorkingPart {
     }
   }
 
+  /**
+   * Chooses the next attempts. Before its first attempt, a send stores `sinceMs`, from which the receiver can
+   * tell whether it may have forgotten the idempotency key. A retry deletes the stored `dueMs` and `stuck`.
+   */
   #prepareAttempts(queue: Queue): void {
     for (const number of queue.numbers) {
       if (queue.running >= MAX_ATTEMPTS || this.#phase !== 'running') return;
@@ -371,6 +392,7 @@ export class Outbox implements WorkingPart {
     this.#parts.life.process.post(new Due(commit));
   };
 
+  /** Called when the wall clock has jumped. The commit point sets the timer anew. */
   restartTimer(): void {
     this.wake();
   }
@@ -397,12 +419,15 @@ export class Outbox implements WorkingPart {
 
   #callReceiver(number: number, message: StoredSend): Promise<unknown> {
     const { id, sinceMs, to, method, args, context } = message;
+    // Only a send has an `id`.
     if (id !== undefined)
       return inContext(contextFrom(context), () => this.#deliverSend(message, { id, sinceMs: sinceMs! }));
-    const all = this.#rules.get(method)?.marksDuplicates ? [...args, number < this.#firstUntried] : args;
+    const mayBeDuplicate = number < this.#firstUntried;
+    const all = this.#rules.get(method)?.marksDuplicates ? [...args, mayBeDuplicate] : args;
     return this.#system.ask(this.#caller, addressOf(to), method, all, { timeout: DELIVERY_MS });
   }
 
+  /** After a timeout or a full mailbox, the attempt waits for as long as the receiver is only busy. */
   #deliverSend(message: Message, delivery: Delivery): Promise<unknown> {
     const [system, caller] = [this.#system, this.#caller];
     return deliver(system, caller, message, delivery).catch((error: unknown) => {
@@ -426,6 +451,7 @@ export class Outbox implements WorkingPart {
     };
   }
 
+  /** Returns the *summary*: entries in the form of tasks, which wake the key and show failed messages. */
   stored(): StoredTask[] {
     return summaryOf(this.#view());
   }
@@ -433,6 +459,7 @@ export class Outbox implements WorkingPart {
   /**
    * Retries or drops the failed messages behind an entry of the summary. Call this only in a handler that
    * cannot throw.
+   * @param id - the only send to change. System messages have the id '', and undefined means any
    * @returns whether the command has changed something
    */
   command(entry: string, command: TaskCommand, id?: string): boolean {
@@ -462,7 +489,10 @@ export class Outbox implements WorkingPart {
     return this.#stuck.size > 0;
   }
 
-  /** A working outbox is due at once. A constant time for that spares the storage an update of its index. */
+  /**
+   * When the outbox next needs a process, in milliseconds since 1970. A working outbox is due at once. The
+   * constant time 1 says that, and spares the storage an update of its index.
+   */
   get wakeMs(): number | undefined {
     return this.isWorking ? 1 : this.#retryMs;
   }

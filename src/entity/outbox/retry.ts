@@ -1,6 +1,8 @@
 /**
  * The retry policy that the outbox shares with the steps and calls of tasks: which failures are retried, how
  * often, and after which pause. This file does no I/O and reads no clock.
+ *
+ * A `ReplyError` is a deliberate answer of the receiver, and `aroundCall` is the middleware around a method.
  */
 import { BeamishError, EncodeError, ExitError, messageOf, OptionsError, ReplyError } from '../../errors.ts';
 import { backoffMs } from '../../platform/wait.ts';
@@ -40,11 +42,13 @@ export const pauseAfter = ({ backoff, maxBackoff }: RetryPolicy, failures: numbe
  */
 export type FailureKind = 'transient' | 'answered' | 'denied' | 'final';
 
+/** The call has committed without an answer, is too old to be recognized, or would deadlock. */
 const FINAL_REASONS: readonly unknown[] = [IDEMPOTENCY_BEGUN, IDEMPOTENCY_FORGOTTEN, QUEUES_BEHIND_ANCESTOR];
 
 export function kindOfFailure(error: unknown): FailureKind {
   if (error instanceof OptionsError || error instanceof EncodeError) return 'final';
   if (error instanceof ExitError && FINAL_REASONS.includes(error.reason)) return 'final';
+  // A hook error has the class `ReplyError`, but wraps an unexpected error of middleware or of a method.
   if (!(error instanceof ReplyError) || isHookError(error)) return 'transient';
   return isRefusal(error) ? 'denied' : 'answered';
 }
@@ -57,8 +61,9 @@ export const mayBeCommitted = (error: unknown, isFirst: boolean): boolean =>
   !(isFirst && error instanceof BeamishError && !error.mayHaveRun);
 
 /**
- * Returns the `sinceMs` for the next attempt. A receiver that has refused a call as too old must do so again,
- * even after a deploy that raises its `idempotencyTtl`.
+ * Returns the `sinceMs` for the next attempt: the time since which the receiver may have committed the call.
+ * A receiver that has refused a call as too old must do so again, even after a deploy that raises its
+ * `idempotencyTtl`. So such a call gets the earliest possible time.
  */
 export const sinceAfter = (error: unknown, sinceMs: number): number =>
   error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN ? Number.MIN_SAFE_INTEGER : sinceMs;

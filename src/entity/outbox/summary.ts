@@ -1,6 +1,10 @@
 /**
- * The summary of an outbox in the head of its key. The summary has the stored form of tasks, marked with
- * `isOutbox`. So each storage wakes the key for its outbox, and the tools list failed sends beside tasks.
+ * The summary of an outbox, which each write of its key stores. The summary has the stored form of tasks,
+ * marked with `isOutbox`. So each storage wakes the key for its outbox, and the tools list failed sends
+ * beside tasks.
+ *
+ * A *send* is a message of the user, and a *system message* is one of Beamish's own. A message that has
+ * failed is *backing off* until its retry, or is a *stuck* send, which waits for an operator.
  *
  * Each receiver whose message has failed is one entry, `outbox:account/ada`. The entry `outbox:*` stands for
  * the messages that are under way, and for failing receivers beyond `MAX_SHOWN`.
@@ -16,6 +20,7 @@ import { isSend, type Lanes } from './lanes.ts';
 const MAX_SHOWN = 20;
 const ARGS_CHARACTERS = 300;
 
+/** The fields that all entries share. An outbox has no run, so `run` and `args` are placeholders. */
 const ENTRY = { format: COMPOSED_FORMAT, isOutbox: true, run: '', args: [] } as const;
 
 /** What this file reads of an outbox. */
@@ -25,6 +30,7 @@ export interface OutboxView {
   /** The numbers of the messages that are stuck, and of those that wait for a retry. */
   readonly stuck: ReadonlySet<number>;
   readonly backingOff: ReadonlySet<number>;
+  /** Whether an attempt runs, or may begin now. */
   readonly isWorking: boolean;
   /** When the next retry is due, and when the outbox needs a process. */
   readonly retryMs: number | undefined;
@@ -48,6 +54,7 @@ export function summaryOf(outbox: OutboxView): StoredTask[] {
   return hasOthers ? [...byReceiver.values(), entryOfOthers(outbox)] : [...byReceiver.values()];
 }
 
+/** Shows a failed message as a task with one failed step, behind which the later sends are queued. */
 function entryOfReceiver({ lanes, retryMs }: OutboxView, message: StoredSend): StoredTask {
   const { id, to, method, args, sentMs, failures = 0, error = '', dueMs, stuck } = message;
   const step = { index: 0, kind: 'step', name: method, count: 1, beganMs: sentMs, given: 0 } as const;
@@ -66,6 +73,7 @@ function entryOfReceiver({ lanes, retryMs }: OutboxView, message: StoredSend): S
 }
 
 function entryOfOthers({ messages, stuck, isWorking, wakeMs }: OutboxView): StoredTask {
+  // Stuck messages are shown first, and each receiver has at most one.
   const more = stuck.size - MAX_SHOWN;
   const error = `the sends to ${more} more ${more === 1 ? 'receiver' : 'receivers'} are stuck`;
   return {
@@ -83,8 +91,9 @@ function entryOfOthers({ messages, stuck, isWorking, wakeMs }: OutboxView): Stor
 /**
  * Returns the numbers of the messages that an operator's command on an entry of the summary means.
  *
- * `retry` means all failed messages of the entry. `cancel` drops only the first send. Only `end` may drop a
- * system message, because a task would wait for that message for ever. `outbox:*` can only be retried.
+ * `retry` means all failed messages of the entry. `cancel` drops only the first send. Only `end`, which is
+ * `cancel --force`, may drop a system message, because a task would wait for that message for ever.
+ * `outbox:*` can only be retried. That includes the stuck sends only if some of them have no entry.
  *
  * @param id - the only send that may be meant. System messages have the id '', and undefined means any
  */
