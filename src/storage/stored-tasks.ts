@@ -21,7 +21,7 @@ export type StepKind = 'step' | 'update' | 'sleep' | 'until' | 'call';
 /** What is kept of the error of a failed attempt, beside `StepRecord.error`. */
 export interface Thrown {
   readonly name: string;
-  readonly code?: string;
+  readonly code?: string | number;
   /** Absent if it equals `StepRecord.error`, which may also have the message of a cause. */
   readonly message?: string;
   /** The first frames, one in each line. */
@@ -113,6 +113,8 @@ export interface StoredTask {
   readonly step?: string;
   /** Set if it is stuck because that step has no attempts left. */
   readonly isExhausted?: true;
+  /** Set if it is stuck because it has used the result of that step, which is `unstored`. */
+  readonly usesUnstored?: true;
   /** The start of the node on which it became stuck. Any other may have new code, and tries again. */
   readonly stuckOn?: string;
   /** `asked`: how many steps had begun at `cancel()`. `isThrown`: the body has got the cancellation. */

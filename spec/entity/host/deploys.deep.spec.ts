@@ -13,6 +13,8 @@ import { Nodes } from '../../support/nodes.ts';
 import { Program } from '../../support/program.ts';
 
 const DEPLOYS = 10;
+/** The machine may be busy. `deploysRepeatNothing` shows that the default timeouts are enough. */
+const PATIENT = { timeout: 60_000 };
 const { Job, Desk } = steadyJobs(beamish, () => {});
 
 /** All hosts find each other through the port mapper of the client, which stays. */
@@ -46,8 +48,8 @@ async function deployUnderLoad(count: number, storage: object) {
   const traffic = setInterval(() => {
     const key = `${jobs++}`;
     for (const call of [
-      client.client(Job(key)).start(planOf(Math.random, 20_000)),
-      client.client(Desk(key)).ask(),
+      client.client(Job(key), PATIENT).start(planOf(Math.random, 20_000)),
+      client.client(Desk(key), PATIENT).ask(PATIENT),
     ])
       calls.push(call.catch(({ message }) => failures.push(message)));
   }, 1_000);
@@ -60,15 +62,15 @@ async function deployUnderLoad(count: number, storage: object) {
     }
     clearInterval(traffic);
     await Promise.all(calls);
-    for (let key = 0; key < jobs; key += 1)
-      while ((await client.client(Job(`${key}`)).status()) !== 'done') await sleep(500);
+    for (let key = 0; key < jobs && failures.length === 0; key += 1)
+      while ((await client.client(Job(`${key}`), PATIENT).status()) !== 'done') await sleep(500);
   } finally {
     clearInterval(traffic);
     await nodes.close();
   }
   const lines = programs.flatMap((program) => program.lines);
   const steps = lines.filter((line) => line.startsWith('step '));
-  console.log(`${count} hosts: ${jobs} jobs, ${steps.length} steps, ${calls.length} calls`);
+  console.log(`${count} hosts: ${jobs} jobs, ${steps.length} steps, ${calls.length} calls`, failures);
   return {
     failures,
     repeated: steps.length - new Set(steps).size,

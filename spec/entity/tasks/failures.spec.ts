@@ -182,6 +182,26 @@ describe('a result that cannot be stored', () => {
     expect([count, job.done, (await job.look()).status]).toEqual([1, ['undo'], 'failed']);
   });
 
+  it('is not repeated by the retry of a run that is stuck before it for another reason', async () => {
+    let count = 0;
+    const program =
+      (hasMistake: boolean): Program =>
+      async ({ step, sleep }) => {
+        if (hasMistake) await step('added', () => {});
+        await step('credit', () => ++count && new Rows());
+        await sleep('rest', MINUTE);
+      };
+    using job = await world(program(false));
+    await job.call('start');
+    await job.advance(SECOND);
+    await job.deploy(program(true));
+    await job.advance(2 * MINUTE);
+    expect(await job.command('retry')).toMatchObject({ isApplied: true });
+    await job.deploy(program(false));
+    await job.advance(MINUTE);
+    expect([count, (await job.look()).status]).toEqual([1, 'done']);
+  });
+
   it('is not taken for a skipped step if the run is cancelled after further steps', async () => {
     using job = await world(async ({ step }) => {
       const got = await step('read', () => new Rows());

@@ -52,7 +52,7 @@ export function steadyJobs(
       status: () => work.status,
     };
   });
-  // The default timeout of 5 s covers the whole wait of this handler.
+  // The timeout, 5 s by default, covers the whole wait of this handler.
   const Desk = entity('desk', { state: {} }, (self, key) => ({
     async ask() {
       await self

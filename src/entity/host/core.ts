@@ -162,7 +162,7 @@ export class HostCore implements Host {
       peers,
       missing,
       table: () => this.routes.trustedVersion,
-      steps: (entity) => this.hosted.get(entity)!.holds.toReport(),
+      steps: (entity) => this.hosted.get(entity)!.steps.toReport(),
     };
   }
 }

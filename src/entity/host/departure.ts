@@ -39,9 +39,7 @@ export class Departure {
   }
 
   get #hasSteps(): boolean {
-    return [...this.#hosted.values()].some(
-      ({ steps, isOutOfTime }) => steps.running.size > 0 && !isOutOfTime,
-    );
+    return [...this.#hosted.values()].some(({ steps }) => steps.holdsAny);
   }
 
   get hasShards(): boolean {
@@ -56,13 +54,17 @@ export class Departure {
     this.#core.isEnding = true;
     const endMs = this.#system.clock.nowMs() + limitMs;
     const elixirCallers = dismissElixirCallers(this.#system);
-    if (this.#machine.isOpen) await this.#moveKeys(limitMs, endMs);
     const forwarders = Array.from(this.#hosted.keys(), (name) => this.#system.named(entranceName(name)));
     const runsMs = this.#system.clock.nowMs() + RUNS_GRACE_MS;
-    await this.#waitWhile(() => {
+    const awaitsElixir = (): boolean => {
       if (this.#system.clock.nowMs() >= runsMs) for (const one of forwarders) if (one) endWaitsForRuns(one);
       return elixirCallers().length > 0;
-    }, endMs);
+    };
+    // A wait for a run keeps that run's steps going, so it must be able to end while the keys wait for steps.
+    await Promise.all([
+      this.#machine.isOpen && this.#moveKeys(limitMs, endMs),
+      this.#waitWhile(awaitsElixir, endMs),
+    ]);
     this.#reportAwaited(
       elixirCallers().map((node) => `Beamish.Entity on ${node}`),
       'which is frozen, out of reach, or still has calls open here. Check that node, or give stop() a longer drain time',
@@ -99,10 +101,14 @@ export class Departure {
     if (this.#hasSteps) void this.#waitWhile(() => this.#hasSteps, endMs).then(() => this.checkLeft());
     await atMost(clock, limitMs, left);
     const isHeld = [...this.#hosted.values()].some(({ holds }) => holds.isAny);
-    // Otherwise the drain still has time, in which a host may join, and must take no busy shard.
-    if (this.#left !== undefined) for (const hosted of this.#hosted.values()) hosted.isOutOfTime = true;
-    this.checkLeft();
-    if (this.#left !== undefined && isHeld) {
+    const isLate = this.#left !== undefined;
+    for (const hosted of this.#hosted.values()) {
+      hosted.isOutOfTime = true;
+      // If the drain still has time, a host that joins later must take no shard in which a step runs.
+      if (isLate) hosted.steps.stopHolding();
+    }
+    if (isLate && isHeld) {
+      this.checkLeft();
       this.#core.step({ type: 'report' });
       await atMost(clock, LAST_MOVES_MS, left);
     }
@@ -115,9 +121,11 @@ export class Departure {
     const tell = (node: string) => this.#core.peers.call(node, 'left', [this.#system.node, table], timeout);
     const peers = [...this.#core.peers.connected()];
     const answers = await Promise.allSettled(peers.map(tell));
-    const isLate = answers.map((one) => one.status === 'rejected' && one.reason instanceof CallTimeoutError);
+    const isSilent = answers.map(
+      (one) => one.status === 'rejected' && one.reason instanceof CallTimeoutError,
+    );
     this.#reportAwaited(
-      peers.filter((_, at) => isLate[at]),
+      peers.filter((_, at) => isSilent[at]),
       'which is frozen or out of reach. Check that node',
     );
   }

@@ -5,7 +5,6 @@
  * A key that is held still takes calls, and may always owe some reply. So only those count that it owed when
  * the move was first refused. The process gives the others while it leaves (`key-process.ts`).
  */
-import type { StepsReport } from '../placement/holdings.ts';
 import type { KeyHost, KeyProcess } from './key-process.ts';
 import type { HostedSteps } from './steps.ts';
 
@@ -38,19 +37,15 @@ export class Holds {
   get isAny(): boolean {
     return (
       this.#wasAnyHeld ||
-      this.#entity.steps.running.size > 0 ||
+      this.#entity.steps.holdsAny ||
       [...this.#entity.keyProcesses()].some(({ owesReply }) => owesReply)
     );
-  }
-
-  toReport(): StepsReport | undefined {
-    return this.#entity.isOutOfTime ? undefined : this.#entity.steps.toReport();
   }
 
   /** Returns the shards that stay in spite of their orders. */
   refuse(ordered: ReadonlySet<number>, nowMs: number): ReadonlySet<number> {
     const [entity, refused] = [this.#entity, this.#refused];
-    const held = entity.isOutOfTime || ordered.size === 0 ? new Set<number>() : entity.steps.busyShards();
+    const held = ordered.size === 0 ? new Set<number>() : entity.steps.busyShards();
     for (const shard of ordered) if (held.has(shard)) entity.steps.pause(shard);
     for (const [shard, { lastMs }] of refused) if (nowMs - lastMs > FORGET_MS) refused.delete(shard);
     for (const one of entity.isOutOfTime ? [] : entity.keyProcesses()) {

@@ -45,7 +45,8 @@ export class HostedSteps implements StepHost {
   readonly running = new Set<RunningStep>();
   readonly #holdings: Holdings;
   readonly #links: StepLinks;
-  #isDraining = false;
+  /** `out of time`: the drain has reached its limit, so shards move in spite of their steps. */
+  #phase: 'running' | 'draining' | 'out of time' = 'running';
   /** By shard: when its last pause for a rebalance began. */
   readonly #pauses = new Map<number, number>();
   /** By shard: when its last chance began. */
@@ -62,12 +63,25 @@ export class HostedSteps implements StepHost {
   // ---- Moves ----
 
   drain(): void {
-    this.#isDraining = true;
+    this.#phase = 'draining';
+  }
+
+  stopHolding(): void {
+    this.#phase = 'out of time';
+  }
+
+  get #isDraining(): boolean {
+    return this.#phase !== 'running';
+  }
+
+  /** Whether a running step keeps its shard here. */
+  get holdsAny(): boolean {
+    return this.running.size > 0 && this.#phase !== 'out of time';
   }
 
   /** Returns the shards that must stay for their steps. A key that this host cannot read waits for none. */
   busyShards(): Set<number> {
-    const shards = new Set(Array.from(this.running, ({ key }) => key.shard));
+    const shards = new Set(this.holdsAny ? Array.from(this.running, ({ key }) => key.shard) : []);
     for (const shard of this.#holdings.unreadable) shards.delete(shard);
     return shards;
   }

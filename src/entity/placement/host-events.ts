@@ -34,7 +34,7 @@ export interface Around {
   missing(): readonly MissingHost[];
   /** The version of the table of owners that this node has. */
   table(): string;
-  steps?(entity: string): StepsReport | undefined;
+  steps?(entity: string): StepsReport;
 }
 
 /** Shards that go to another host together. `isConflict`: the other host has run them too. */

@@ -225,9 +225,12 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return standIn(isArray, () => {
       const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
       const [error, user] = [new TypeError(text), currentOrigin()];
-      this.#fail(text, label);
-      // Whatever a later step makes of this error must not be recorded as its outcome.
-      if (user instanceof AttemptScope) user.givenUp ??= error;
+      // Whatever a later step of this run makes of the error must not be recorded as its outcome. A step of
+      // another run can get the stand-in through a shared variable, and just fails.
+      const isOurs = user instanceof AttemptScope && user.step?.idempotencyKey.startsWith(this.#run.head.run);
+      if (isOurs && this.problem === undefined) user.givenUp ??= error;
+      this.problem ??= { text, step: label, usesUnstored: true };
+      this.#owner.wake();
       throw error;
     });
   }

@@ -36,6 +36,8 @@ export interface Problem {
   readonly cause?: unknown;
   /** Set if the cause is the error of the step's last attempt. */
   readonly isExhausted?: true;
+  /** Set if the run has used the result of `step`, which could not be stored. */
+  readonly usesUnstored?: true;
   /** The code of the log line, if it is not `TASK_STUCK`. */
   readonly code?: WarningCode;
 }

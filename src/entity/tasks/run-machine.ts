@@ -51,6 +51,8 @@ export type RunEvent =
       readonly step: string | undefined;
       /** Set if `step` has no attempts left. */
       readonly isExhausted: true | undefined;
+      /** Set if the run has used the unstored result of `step`. */
+      readonly usesUnstored: true | undefined;
     }
   | { readonly type: 'resume' }
   /** `steps`: how many steps have begun so far. */
@@ -104,7 +106,7 @@ export function nextHead(head: Head, event: RunEvent): Head {
     case 'wait':
       return changed(head, { status: 'waiting', wakeMs: event.wakeMs });
     case 'get stuck': {
-      const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted } = event;
+      const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted, usesUnstored } = event;
       return changed(head, {
         status: 'stuck',
         stoppedMs,
@@ -113,6 +115,7 @@ export function nextHead(head: Head, event: RunEvent): Head {
         error,
         step,
         isExhausted,
+        usesUnstored,
       });
     }
     case 'resume':
@@ -154,6 +157,7 @@ const NOT_STUCK: Fields = {
   error: undefined,
   step: undefined,
   isExhausted: undefined,
+  usesUnstored: undefined,
 };
 
 function changed(head: Head, fields: Fields): Head {

@@ -15,9 +15,9 @@ const FRAME = /^\s+at /;
 const line = (text: string): string => cut(text.trim(), LINE_CHARACTERS).toWellFormed();
 
 /** Reads no getter, which might throw. */
-function codeOf(error: Error): string | undefined {
+function codeOf(error: Error): Thrown['code'] {
   const code: unknown = Object.getOwnPropertyDescriptor(error, 'code')?.value;
-  return typeof code === 'string' ? line(code) : undefined;
+  return typeof code === 'string' ? line(code) : typeof code === 'number' ? code : undefined;
 }
 
 /** Returns what is stored of an error beside its text. The stack of a call's error has only our own code. */
