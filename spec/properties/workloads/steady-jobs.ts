@@ -54,9 +54,9 @@ export function steadyJobs(
   });
   // The timeout, 5 s by default, covers the whole wait of this handler.
   const Desk = entity('desk', { state: {} }, (self, key) => ({
-    async ask() {
+    async ask(options: beamish.CallOptions = {}) {
       await self
-        .client(Job(`for ${key}`))
+        .client(Job(`for ${key}`), options)
         .run({ steps: [100, 100, 100], hasLimiter: false, children: [[100, 100]] });
       return key;
     },
