@@ -137,8 +137,10 @@ const fiveFunctions = ({ open, save, remove, due, keys }: Storage): Storage => (
 it('`beamish tasks show` prints the latest steps with their results, and all of them on request', async () => {
   await cases.place(host, { a: 'stuck' }, 1_000);
   const { out } = await tasks('show', 'order/a', '--limit', '2');
+  const stackAt = out.indexOf('The last failed attempt of charge has thrown');
+  expect(out[stackAt + 1]).toMatch(/^ +at charge .*task-cases\.ts/);
   expect(
-    out.map((line) =>
+    out.slice(0, stackAt - 1).map((line) =>
       line
         .replace(/\d{4}-\S+Z(, .* ago)?/, 'TIME')
         .trim()

@@ -14,6 +14,9 @@
  * The body must be deterministic: it awaits only its steps, and uses the entity only in an `update`. If the
  * code breaks a rule, the body gets a `problem`, and the run becomes *stuck*, until an operator or new code
  * resumes it. The code never sees that as an error that it could catch: its waits just do not end.
+ *
+ * A body may forget an `await`. When it returns, `unawaited.ts` looks for errors that it has never seen: that
+ * of a `call` is a problem, and that of a `step` is logged.
  */
 import { strict as assert } from 'node:assert';
 import { types } from 'node:util';
@@ -74,6 +77,7 @@ const CHANGED_ORIGINAL =
 const CHANGED_STATE =
   'the body changes the state through a reference that it has kept, and would do so again after a restart. Write update(name, (state) => …)';
 
+/** As an `Origin`, a body marks its code across `await`s: `run` enters it, and `isCurrent` says who calls. */
 export class Body extends TaskBodyScope implements RejectionOwner {
   /** The waits that have not got their result, by the index of their step. */
   readonly waits = new Map<number, Wait>();
@@ -134,11 +138,19 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#phase === 'new' || this.#order.hasNext(this.unvisited);
   }
 
-  /** Whether the function has ended, and the run may end too, which aborts its open steps. */
+  get #isInTurn(): boolean {
+    return this.#savepoint !== undefined;
+  }
+
+  /**
+   * Whether the function has ended, and the run may end too, which aborts its open steps. A cancellation goes
+   * from `none` to `requested`, while the running steps end, and then to `thrown`, when the body gets the
+   * error.
+   */
   get isOver(): boolean {
     const [{ end }, { steps, children }] = [this, this.#run];
     if (end === undefined) return false;
-    // A removal ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the
+    // `self.remove()` ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the
     // outcome.
     const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
     // A cancelled run waits for the runs that its calls have started. Once the cancellation is `thrown` into
@@ -185,7 +197,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const args = copyOf(this.#run.head.args);
     const end = (how: Omit<End, 'given'>): void => {
       // Outside of a turn, only a foreign promise can have let the function go on.
-      if (this.#savepoint === undefined) this.#fail(FOREIGN_AWAIT);
+      if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT);
       this.end = { ...how, given: this.#order.given };
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
@@ -215,6 +227,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (outcome === 'value') return copyOf(value);
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
+    // The error may make the body skip the `await` of a wait that it has begun, which is then no mistake.
     this.#unawaited.excuseWaits();
     if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
@@ -237,21 +250,21 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Ends a turn, and checks the place at which the body has come to rest. */
   rest(): void {
-    if (this.#savepoint !== undefined) {
+    if (this.#isInTurn) {
       this.#checkStateUntouched();
-      if (this.#copies.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
+      if (this.#copies.hasChangedOriginal(this.#savepoint!.shadow)) this.#fail(CHANGED_ORIGINAL);
     }
     this.#savepoint = undefined;
     if (this.end === undefined && this.waits.size === 0) this.#fail(FOREIGN_AWAIT);
     if (!this.isOver) return;
     this.#replay.checkEnd();
     if (this.problem !== undefined || this.end!.error !== undefined) return;
-    const lost = this.#unawaited.check(this.#owner, this.#run);
-    if (lost === undefined) this.#phase = 'done';
+    const missed = this.#unawaited.reportMissed(this.#owner, this.#run);
+    if (missed === undefined) this.#phase = 'done';
     // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
     // `given` matters only for an end without an error.
     else if (this.#run.cancelPhase === 'requested') this.end = { error: cancellation(this.#run), given: 0 };
-    else this.#fail(lost.text, lost.step, lost.cause);
+    else this.#fail(missed.text, missed.step, missed.cause);
   }
 
   /** Called when the run has ended, is stuck or has lost its process. */
@@ -288,7 +301,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (endingErrorOf(error) !== undefined) {
       this.#unawaited.helperFailed(error);
       // Node.js reports the rejections of the last turn only after that turn's commit point.
-      if (this.#phase === 'done') this.#unawaited.check(this.#owner, this.#run);
+      if (this.#phase === 'done') this.#unawaited.reportMissed(this.#owner, this.#run);
     } else if (this.problem === undefined) this.#fail(text, undefined, error);
     else if (this.end !== undefined)
       system.logger.report(
@@ -382,7 +395,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (this.problem === undefined) return this.#resultOf(step!, step!.end ?? begun!.result!);
     // In a turn, an error stops the body. Between turns the caller may be a timer, whose error would end the
     // program.
-    if (this.#savepoint !== undefined) throw new Error(this.problem.text);
+    if (this.#isInTurn) throw new Error(this.problem.text);
     return undefined;
   };
 
@@ -432,7 +445,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#fail(`${kind}("${name}") is called inside of an update. Call it in the body`, this.#updating);
     else if (!this.isCurrent)
       this.#fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
-    else if (this.#savepoint === undefined) this.#fail(FOREIGN_AWAIT, name);
+    else if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT, name);
     if (this.problem !== undefined) return undefined;
     const step = this.#replay.visit({ kind, name, oldRuns, ms });
     return this.problem === undefined ? step : undefined;

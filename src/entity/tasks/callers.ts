@@ -205,6 +205,7 @@ export class Callers {
     const { nowMs, life } = this.#parts;
     // In the first moments of a process, a caller may still have to follow the key's move.
     const mayFollow = this.#hasClient && nowMs - this.#sinceMs < FOLLOW_MS;
+    // `holdsShard`: a caller waits for a deferred reply or reads a stream, which this run may feed.
     const untilMs =
       life.holdsShard || this.#hasWaiter || mayFollow ? nowMs + AWAITED_MS : this.#awaitedAboveMs;
     return untilMs > nowMs ? untilMs : undefined;
