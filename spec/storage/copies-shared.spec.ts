@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { copies, entity, type Storage, states } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
+import { StateCodec } from '../../src/storage/state-codec.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { copyKeepers } from './storage-backends.ts';
 
@@ -41,4 +42,15 @@ it('a read of copies() fails if its node stops before all hosts have answered', 
   const keys = storage.keys('cart');
   await storage.close?.();
   await expect(keys).rejects.toThrow(/has stopped/);
+});
+
+it('a leaving node gives its copy to every host, also if two have not answered at first', async () => {
+  const refusing = new Set(['b', 'c']);
+  const [a, ...others] = copyKeepers(['a', 'b', 'c'], (to, method) => {
+    if (method === 'keep' && refusing.delete(to)) throw new Error('no connection');
+  });
+  const copy = { opening: [1, 'a'], count: 1, includes: {}, shard: 0, wanted: 3, holders: ['a 1'] };
+  a!.answer('put', ['cart/1', { ...copy, bytes: new StateCodec().encode({ n: 1 }) }]);
+  await a!.leave();
+  expect(others.map((keeper) => keeper.answer('keys', ['cart/']))).toEqual([['1'], ['1']]);
 });

@@ -680,7 +680,7 @@ export class CopyKeeper {
         if (bytes > partBytes && end > start) break;
       }
       // A `drop` may have arrived while the earlier parts were sent.
-      const part = entries.slice(start, end).filter((entry) => this.#has(entry));
+      const part = entries.slice(start, end).filter((entry) => this.#current(entry) !== undefined);
       // A copy that is too long for a message is alone in its part, and must not hold up the others.
       const answer = await this.#ask(host, 'keep', [part]).catch(() => 'unsendable');
       if (answer === 'unsendable') missed = missed.concat(part);
@@ -690,13 +690,18 @@ export class CopyKeeper {
       }
       start = end;
     }
-    for (const [key, copy] of missed)
-      this.#updateHolders(key, { ...copy, holders: copy.holders.filter((holder) => holder !== host) });
+    for (const entry of missed) {
+      // Another `#give` may have taken its own host off the `holders` meanwhile.
+      const copy = this.#current(entry);
+      if (copy)
+        this.#updateHolders(entry[0], { ...copy, holders: copy.holders.filter((one) => one !== host) });
+    }
     return missed.length === 0;
   }
 
-  #has([key, { opening, count }]: Entry): boolean {
-    return this.#known.get(key)?.copies.some((copy) => isSave(copy, opening, count)) === true;
+  /** Returns this node's copy of the same save, unless it has been dropped. */
+  #current([key, { opening, count }]: Entry): Copy | undefined {
+    return this.#known.get(key)?.copies.find((copy) => isSave(copy, opening, count));
   }
 
   /** Forgets the keys that have been unused for `REMEMBERED_MS`, and have no copy with bytes. */
