@@ -21,12 +21,26 @@
  * | The start | `load` reads the storage, and `begin` runs the setup |
  * | Messages, For `self` | pass messages, alarms and the uses of `self` on to the parts |
  * | Commit points | asks for writes |
- * | For `Rows`, For the `Writer` | `take` builds the envelope of each write, and a failure restarts the process |
+ * | For `Rows`, For the `Writer` | `take` builds the envelope of each write. A failure restarts the process |
  * | For the host | says whether the key has work, and when it next needs a process |
  * | The end | `stop` lets the parts finish, and `ended` closes them |
  *
  * A process can also run *without its setup*, for a key that does not exist. Such a process only delivers the
  * outbox of a removed key, or answers Beamish's own messages, and then leaves.
+ *
+ * After `load`, a key is in one of four cases. `transaction.existence` tells them apart as of the last commit
+ * point: `#exists` and `isRemoved` only read that field. `#hasSetup` never changes after `load`.
+ *
+ * | Case | `existence` | `#hasSetup` | What a write stores |
+ * |---|---|---|---|
+ * | A state was loaded, or a commit has changed something | `exists` | true | an envelope with the state |
+ * | No state was loaded, and no commit has changed anything | `new` | true | an absent envelope |
+ * | No state was loaded, and the setup must not run | `new` | false | an absent envelope |
+ * | `self.remove()` has committed, and the process leaves | `removed` | true | an absent envelope, or none |
+ *
+ * Two other flags describe the storage, which lags behind the commit points. `isAbsent` marks an absent
+ * envelope, and `load` takes that for no state. `#writer.isStored` says whether the storage has any envelope,
+ * absent or not. So a key may exist and not be stored yet, or be stored and not exist.
  */
 
 import { isPlain, show } from '../../checks.ts';
@@ -139,9 +153,13 @@ export class CommittedState
   #hasSetup = true;
   /** From `load` until `begin`. */
   #loaded: Envelope | undefined;
-  /** The earliest time at which the storage may wake the key, even if the last write has failed. */
+  /**
+   * When the stored envelope needs a process. While a write is in flight, or after it has failed, the storage
+   * may have the old envelope or the new one, so this is the earlier of their times. `nextAlarmMs` is the
+   * counterpart for the alarms and working parts in memory.
+   */
   #wakeMs: number | undefined;
-  /** A storage that needs whole values leaves all receipts in memory. */
+  /** The heap of the receipts, in bytes. They count only if the storage cannot look one up. */
   #receiptsWeight = 0;
 
   constructor(life: Life, owner: StateOwner) {
@@ -208,6 +226,7 @@ export class CommittedState
     return this.usedOutbox;
   }
 
+  /** Throws if the entity has the option `merge`. @param what - the feature that rules that option out */
   refuseMerge(what: string): void {
     const { name, options } = this.life.definition;
     if (options.merge !== undefined)
@@ -271,6 +290,7 @@ export class CommittedState
       this.#receipts = new Receipts(receipts, receiptsUntilMs, this.#writer.findReceipt);
     // Of a removed key's tables, only the outbox counts.
     const tables = stored?.lists?.tables?.filter(({ name }) => !isAbsent || name === OUTBOX);
+    // The rows come first, because `kept` would otherwise make them without the stored tables.
     if (tables?.length) this.#makeRows({ ...stored!.lists!, tables });
     if (stored?.lists && KeptLists.existIn(stored.lists)) await this.kept.load(stored.lists);
     if (this.#kept?.has(OUTBOX)) this.outbox.wake();
@@ -284,11 +304,13 @@ export class CommittedState
       this.transaction.existence = 'exists';
       return true;
     }
-    // The key does not exist. Only a message of the user may create it, by running its setup.
-    const [isAsked, isWoken] = [this.#hasOnlyOwnCalls(), states.includes(ONLY_IF_STORED)];
-    if (!isWoken && !isAsked) return true;
+    // The key does not exist, and its setup could create it. So the setup must not run if only Beamish itself
+    // asks the key something, or if the start is meant only for a stored key.
+    const [isAsked, isOnlyIfStored] = [this.#hasOnlyOwnCalls(), states.includes(ONLY_IF_STORED)];
+    if (!isOnlyIfStored && !isAsked) return true;
     this.#hasSetup = false;
     if (isAsked || this.usedOutbox !== undefined) return true;
+    // Nothing is left to do. The host can drop what it knows of the failing and stuck alarms of the key.
     this.alarms.forgetFailures();
     // The absent envelope was kept only for its receipts, and the last one has expired.
     if (isAbsent && receiptsUntilMs <= this.nowMs) await this.#writer.remove();
@@ -324,6 +346,7 @@ export class CommittedState
     this.transaction.open(state, isOld);
     warnIfLarge(this, this.transaction.shadow);
     if (getter !== undefined) warnOfGetter(this.life, getter, 'its option state');
+    // The alarms come first, because they also load the crash counts. The tasks would make empty ones.
     if (loaded !== undefined) this.alarms.load(loaded);
     if (tasksIn(loaded?.lists).length > 0) this.#makeTasks(loaded!.lists);
     this.alarms.forgetFailures();
@@ -348,8 +371,9 @@ export class CommittedState
    */
   leavesFor(message: unknown): boolean {
     if (this.#hasSetup || isOwnCall(message)) return false;
+    if (message !== WAKE) return !isOwn(message);
     const { mailbox, extras } = this.life.process;
-    return message === WAKE ? !(this.isWorking || mailbox?.length || extras?.streams?.size) : !isOwn(message);
+    return !(this.isWorking || mailbox?.length || extras?.streams?.size);
   }
 
   handle(message: unknown): unknown {
@@ -468,6 +492,7 @@ export class CommittedState
     }
   }
 
+  /** Only the envelope of a key that exists has crash counts, so any other key needs no write. */
   storeDeaths(): Promise<unknown> {
     if (this.#exists) this.write();
     return this.gate.emptied();
@@ -530,15 +555,17 @@ export class CommittedState
     const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
     const lists = { receipts: this.#receipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
     const rows = this.#rows?.take(isWhole);
-    const all = this.#working.flatMap((part) => part.stored());
-    const tasks = all.length === 0 ? undefined : all;
-    const others = { ...(tasks && { tasks }), ...this.#kept?.stored(), ...rows };
+    // The stored field `tasks` has the records of both working parts: the tasks, and the outbox's summary.
+    const workRecords = this.#working.flatMap((part) => part.stored());
+    const hasWorkRecords = workRecords.length > 0;
+    const others = { ...(hasWorkRecords && { tasks: workRecords }), ...this.#kept?.stored(), ...rows };
     this.#wakeMs = this.#withWakesOfParts(this.#wakeMs);
     // A key that does not exist can still have receipts and an outbox.
     if (!this.#exists) {
       const absent = { ...lists, feeds: [], events: [], isAbsent: true, ...others };
-      // A removal makes the token invalid, which a process that goes on still needs.
-      const isGone = receiptsUntilMs === 0 && tasks === undefined && this.isRemoved;
+      // A removal from the storage makes the token invalid. So a `new` key, whose process goes on, stores an
+      // absent envelope even if that is empty.
+      const isGone = receiptsUntilMs === 0 && !hasWorkRecords && this.isRemoved;
       return isGone ? undefined : { state: undefined, version, alarms: {}, lists: absent };
     }
     const state = this.transaction.committedState();
@@ -551,7 +578,7 @@ export class CommittedState
     };
     this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope));
     // A key without lists keeps the plain format, which all releases read.
-    if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && tasks === undefined && rows?.tables === undefined)
+    if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && !hasWorkRecords && rows?.tables === undefined)
       return envelope;
     const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };
     return { ...envelope, lists: { ...lists, ...feeds, ...others } };
@@ -601,6 +628,7 @@ export class CommittedState
   #restart(error: unknown): void {
     const { logger } = this.life.process.system;
     const key = this.fullKey;
+    // Fencing is routine, and is logged only if it shows a conflict over a file of the storage.
     if (!(error instanceof FencedError))
       logger.report(
         'STATE_WRITE_FAILED',
@@ -609,6 +637,7 @@ export class CommittedState
       );
     else if (error.file !== undefined) logger.report('STORAGE_FILE_CONFLICT', error.message, { key });
     this.gate.fail(storageFailedReason(error));
+    // An `order` is the reason for which the process already leaves. After `idle`, it might still stay.
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
   }
 
@@ -671,7 +700,10 @@ export class CommittedState
     this.onClockJump?.();
   }
 
-  /** Tasks and sends go on in a new process, unless the setup is what has failed. */
+  /**
+   * Asks the host for a new process in which tasks and sends go on, unless the setup is what has failed.
+   * Returns whether an alarm was ringing. In that case, `alarms` has already asked for a process at once.
+   */
   crashed(reason: unknown): boolean {
     const wasRinging = this.alarms.crashed(reason);
     if (this.#working.some(({ hasRun }) => hasRun) && !wasRinging)
@@ -719,15 +751,12 @@ export class CommittedState
     const isWritten = await this.gate.emptied();
     this.handlers.close();
     for (const part of this.#working) part.close();
-    // A key that has only receipts is removed by a start after they have expired. The host starts keys up to
-    // one heartbeat early, which would be too early for that.
-    const lateMs = this.#exists ? 0 : BEAT_MS;
-    const wakeMs = this.#writer.isStored && this.#wakeMs !== undefined ? this.#wakeMs + lateMs : undefined;
     const isStuck = isWritten && this.#working.some((part) => part.isStuck);
-    this.owner.alarms.set(this.life.key, isWritten ? (this.nextAlarmMs ?? wakeMs) : this.#wakeMs, isStuck);
+    this.owner.alarms.set(this.life.key, this.#nextStartMs(isWritten), isStuck);
     if (!isWritten) await pauseBeforeRepeats(this.life);
     // Both envelopes that this may hand over need the whole value, not only the last changes.
     const isWhole = true;
+    // The next host cannot read this storage, so it gets what is stored here.
     if (this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
       return await this.#writer.open(isWhole).catch((error: unknown) => {
         const line = `${this.fullKey} moves to a host with another storage without its state, which cannot be read: ${messageOf(error)}`;
@@ -736,10 +765,31 @@ export class CommittedState
         });
       });
     if (!isWritten || !this.life.hasBegun) return undefined;
+    // The next process must not create the key again by running its setup.
     if (this.isRemoved || !this.#hasSetup) return ONLY_IF_STORED;
-    // A *rival* is a second process that has run this key, for example during a network partition.
+    // A *rival* is a second process that has run this key, for example during a network partition. The next
+    // process needs both states to merge them.
     const isMerge = mayHaveRival(why, this.owner) && this.#exists;
     return isMerge ? { ...this.take(isWhole)!, isStored: true } : undefined;
+  }
+
+  /**
+   * Returns when the host must start the key again after `stop`, or undefined if only a message needs to.
+   * @param isWritten - whether all commit points are durable
+   */
+  #nextStartMs(isWritten: boolean): number | undefined {
+    // The next process loads what the storage has, which may differ from the alarms and parts in memory.
+    if (!isWritten) return this.#wakeMs;
+    // An alarm, a task or a send is pending. Unlike the stored time, this has the pause of a failing alarm.
+    const { nextAlarmMs } = this;
+    if (nextAlarmMs !== undefined) return nextAlarmMs;
+    // Nothing is due in the storage either.
+    if (!this.#writer.isStored || this.#wakeMs === undefined) return undefined;
+    // Only the stored envelope names a time, so that one holds.
+    if (this.#exists) return this.#wakeMs;
+    // A key that has only receipts is removed by a start after they have expired. The host starts keys up to
+    // one heartbeat early, which would be too early for that.
+    return this.#wakeMs + BEAT_MS;
   }
 
   /** Called when the process has ended. */

@@ -60,7 +60,10 @@ class Line {
     this.#watch();
   }
 
-  /** Asks the receiver's host. Attempts that ask together share the question. */
+  /**
+   * Asks the receiver's host. Attempts that ask together share the question. This never rejects: a host that
+   * cannot be reached reports no progress.
+   */
   refresh(): Promise<void> {
     const note = (progress: Progress | undefined): void => {
       this.#asking = undefined;
@@ -96,6 +99,7 @@ class Line {
 /** By node and receiver. */
 const allLines = new WeakMap<ProcessSystem, Map<string, Line>>();
 
+/** Runs `work` with the receiver's line. The first user makes the line, and the last one closes it. */
 async function withLine<T>(system: ProcessSystem, to: string, work: (line: Line) => Promise<T>): Promise<T> {
   const lines = allLines.get(system) ?? new Map<string, Line>();
   const line = lines.get(to) ?? new Line(system, to);
@@ -112,7 +116,8 @@ async function withLine<T>(system: ProcessSystem, to: string, work: (line: Line)
 /**
  * Continues an attempt whose call has failed with `first`, for which `isOfLoad` is true. Resolves with the
  * receiver's answer. If it rejects, the error's `mayHaveRun` covers all calls of the attempt.
- * @param delivery - its signal must be aborted when the sender's process ends
+ * @param delivery - its signal must be aborted when the sender's process ends. Its `sinceMs` is on the wall
+ *   clock: the time of the first attempt that the receiver may have committed
  */
 export function waitInLine(
   system: ProcessSystem,
@@ -122,8 +127,11 @@ export function waitInLine(
   first: BeamishError,
 ): Promise<unknown> {
   const [{ clock }, { signal, sinceMs, timeout = DELIVERY_MS }] = [system, delivery];
-  const [id, startMs] = [Once.idOf('durable', delivery.id), clock.nowMs()];
+  // `deliver` gives each call this id, and the receiver lists its deferred calls by it.
+  const id = Once.idOf('durable', delivery.id);
+  const startMs = clock.nowMs();
 
+  /** Makes a call with a long timeout. Rejects with `first` itself if the line gives that call up. */
   const callAgain = async (line: Line): Promise<unknown> => {
     const hung = new AbortController();
     const giveUp = (): void => hung.abort(first);
@@ -142,7 +150,8 @@ export function waitInLine(
   };
 
   return withLine(system, message.to, async (line) => {
-    let [error, { mayHaveRun }] = [first as unknown, first];
+    let error: unknown = first;
+    let { mayHaveRun } = first;
     for (let round = 1; isOfLoad(error); round += 1) {
       const isFull = isMailboxFull(error);
       if (isFull) await delay(clock, backoffMs(round, FIRST_PAUSE_MS, LONGEST_PAUSE_MS), signal);

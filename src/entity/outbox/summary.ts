@@ -37,6 +37,7 @@ export interface OutboxView {
   readonly wakeMs: number | undefined;
 }
 
+/** Yields the stuck messages first, so that they are the first to get entries. */
 function* failedIn({ stuck, backingOff }: OutboxView): Generator<number> {
   yield* stuck;
   yield* backingOff;
@@ -64,27 +65,30 @@ function entryOfReceiver({ lanes, retryMs }: OutboxView, message: StoredSend): S
     run: id ?? '',
     startedMs: sentMs,
     ...(isSend(message) && { argsText: valueText(args, ARGS_CHARACTERS) }),
+    // The first send to a receiver is not queued. A failed system message may have no send beside it.
     queued: Math.max(0, lanes.countSends(to) - 1),
     steps: [{ ...step, failures, error, ...(dueMs !== undefined && { dueMs }) }],
+    // A failed message that is not stuck is backing off, so the outbox has a next retry.
     ...(stuck === undefined
       ? { status: 'waiting', wakeMs: retryMs! }
       : { status: 'stuck', stoppedMs: stuck.atMs, error, step: method }),
   };
 }
 
+/** Returns the entry `outbox:*`. Call this only if the outbox has a message. */
 function entryOfOthers({ messages, stuck, isWorking, wakeMs }: OutboxView): StoredTask {
   // Stuck messages are shown first, and each receiver has at most one.
-  const more = stuck.size - MAX_SHOWN;
-  const error = `the sends to ${more} more ${more === 1 ? 'receiver' : 'receivers'} are stuck`;
+  const unshown = stuck.size - MAX_SHOWN;
+  const error = `the sends to ${unshown} more ${unshown === 1 ? 'receiver' : 'receivers'} are stuck`;
   return {
     ...ENTRY,
     name: OTHER_SENDS,
     startedMs: messages.values().next().value!.sentMs,
     queued: messages.size,
     steps: [],
-    status: more > 0 ? 'stuck' : isWorking ? 'running' : 'waiting',
+    status: unshown > 0 ? 'stuck' : isWorking ? 'running' : 'waiting',
     ...(wakeMs !== undefined && { wakeMs }),
-    ...(more > 0 && { error }),
+    ...(unshown > 0 && { error }),
   };
 }
 

@@ -1,5 +1,6 @@
 /**
- * Gives the outcomes of runs to those who wait for them. `../../process/runs.ts` is the side of a client.
+ * Gives the outcomes of *runs*, the executions of tasks, to those who wait for them. Each *key* (one instance
+ * of an entity) has its own `Callers`. `../../process/runs.ts` is the side of a client.
  *
  * Each caller of `run()` has a *call id*: its idempotency key, or else a random id. While the run is open or
  * queued, its record has that id, in the field `ticket`. The caller then reads a stream whose only item is
@@ -87,7 +88,9 @@ export class StartedRun extends (Promise as new (executor: () => void) => object
   }
 }
 
-Object.defineProperty(Object.setPrototypeOf(StartedRun.prototype, Object.prototype), 'constructor', {
+// This cuts `Promise.prototype`, with its `then`, out of the chain. The objects are still native promises.
+Object.setPrototypeOf(StartedRun.prototype, Object.prototype);
+Object.defineProperty(StartedRun.prototype, 'constructor', {
   get(this: StartedRun): unknown {
     this.onAwait?.();
     return StartedRun;
@@ -120,6 +123,7 @@ type Ending = { readonly value: unknown } | { readonly error: unknown };
 /** The stream that one caller reads. */
 class Waiter extends Follower<unknown> implements Resumable {
   readonly [RESUMES]: string;
+  /** The reader opens the stream again even after `self.remove()`, because the receipt outlasts that. */
   readonly outlivesRemoval = true;
   readonly position: string;
   readonly #closed: () => void;
@@ -155,8 +159,12 @@ const endingOf = ({ outcome, value }: RunOutcome): Ending =>
 
 export class Callers {
   readonly #parts: SendingParts;
-  /** By callId: the runs that are open or queued, as of the last commit point. */
+  /**
+   * By call id: the runs that are open or queued, as of the last commit point. `call` is the hash of the
+   * method and its arguments, as in a receipt.
+   */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
+  /** By call id: the streams that callers read. The run of such a call may have ended, or be unknown. */
   readonly #waiters = new Map<string, Set<Waiter>>();
   /** By call id, for the open runs that are children: until when a caller above counts as waiting. */
   readonly #awaitedAbove = new Map<string, number>();
@@ -194,6 +202,7 @@ export class Callers {
     return false;
   }
 
+  /** Until when any caller above counts as waiting, or 0. */
   get #awaitedAboveMs(): number {
     let lastMs = 0;
     for (const untilMs of this.#awaitedAbove.values()) lastMs = Math.max(lastMs, untilMs);
@@ -206,8 +215,9 @@ export class Callers {
     // In the first moments of a process, a caller may still have to follow the key's move.
     const mayFollow = this.#hasClient && nowMs - this.#sinceMs < FOLLOW_MS;
     // `holdsShard`: a caller waits for a deferred reply or reads a stream, which this run may feed.
-    const untilMs =
-      life.holdsShard || this.#hasWaiter || mayFollow ? nowMs + AWAITED_MS : this.#awaitedAboveMs;
+    const isAwaitedHere = life.holdsShard || this.#hasWaiter || mayFollow;
+    // A caller of this key starts a new period. Otherwise the child inherits what is left of the one above.
+    const untilMs = isAwaitedHere ? nowMs + AWAITED_MS : this.#awaitedAboveMs;
     return untilMs > nowMs ? untilMs : undefined;
   }
 
@@ -221,7 +231,10 @@ export class Callers {
     const receipt = { id: callId, call, untilMs: parts.nowMs + keepMs };
     this.#open.delete(callId);
     this.#awaitedAbove.delete(callId);
-    // `parent` is null if the run is a child whose parent no longer waits.
+    // `parent` has three cases:
+    // - an object: the parent gets the outcome, and the receipt says only that the child has run.
+    // - null: the parent no longer waits. The receipt is the same, and nobody is told.
+    // - undefined: the run is not a child, so the receipt has the outcome.
     if (parent) this.tell(parent, outcome);
     if (parent !== undefined) parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN });
     else
@@ -230,6 +243,7 @@ export class Callers {
         outcome: outcome.outcome === 'value' ? 'answer' : 'error',
         value: outcome.value,
       });
+    // After the write, so that the streams wait until the receipt is durable.
     this.#give(callId, () => endingOf(outcome));
   }
 
@@ -240,7 +254,8 @@ export class Callers {
 
   /**
    * Called before this process answers that it does not know a run. Without a lease, another process may have
-   * replaced it and started that run, and only a write shows this. A receipt does not make the key exist.
+   * replaced it and started that run, and only a write shows this: the storage refuses it, and the answer is
+   * dropped. The write has a dummy receipt, because a receipt does not make the key exist.
    */
   confirmUnknown(): void {
     const parts = this.#parts;
@@ -262,7 +277,7 @@ export class Callers {
     return { error: new ExitError(tuple(kind, why), this.#parts.fullKey, why) };
   }
 
-  /** Ends the streams of a call when the last commit point is durable. */
+  /** Ends the streams of a call when the last commit point is durable. Each gets its own `ending()`. */
   #give(callId: string, ending: () => Ending): void {
     const waiters = [...(this.#waiters.get(callId) ?? [])];
     const send = (): void => {
@@ -285,7 +300,8 @@ export class Callers {
   }
 
   async #lookUp(callId: string): Promise<void> {
-    // If the storage fails, the process ends, and the caller asks the next one.
+    // Null: the storage has failed, so the process ends, and the caller asks the next one.
+    // Undefined: the call has no receipt.
     const receipt = await this.#parts.receiptOf(callId).catch(() => null);
     if (receipt === null) return;
     if (receipt === undefined) this.confirmUnknown();

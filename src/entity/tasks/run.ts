@@ -42,19 +42,23 @@ export class Run {
   readonly context: CallContext | undefined;
   #head: Head;
   #needsWrite = false;
-  /** The indexes of the steps with each name. */
+  /** The indexes of the steps with each name, in order. A step's `count` is its position there, from 1. */
   readonly #named = new Map<string, number[]>();
   /** The steps that have ended, and are not in the feed yet. */
   #recent: StepRecord[];
+  /** The size of the results that this process has added to `#recent`. Loaded ones do not count. */
   #recentBytes = 0;
   /** The open steps whose latest record is not in the feed. */
   readonly #recentOpen = new Set<number>();
-  /** The open step that has failed most often. The stored task always has this step, for the tools. */
+  /**
+   * The open step that has failed most often. The stored task always has this step, for the tools. When it
+   * ends, no search finds the runner-up: the next failed step whose record changes takes its place.
+   */
   #failing: StepRecord | undefined;
-  /** The `order` for the next step that ends. */
+  /** The `order` for the next step that ends. The task's function gets the results in that order. */
   #nextOrder = 0;
 
-  /** @param all - the latest record of each step, including those in the feed */
+  /** @param all - the latest record of each step, including those in the feed, in the order of `index` */
   constructor({ steps, ...head }: StoredTask, all: readonly StepRecord[]) {
     this.#head = head;
     this.context = contextFrom(head.context);
@@ -115,7 +119,8 @@ export class Run {
   /** Returns the new record of the step. */
   changeStep(index: number, event: Exclude<StepEvent, { type: 'end' }>): StepRecord {
     const step = nextStep(this.steps[index]!, event);
-    // The record of the end must not follow this one into the feed.
+    // `reopen` makes an ended step open again. If the record of its end reached the feed after this one, it
+    // would replace this one.
     if (event.type === 'reopen') this.#recent = this.#recent.filter((one) => one.index !== index);
     this.#record(step);
     this.#recentOpen.add(index);
@@ -128,6 +133,7 @@ export class Run {
     this.#record(step);
     this.#recentOpen.delete(index);
     this.#recent.push(step);
+    // The snapshot of `capture` serves only to measure the result.
     if (end.value !== undefined) this.#recentBytes += capture([end.value], undefined, 'result').bytes;
   }
 
@@ -141,6 +147,7 @@ export class Run {
     const { index, name, count, end, failures = 0 } = step;
     assert(index <= this.steps.length, 'the steps of a run have no gaps');
     if (index === this.steps.length) {
+      // The step is new. With a `count` above 1, an earlier step has made the list of its name.
       if (count === 1) this.#named.set(name, [index]);
       else this.#named.get(name)!.push(index);
     }
@@ -199,8 +206,10 @@ export class Run {
   stored(): StoredTask {
     const { status, step: label } = this.#head;
     const stuck = status === 'stuck' ? this.openSteps().find((one) => labelOf(one) === label) : undefined;
+    // Of many open steps, only the first is shown, so that the write stays small.
     const shown = this.open.size <= RECENT_STEPS ? this.open : [this.open.values().next().value];
     const open = new Set([...shown, ...this.#recentOpen, this.#failing?.index, stuck?.index]);
+    // There may be no failing or stuck step.
     open.delete(undefined);
     return { ...this.#head, steps: [...this.#recent, ...Array.from(open, (index) => this.steps[index!]!)] };
   }

@@ -38,10 +38,14 @@ export interface Copy extends SaveDetails {
 
 /**
  * How many nodes `includes` may list. If more nodes have changed a key, only the nodes with the latest
- * changes are listed.
+ * changes are listed. An old copy of an unlisted node then looks like one from another side of a partition.
  */
 const MAX_NODES = 32;
 
+/** The node whose change has made this copy. A node saves only with the tokens of its own openings. */
+const makerOf = (copy: Copy): string => copy.opening[1];
+
+/** Clamps a number to the range from 0 to the largest safe integer. NaN becomes 0. */
 const finite = (value: number): number => Math.max(0, Math.min(value || 0, Number.MAX_SAFE_INTEGER));
 
 /** Returns a copy that Erlang's term format (the payload `etf`) can carry: it has no NaN or Infinity. */
@@ -62,7 +66,7 @@ export function newestFirst(one: Copy, other: Copy): number {
 
 /** Whether the state with these `includes` was made from this copy, or is this copy. */
 export function isIncluded(copy: Copy, includes: Copy['includes']): boolean {
-  return (includes[copy.opening[1]] ?? 0) >= copy.count;
+  return (includes[makerOf(copy)] ?? 0) >= copy.count;
 }
 
 /**
@@ -87,6 +91,6 @@ export function unionOf(copies: readonly Copy[]): Record<string, number> {
  * Returns an `includes` that covers the states from which this copy was made, but not the copy itself. A host
  * that is told to drop those states keeps this copy, which it may just have got.
  */
-export function olderThan({ includes, opening, count }: Copy): Copy['includes'] {
-  return { ...includes, [opening[1]]: count - 1 };
+export function olderThan(copy: Copy): Copy['includes'] {
+  return { ...copy.includes, [makerOf(copy)]: copy.count - 1 };
 }

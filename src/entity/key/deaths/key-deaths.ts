@@ -37,6 +37,7 @@ export class KeyDeaths {
     this.#store = store;
   }
 
+  /** Returns the counts, and makes them at the first call. Later calls ignore `stored`, so `load` first. */
   useCounts(stored?: StoredDeaths): DeathCounts {
     const store = (): Promise<unknown> => this.#store.storeDeaths();
     this.counts ??= new DeathCounts(this.#owner.deathWatch, this.#life.fullKey, store, stored);
@@ -53,6 +54,7 @@ export class KeyDeaths {
     for (const [alarm, atMs] of entriesOf(loaded)) {
       // An alarm with failed attempts has already rung on this host, and the OS process has survived.
       const isInherited = atMs <= alarms.claimedMs && alarms.failing.attempts(key, alarm) === 0;
+      // Without a storage, an alarm would not have outlasted a crash of the last host.
       if (isInherited && storage !== undefined) this.useCounts().inherit({ alarm });
     }
   }
@@ -102,6 +104,7 @@ export class KeyDeaths {
   /** Runs the handler of an alarm, so that an end of the OS process can be blamed on that alarm. */
   watch(alarm: string, handler: () => unknown): unknown {
     const [{ deathWatch }, work] = [this.#owner, { alarm }];
+    // An alarm that has not asked for admission has no mark, but still needs a blame.
     this.#lastAlarm = this.counts?.begin(work) ?? deathWatch.newBlame(this.#life.fullKey, work);
     return deathWatch.run(this.#lastAlarm, handler);
   }
@@ -135,6 +138,7 @@ export class KeyDeaths {
   alarmsChanged(alarms: Alarms | undefined): void {
     const [{ stuckAlarms }, { key }] = [this.#owner.alarms, this.#life];
     this.counts?.forget((id) => {
+      // The id of a step has no alarm in it, and its count stays.
       const name = alarmIn(id);
       return name !== undefined && alarms?.timeOf(name) === undefined;
     });
