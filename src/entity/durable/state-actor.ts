@@ -3,10 +3,10 @@
  * which runs the method as a *handler* (`call.ts`): its changes commit when it returns, and are undone if it
  * throws. Its answer waits at the output *gate* until those changes are durable.
  *
- * A call with an idempotency key first looks for its *receipt*: the stored outcome of an earlier call with
- * that key. If there is one, a function that repeats the outcome takes the place of the method. Either
- * function runs inside of the middleware `aroundCall`, which thus checks each repetition too. A call that has
- * started a *run* of a task gets its receipt only when that run ends.
+ * A call with an idempotency key (`caller.once`) first looks for its *receipt*: the stored outcome of an
+ * earlier call with that key. If there is one, a function that repeats the outcome takes the place of the
+ * method. Either function runs inside of the middleware `aroundCall`, which thus checks each repetition too.
+ * A call that has started a *run* of a task gets its receipt only when that run ends.
  */
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
@@ -57,6 +57,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   readonly parts: ActorParts;
   /** When a call was last answered, on the clock of this node. */
   answeredMs: number | undefined;
+  /** The base class makes it before the setup, and so before any message. */
   #self: GatedSelf | undefined;
   #unanswered: Unanswered | undefined;
 
@@ -122,12 +123,14 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     // Beamish's own methods pass no middleware, and tolerate duplicates without a receipt.
     if (name.startsWith(OWN_METHOD))
       return this.parts.handlers.run(() => method(...copyArgs(args)), new Call(this, caller));
+    // `super.invoke` runs `inner` inside of the middleware.
     const run = (call: Call, inner: Method): unknown => {
       call.method = name;
       return this.parts.handlers.run(() => super.invoke(inner, name, copyArgs(args), context), call);
     };
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
+      // Without middleware or a receipt, nothing needs to tell the method's outcome from the handler's.
       return run(call, this.#process.system.aroundCall === undefined ? method : this.#observed(method, call));
     }
     return this.#withReceipt(caller, (receipt) =>
@@ -135,6 +138,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     );
   }
 
+  /** Runs a hook such as `onMessage`, which has no caller. */
   protected override run<M>(handler: (message: M) => unknown, message: M): unknown {
     return this.parts.handlers.run(() => handler(copyOf(message)), new Call(this));
   }
@@ -144,15 +148,22 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     return super.deferReply();
   }
 
+  /** The call stays open, until it is queued again or the process ends. */
+  #leaveUnanswered(): void {
+    this.takeCaller();
+  }
+
   override deferReply(): Deferred {
+    // In a cast, or if the caller is taken already, the base class returns an object that does nothing.
     if (this.caller === undefined) return super.deferReply();
+    // A move of the key waits for the replies that `defers` has noted.
     this.parts.life.defers(this.caller);
     return this.#call.defer();
   }
 
   get #call(): Call {
     const { running } = this.parts.handlers;
-    // The end of the process may have interrupted the handler.
+    // If the end of the process has interrupted the handler, its code goes on without a running `Call`.
     return running instanceof Call ? running : new Call(this, this.caller);
   }
 
@@ -161,21 +172,25 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   /**
    * Finds the receipt of a call, and passes it to `run`. If the storage fails, or an earlier call with the
    * same key still waits for its deferred reply, the call stays unanswered here, and is repeated later.
+   * @param caller - must have `once`, here and in the other methods of this section
    */
   #withReceipt(caller: PendingCall, run: (receipt: Receipt | undefined) => unknown): unknown {
     const failed = (error: unknown): void => {
-      this.takeCaller();
+      this.#leaveUnanswered();
       this.parts.failed(error);
     };
-    const found = (receipt: Receipt | undefined): unknown => {
-      if (this.#process.exit !== undefined) return void this.takeCaller();
+    // During a wait for the storage, the process may have begun to end, or the caller may have given up.
+    const foundLater = (receipt: Receipt | undefined): unknown => {
+      if (this.#process.exit !== undefined) return this.#leaveUnanswered();
       return caller.isCancelled ? this.takeCaller().fail(SHUTDOWN) : run(receipt);
     };
+    // If `holds` returns true, it has kept the call, and queues it again when the earlier one is over.
     if (this.#unanswered?.holds(caller)) {
       this.parts.life.defers(caller);
-      return void this.takeCaller();
+      return this.#leaveUnanswered();
     }
-    // A run that is still open has no receipt yet.
+    // A run that is still open has no receipt yet, so the call gets one that only says that it has a run.
+    // The test of `tasks` spares a key without tasks the object that the getter `callers` creates.
     const open = this.parts.tasks && this.parts.callers.find(caller.once!.id);
     if (open !== undefined)
       return run({
@@ -192,7 +207,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       return failed(error);
     }
     return receipt instanceof Promise
-      ? asStorageWait(this.#process, receipt).then(found, failed)
+      ? asStorageWait(this.#process, receipt).then(foundLater, failed)
       : run(receipt);
   }
 
@@ -207,12 +222,14 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     args: readonly unknown[],
   ): [Call, Method] {
     const [once, { life, nowMs }] = [caller.once!, this.parts];
+    // If a write fails, the next process of the key gets such a call. A call without a key would fail.
     const isRepeatable = true;
     try {
       // The hash detects the reuse of a key for another call. A key that `retry` has made is never reused.
       const hash = once.isExplicit ? hashOfCall(name, args) : '';
       if (receipt !== undefined && receipt.untilMs > nowMs)
         return [new Call(this, caller, isRepeatable), () => this.#repeat(caller, receipt, hash)];
+      // `keyed` makes the call's receipts. Only a `Call` that runs the method gets it.
       const keyed = new Keyed(once, hash, life.process.system.clock, life.definition.options.idempotencyTtl);
       // An earlier attempt may have committed, and its receipt may have expired since.
       if (keyed.mayBeForgotten)
@@ -235,15 +252,26 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     }
   }
 
+  /** Fails the running call. `defer` would not do: it discards the answer to a send of an outbox. */
   #refuse(reason: unknown): void {
     this.#call.deferAnyway().fail(reason);
   }
 
-  /** Answers a repetition from its receipt. `begun` means that the call has committed without an answer. */
+  /**
+   * Answers a repetition from its receipt, whose `call` is the hash of the first call.
+   *
+   * | `outcome` | The first call | The repetition |
+   * |---|---|---|
+   * | `begun`, with `HAS_RUN` | has started a run | returns that run, as the method did |
+   * | `begun` | has committed without an answer | is refused |
+   * | `answer` | has returned `value` | returns a copy |
+   * | `error` | has thrown a `ReplyError` | throws it again |
+   */
   #repeat(caller: PendingCall, { id, call, outcome, value }: Receipt, hash: string): unknown {
-    // A key that is used for other arguments is refused. But no other call can have the key of a send or a
-    // `call()`, whose arguments a deploy may have changed.
+    // A key that is used for other arguments is refused. But no other call can have a `durable` key, that of
+    // an outbox's send or a task's `call()`, whose arguments a deploy may have changed.
     if (call !== hash && caller.once!.durable === undefined) {
+      // `super.invoke` has set this, but the method has not run.
       caller.mayHaveRun = false;
       return this.#refuse(IDEMPOTENCY_CONFLICT);
     }
@@ -260,6 +288,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     const { handlers } = this.parts;
     const returned = (value: unknown): unknown => {
       if (keyed !== undefined) keyed.outcome = { value };
+      // `onAwait` warns a method that awaits its `task.run()`. Middleware may rightly await the result.
       if (value instanceof StartedRun) value.onAwait = undefined;
       return value;
     };
@@ -274,10 +303,11 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     return function (this: unknown, ...args) {
       const apply = (): unknown => Reflect.apply(method, this, args);
       const isRunning = handlers.running === call;
-      // Middleware may try again after a failure. It may also call the method from a queue, which loses the
-      // *origin*: the async context that marks code as this handler's.
+      // Each running handler has an *origin*: the async context that marks code as that handler's. An undo
+      // sets its `hasFailed`, which discards all later changes. But middleware may try the method again.
       if (isRunning) handlers.origin!.hasFailed = false;
       try {
+        // Middleware may call the method from a queue, which loses the origin. `inside` restores it.
         const result = isRunning ? handlers.inside(apply) : apply();
         return isPromise(result) ? result.then(returned, thrown) : returned(result);
       } catch (error) {
@@ -292,10 +322,13 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   protected override producerOptions(options: ProducerOptions): ProducerOptions {
     const { within, controller, owner } = options;
     const { gate } = this.parts;
+    // The scope marks the stream's code as running beside the handlers, like that of a task's step.
     const scope = new StepScope(owner.pid);
     return {
       ...options,
       within: (run) => within(() => scope.during(run)),
+      // Returns the reason with which the stream fails for its reader, or undefined to tell the reader
+      // nothing. If the signal is aborted, the stream was stopped before the error.
       thrown: (error) => {
         if (error instanceof ReplyError)
           return controller.signal.aborted ? undefined : replyReason(copyOfError(error));
@@ -305,6 +338,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
         if (kind === STUCK || kind === FORGOTTEN) return reasonOf(error);
         // The reader learns of the failed write when the process ends.
         if (gate.phase === 'failed') return undefined;
+        // The base class logs the error, unless it is only the result of the abort.
         if (controller.signal.aborted) return options.thrown(error);
         const line = `a stream of ${owner.label} has failed: ${describeThrown(error)}`;
         owner.system.logger.report('ENTITY_STREAM_FAILED', line, { key: this.parts.fullKey, thrown: error });
@@ -325,11 +359,15 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     const { handlers, gate } = this.parts;
     const onStop = (): Promise<void> => super.terminate(reason);
     try {
+      // This undoes a handler that still runs, and then closes the handlers. Closed handlers run nothing, so
+      // `onStop` is called directly, and commits nothing.
       handlers.interrupt();
       await (handlers.phase === 'closed' ? onStop() : handlers.run(onStop, handlers.plain('onStop')));
     } finally {
-      // If the last write has failed, the given reason may show a change that is lost. So it is replaced.
-      if (!(await gate.emptied()) && this.#process.exit !== undefined)
+      const isDurable = await gate.emptied();
+      // If the last write has failed, the exit reason may show a change that is lost. So it is replaced.
+      // There is no `exit` yet if the host has called this method, as for a move.
+      if (!isDurable && this.#process.exit !== undefined)
         this.#process.system.end(this.#process, tuple(SHUTDOWN, 'fenced'), undefined);
     }
   }

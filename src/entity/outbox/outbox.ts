@@ -7,6 +7,8 @@
  * - A *commit point* is the end of a handler. The key's transaction then calls `commit`, and `committed` when
  *   all parts of the key have committed. If the handler throws, the transaction calls `undo` instead.
  * - The *gate* runs what it gets when all earlier commit points are durable.
+ * - The *lanes* keep the order for each receiver. A send waits for the earlier sends. A system message is
+ *   *held* behind them too, but only until the first of them has failed.
  *
  * Each message has a number, and is in one of these places:
  *
@@ -85,11 +87,16 @@ export class Outbox implements WorkingPart {
   /** Tasks add system messages while they commit, so the outbox commits after them. */
   readonly rank = 1;
   readonly weight = OUTBOX_BYTES;
-  /** Whether this process has made a commit point with the outbox. If not, a crash was one of the setup. */
+  /**
+   * Whether this process has made a commit point with the outbox. Only then does the outbox wake the key
+   * after a crash. Before that, it is the entity's setup that has failed.
+   */
   hasRun = false;
   readonly #parts: KeyParts;
   readonly #system: ProcessSystem;
+  /** By method: the hooks of the layer that sends such system messages. They run during a commit. */
   readonly #rules: SystemMessages;
+  /** The sender of all attempts. `close` rejects the calls that it still has open. */
   readonly #caller: Caller;
   /** All committed messages, by number. The next commit point stores each change of this list. */
   readonly #list: KeptList<StoredSend>;
@@ -113,13 +120,17 @@ export class Outbox implements WorkingPart {
   /** The time of the next retry, or an earlier time. */
   #retryMs: number | undefined;
   #timer: TimerHandle;
-  /** A message with a lower number may have reached its receiver: it has failed, or was loaded. */
+  /**
+   * Higher than the number of each message that was loaded or has failed. So a message with a lower number
+   * counts as one that may have reached its receiver already.
+   */
   #firstUntried: number;
   #needsWrite = false;
   /** Whether the mailbox has our request for a commit point. */
   #isAwake = false;
   /** `leaving`: the running attempts may end, but no new one begins. */
   #phase: 'running' | 'leaving' | 'closed' = 'running';
+  /** Set by `leave`, which waits for the running attempts. */
   #onAttemptEnded: (() => void) | undefined;
   /** Ends the attempts that wait in line at a busy receiver. Undefined until one does. */
   #closing: AbortController | undefined;
@@ -129,6 +140,7 @@ export class Outbox implements WorkingPart {
     this.#system = parts.life.process.system;
     this.#rules = rules;
     this.#list = list;
+    // The lanes call back once for each message, as soon as it waits for no other one. That may be in `add`.
     this.#lanes = new Lanes(list.entries, (number) => this.#schedule(number));
     this.#firstUntried = list.next;
     this.#caller = callerOn(this.#system);
@@ -182,7 +194,7 @@ export class Outbox implements WorkingPart {
     const number = this.#list.next;
     const message = { to, method, args, sentMs: this.#parts.nowMs, ...(isOptional && { isOptional }) };
     this.#store(number, message);
-    // The message must not overtake a send of this commit point.
+    // The message must not overtake a send that is not in the lanes yet. `commit` ends this hold.
     if (this.#uncommittedTo.has(to)) this.#lanes.hold(number, to);
     else this.#lanes.add(number, message);
   }
@@ -214,6 +226,7 @@ export class Outbox implements WorkingPart {
    * Retries a system message at once, because its receiver has asked for it. The failures so far may have
    * been an outage. But the receiver is reachable now, so if the next attempts all fail too, the rule
    * `undeliverable` gets the asker. Call this only in a handler that cannot throw.
+   * @param asker - the step of the receiver's task that waits for the message
    * @returns whether the outbox has such a message
    */
   hurry(isWanted: (message: StoredSend) => boolean, asker: Asker): boolean {
@@ -231,6 +244,7 @@ export class Outbox implements WorkingPart {
 
   // ---- The places of a message ----
 
+  /** Call this only for a message in one of the places after `#uncommitted`. The list has all of those. */
   #get(number: number): StoredSend {
     return this.#list.entries.get(number)!;
   }
@@ -288,6 +302,7 @@ export class Outbox implements WorkingPart {
 
   /** Returns true only for new messages, which make the key exist. `committed` asks for all other writes. */
   commit(): boolean {
+    // Read this first, because the loop below empties `#uncommitted`.
     const { hasChanges } = this;
     for (const [number, message] of this.#uncommitted.splice(0)) {
       this.#store(number, message);
@@ -295,9 +310,11 @@ export class Outbox implements WorkingPart {
     }
     for (const to of this.#uncommittedTo.keys()) this.#lanes.releaseHeld(to);
     this.#uncommittedTo.clear();
+    // This comes before the outcomes, because a failure may drop a message that has just become optional.
     if (this.#optionalTopics.size > 0) this.#markOptional();
     for (const number of this.#ended.splice(0)) this.#recordOutcome(number);
     if ((this.#retryMs ?? Infinity) <= this.#parts.nowMs) this.#queueDueRetries();
+    // This comes last, because the code above fills the queues and makes room in them.
     this.#prepareAttempts(this.#fresh);
     this.#prepareAttempts(this.#retries);
     return hasChanges;
@@ -324,6 +341,7 @@ export class Outbox implements WorkingPart {
     this.#firstUntried = Math.max(this.#firstUntried, number + 1);
     this.#store(number, message);
     this.#schedule(number);
+    // System messages may pass a send that has failed. The lanes read that from the record stored above.
     this.#lanes.releaseHeld(message.to);
     // `afterFailure` removes the asker when a hurried message has failed too often.
     if (before.asker && !message.asker) rules?.undeliverable?.(this, before.asker, error);
@@ -335,9 +353,13 @@ export class Outbox implements WorkingPart {
     const { nowMs } = this.#parts;
     this.#retryMs = undefined;
     for (const number of this.#backingOff) {
-      const { dueMs } = this.#get(number);
-      if (dueMs! > nowMs) this.#retryMs = earliest(this.#retryMs, dueMs);
-      else if (this.#backingOff.delete(number)) this.#retries.numbers.add(number);
+      // `#schedule` lets only a message with a `dueMs` back off.
+      const dueMs = this.#get(number).dueMs!;
+      if (dueMs > nowMs) this.#retryMs = earliest(this.#retryMs, dueMs);
+      else {
+        this.#backingOff.delete(number);
+        this.#retries.numbers.add(number);
+      }
     }
   }
 
@@ -370,12 +392,15 @@ export class Outbox implements WorkingPart {
     const begin = (): void => {
       for (const number of numbers) this.#beginAttempt(number);
     };
+    // The gate may call `send` at once. The microtask then begins the attempts after this commit point, and
+    // `ownScope` keeps them out of the handler's async context.
     if (numbers.length > 0) gate.pass({ send: () => life.process.ownScope.run(() => queueMicrotask(begin)) });
   }
 
   #setRetryTimer(): void {
     const { clock } = this.#system;
     clock.clearTimeout(this.#timer);
+    // `hurry` and `command` take messages out of `#backingOff` without an update of `#retryMs`.
     if (this.#backingOff.size === 0) this.#retryMs = undefined;
     const afterMs = this.#retryMs && Math.max(1, this.#retryMs - this.#parts.nowMs);
     this.#timer = afterMs && this.#phase === 'running' ? clock.setTimeout(this.wake, afterMs) : undefined;
@@ -387,10 +412,15 @@ export class Outbox implements WorkingPart {
     this.#isAwake = true;
     const commit = (): unknown => {
       this.#isAwake = false;
-      return this.#parts.handlers.run(() => {});
+      return this.#makeCommitPoint();
     };
     this.#parts.life.process.post(new Due(commit));
   };
+
+  /** Runs an empty handler, whose end calls `commit` and `committed`. No other handler may be running. */
+  #makeCommitPoint(): unknown {
+    return this.#parts.handlers.run(() => {});
+  }
 
   /** Called when the wall clock has jumped. The commit point sets the timer anew. */
   restartTimer(): void {
@@ -419,7 +449,7 @@ export class Outbox implements WorkingPart {
 
   #callReceiver(number: number, message: StoredSend): Promise<unknown> {
     const { id, sinceMs, to, method, args, context } = message;
-    // Only a send has an `id`.
+    // Only a send has an `id`. `#prepareAttempts` has given it a `sinceMs`.
     if (id !== undefined)
       return inContext(contextFrom(context), () => this.#deliverSend(message, { id, sinceMs: sinceMs! }));
     const mayBeDuplicate = number < this.#firstUntried;
@@ -457,8 +487,8 @@ export class Outbox implements WorkingPart {
   }
 
   /**
-   * Retries or drops the failed messages behind an entry of the summary. Call this only in a handler that
-   * cannot throw.
+   * Retries or drops the failed messages behind an entry of the summary. Those are in `#stuck` or
+   * `#backingOff`. Call this only in a handler that cannot throw.
    * @param id - the only send to change. System messages have the id '', and undefined means any
    * @returns whether the command has changed something
    */
@@ -499,15 +529,18 @@ export class Outbox implements WorkingPart {
 
   /** Lets the running attempts end, if they are quick, and records their outcomes. */
   async leave(): Promise<void> {
-    const { handlers, life, transaction } = this.#parts;
+    const { life, transaction } = this.#parts;
     this.#phase = 'leaving';
     if (this.#attempts.size === 0 || transaction.isRemoved) return;
     const ended = new Promise<void>((resolve) => {
-      this.#onAttemptEnded = () => this.#ended.length === this.#attempts.size && resolve();
+      const resolveIfAllEnded = (): void => {
+        if (this.#ended.length === this.#attempts.size) resolve();
+      };
+      this.#onAttemptEnded = resolveIfAllEnded;
+      resolveIfAllEnded();
     });
-    this.#onAttemptEnded!();
     await atMost(this.#system.clock, GRACE_MS, ended);
-    if (life.process.exit === undefined) await handlers.run(() => {});
+    if (life.process.exit === undefined) await this.#makeCommitPoint();
   }
 
   close(): void {

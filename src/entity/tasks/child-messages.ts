@@ -4,7 +4,8 @@
  * (`children.ts`). The child's key sends the outcome (`callers.ts`), or says that none will come.
  *
  * The *call id* names one call at both keys. The child's key stores a *receipt* under that id, which
- * remembers for a while that the call has committed, and with what answer.
+ * remembers for a while that the call has committed, and with what answer. While a child is open or queued,
+ * it has no receipt, and `callers.find` finds it instead.
  *
  * Each message may come twice, late, or before the answer to the call. The handlers cannot throw, so they may
  * change runs and the outbox directly.
@@ -29,7 +30,10 @@ import type { Tasks } from './tasks.ts';
 /** To a parent's key: `(task, index, callId, loss)`. */
 const CHILD_LOST = `${OWN_METHOD}lost`;
 
-/** Why a parent gets no outcome. With an `error`, the child has an outcome, and goes on trying to send it. */
+/**
+ * Why a parent gets no outcome. The child is `unknown` to its key, or it has `ended` and its outcome is gone.
+ * With an `error`, the child has an outcome, and goes on trying to send it.
+ */
 type Loss = { readonly child: 'unknown' | 'ended' } | { readonly error: string };
 
 type Parts = TaskParts & { readonly tasks: Tasks | undefined };
@@ -43,6 +47,7 @@ function sendLoss(outbox: SystemSender, { parent, ticket: callId }: Asker, loss:
 /** Answers only if no outcome will come. A parent that has got the outcome meanwhile ignores the answer. */
 async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise<void> {
   const asker = { parent, ticket: callId };
+  // The arguments of that message are `(task, runId, index, outcome)`.
   const isOutcome = ({ method, args: [, run, index] }: StoredSend): boolean =>
     method === CHILD_ENDED && run === parent.run && index === parent.index;
   if (parts.callers.find(callId) !== undefined) return;
@@ -54,24 +59,33 @@ async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise
 
 /**
  * Cancels the run of a `call()`. If that call has not come yet, this stores a receipt that refuses it.
+ *
+ * | This key has | A parent that waits gets |
+ * |---|---|
+ * | an open or queued child | the outcome of that child, when the cancellation has ended it |
+ * | the receipt of an ended child (`HAS_RUN`) | what `onAskChild` sends |
+ * | the receipt of a method that has answered without a run | that answer |
+ * | another receipt, or none | the refusal |
+ *
  * @param parent - null if the parent waits for no outcome
  */
 async function onCancelChild(parts: Parts, callId: string, parent: Parent | null): Promise<void> {
   const { callers } = parts;
+  const isAwaited = parent !== null;
   const open = callers.find(callId);
-  if (open !== undefined) return open.owner.cancelRunOf(callId, parent !== null);
+  if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
   const receipt = await parts.receiptOf(callId);
   // The child has ended, and its outcome is in the outbox, has arrived, or is lost.
   if (receipt?.value === HAS_RUN && receipt.outcome === 'begun')
-    return parent === null ? undefined : await onAskChild(parts, callId, parent);
+    return isAwaited ? await onAskChild(parts, callId, parent) : undefined;
   const refusal = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
   // The refusal must outlast any late copy of the call.
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
   if (receipt === undefined)
     parts.write({ id: callId, untilMs, call: '', outcome: 'error', value: refusal.value });
-  // If a plain method has answered, the parent gets that answer. A receipt without `call` is the refusal
-  // above, from an earlier copy of this message.
-  if (parent === null) return;
+  if (!isAwaited) return;
+  // `call` is the hash of the method and its arguments. A receipt without one is the refusal above, from an
+  // earlier copy of this message, and must not reach the parent as an error of the method.
   const answer = receipt?.call ? outcomeIn(receipt) : undefined;
   callers.tell(parent, answer ?? refusal);
 }
@@ -81,16 +95,21 @@ async function onCancelChild(parts: Parts, callId: string, parent: Parent | null
 function onChildEnded(parts: Parts, name: string, runId: string, index: number, outcome: RunOutcome): void {
   const task = parts.tasks?.named(name);
   const run = task?.run;
+  // The outcome may come before the answer to the call. So `awaitsChild` would be too strict here.
   const isAwaited = run?.head.run === runId && run.open.has(index) && mayHaveChild(run.steps[index]!);
   if (isAwaited) takeOutcome(task!, index, outcome);
-  // No step awaits it. But a newer process of this key may have the run, so the answer waits for a write.
+  // No step awaits the outcome here, but a newer process of this key may have the run. `confirmUnknown` makes
+  // sure that a replaced process fails instead of acknowledging the message, so the child sends it again.
   else parts.callers.confirmUnknown();
 }
 
+/** Gives a child's outcome to the open step at `index` of the task's run. */
 function takeOutcome(task: Task, index: number, { outcome, value }: RunOutcome): void {
   const run = task.run!;
+  // An attempt of the call may still wait for its answer. `steps` is undefined if no body runs here.
   task.steps?.attempts.drop(index, () => new Error('the child has ended'));
-  // The step stays open, and gets the cancellation together with the other open steps.
+  // If the run itself is being cancelled, the step stays open, and gets that cancellation together with the
+  // other open steps. Any other cancellation of the child is an error of the step.
   if (outcome === 'cancelled' && run.cancelPhase === 'requested')
     run.changeStep(index, { type: 'child cancelled' });
   else
@@ -98,7 +117,7 @@ function takeOutcome(task: Task, index: number, { outcome, value }: RunOutcome):
       outcome: outcome === 'value' ? 'value' : 'error',
       ...(value !== undefined && { value }),
     });
-  // The run may be stuck because of this very step.
+  // The run may be stuck because of this very step. `resume` then makes it active again: open, and not stuck.
   if (run.head.step === labelOf(run.steps[index]!)) task.resume();
   // Without a body in this process, no commit point would notice that the run can go on.
   if (task.isActive) run.changeHead({ type: 'run' });
@@ -108,6 +127,7 @@ function takeOutcome(task: Task, index: number, { outcome, value }: RunOutcome):
 function onChildLost(parts: Parts, name: string, index: number, callId: string, loss: Loss): void {
   const task = parts.tasks?.named(name);
   const [run, step] = [task?.run, task?.run?.steps[index]];
+  // A late message may be about an earlier run, or about the call before a retry. Its call id then differs.
   if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
   if (run.cancelPhase === 'requested') {
     const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work. Check that key`;
@@ -115,9 +135,11 @@ function onChildLost(parts: Parts, name: string, index: number, callId: string, 
     takeOutcome(task, index, { outcome: 'cancelled' });
     return;
   }
+  // After an `error`, the outcome may still come, so the step goes on awaiting it.
   if ('child' in loss) run.changeStep(index, { type: 'child lost', how: loss.child });
   // Whatever resumes the stuck run, the run then asks its children again at once.
   run.changeHead({ type: 'plan question', atMs: parts.nowMs });
+  // A run that is stuck already keeps its reason.
   if (task.isActive) task.markStuck(problemOf(step, loss));
 }
 

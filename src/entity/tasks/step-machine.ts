@@ -13,7 +13,9 @@
  * | ended | has its result | `scheduled`, only if that result is unstored and the run is stuck at it |
  *
  * An *attempt* is one call of a step's function, or one delivery of a `call`. A *child* is a run that the
- * receiver of a `call` has started. An `unstored` step has ended with a result that could not be stored.
+ * receiver of a `call` has started. An `unstored` step has ended with a result that could not be stored. The
+ * *body* is the task's function, which a new process *replays* with the recorded results. A *limiter* lets
+ * only so many steps run, each with a *permit*.
  *
  * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the fields that
  * earlier releases read and write too. The fields whose names say least:
@@ -21,6 +23,11 @@
  * - `sinceMs`: since when the receiver of a `call` may have committed it.
  * - `permits`: the number of the step's latest request to its limiter. `place`: its last place in that queue.
  * - `forgiven`: how many of its `failures` came before an operator's last retry.
+ * - `wasLost`: the last attempt has failed only because the storage did not take its result.
+ * - `wasRevoked`: an attempt has lost its permit. Each further loss counts as a failure.
+ * - `isRefused`: the receiver has refused the `call` for good. `refusals` counts the new idempotency keys
+ *   that the call has got from an operator's retries.
+ * - `lostChild`: the receiver knows no such child (`unknown`), or no longer has its outcome (`ended`).
  */
 import { strict as assert } from 'node:assert';
 import type { StepEnd, StepRecord, Thrown, Unstored } from '../../storage/stored-tasks.ts';
@@ -54,7 +61,10 @@ export const awaitsChild = (step: StepRecord): boolean => step.awaits === true;
 /** Whether the receiver of a `call` may have committed it. Then a child may exist, whatever the phase. */
 export const mayHaveChild = (step: StepRecord): boolean => step.sinceMs !== undefined;
 
-/** Whether the function of an open `step` may have run without a recorded outcome. */
+/**
+ * Whether the function of an open `step` may have run without a recorded outcome. That holds in the phase
+ * `running`, and in `awaiting permit` if the step needs the permit to repeat such an attempt.
+ */
 export const mayBeInterrupted = (step: StepRecord): boolean =>
   step.kind === 'step' && step.dueMs === undefined;
 
@@ -168,7 +178,8 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'revoked':
       return { ...step, wasRevoked: true };
     case 'crash loop':
-      // The step becomes `scheduled`, because a cancellation would repeat a `running` one.
+      // The step becomes `scheduled`, because a cancellation would repeat a `running` one. No failure is
+      // counted, but even a `failures` of 0 makes `isFailing` true, so that an operator can retry the step.
       return {
         ...without(step, 'thrown'),
         failures: step.failures ?? 0,
@@ -204,7 +215,8 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'retry permit':
       return { ...step, asksMs: event.nowMs };
     case 'retry child': {
-      // With the same idempotency key, the call finds an unknown child if that has been restored meanwhile.
+      // After an `ended` child, only a new idempotency key runs the method again. After an `unknown` one, the
+      // call keeps its key, and so finds the child if that has been restored meanwhile.
       const unsent = without(step, 'lostChild', 'awaits', 'sinceMs');
       return { ...(step.lostChild === 'ended' ? withNewKey(unsent) : unsent), dueMs: event.nowMs };
     }
@@ -222,8 +234,8 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
       const { end, isUnstored } = event;
       assert(!isUnstored || step.kind === 'step', 'only the function of a step can return anything');
       const ended = { ...without(step, 'dueMs', 'awaits', 'asksMs', 'place', 'wasRevoked', 'unstored'), end };
-      // A call that was given up may still have a child, which the end of the run must cancel. And each
-      // replay throws the last error again.
+      // A step without attempts left keeps `sinceMs`, because its call may still have a child, which the end
+      // of the run must cancel. It keeps `thrown`, because each replay throws the last error again.
       if (end.outcome === 'exhausted') return ended;
       return { ...without(ended, 'sinceMs', 'thrown'), ...(isUnstored && { kind: 'unstored' }) };
     }
@@ -233,9 +245,12 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
 }
 
 function withRequest(step: StepRecord, limiter: string, nowMs: number): StepRecord {
+  // A step that is in this queue already repeats its request, under the same number.
   const isRepeat = isQueuedAt(step, limiter);
-  const permits = (step.permits ?? 0) + Number(!isRepeat);
-  const asksMs = nowMs + Math.max(ASKS_AGAIN_MS, isRepeat ? nowMs - (step.dueMs ?? step.beganMs) : 0);
+  const permits = (step.permits ?? 0) + (isRepeat ? 0 : 1);
+  // An interrupted step has no `dueMs`, so its wait counts from its beginning.
+  const waitedMs = isRepeat ? nowMs - (step.dueMs ?? step.beganMs) : 0;
+  const asksMs = nowMs + Math.max(ASKS_AGAIN_MS, waitedMs);
   // Before its first permit, a step has surely not run. `dueMs` tells that to `mayBeInterrupted`. It is only
   // a default: a `dueMs` that the step already has stays.
   const notRun = permits === 1 && { dueMs: nowMs };

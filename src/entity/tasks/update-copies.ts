@@ -15,7 +15,8 @@
  * A *shadow* is a snapshot of an object, by which changes are found: the `object`, its `values`, and in
  * `inner` the shadows of those. `capture` makes one, and `restore` writes its values into its object. A
  * `Pair` has the shadows of an original and of its copy, without `inner`, because nested objects have their
- * own pairs.
+ * own pairs. Both are from the time of the copy, or of the last write-through. `isUnchanged(pair)` compares
+ * the original with its shadow, and `isSame(pair.copy)` compares the copy with its shadow.
  */
 import type { Life } from '../key/life.ts';
 import { warn } from '../key/warnings.ts';
@@ -40,7 +41,7 @@ export class UpdateCopies {
     this.#originals = originals;
   }
 
-  /** Called when the body is over. */
+  /** Called when the body is over. From then on, `Originals` logs the changes of the originals. */
   close(): void {
     for (const pair of this.#pairs.values()) this.#originals.watch(pair);
     this.#pairs.clear();
@@ -51,12 +52,16 @@ export class UpdateCopies {
     this.#changedByBody = new Set(this.#changed());
   }
 
-  /** Called when the body waits. Whether it has changed an original whose old copy is still in the state. */
+  /**
+   * Called when the body waits. Returns whether the body has changed an original whose old copy is still in
+   * the state. This also forgets the pairs of all changed originals, so each change is found only once.
+   */
   hasChangedOriginal(state: Shadow): boolean {
     const changed = this.#changed();
-    const stored = changed.length > 0 ? objectsIn(state) : undefined;
+    if (changed.length === 0) return false;
+    const stored = objectsIn(state);
     for (const { original } of changed) this.#pairs.delete(original.object);
-    return changed.some(({ copy }) => stored!.has(copy.object));
+    return changed.some(({ copy }) => stored.has(copy.object));
   }
 
   #changed(): Pair[] {
@@ -65,18 +70,24 @@ export class UpdateCopies {
 
   /**
    * Called after an update. Returns the state, in which copies have replaced the new objects.
-   * @throws Error if the update has changed an original whose copy differs from it
+   * @param before - the shadow of the state before the update
+   * @throws Error if the update has changed an original whose copy has changed too
    */
   detach(state: object, before: Shadow, label: string): object {
     const now = capture(state, before, 'self.state');
-    const changed = this.#changed().filter((pair) => !this.#changedByBody.has(pair));
-    if (now === before && changed.length === 0) return state;
+    // Collect these before `#copyNew`, which replaces the pair of an original that is stored again.
+    const changedByUpdate = this.#changed().filter((pair) => !this.#changedByBody.has(pair));
+    // `capture` returns `before` itself if the state is unchanged.
+    if (now === before && changedByUpdate.length === 0) return state;
     const known = objectsIn(before);
     // Forget the originals whose copies have left the state.
     for (const [object, { copy }] of this.#pairs) if (!known.has(copy.object)) this.#pairs.delete(object);
     const detached = this.#copyNew(now, known, before);
-    const stored = changed.length > 0 ? objectsIn(capture(detached, before, 'self.state')) : known;
-    for (const pair of changed) if (stored.has(pair.copy.object)) this.#writeThrough(pair, known, label);
+    if (changedByUpdate.length === 0) return detached;
+    // A copy that this update has removed or replaced needs no write-through.
+    const stored = objectsIn(capture(detached, before, 'self.state'));
+    for (const pair of changedByUpdate)
+      if (stored.has(pair.copy.object)) this.#writeThrough(pair, known, label);
     return detached;
   }
 
@@ -92,11 +103,13 @@ export class UpdateCopies {
     const values = shadow.values.map((value, at) =>
       inner?.[at] === undefined ? value : this.#copyNew(inner[at], known, before?.inner?.[at]),
     );
+    // Without `inner`, `restore` and `copyFrom` take these values as they are, and touch no nested object.
     const flat = { ...shadow, values, inner: undefined };
     if (known.has(object)) return restore(flat) as object;
     const getter = getterIn(shadow);
     if (getter !== undefined) warnOfGetter(this.#life, getter, 'the state');
     const copy = { ...flat, object: copyFrom(flat) as object };
+    // An immutable term, such as an atom, is its own copy, and needs no pair.
     if (copy.object !== object) this.#pairs.set(object, { original: { ...shadow, inner: undefined }, copy });
     return copy.object;
   }
@@ -106,6 +119,7 @@ export class UpdateCopies {
     const what = 'an object that an earlier update has stored, through a variable of the body';
     if (!isSame(copy)) throw new Error(`it changes ${what}, and the state has changed since. ${CURE}`);
     const now = capture(original.object, undefined, 'the object');
+    // A nested object that has a copy already keeps that copy. Its own changes have their own write-through.
     const values = now.values.map((value, at) => {
       const inner = now.inner?.[at];
       return inner === undefined

@@ -2,7 +2,7 @@
  * Crash-loop detection: finds the step or alarm that keeps ending its OS process (a poison pill), and lets
  * all others go on. This file decides, without I/O. `counts.ts` carries it out for one key, and `watch.ts`
  * for a node. *Work* is a step of a task, or an alarm. A *process* is the actor of a key, and not the OS
- * process.
+ * process. A *host* is a node that runs keys. A *trial* is one run of work that has a mark.
  *
  * **Counting.** An OS process that dies can store nothing. So before work begins, its key stores a *mark*:
  * the name of this start of the node. Success, or a minute alive, deletes all marks of the work. A process
@@ -92,7 +92,7 @@ export class Suspects<Work> {
    * - `alone`: that trial runs.
    */
   phase: 'idle' | 'gathering' | 'trying' | 'draining' | 'alone' = 'idle';
-  /** The suspects that wait, by their rank. */
+  /** The suspects that wait, with one queue for each rank from 0 to `LAST_RANK`. */
   readonly #queues = Array.from({ length: LAST_RANK + 1 }, () => new Set<Work>());
   /** The suspects whose turn it is. */
   readonly #turn = new Set<Work>();
@@ -102,7 +102,9 @@ export class Suspects<Work> {
   readonly #held = new Set<Work>();
   /** The n of √n: the most suspects that have waited for a group since the phase `idle`. */
   #mostQueued = 0;
+  /** How often the timer was set since the phase `idle`. */
   #gatherings = 0;
+  /** Whether a suspect has arrived since the timer was last set. */
   #hasNewSuspects = false;
 
   get #waiting(): number {
@@ -139,14 +141,20 @@ export class Suspects<Work> {
 
   #gone(work: Work): SuspectAction<Work>[] {
     this.#others.delete(work);
+    // In this phase, all other sets are empty.
     if (this.phase === 'idle') return [];
     for (const waiting of [...this.#queues, this.#held]) waiting.delete(work);
-    if (this.#turn.delete(work) && this.#turn.size === 0) return [this.#admitHeld(), ...this.#nextTurn()];
+    const hadTurn = this.#turn.delete(work);
+    // The held work joins `#others` first, so that the next last trial waits for it.
+    if (hadTurn && this.#turn.size === 0) return [this.#admitHeld(), ...this.#nextTurn()];
     if (this.phase === 'draining') return this.#drain();
     return this.phase === 'gathering' && this.#waiting === 0 ? this.#becomeIdle() : [];
   }
 
-  /** Admits the held work. It begins between two last trials, so it waits for two minutes at most. */
+  /**
+   * Admits the held work, even between two last trials. So that work waits for two minutes at most: one in
+   * the phase `draining`, and one in `alone`.
+   */
   #admitHeld(): SuspectAction<Work> {
     const group = [...this.#held];
     this.#held.clear();
@@ -167,13 +175,15 @@ export class Suspects<Work> {
     return [{ type: 'set timer', ms: GATHER_MS }];
   }
 
+  /** Gives the turn to suspects of the lowest rank. Call this only when `#turn` is empty. */
   #nextTurn(): SuspectAction<Work>[] {
     const queue = this.#queues.find(({ size }) => size > 0);
     if (queue === undefined) return this.#becomeIdle();
     const size = queue === this.#queues[0] ? Math.ceil(Math.sqrt(this.#mostQueued)) : 1;
     for (const work of queue) {
       queue.delete(work);
-      if (this.#turn.add(work).size === size) break;
+      this.#turn.add(work);
+      if (this.#turn.size === size) break;
     }
     const group = [...this.#turn];
     const announce = { type: 'announce', group, waiting: this.#waiting } as const;
