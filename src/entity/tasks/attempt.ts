@@ -1,7 +1,8 @@
 /**
  * An *attempt* is one call of a step's function, or one delivery of a `call()`. It runs concurrently with the
  * entity's handlers. `attempts.ts` makes an attempt, begins it later, and records its *outcome*: a result for
- * the task's body, or a failure. A `transient` failure may be retried, and a `final` one is not.
+ * the task's body, or a failure. A `transient` failure may be retried, and a `final` one is not. A thrown
+ * `ReplyError` is a result.
  *
  * An attempt can be interrupted in three ways. After `cancel`, its signal is aborted, but its outcome still
  * counts. After `giveUp`, it has no outcome, and its function can no longer commit. `revoke` and the timeout
@@ -23,28 +24,38 @@ import { checkResponse, resultOfStep, whyUnstorable } from './unstored.ts';
 /** The log names a function that still runs this long after its cancellation. */
 const CANCEL_WARNING_MS = 60_000;
 
+/** What an attempt runs, with the facts about its step that warnings and traces need. */
 interface Work extends Watched {
   readonly run: (context: StepContext) => unknown;
   readonly trace: string | undefined;
 }
 
 export class Attempt {
-  /** Set once, unless the attempt is given up before. */
+  /**
+   * Set once, unless the attempt is given up before. `attempts.ts` also sets it for an attempt that must not
+   * begin, and discards a failure when the process leaves.
+   */
   outcome: Result | Failure | undefined;
   /** What the body has asked for: the function or the call, and its retry policy. */
   readonly plan: AttemptPlan;
   hasBegun = false;
-  /** For a `call()`: whether no earlier attempt may have run. */
+  /** Set by `attempts.ts` for a `call()`, if the receiver has surely committed no earlier attempt. */
   isFirst = false;
-  /** For a `step()`: its entry among the running steps of the host. */
+  /** Set by `attempts.ts` for a `step()`: its entry among the running steps of this node. */
   hosted: RunningStep | undefined;
   readonly #system: ProcessSystem;
   readonly #ended: () => void;
   readonly #controller = new AbortController();
+  /**
+   * The async context of the function. While it `watch`es, it warns of mistakes in the function's calls. Once
+   * it is `givenUp`, the function's commits are refused. The task's body may set that too.
+   */
   readonly #scope: AttemptScope;
+  /** The data of `withContext()` that the run has kept from its start. */
   readonly #context: CallContext | undefined;
   /** For the timeout. Without a timeout, for the warning after a cancellation. */
   #timer: TimerHandle | undefined;
+  /** Set by `begin`. */
   #warn: Watched['warn'] | undefined;
 
   /** @param ended - called when the attempt has its outcome */
@@ -74,11 +85,13 @@ export class Attempt {
     if (timeout !== Number.POSITIVE_INFINITY)
       this.#timer = clock.setTimeout(() => {
         const error = new Error(`the step "${step}" had no result after its timeout of ${timeout} ms`);
+        // In this order, because `#end` ignores an attempt that is given up.
         this.#end({ error, kind: 'transient' });
         this.giveUp(error);
       }, timeout);
     const context = { attempt, idempotencyKey, signal: this.#controller.signal };
     // The function may return a query builder, which runs for each call of its `then`. So await it only here.
+    // `checkResponse` throws for a `fetch` response with an error status.
     const call = (): Promise<unknown> =>
       this.#during(async () => checkResponse(await isolated(run, context)));
     this.#scope.watch(work);
@@ -88,28 +101,35 @@ export class Attempt {
     // Only a simulation has a listener.
     this.#system.calls.pending.listener?.attempts?.(this.#scope);
     (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
-      (value) =>
-        this.plan.kind === 'step' ? this.#end(resultOfStep(value)) : this.#encode(() => returned(value)),
-      (error) => {
-        // The scope has not seen a refusal by a worker pool, because that is no call of a process.
-        this.#scope.failed(error, 'a call');
-        if (error instanceof ReplyError) this.#encode(() => refused(error));
-        else if (error instanceof Undelivered) this.#end({ error: error.cause, kind: error.kind });
-        else this.#end({ error, kind: 'transient' });
-      },
+      (value) => this.#onReturn(value),
+      (error) => this.#onThrow(error),
     );
+  }
+
+  #onReturn(value: unknown): void {
+    // A step succeeds even if its value cannot be stored, and `resultOfStep` notes that. A call then fails.
+    if (this.plan.kind === 'step') this.#end(resultOfStep(value));
+    else this.#endWithAnswer(() => returned(value));
+  }
+
+  #onThrow(error: unknown): void {
+    // The scope warns if middleware has refused a call for lack of a context. It sees calls of processes by
+    // itself, but not those of a worker pool.
+    this.#scope.failed(error, 'a call');
+    if (error instanceof ReplyError) this.#endWithAnswer(() => refused(error));
+    // The delivery of a `call()` has failed, and has chosen the kind of that failure.
+    else if (error instanceof Undelivered) this.#end({ error: error.cause, kind: error.kind });
+    else this.#end({ error, kind: 'transient' });
   }
 
   #during<T>(code: () => T): T {
     return inContext(this.#context, () => this.#scope.during(code));
   }
 
-  /**
-   * Ends with an answer. If that cannot be stored, the failure is final, because a retry would get it again.
-   */
-  #encode(result: () => Result): void {
+  /** If `encode` throws, the answer cannot be stored. That is final, because a retry would get it again. */
+  #endWithAnswer(encode: () => Result): void {
     try {
-      this.#end(result());
+      this.#end(encode());
     } catch (cause) {
       this.#end({ error: new TypeError(whyUnstorable(cause), { cause }), kind: 'final' });
     }
@@ -121,7 +141,8 @@ export class Attempt {
     this.#system.clock.clearTimeout(this.#timer);
     assert(this.hasBegun, 'only an attempt that has begun can end');
     const { lostChange } = this.#scope;
-    // A function that has changed its copy of the state fails, as if that change had thrown.
+    // A function gets only a copy of the state, so a change of that copy is lost. The attempt then fails, as
+    // if the change had thrown, unless it has failed anyway.
     this.outcome =
       lostChange === undefined || 'error' in outcome ? outcome : { error: lostChange, kind: 'transient' };
     this.#ended();
@@ -138,7 +159,10 @@ export class Attempt {
     if (this.hasBegun) this.#warnIfIgnored('Pass on its signal');
   }
 
-  /** Warns later if the function still runs. An attempt with a timeout has a timer already, and will end. */
+  /**
+   * Warns later if the function still runs. An attempt with a timeout has a timer already, and will end. Call
+   * this only for an attempt that has begun.
+   */
   #warnIfIgnored(cure: string): void {
     const text = `still runs a minute after its cancellation. ${cure}, or give it a timeout`;
     if (this.outcome === undefined)
@@ -156,7 +180,7 @@ export class Attempt {
     this.#ended();
   }
 
-  /** Aborts the signal of an attempt that has not begun. */
+  /** Aborts the signal before `begin`. Unlike `#abort`, this need not wait, because nothing listens yet. */
   abortFirst(reason: Error): void {
     this.#controller.abort(reason);
   }

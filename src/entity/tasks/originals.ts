@@ -22,8 +22,10 @@ export interface Pair {
 
 /** A commit point compares about this many values, or one larger object. */
 const VALUES_PER_COMMIT = 64;
+/** The log names a changed object by this many of its keys. */
+const LOGGED_KEYS = 8;
 
-/** Returns the object of a shadow, and all objects in that. */
+/** Returns the object of a shadow, and all objects in that. `inner` has the shadows of its values. */
 export function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
   found.add(object);
   for (const one of inner ?? []) if (one !== undefined) objectsIn(one, found);
@@ -40,14 +42,16 @@ export const isUnchanged = ({ original }: Pair): boolean => isSame(original, SAM
 
 export class Originals {
   readonly #parts: KeyParts;
-  /** By the original. */
+  /** By the original. Made at the first `watch`. It has a pair for each live object of `#watched`. */
   #pairs: WeakMap<object, Pair> | undefined;
+  /** The same originals in a list, because a `WeakMap` cannot be iterated. */
   readonly #watched: { deref(): object | undefined }[] = [];
-  /** Where the round through `#watched` stands. It goes from the last entry to the first. */
+  /** The index in `#watched` that was compared last. It counts down, and from 0 wraps around to the end. */
   #at = 0;
   /**
    * How many values the next commit point may compare beyond `VALUES_PER_COMMIT`. Each new original adds
-   * twice its size, so that collected originals leave `#watched` faster than new ones come.
+   * twice its size, so that collected originals leave `#watched` faster than new ones come. Unused credit
+   * expires at each commit point, but a debt, which is negative, is carried over.
    */
   #credit = 0;
 
@@ -83,11 +87,13 @@ export class Originals {
     const changed: Pair[] = [];
     let credit = given;
     for (let left = watched.length; left > 0 && credit > 0; left -= 1) {
-      this.#at = (this.#at || watched.length) - 1;
+      this.#at = (this.#at === 0 ? watched.length : this.#at) - 1;
+      // Both are undefined if the garbage collector has taken the original.
       const object = watched[this.#at]!.deref();
       const pair = object && this.#pairs!.get(object);
       credit -= 1 + (pair?.original.values.length ?? 0);
       if (pair !== undefined && isUnchanged(pair)) continue;
+      // Remove the entry in constant time: the last one takes its place.
       watched[this.#at] = watched.at(-1)!;
       watched.pop();
       if (pair === undefined) continue;
@@ -107,7 +113,7 @@ export class Originals {
     );
     if (lost === undefined) return;
     const { kind, keys } = lost.original;
-    const which = kind === 'record' ? `{ ${keys.slice(0, 8).join(', ')} }` : `(${kind})`;
+    const which = kind === 'record' ? `{ ${keys.slice(0, LOGGED_KEYS).join(', ')} }` : `(${kind})`;
     warn(life, {
       code: 'UPDATE_ORIGINAL_CHANGED',
       what: `has changed an object ${which} of which an update of a task has stored a copy, so that change is not stored`,

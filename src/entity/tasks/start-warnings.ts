@@ -1,7 +1,8 @@
 /**
  * Warnings about a `start()` or `run()` of a task that will not do what its code expects. They change
  * nothing. `changes` has the starts, cancellations and removals of the running handler, which are not applied
- * yet.
+ * yet. A run is *open* until it has ended, and *stuck* while it waits for an operator or for new code. With
+ * `overlap: 'skip'`, the default, a start is *skipped* if the task has an open run.
  */
 import { isDeepStrictEqual } from 'node:util';
 import type { WarningCode } from '../../platform/logger.ts';
@@ -24,7 +25,10 @@ function logStart({ name, owner }: Task, code: WarningCode, text: string): void 
   owner.system.logger.report(code, line, { key: owner.parts.fullKey, task: name });
 }
 
-/** Warns if a start is skipped or must wait because the open run is unhealthy. Returns whether it is. */
+/**
+ * Warns if the open run that holds up a start is unhealthy: stuck, cancelled, or failing again and again.
+ * Returns whether it has warned. Call it only if the task has an open run, or this handler has started one.
+ */
 export function warnIfBlocked(task: Task, changes: TaskChanges): boolean {
   const why = whyUnhealthy(task, changes);
   const fate = task.code!.overlap === 'skip' ? 'is skipped' : 'has to wait';
@@ -38,22 +42,24 @@ function whyUnhealthy(task: Task, changes: TaskChanges): string | undefined {
   if (last === 'start') return undefined;
   if (changes.statusOf(task) === 'stuck')
     return `its last run is stuck. ${USE_TOOL}: ${task.run!.head.error}`;
+  // `last` goes first: if this handler has started and then cancelled the first run, there is no `task.run`.
   if (last === 'cancel' || task.run!.cancelPhase !== 'none')
     return "its last run is cancelled, and has not ended yet. Give the task { overlap: 'replace' } or { overlap: 'queue' }";
   // With the default options, a run with so many failures would be stuck.
   const failing = task.run!.openSteps().find(({ failures = 0 }) => failures > DEFAULT_POLICY.retries);
-  return (
-    failing &&
-    `the step "${failing.name}" of its last run has failed ${failing.failures} times. ${USE_TOOL}: ${failing.error}`
-  );
+  if (failing === undefined) return undefined;
+  const { name, failures, error } = failing;
+  return `the step "${name}" of its last run has failed ${failures} times. ${USE_TOOL}: ${error}`;
 }
 
 /**
- * Warns if a skipped start loses work. A start with equal arguments is ordinary, for example after a double
- * click. And a method with a caller can pass on the result of `start()`.
+ * Called for a skipped start. Warns if that loses work: the start comes from an `update` of the open run
+ * itself, or has other arguments than that run. Equal arguments are ordinary, for example after a double
+ * click.
  */
 export function warnIfLost(task: Task, changes: TaskChanges, args: readonly unknown[]): void {
   const { running } = task.owner.parts.handlers;
+  // `start()` returns false, and a method whose caller waits can pass that on.
   if (isCall(running) && running.isAwaited) return;
   const log = (why: string): void =>
     logStart(task, 'TASK_START_SKIPPED', `is skipped, because ${why}. ${USE_QUEUE}`);
@@ -74,6 +80,7 @@ export function warnOfAwaitedRun(life: Life, task: string): void {
 
 /** Called for `self.remove()`. The caller of a `run()` gets a cancellation, so that needs no warning. */
 export function warnOfRemovedStarts(life: Life, changes: TaskChanges): void {
+  // Only the start of a `run()` has `started`.
   for (const { task, started } of changes.starts)
     if (started === undefined)
       warn(life, {
@@ -90,6 +97,7 @@ export function warnOfRemovedStarts(life: Life, changes: TaskChanges): void {
  * has started a task.
  */
 export function warnOfResumingStart({ life, handlers }: KeyParts, { lastStarted }: TaskChanges): boolean {
+  // `lastStarted` may come from an earlier handler. An `origin` identifies one execution of a handler.
   if (lastStarted === undefined || lastStarted.origin !== handlers.origin) return false;
   const what = `has started the task "${lastStarted.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;
   warn(life, { code: 'RESUMING_STREAM_STARTS_TASK', task: lastStarted.name, what, cure: TWO_METHODS });

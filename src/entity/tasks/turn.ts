@@ -41,22 +41,27 @@ export function takeTurn(task: Task, changes: TaskChanges): unknown {
   const { handlers, transaction } = task.owner.parts;
   const commit = (verdict: Verdict): void => {
     const { type } = verdict;
+    // The undo comes first, because it also forgets what `changes` has.
     if (type === 'stuck' || type === 'probe') transaction.undo();
     const endsRun = type === 'finish' || type === 'finish as cancelled';
+    // The commit calls `apply`. If the turn ends the run, it does so before a `self.remove()` of this turn.
     changes.addTurn(task, () => apply(task, verdict), endsRun);
     transaction.commit();
   };
   return handlers.run(() => play(task), {
     kind: 'turn',
     returned: (verdict) => commit(verdict as Verdict),
+    // Also called, after an undo, if `returned` throws because the updates have made the state unstorable.
     thrown: (cause) => commit(stuck({ text: 'its changes cannot be stored', cause })),
   });
 }
 
 // ---- Before the commit point ----
 
+/** Lets the body go on as far as this turn allows. */
 async function play(task: Task): Promise<Verdict> {
   const { clock } = task.owner.system;
+  // First record the results and failures of the steps whose functions have ended since the last turn.
   const problem = task.steps?.attempts.recordOutcomes();
   if (problem !== undefined) return stuck(problem);
   if (task.code === undefined)
@@ -67,11 +72,13 @@ async function play(task: Task): Promise<Verdict> {
     // The body runs in microtasks, so it has come to rest when none is left.
     await new Promise<void>(clock.afterMicrotasks ?? ((resolve) => clock.setImmediate(resolve)));
   }
+  // `rest` checks the rules for the place where the body has stopped, and so may set `body.problem`.
   body.rest();
   if (body.problem !== undefined) return stuck(body.problem);
   return body.isOver ? verdictAtEnd(task, body) : { type: 'continue', body };
 }
 
+/** For a body that `isOver`, and so has an `end`. */
 function verdictAtEnd(task: Task, body: Body): Verdict {
   const run = task.run!;
   // A cancelled run must end. If it became stuck, each retry would meet the same problem.
@@ -81,14 +88,15 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
   try {
     outcome = outcomeOf(task, body.end!);
   } catch (cause) {
-    // The body has a problem by now if it has returned the stand-in for an unstored result.
+    // For a step's result that could not be stored, the body gets a stand-in. If the body has returned that,
+    // the attempt to encode it has just set `body.problem`, which explains more.
     return withoutOutcome(
       body.problem ?? { text: 'its caller cannot get what the body has returned', cause },
     );
   }
-  // `lostWrites` are the failed writes of earlier processes. If they repeat, first *probe* with a write that
-  // lacks the outcome. If that succeeded for this run, and writes have failed again, the outcome is the
-  // cause.
+  // `lostWrites` are the failed writes of earlier processes. If they repeat, the storage may be refusing the
+  // value of the outcome. So first *probe* with a write that lacks the outcome. If that succeeded for this
+  // run, and writes have failed again, the outcome is the cause. `head.run` is the id of the run.
   const { lostWrites } = task;
   if (outcome.value === undefined || !writesKeepFailing(lostWrites)) return { type: 'finish', body, outcome };
   if (lostWrites.probedRun !== run.head.run) return { type: 'probe' };
@@ -131,12 +139,14 @@ function apply(task: Task, verdict: Verdict): void {
 function recordNewSteps(task: Task, body: Body): void {
   const run = task.run!;
   for (const { step, result } of body.begun.splice(0)) {
+    // The plan is what the body has asked for. A call records its receiver, which a replay compares.
     const plan = body.waits.get(step.index)?.plan;
     run.addStep(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
-    // Releases before format 6 know no calls, so they must not open this key.
+    // Releases before this format know no calls, so they must not open this key.
     if (step.kind === 'call') task.useFormat(COMPOSED_FORMAT);
     logTimestamp(task.owner, run, step);
     task.tell('began', step.name);
+    // An update or a skipped step has its result already.
     if (result !== undefined) task.endStep(step.index, result);
   }
 }

@@ -7,11 +7,12 @@
  * process has ended while that work ran. `SOME_NODE` is a mark that always counts as a death.
  *
  * Work with several deaths is a *suspect*. It has a `rank`, and waits for its *turn*, which `watch.turns`
- * gives for the whole OS process. At `LAST_RANK` it runs alone, because one more death makes it *stuck*: it
- * then does not run until an operator retries it.
+ * gives for the whole OS process. At `LAST_RANK` it runs alone, because one more death gives it
+ * `FATAL_DEATHS` and makes it *stuck*: it then does not run until an operator retries it.
  *
  * A *trial* follows one piece of work from `ask`, through `begin`, to `clear`, `withdraw` or the end of its
- * minute. In each phase but `waiting`, the last mark of the work is that of its trial.
+ * minute (`CLEARED_MS`). In each phase but `waiting`, the last mark of the work is that of its trial. A *last
+ * trial* is one at `LAST_RANK`.
  */
 import type { TimerHandle } from '../../../platform/clock.ts';
 import type { StoredDeaths } from '../../../storage/envelope.ts';
@@ -41,9 +42,12 @@ interface Trial extends Candidate {
  * - `delete all`: the work has succeeded or is gone, so its earlier deaths are forgotten too.
  * - `take back`: this trial was no death. Its mark is deleted, and earlier marks stay.
  * - `keep`: the code of the work goes on, and may still cause a death.
+ *
+ * If that code has thrown an uncaught error, `take back` and `keep` turn the trial's mark into a death.
  */
 type Outcome = 'delete all' | 'take back' | 'keep';
 
+/** Whether the work may not begin yet. */
 const isHeld = ({ phase }: Trial): boolean => phase === 'waiting' || phase === 'marking';
 
 export class DeathCounts {
@@ -56,6 +60,7 @@ export class DeathCounts {
   readonly #marks = new Map<string, readonly string[]>();
   /** By the id of the work. */
   readonly #trials = new Map<string, Trial>();
+  /** Set by `close` and `ended`. No trial opens afterwards. */
   #isClosed = false;
 
   /** @param store - writes `stored()`, also while a handler runs. It never rejects */
@@ -63,17 +68,24 @@ export class DeathCounts {
     this.#watch = watch;
     this.#fullKey = fullKey;
     this.#store = store;
-    // If the key's last process has crashed on this node, its work may still run. Take over its trials.
+    // If the key's last process has crashed on this node, `ended` has left its counts here, because its work
+    // may still run. Take over each trial whose mark is still the last stored one, and end the others.
     const earlier = watch.crashed.get(fullKey) as DeathCounts | undefined;
     for (const [id, marks] of unpacked(stored)) {
-      const trial = earlier && marks.at(-1) === watch.mark ? earlier.#trials.get(id) : undefined;
-      this.#set(id, trial === undefined ? watch.loaded(marks) : marks);
-      if (trial === undefined) continue;
-      earlier!.#trials.delete(id);
-      this.#trials.set(id, trial);
-      this.#awaitMinute(trial);
+      if (earlier !== undefined && marks.at(-1) === watch.mark && earlier.#trials.has(id))
+        this.#takeOver(earlier, id, marks);
+      else this.#set(id, watch.loaded(marks));
     }
     earlier?.close();
+  }
+
+  /** Moves a running trial of the crashed process here, with all its marks and the rest of its minute. */
+  #takeOver(earlier: DeathCounts, id: string, marks: readonly string[]): void {
+    const trial = earlier.#trials.get(id)!;
+    this.#set(id, marks);
+    earlier.#trials.delete(id);
+    this.#trials.set(id, trial);
+    this.#awaitMinute(trial);
   }
 
   // ---- Marks ----
@@ -101,6 +113,7 @@ export class DeathCounts {
     return this.#marks.has(id) || this.#trials.has(id);
   }
 
+  /** A last trial has `FATAL_DEATHS` marks too, but its own mark is not a death yet. */
   #isStuck(id: string): boolean {
     return !this.#trials.has(id) && this.#marksOf(id).length >= FATAL_DEATHS;
   }
@@ -121,6 +134,7 @@ export class DeathCounts {
     return this.#trials.size > 0;
   }
 
+  /** Whether any work waits, for its turn or for the write of its mark. */
   get isWaiting(): boolean {
     return [...this.#trials.values()].some(isHeld);
   }
@@ -161,7 +175,9 @@ export class DeathCounts {
       admit: () => this.#admit(trial),
     };
     this.#trials.set(id, trial);
-    if (!this.#watch.turns.arrive(trial)) return trial;
+    const mayBeginNow = this.#watch.turns.arrive(trial);
+    // Otherwise `watch.turns` calls `trial.admit` when the work has its turn.
+    if (!mayBeginNow) return trial;
     if (isCommitting) {
       this.#mark(trial);
       this.#ready(trial);
@@ -227,7 +243,10 @@ export class DeathCounts {
     return trial.blame;
   }
 
-  /** Deletes all marks of the work when it has been alive for a minute. After `ended`, it only cleans up. */
+  /**
+   * Deletes all marks of the work when it has been alive for a minute. If the process has crashed, and no new
+   * one has taken the trial over, nothing can be written. `close` then frees the turns and `watch.crashed`.
+   */
   #awaitMinute(trial: Trial): void {
     this.#setTimer(trial, trial.blame.countsUntilMs - this.#watch.system.clock.nowMs(), () => {
       if (this.#isClosed) return void this.close();
@@ -255,13 +274,16 @@ export class DeathCounts {
     if (outcome === 'delete all') {
       this.#marks.delete(id);
       blame.countsUntilMs = Number.NEGATIVE_INFINITY;
-    }
-    // The work has thrown an uncaught error. That is a death, even if the program then stops gracefully.
-    else if (blame.isGuilty) this.#set(id, marks.with(-1, SOME_NODE));
-    else if (outcome === 'take back' && hasMark) this.#set(id, marks.slice(0, -1));
+    } else if (blame.isGuilty) {
+      // The work has thrown an uncaught error. That is a death, even if the program then stops gracefully.
+      // Only running work can be guilty, so the last mark is that of this trial.
+      this.#set(id, marks.with(-1, SOME_NODE));
+    } else if (outcome === 'take back' && hasMark) this.#set(id, marks.slice(0, -1));
+    // `leave` may admit other work, which starts a write. So it never runs in the middle of the caller.
     const leave = (): void => turns.leave(trial);
+    const isClearedSuspect = outcome === 'delete all' && hasMark && trial.rank !== undefined;
     // The next suspect may end the OS process. So it must wait until the storage has lost this one's mark.
-    if (outcome === 'delete all' && hasMark && trial.rank !== undefined) void this.#store().then(leave);
+    if (isClearedSuspect) void this.#store().then(leave);
     else queueMicrotask(leave);
   }
 
@@ -276,6 +298,7 @@ export class DeathCounts {
    * Deletes the marks of work that is gone, or that an operator has retried. `isOver` gets the id of work.
    */
   forget(isOver: (id: string) => boolean): void {
+    // Work that waits for its turn may have no mark.
     for (const id of [...this.#marks.keys(), ...this.queued()]) if (isOver(id)) this.#clear(id);
   }
 
@@ -285,7 +308,7 @@ export class DeathCounts {
     else this.#end(trial, 'delete all');
   }
 
-  /** For work that will not begin now after all. */
+  /** For work that will not begin now after all. This does nothing if the work has begun. */
   withdraw(work: Work): void {
     const trial = this.#trials.get(idOf(work));
     if (trial !== undefined && trial.phase !== 'running') this.#end(trial, 'take back');
@@ -318,6 +341,7 @@ export class DeathCounts {
     for (const { blame } of this.#trials.values()) this.withdraw(blame.work);
     this.#isClosed = true;
     if (!this.hasTrials) return;
+    // Only running trials are left. `crashed` has one entry for each key, so an older one must end first.
     this.#watch.crashed.get(this.#fullKey)?.close();
     this.#watch.crashed.set(this.#fullKey, this);
   }

@@ -32,6 +32,7 @@ export interface Blame {
 /** Work that wants to begin. */
 export interface Candidate {
   readonly blame: Blame;
+  /** How many deaths the work has had so far. */
   readonly deaths: number;
   /** The queue in which a suspect waits. At `LAST_RANK` it runs alone. Undefined if it is not a suspect. */
   readonly rank: number | undefined;
@@ -43,9 +44,10 @@ export interface Candidate {
 const NAMED_SUSPECTS = 3;
 /** So many stuck steps and alarms get their own lines from one start of a node. */
 const NAMED_STUCK = 100;
+/** The two ends of a log line: a death does not count against the work, or it does. */
 const UNCOUNTED =
   'It has succeeded or began over a minute ago, so such deaths never make it stuck. Fix that code';
-const LIMIT = `After ${FATAL_DEATHS} deaths of the OS process, it is stuck until \`beamish tasks retry\``;
+const COUNTED = `After ${FATAL_DEATHS} deaths of the OS process, it is stuck until \`beamish tasks retry\``;
 
 const blames = new AsyncLocalStorage<Blame>();
 
@@ -62,7 +64,7 @@ class Turns {
     this.#clock = clock;
   }
 
-  /** Whether no new step or alarm may begin. */
+  /** Whether no new step or alarm may begin, because a suspect at `LAST_RANK` has its turn. */
   get holdsOthers(): boolean {
     return this.#suspects.holdsOthers;
   }
@@ -89,6 +91,11 @@ class Turns {
     }
   }
 
+  /**
+   * Logs whose turn it is.
+   * @param group - at least one suspect. All have the same rank and the same number of deaths
+   * @param waiting - how many other suspects still wait
+   */
   #announce(group: readonly Candidate[], waiting: number): void {
     const { blame, deaths, rank } = group[0]!;
     const names = group.slice(0, NAMED_SUSPECTS).map(({ blame }) => describeWork(blame.work, blame.fullKey));
@@ -99,7 +106,7 @@ class Turns {
       rank === LAST_RANK
         ? 'runs alone, so new steps and alarms wait for up to two minutes'
         : 'now begins singly';
-    const next = group.length === 1 ? `It ${how}${rest}. ${LIMIT}` : `They now begin as a group${rest}`;
+    const next = group.length === 1 ? `It ${how}${rest}. ${COUNTED}` : `They now begin as a group${rest}`;
     blame.watch.system.logger.report(
       'CRASH_LOOP_SUSPECTED',
       `the OS process has died ${deaths} times within a minute of the start of ${names.join(', ')}${more}. ${next}. ${OTHER_CAUSE}`,
@@ -118,13 +125,15 @@ export class DeathWatch {
   readonly turns: Turns;
   /**
    * By full key: the crash counts of a process that has crashed while its work ran. The key's next process
-   * takes them over. They stay for a minute at most.
+   * takes them over. They stay for a minute at most. Only `counts.ts` adds and deletes entries, and each is
+   * a `DeathCounts`.
    */
   readonly crashed = new Map<string, { close(): void }>();
   /** Whether the node drains or stops. */
   readonly isLeaving: () => boolean;
   readonly #livePeers: () => readonly string[];
   readonly #namedStuck = new Set<string>();
+  /** Cleared by `stop`, so that `run` does not listen again. */
   #endings: Endings | undefined;
   #stopListening: (() => void) | undefined;
 
@@ -160,13 +169,14 @@ export class DeathWatch {
   /**
    * Returns those stored marks of one piece of work that a new process keeps: none if there is no death among
    * them. Otherwise it keeps the deaths, and the marks of live peers, which may still become deaths. The
-   * latter fill the list only to one below `FATAL_DEATHS`, so they never make work stuck.
+   * latter fill the list only to one below `FATAL_DEATHS`, so they never make work stuck. The marks of this
+   * node, which earlier processes of the key have left, are dropped.
    */
   loaded(marks: readonly string[]): string[] {
     const deaths = this.deathsAmong(marks);
     if (deaths.length === 0) return [];
-    const pending = marks.filter((mark) => mark !== this.mark && !deaths.includes(mark));
-    return [...deaths, ...pending].slice(0, Math.max(deaths.length, FATAL_DEATHS - 1));
+    const ofLivePeers = marks.filter((mark) => mark !== this.mark && !deaths.includes(mark));
+    return [...deaths, ...ofLivePeers].slice(0, Math.max(deaths.length, FATAL_DEATHS - 1));
   }
 
   newBlame(fullKey: string, work: Work): Blame {
@@ -193,11 +203,13 @@ export class DeathWatch {
     return blames.run(blame, code);
   }
 
+  /** @param what - what the code has done, as in "has an uncaught error: …" */
   readonly #onUncaught = (what: string): void => {
     const blame = blames.getStore();
+    // Each node of this OS process hears of the error. Only the work's own node logs it, and only once.
     if (blame?.watch !== this || blame.isGuilty) return;
     blame.isGuilty = true;
-    const next = this.system.clock.nowMs() < blame.countsUntilMs ? LIMIT : UNCOUNTED;
+    const next = this.system.clock.nowMs() < blame.countsUntilMs ? COUNTED : UNCOUNTED;
     const line = `code that ${describeWork(blame.work, blame.fullKey)} has started ${what}. ${next}`;
     // A program that survives its uncaught errors may have many, so the logger limits the rate of this line.
     this.system.logger.report('CRASH_IN_STEP_OR_ALARM', line, about(blame.work, blame.fullKey));
