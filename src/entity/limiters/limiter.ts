@@ -7,6 +7,12 @@
  * `concurrency` permits are held. A rate allows `count` starts in `per` milliseconds: a permit *counts*
  * against the rate from its grant until `per` after this limiter has heard that its attempt has *begun*.
  *
+ * | A permit is | in `#held` | counts against the rate by | its row in `permits` |
+ * |---|---|---|---|
+ * | held, and not known to have begun | yes | `#unbegun` | the holder |
+ * | held, and has begun | yes | `#counting`, until `per` has passed | the holder |
+ * | taken back, and still counts | no | `#counting` | the time in `#counting` |
+ *
  * Three tables are stored: `queue` has the waiters by their *place*, a rising number, `places` finds a waiter
  * by its permit id, and `permits` has each permit that is held or still counts. The maps in memory are
  * rebuilt from `permits` at each start. Each method is a handler, and must not throw, because an undo would
@@ -33,7 +39,10 @@ export interface Limits {
  */
 export const LIMITER_STATE = { next: 0, waiting: 0, movedMs: 0 };
 
-/** The method of `self` that makes a key a limiter. `limiter()` may be of another copy of this package. */
+/**
+ * The method of `self` that makes a key a limiter. The symbol is registered, because `limiter()` may come
+ * from another copy of this package.
+ */
 export const AS_LIMITER: unique symbol = Symbol.for('beamish.asLimiter') as never;
 
 /** What a limiter uses of its `self`. */
@@ -71,6 +80,7 @@ type StoredPermit = Holder | number;
 
 /** At most this many waiters, from the front of the queue, are in memory. */
 const FRONT = 256;
+/** `advance` stops after this many grants, and sets the alarm to go on at once. */
 const GRANTS_PER_COMMIT = 1_000;
 /** The log warns if waiters have seen no grant for this long. Its text says "ten minutes". */
 const STANDSTILL_MS = 600_000;
@@ -97,10 +107,10 @@ class Limiter {
   readonly #clock: Clock;
   readonly #nowMs: () => number;
   readonly #queue: Table<Waiter, number>;
-  /** The place of each waiter in `#queue`. This table and the next three collections are by permit id. */
+  /** The place of each waiter in `#queue`. The keys here and in the next three fields are permit ids. */
   readonly #places: Table<number>;
   readonly #permits: Table<StoredPermit>;
-  /** The permits that are out, the least recently renewed first. `heardMs` is on the clock of this node. */
+  /** The least recently renewed permit comes first. `heardMs` is that renewal, on the monotonic clock. */
   readonly #held = new Map<string, { readonly holder: Holder; heardMs: number; hasBegun: boolean }>();
   /** The permits that count against the rate, with the start of their attempts, the oldest first. */
   readonly #counting = new Map<string, number>();
@@ -127,8 +137,13 @@ class Limiter {
     this.#permits = self.table('permits');
   }
 
+  /**
+   * Rebuilds the maps. The row of a held permit tells neither its last renewal nor its start. So that permit
+   * gets its full time again, and counts as not begun until a renewal says otherwise.
+   */
   async start(): Promise<void> {
     const all = await this.#permits.list();
+    // `#counting` must have the oldest start first. The order of the held permits does not matter here.
     const timeOf = ({ value }: (typeof all)[number]): number => (typeof value === 'number' ? value : 0);
     for (const { key, value } of all.sort((one, other) => timeOf(one) - timeOf(other)))
       if (typeof value === 'number') this.#counting.set(key, value);
@@ -152,18 +167,20 @@ class Limiter {
    */
   async ask(holder: Holder, isRepeat: boolean, mayBeDuplicate: boolean): Promise<void> {
     const [{ state }, permitId] = [this.#self, permitIdOf(holder)];
-    // The request is granted already, or is in the queue.
+    // Ignore a request that is granted or queued already. A first request cannot be in the queue, which
+    // spares it the read of `places`.
     if (this.#held.has(permitId)) return;
     if ((isRepeat || mayBeDuplicate) && (await this.#places.get(permitId)) !== undefined) return;
     if (isRepeat) this.#logUnknown(holder);
     this.#expire();
     if (state.waiting === 0) state.movedMs = this.#nowMs();
     if (state.waiting === 0 && this.#hasRoom) {
+      // This grant gets a place too, to which its step can return.
       this.#grant(holder, state.next++);
       return this.#setAlarm();
     }
-    // A step that could not use its grant gets its old place back. But this key may have been removed since
-    // then, and have numbered its places anew.
+    // A step that could not use its grant names its old place, and gets that back if it is free. It may be
+    // taken, or not reached yet, if this key has been removed since then and has numbered its places anew.
     const { place = state.next } = holder;
     const getsOldPlace = place < state.next && (await this.#queue.get(place)) === undefined;
     const row = { key: getsOldPlace ? place : state.next++, value: { holder, sinceMs: this.#nowMs() } };
@@ -176,7 +193,7 @@ class Limiter {
     await this.advance();
   }
 
-  /** Returns whether the permit is still held. A renewal writes nothing, unless it reports the start. */
+  /** Returns whether the permit is still held. A renewal writes no row, but a start may move the alarm. */
   renew(permitId: string, hasBegun: boolean): boolean {
     const held = this.#held.get(permitId);
     if (held === undefined) return false;
@@ -184,7 +201,7 @@ class Limiter {
     this.#held.delete(permitId);
     this.#held.set(permitId, Object.assign(held, { heardMs: this.#clock.nowMs() }));
     if (!hasBegun || held.hasBegun) return true;
-    this.#begun(permitId);
+    this.#markBegun(permitId);
     this.#setAlarm();
     return true;
   }
@@ -205,7 +222,7 @@ class Limiter {
     this.#expire();
     const { waiting, movedMs } = this.#self.state;
     const isUnused = waiting + this.#held.size + this.#counting.size === 0;
-    // The wall clock may have been set back.
+    // `Math.abs`, because the wall clock may have been set back.
     if (isUnused && Math.abs(this.#nowMs() - movedMs) >= AWAKE_MS) void this.#self.remove();
     else await this.advance();
   }
@@ -232,7 +249,7 @@ class Limiter {
 
   #grant(holder: Holder, place: number): void {
     const [permitId, atMs] = [permitIdOf(holder), this.#nowMs()];
-    // A duplicate request.
+    // A duplicate request may have been queued. A permit that is held or still counts is not granted again.
     if (this.#held.has(permitId) || this.#counting.has(permitId)) return;
     this.#hold(permitId, holder);
     this.#permits.set(permitId, holder);
@@ -241,17 +258,23 @@ class Limiter {
     this.#outbox.addUndoableSystemMessage(holder.address, GRANTED, [holder, grant]);
   }
 
-  #begun(permitId: string): void {
+  /** Call this only for a held permit that has not begun. */
+  #markBegun(permitId: string): void {
     this.#held.get(permitId)!.hasBegun = true;
     this.#unbegun -= 1;
     if (this.#limits.rate !== undefined) this.#counting.set(permitId, this.#nowMs());
   }
 
-  /** @param mayHaveBegun - whether the attempt may have run. If so, the permit goes on counting */
+  /**
+   * Call this only for a held permit.
+   * @param mayHaveBegun - whether the attempt may have run. If so, the permit goes on counting
+   */
   #takeBack(permitId: string, mayHaveBegun: boolean): void {
     const held = this.#held.get(permitId)!;
-    if (!held.hasBegun && mayHaveBegun) this.#begun(permitId);
-    if (!held.hasBegun) this.#unbegun -= 1;
+    if (!held.hasBegun) {
+      if (mayHaveBegun) this.#markBegun(permitId);
+      else this.#unbegun -= 1;
+    }
     this.#held.delete(permitId);
     const sinceMs = this.#counting.get(permitId);
     if (sinceMs === undefined) this.#permits.delete(permitId);
@@ -267,9 +290,11 @@ class Limiter {
       this.#takeBack(permitId, true);
     }
     for (const [permitId, sinceMs] of this.#counting) {
-      // A clock that was ahead has been corrected. The start was no later than now.
-      if (sinceMs > nowMs) this.#counting.set(permitId, nowMs);
-      if (sinceMs > nowMs) continue;
+      if (sinceMs > nowMs) {
+        // A clock that was ahead has been corrected. The start was no later than now.
+        this.#counting.set(permitId, nowMs);
+        continue;
+      }
       if (sinceMs + this.#countsForMs > nowMs) break;
       this.#counting.delete(permitId);
       if (!this.#held.has(permitId)) this.#permits.delete(permitId);
@@ -291,6 +316,7 @@ class Limiter {
     const { state } = this.#self;
     this.#expire();
     for (let grants = 0; state.waiting > 0; grants += 1) {
+      // Fill the cache even if nothing can be granted, because `load` reads the longest wait from it.
       if (this.#front.length === 0) this.#front = await this.#queue.list({ limit: FRONT });
       if (!this.#hasRoom || grants === GRANTS_PER_COMMIT) break;
       const { key, value } = this.#front[0]!;
@@ -308,7 +334,8 @@ class Limiter {
    */
   #setAlarm(): void {
     const { waiting, movedMs } = this.#self.state;
-    // Only a late renewal or release has started this process, which must not store a removed key again.
+    // The key has had no request. A late renewal or release may have started its process after a removal, and
+    // an alarm would store the key again.
     if (movedMs === 0) return;
     const atMs = waiting + this.#held.size > 0 ? this.#nextChangeMs(waiting > 0) : this.#removalMs;
     if (atMs >= this.#alarmMs) return;
@@ -321,15 +348,15 @@ class Limiter {
     return this.#nowMs() + Math.max(AWAKE_MS, this.#counting.size > 0 ? this.#countsForMs : 0);
   }
 
-  /** Now, if `advance` has more to grant. Otherwise the next expiry, room in the rate, or regular wake. */
+  /** Returns a time on the wall clock. */
   #nextChangeMs(hasWaiters: boolean): number {
     const leftMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS - this.#clock.nowMs();
     const expiresMs = this.#nowMs() + Math.ceil(leftMs);
     const rateHasRoomMs =
       hasWaiters && this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
-    return hasWaiters && this.#hasRoom
-      ? this.#nowMs()
-      : Math.min(expiresMs, rateHasRoomMs, this.#nowMs() + AWAKE_MS);
+    // `advance` has more to grant.
+    if (hasWaiters && this.#hasRoom) return this.#nowMs();
+    return Math.min(expiresMs, rateHasRoomMs, this.#nowMs() + AWAKE_MS);
   }
 
   #logUnknown(holder: Holder): void {
@@ -364,7 +391,8 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
   running.set(system, all.add(limiter));
   self.signal.addEventListener('abort', () => all.delete(limiter));
   self.onAlarm(() => limiter.rang());
-  // The alarm was set by the wrong clock, and may now be far away.
+  // The alarm was set by the wrong clock, and may now be far away. `advance` sets it anew, and must run as a
+  // handler. `Due` is a message to the key's own process that runs a function.
   parts.onClockJump = () =>
     parts.life.process.post(new Due(() => parts.handlers.run(() => limiter.advance())));
   await limiter.start();

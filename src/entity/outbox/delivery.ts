@@ -30,6 +30,7 @@ export interface Message {
   readonly args: readonly unknown[];
 }
 
+/** The options of one attempt. `Durable` adds `sinceMs`, and for a `call()` the `parent` step that waits. */
 export interface Delivery extends Durable {
   /** The idempotency key. */
   readonly id: string;
@@ -44,8 +45,9 @@ export interface Delivery extends Durable {
 }
 
 /**
- * Returns a caller for deliveries. The sender's own process would deadlock when it sends to itself. And a
- * graceful shutdown would wait for the calls of `system.outside`, the caller for code outside of processes.
+ * Returns a caller for deliveries: the pid of `system.outside`, which is the caller for code outside of
+ * processes, with a list of pending calls of its own. `system.outside` itself will not do, because a graceful
+ * shutdown waits for its calls. Nor will the sender's process, which would deadlock when it sends to itself.
  */
 export const callerOn = (system: ProcessSystem): Caller => ({
   pid: system.outside.pid,
@@ -59,8 +61,9 @@ export function deliver(
   { to, method, args }: Message,
   { id, timeout = DELIVERY_MS, waitMs = timeout, signal, ...durable }: Delivery,
 ): Promise<unknown> {
-  // The receiver keeps an explicit key for its `idempotencyTtl`. 'durable' keeps ours apart from the user's.
+  // The receiver remembers an explicit key for its `idempotencyTtl`.
   const isExplicit = true;
+  // A `Once` is the idempotency key of a call. The prefix 'durable' keeps our keys apart from the user's.
   const once = Once.of('durable', id, isExplicit, timeout, system.clock.nowMs());
   once.durable = durable;
   return system.ask(caller, addressOf(to), method, args, {
@@ -70,7 +73,7 @@ export function deliver(
   });
 }
 
-/** Returns the first line of the active span's text, for storage. The later lines may have baggage. */
+/** Returns the `traceparent` line of the active span, for storage. It leaves out baggage and other lines. */
 export function traceOf({ tracing }: ProcessSystem): string | undefined {
   const span = tracing?.active();
   return span && tracing!.toText(span).split('\n', 1)[0];
@@ -78,6 +81,7 @@ export function traceOf({ tracing }: ProcessSystem): string | undefined {
 
 /**
  * Returns the stored form of an entity's address, such as `order/42`.
+ * @param option - the name of the option or argument, for the error
  * @param what - the kind of address that the error asks for
  * @throws OptionsError
  */
@@ -94,7 +98,8 @@ const isNoMethod = (name: string): boolean =>
 
 /**
  * Returns an object whose methods make messages to an entity.
- * @param awaited - called if code awaits the object itself
+ * @param send - gets each message, with a copy of the arguments. Its result is that of the method
+ * @param awaited - the object's `then`, which is called if code awaits the object itself
  * @throws OptionsError if `to` is no address of an entity. The methods throw an `EncodeError`
  */
 export function methodsAt(to: unknown, send: (message: Message) => unknown, awaited?: () => void): object {

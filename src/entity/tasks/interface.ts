@@ -64,8 +64,8 @@ export interface TaskOptions extends RetryOptions {
    * then have it on every node. Otherwise they have none, and the log says so if middleware refuses their
    * calls. A deploy that changes this affects only new runs.
    *
-   * The context is stored unencrypted until the run ends, and the tools do not show it. Meanwhile, Beamish
-   * 0.1.0 refuses the key. @default false
+   * The context is stored unencrypted until the run ends, and the tools do not show it. Until then, a node
+   * with Beamish 0.1.0 cannot load the key. @default false
    */
   readonly context?: boolean | undefined;
 }
@@ -106,8 +106,8 @@ export interface StepContext {
   readonly attempt: number;
   /**
    * Is aborted by `cancel()`, at the `timeout`, and when the run ends. A drain or a rebalance waits for the
-   * step. At the limit of a drain, and in `stop()` without one, the step gets one more second. After
-   * `cancel()`, it may be aborted from the start.
+   * step. When the drain time is over, and in a `stop()` without a drain, the step gets one more second
+   * before the abort. A cancelled run repeats an interrupted step with a signal that is already aborted.
    */
   readonly signal: AbortSignal;
   /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */
@@ -124,9 +124,9 @@ export interface TaskContext<State> {
    * concurrently with the handlers, and may read `self.state`. To report progress, it calls
    * `await self.commit(() => …)`; such changes stay if the attempt fails.
    *
-   * Only plain data is stored as its result. With any other result, such as that of `pg`, the step is done,
-   * and any use of that result makes the run stuck. A `Response` with a status from 400 is a failed attempt.
-   * If the storage backend refuses a result twice in a row, for example for
+   * Only plain data is stored as its result. With any other result, such as the result object of a `pg`
+   * query, the step is done, and any use of that result makes the run stuck. A `Response` with a status of
+   * 400 or more is a failed attempt. If the storage backend refuses a result twice in a row, for example for
    * its size, the attempt has failed.
    *
    * @throws ReplyError if the function throws one, with its `name`, `code` and `data`, but never its
@@ -153,10 +153,10 @@ export interface TaskContext<State> {
    * const notes = await Promise.all(topics.map((topic) => call('research', Researcher(topic)).research()));
    * ```
    *
-   * `cancel()` cancels the children, and waits for their ends. `self.remove()` cancels them too, and the end
-   * of the body those that have lost a race. A child that is stuck keeps its parent waiting. A call is stuck
-   * if its run would be queued behind one that waits for it, or if the receiver may have committed it longer
-   * ago than its `idempotencyTtl`.
+   * `cancel()` cancels the children, and waits for their ends. `self.remove()` cancels them too. The end of
+   * the body cancels the children that have lost a race. A child that is stuck keeps its parent waiting. A
+   * call is stuck if its run would be queued behind one that waits for it, or if the receiver may have
+   * committed it longer ago than its `idempotencyTtl`.
    *
    * A run makes up to 1,000 calls at a time, and further ones wait. A child that has started does not count.
    * A replay that calls another key than the recorded one is stuck.
@@ -231,7 +231,7 @@ export interface TaskContext<State> {
 // biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods
 type AnyMethods = { readonly [method: string]: any };
 
-/** The methods of an entity, from `call()`. */
+/** The methods of an entity, from `call()`. `Skipped` is their result in a run that skips the call. */
 export type Calls<T, Skipped = never> = unknown extends T
   ? AnyMethods
   : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Promise<MethodResult<T, M> | Skipped> };

@@ -2,7 +2,11 @@
  * Decides at each commit point (the end of each handler) what the *open* steps of one run, those that have
  * not ended, do next: which waits are over, and which attempts are due. The object lives as long as the run's
  * *body*, the user's function, does in this process. Only the steps that the body has *reached* count,
- * because only for those has it given a *plan*: the function, the call or the condition.
+ * because only for those has it given a *plan*: the function, the call or the condition. `body.waits` has
+ * them. A *child* is a run that a `call()` has started. A *stuck* run waits for an operator or for new code.
+ *
+ * A step that is due may have to wait for a *permit* of its limiter. Or it is *held*: its run has too many
+ * open calls, or the host has *paused* the key's steps because the key is about to move.
  *
  * Usually the *agenda* names the few steps that need a look, and forgets each one that it hands out. A step
  * that goes on waiting for a time, a condition or a permit must be given back with `keep`. Any other step
@@ -79,18 +83,24 @@ export class OpenSteps {
   /** Ends the waits that are over, prepares the attempts that are due, and sets the status of the run. */
   settle(): void {
     const [run, { body, attempts }] = [this.#run, this];
-    const isBlocked = this.#awaited !== undefined && this.#isUnderWay(this.#awaited);
-    if (!isBlocked || attempts.permits?.hasArrivals || this.hasNews || body.unvisited !== undefined)
-      this.#lookAtSteps();
+    if (this.#needsLook) this.#lookAtSteps();
     if (this.#isClosed) return;
     const hasWork = body.canGoOn || attempts.areUnderWay;
     run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
+  }
+
+  /** False only while a cancellation waits for the step `#awaited`, and no other step can go on. */
+  get #needsLook(): boolean {
+    if (this.#awaited === undefined || !this.#isUnderWay(this.#awaited)) return true;
+    // A new permit must be used or given back now. A body that is behind may have inserted steps to skip.
+    return this.attempts.permits?.hasArrivals || this.hasNews || this.body.unvisited !== undefined;
   }
 
   #lookAtSteps(): void {
     const [run, { body }, { parts }] = [this.#run, this, this.#owner];
     const { nowMs } = parts;
     const isRestricted = body.unvisited !== undefined || run.cancelPhase === 'requested';
+    // This adds to `run.touched`, and so must come before the agenda's `take`.
     this.attempts.releaseHeld();
     // The times of the steps that may not go on must not wake the key.
     if (isRestricted) this.#agenda = new Agenda(run);
@@ -99,20 +109,25 @@ export class OpenSteps {
       : this.#agenda.take(nowMs).map((index) => run.steps[index]!);
     for (const step of steps) {
       const plan = body.waits.get(step.index)?.plan;
+      // A step that awaits a child has nothing to do: a message from that child ends it.
       if (plan !== undefined && !awaitsChild(step)) this.#lookAt(step, plan, nowMs);
       if (this.#isClosed) return;
     }
+    // Only now is it known which of the new permits have got an attempt.
     this.attempts.permits?.dropUnused(this.attempts.held.paused);
     // When the restriction ends, the agenda must learn of all open steps again.
     if (isRestricted) for (const index of run.open) run.touched.add(index);
-    const hasChildren = run.children.size > 0 || run.head.asksMs !== undefined;
+    // `asksMs` is when the run next asks whether its children exist. `askChildren` clears it if none is left.
+    const asksChildren = run.children.size > 0 || run.head.asksMs !== undefined;
+    // Each of the two functions sends its questions or logs its warning if due, and returns its next time.
     this.dueMs = earliest(
       this.#agenda.dueMs,
-      hasChildren ? askChildren(parts, run) : undefined,
+      asksChildren ? askChildren(parts, run) : undefined,
       watchCancellation(this.#owner, run, body),
     );
   }
 
+  /** `step.dueMs` is the time of the next attempt, the end of a `sleep`, or the timeout of an `until`. */
   #lookAt(step: StepRecord, plan: Plan, nowMs: number): void {
     const { index, dueMs } = step;
     if (plan.kind === 'step' || plan.kind === 'call') {
@@ -120,39 +135,40 @@ export class OpenSteps {
       else if (!this.attempts.open.has(index)) this.#attempt(step, plan);
       return;
     }
-    const holds = plan.kind === 'until' && this.#holds(step, plan.condition);
+    const isMet = plan.kind === 'until' && this.#checkCondition(step, plan.condition);
     if (this.#isClosed) return;
-    if (!holds && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step);
-    else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: holds }) });
+    if (!isMet && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step);
+    else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: isMet }) });
   }
 
-  /**
-   * Prepares the attempt of a step that is due, unless the step must wait for a permit of its limiter, or is
-   * *held*: its key is about to move, or its run has too many open calls.
-   */
+  /** Prepares the attempt of a step that is due, unless the step is held or must wait for a permit. */
   #attempt(step: StepRecord, plan: AttemptPlan): void {
     const limiter = plan.kind === 'step' ? plan.limiter : undefined;
     const isQueued = phaseOf(step) === 'awaiting permit';
     // A pause does not take a step out of its limiter's queue.
-    if (!(isQueued && limiter !== undefined) && this.attempts.held.holds(step)) return;
+    const staysQueued = isQueued && limiter !== undefined;
+    // If `holds` says yes, it has noted the step, which comes back through `releaseHeld`.
+    if (!staysQueued && this.attempts.held.holds(step)) return;
     // A deploy may have removed the limiter of a queued step. `admit` then takes the step out of the queue.
     const usesLimiter = limiter !== undefined || isQueued;
-    if (!usesLimiter || this.attempts.usePermits().admit(step, limiter))
-      this.attempts.prepare(step.index, plan);
+    const mayBegin = !usesLimiter || this.attempts.usePermits().admit(step, limiter);
+    // `admit` may have replaced the step's record, so `step` is out of date from here on.
+    if (mayBegin) this.attempts.prepare(step.index, plan);
     else this.#agenda.keep(this.#run.steps[step.index]!);
   }
 
   /** Runs the condition of an `until`. If the condition throws, the run is stuck. */
-  #holds(step: StepRecord, condition: (state: object) => unknown): boolean {
+  #checkCondition(step: StepRecord, condition: (state: object) => unknown): boolean {
     const { handlers, transaction } = this.#owner.parts;
     try {
       const result = handlers.inside(() => condition(transaction.value));
       if (!isPromise(result)) return Boolean(result);
+      // An unhandled rejection would end the OS process.
       result.then(undefined, () => {});
       throw new TypeError('it must be synchronous, and only read the state');
     } catch (cause) {
       const label = labelOf(step);
-      // The body has a problem by now if the condition has used a result that was not stored.
+      // If the condition has used a result that was not stored, `body.problem` is the real cause.
       this.#task.markStuck(
         this.body.problem ?? { text: `the condition of "${label}" has thrown`, step: label, cause },
       );
@@ -167,16 +183,20 @@ export class OpenSteps {
     const [run, { body }] = [this.#run, this];
     const reached = run.openSteps().filter(({ index }) => body.waits.has(index));
     const inserted = body.unvisited === undefined ? [] : reached.filter(({ isInserted }) => isInserted);
+    const isCancelled = run.cancelPhase === 'requested';
+    if (inserted.length > 0) return isCancelled ? this.#skipInserted(inserted) : inserted;
     // With no inserted step open, none has to go first, and to hold back the others would halt the run.
-    if (run.cancelPhase !== 'requested') return inserted.length > 0 ? inserted : reached;
-    return inserted.length > 0 ? this.#skipInserted(inserted) : this.#cancelWhenIdle(reached);
+    return isCancelled ? this.#cancelWhenIdle(reached) : reached;
   }
 
   #isUnderWay(index: number): boolean {
     return this.#run.children.has(index) || this.attempts.open.has(index);
   }
 
-  /** Whether a cancellation must wait for this step, because its effect may be under way. */
+  /**
+   * Whether the cancellation must wait for this step: it awaits a child, or its function may have run without
+   * a recorded outcome. Call this only for a cancelled run.
+   */
   #delaysCancellation(step: StepRecord): boolean {
     // `asked` is how many steps had begun at `cancel()`. A later one looks interrupted, but has never run.
     return awaitsChild(step) || (mayBeInterrupted(step) && step.index < this.#run.head.cancel!.asked);
@@ -196,6 +216,7 @@ export class OpenSteps {
   /** Returns the steps that delay the cancellation. If there are none, ends the reached ones as cancelled. */
   #cancelWhenIdle(reached: readonly StepRecord[]): StepRecord[] {
     const delaying = reached.filter((step) => this.#delaysCancellation(step));
+    // An interrupted step is not under way until its repetition is prepared.
     const underWay = delaying.filter(({ index }) => this.#isUnderWay(index));
     this.#awaited = underWay[underWay.length >> 1]?.index;
     // A body that still has a result to get may go on to other steps first.

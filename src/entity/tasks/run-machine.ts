@@ -10,6 +10,9 @@
  * | stuck | keeps its steps, and waits for an operator or for new code | `running`; `failed` by force |
  * | done, failed | has ended. Only its times and its error stay | |
  *
+ * An *attempt* is one call of a step's function, or one delivery of a `call()`. A *child* is a run that such
+ * a call has started. A run is *open* until it is done or failed.
+ *
  * Beside the phase, an open run goes through the phases of a cancellation:
  *
  * | Cancellation | Meaning |
@@ -41,27 +44,28 @@ export interface RunEnd {
 export type RunEvent =
   /** The run has work now. */
   | { readonly type: 'run' }
+  /** Without `wakeMs`, only a message or a change of the state ends the wait. */
   | { readonly type: 'wait'; readonly wakeMs: number | undefined }
   | {
       readonly type: 'get stuck';
       readonly nowMs: number;
-      /** Names this start of the node. Any other start tries the run again. */
+      /** Names this start of the node. Any other start may have new code, and tries the run again. */
       readonly host: string;
       readonly error: string;
       readonly step: string | undefined;
       /** Set if `step` has no attempts left. */
       readonly isExhausted: true | undefined;
-      /** Set if the run has used the unstored result of `step`. */
+      /** Set if the body has used the result of `step`, which could not be stored. */
       readonly usesUnstored: true | undefined;
     }
   | { readonly type: 'resume' }
-  /** `steps`: how many steps have begun so far. */
+  /** `steps`: how many steps have begun so far. The head has that number as `cancel.asked`. */
   | { readonly type: 'cancel'; readonly steps: number }
   | { readonly type: 'throw cancellation' }
   | ({ readonly type: 'finish'; readonly nowMs: number } & RunEnd)
-  /** This many runs now wait for this one. */
+  /** This many runs are now queued behind this one. */
   | { readonly type: 'queue'; readonly length: number }
-  /** The run has got something that releases before this format must not load. */
+  /** The run has got something that releases before this storage format must not load. */
   | { readonly type: 'use format'; readonly format: number }
   /** The parent, a run that has started this one with `call()`, no longer waits for the outcome. */
   | { readonly type: 'lose parent' }
@@ -127,12 +131,12 @@ export function nextHead(head: Head, event: RunEvent): Head {
       assert(cancelPhaseOf(head) === 'requested', 'the body gets a requested cancellation only once');
       return changed(head, { cancel: { ...head.cancel!, isThrown: true } });
     case 'finish': {
-      const [{ name, run, startedMs }, { nowMs: stoppedMs, error, step }] = [head, event];
+      const { name, run, startedMs } = head;
+      const { nowMs: stoppedMs, error, step } = event;
       const status = error === undefined ? 'done' : 'failed';
-      return changed(
-        { name, run, status, startedMs, args: [] },
-        { stoppedMs, error, step: step || undefined },
-      );
+      // An ended run keeps no other field of the old head. An empty label is not stored.
+      const ended: Head = { name, run, status, startedMs, args: [] };
+      return changed(ended, { stoppedMs, error, step: step || undefined });
     }
     case 'queue':
       return changed(head, { queued: event.length || undefined });
@@ -140,6 +144,7 @@ export function nextHead(head: Head, event: RunEvent): Head {
       return changed(head, { format: Math.max(head.format ?? 0, event.format) });
     case 'lose parent':
       assert(head.caller !== undefined, 'only a run with a caller has a parent');
+      // Null says that the parent no longer waits. Undefined would say that the caller is not a run.
       return changed(head, { caller: { ...head.caller, parent: null } });
     case 'plan question':
       return changed(head, { asksMs: event.atMs });
@@ -160,6 +165,7 @@ const NOT_STUCK: Fields = {
   usesUnstored: undefined,
 };
 
+/** Returns a copy with these fields, or `head` itself if each of them is identical already. */
 function changed(head: Head, fields: Fields): Head {
   if ((Object.keys(fields) as (keyof Head)[]).every((name) => head[name] === fields[name])) return head;
   const all = Object.entries({ ...head, ...fields });

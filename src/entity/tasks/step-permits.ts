@@ -6,6 +6,9 @@
  * A grant arrives in a handler, and becomes a `Permit`. The commit point at the end of that handler either
  * prepares an attempt with the permit, or *drops* the permit, which gives it back to the limiter. The end of
  * the attempt drops it too.
+ *
+ * While a step waits, its phase is `awaiting permit`, and its record has these three fields: `limiter` is
+ * where it has asked, `permits` is the number of that request, and `asksMs` is when it asks again.
  */
 import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -37,8 +40,9 @@ export class StepPermits {
   readonly #task: RunningTask;
   readonly #owner: TaskOwner;
   readonly #run: Run;
-  /** All three maps are by the index of the step. */
+  /** The open attempts, which `attempts.ts` maintains. All three maps are by the index of the step. */
   readonly #attempts: ReadonlyMap<number, Attempt>;
+  /** The permits that have arrived, and are not dropped. */
   readonly #held = new Map<number, Permit>();
   /** The permits that have arrived since the last commit point, even if they are dropped already. */
   readonly #arrived = new Map<number, Permit>();
@@ -64,19 +68,21 @@ export class StepPermits {
 
   /**
    * Returns whether a step that is due may begin. If not, the step is in the queue of its limiter afterwards.
-   * Call this only during a commit.
+   * Call this only during a commit, and without a `limiter` only for a step that awaits a permit.
    * @param limiter - what the code says now. A deploy may have changed or removed the step's limiter
    */
   admit(step: StepRecord, limiter: string | undefined): boolean {
     if (this.#held.has(step.index)) return true;
     const [run, { parts }] = [this.#run, this.#owner];
-    const isQueued = isQueuedAt(step, limiter);
-    if (!isQueued && phaseOf(step) === 'awaiting permit') withdraw(parts, run, step);
+    const isQueuedHere = isQueuedAt(step, limiter);
+    const isQueuedElsewhere = !isQueuedHere && phaseOf(step) === 'awaiting permit';
+    if (isQueuedElsewhere) withdraw(parts, run, step);
     if (limiter === undefined) {
       run.changeStep(step.index, { type: 'leave queue' });
       return true;
     }
-    if (!isQueued || step.asksMs! <= parts.nowMs) this.#request(step.index, limiter, isQueued);
+    if (!isQueuedHere || step.asksMs! <= parts.nowMs) this.#request(step.index, limiter, isQueuedHere);
+    // A cancelled run attempts only steps whose earlier attempt was interrupted.
     if (run.cancelPhase === 'requested') {
       const text = `is cancelled, but first waits for a permit of ${limiter}, to repeat its interrupted step "${labelOf(step)}". To end it at once, without compensation, use \`beamish tasks cancel --force\``;
       warnOfRun(this.#owner, run, 'CANCELLATION_WAITS_FOR_PERMIT', text, step);
@@ -91,7 +97,9 @@ export class StepPermits {
     const { outbox, fullKey: address, nowMs } = this.#owner.parts;
     const step = this.#run.changeStep(index, { type: 'request permit', limiter, nowMs });
     const { name: task, run } = this.#run.head;
-    const [count, label, { place }] = [step.permits!, labelOf(step), step];
+    const [count, label] = [step.permits!, labelOf(step)];
+    // A step that has not used up its last grant gets its old place in the queue back.
+    const { place } = step;
     const holder: Holder = { address, task, run, index, count, label, ...(place !== undefined && { place }) };
     requestPermit(outbox, limiter, holder, isRepeat);
     // Releases before this format know no limiters, so they must not load this key.
@@ -101,7 +109,8 @@ export class StepPermits {
   /** Takes the grant for which a step has waited. */
   add(holder: Holder, grant: Grant): void {
     const { system, parts } = this.#owner;
-    const lost = (reason: Error): void => {
+    // Called if the limiter has taken the permit back, or does not answer its renewals.
+    const onLost = (reason: Error): void => {
       // By now, the step may have a later attempt with another permit.
       const attempt = this.#held.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
       const line = `the step "${holder.label}" of the task "${holder.task}" of ${parts.fullKey} is aborted: ${reason.message}`;
@@ -115,13 +124,17 @@ export class StepPermits {
     };
     // The permit's timers must not inherit the async context of the running handler.
     const permit: Permit = parts.life.process.ownScope.run(
-      () => new Permit(system, permitIdOf(holder), grant, lost),
+      () => new Permit(system, permitIdOf(holder), grant, onLost),
     );
     this.#held.set(holder.index, permit);
     this.#arrived.set(holder.index, permit);
   }
 
-  /** Called after each commit. A new permit may be released only once that commit is durable. */
+  /**
+   * Called after each commit. Tells the new permits when that commit is durable, which is when the `gate`
+   * calls `send`. Only then may a permit be released: if the write fails, the key's next process may get the
+   * same grant again, and would run with a permit that the limiter has given to another step.
+   */
   committed(): void {
     const { gate, life } = this.#owner.parts;
     for (const permit of this.#arrived.values())
@@ -129,11 +142,13 @@ export class StepPermits {
     this.#arrived.clear();
   }
 
+  /** Gives the step's permit back, if it has one. A function that still runs keeps it until its end. */
   drop(index: number): void {
     const [permit, { droppedPermits }] = [this.#held.get(index), this.#owner];
     if (permit === undefined) return;
     this.#held.delete(index);
     permit.abandon();
+    // A process that leaves puts the unanswered releases of these permits into its outbox.
     droppedPermits.add(permit);
     void permit.returned.then(() => droppedPermits.delete(permit));
   }

@@ -16,6 +16,7 @@
 import type { StoredDeaths } from '../../../storage/envelope.ts';
 import { FATAL_DEATHS } from './rules.ts';
 
+/** `step` is the label of the step, and only for texts. */
 export type Work =
   | { readonly task: string; readonly index: number; readonly step: string }
   | { readonly alarm: string };
@@ -26,15 +27,27 @@ export type Work =
 export const idOf = (work: Work): string =>
   'alarm' in work ? JSON.stringify(work.alarm) : `${work.index} ${work.task}`;
 
+const isOfAlarm = (id: string): boolean => id[0] === '"';
+
 /** Returns the name of the alarm, or undefined for the id of a step. */
-export const alarmIn = (id: string): string | undefined => (id[0] === '"' ? JSON.parse(id) : undefined);
+export const alarmIn = (id: string): string | undefined => (isOfAlarm(id) ? JSON.parse(id) : undefined);
 
 /** Returns the name of the task, or undefined for the id of an alarm. */
 export const taskIn = (id: string): string | undefined =>
-  id[0] === '"' ? undefined : id.slice(id.indexOf(' ') + 1);
+  isOfAlarm(id) ? undefined : id.slice(id.indexOf(' ') + 1);
 
 /** Each write of a key has the marks of all running steps. Above this many ids, bit sets keep it small. */
 const MAX_UNPACKED = 4;
+
+/** Returns the `*` id of these steps of one task. `indexes` must not be empty. */
+function idOfSteps(task: string, indexes: readonly number[]): string {
+  // Unlike an array, a typed array sorts by number.
+  const sorted = Uint32Array.from(indexes).sort();
+  const first = sorted[0]!;
+  const bits = Buffer.alloc(((sorted.at(-1)! - first) >> 3) + 1);
+  for (const at of sorted.map((index) => index - first)) bits[at >> 3]! |= 1 << (at & 7);
+  return `*${first}:${bits.toString('base64')} ${task}`;
+}
 
 /** Returns the stored form of marks by id. Steps of one task that have the same marks may share a `*` id. */
 export function packed(all: ReadonlyMap<string, readonly string[]>): StoredDeaths {
@@ -47,24 +60,26 @@ export function packed(all: ReadonlyMap<string, readonly string[]>): StoredDeath
     else {
       const name = `${marks.join()} ${task}`;
       if (!sets.has(name)) sets.set(name, { task, marks, indexes: [] });
+      // The id of a step begins with its index.
       sets.get(name)!.indexes.push(Number.parseInt(id, 10));
     }
   }
-  const ofSteps = Array.from(sets.values(), ({ task, marks, indexes }) => {
-    const sorted = Uint32Array.from(indexes).sort();
-    const bits = Buffer.alloc(((sorted.at(-1)! - sorted[0]!) >> 3) + 1);
-    for (const at of sorted.map((index) => index - sorted[0]!)) bits[at >> 3]! |= 1 << (at & 7);
-    return [`*${sorted[0]}:${bits.toString('base64')} ${task}`, marks] as const;
-  });
+  const ofSteps = Array.from(
+    sets.values(),
+    ({ task, marks, indexes }) => [idOfSteps(task, indexes), marks] as const,
+  );
   return [...alarms, ...ofSteps];
 }
 
 /** The reverse of `packed`: yields one entry for each step or alarm. */
 export function* unpacked(stored: StoredDeaths): Generator<StoredDeaths[number]> {
   for (const [id, marks] of stored) {
-    const [, first, set] = /^\*(\d+):(\S+) /.exec(id) ?? [];
-    const bits = Buffer.from(set ?? '', 'base64');
-    if (set === undefined) yield [id, marks];
+    const [, first, base64] = /^\*(\d+):(\S+) /.exec(id) ?? [];
+    if (base64 === undefined) {
+      yield [id, marks];
+      continue;
+    }
+    const bits = Buffer.from(base64, 'base64');
     for (let at = 0; at < 8 * bits.length; at += 1)
       if ((bits[at >> 3]! >> (at & 7)) & 1) yield [`${Number(first) + at} ${taskIn(id)}`, marks];
   }
