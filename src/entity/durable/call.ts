@@ -6,6 +6,18 @@
  * the method throws, its changes are undone, and `thrown` stores a `ReplyError` as a receipt too. Either
  * answer then waits at the *output gate* until all earlier commit points are durable.
  *
+ * `keyed.receipt(hasChanged, outcome)` makes the receipt. `hasChanged` says whether the commit point changes
+ * stored data, so that the method must not run again. An outcome is *final* if it is a `ReplyError`, or a
+ * value other than a stream.
+ *
+ * | The outcome is | With `hasChanged` | Without |
+ * |---|---|---|
+ * | final | a receipt with the outcome | the same, unless `retry` has made the key and no `begun` is stored |
+ * | missing, or not final | a receipt that says only `begun` | no receipt |
+ *
+ * Where there is no receipt, `receipt()` returns undefined. A repetition that finds none runs the method
+ * again. One that finds `begun` is refused, because the call has committed and its answer is unknown.
+ *
  * Beside ordinary callers, there are two *senders*, which repeat their calls from a storage: the outbox of a
  * key, whose messages are *sends*, and a *parent*, which is a task that has used `call()`. A *run* is one
  * execution of a task. A run that the method starts for a parent is that parent's *child*.
@@ -13,6 +25,7 @@
  * Three kinds of method do not answer with their result: one that calls `self.deferReply()`, one that returns
  * `task.run()`, whose caller follows that run, and one that a send of an outbox has called.
  */
+import { strict as assert } from 'node:assert';
 import type { Asker } from '../../actor/askers.ts';
 import { ExitError, ReplyError } from '../../errors.ts';
 import {
@@ -60,9 +73,13 @@ export function copyOfError(error: ReplyError): ReplyError {
   }
 }
 
-/** Whether a child was refused because it would queue behind a run that waits for it, which is a deadlock. */
-const isOfAncestor = (error: unknown): boolean =>
-  error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR;
+/** Returns the reason with which a call fails if its handler has thrown this error. */
+function reasonForCaller(error: unknown): unknown {
+  if (error instanceof ReplyError) return copyOfError(error);
+  // A child was refused because it would queue behind a run that waits for it, which is a deadlock.
+  if (error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR) return QUEUES_BEHIND_ANCESTOR;
+  return undoneReason(error);
+}
 
 export class Call implements MethodCall {
   readonly kind = 'call';
@@ -72,22 +89,27 @@ export class Call implements MethodCall {
   busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
-  /** The idempotency key. It makes the receipts, and has the method's outcome from before any middleware. */
+  /**
+   * The idempotency key, which makes the receipts. `state-actor.ts` sets its `outcome` to that of the method,
+   * before any middleware changes it. Its `isAnswered` is set by the first deferred answer that reaches the
+   * gate, or when a handler that has deferred throws. From then on, no other outcome may become the receipt.
+   */
   readonly #keyed: Keyed | undefined;
   /**
-   * Whether the call has an idempotency key. Without an answer from this process, it goes to the next one.
+   * Whether the call has an idempotency key, even if `#keyed` is undefined. If this process ends without an
+   * answer, such a call goes to the next one.
    */
   readonly #isRepeatable: boolean;
-  /** Set when the answer is not the result of the handler. */
-  #deferred: Deferred | undefined;
+  /** The means to answer the caller. Undefined until `#takeCaller`. */
+  #takenCaller: Deferred | undefined;
   /** What `self.deferReply()` has returned. */
-  #ofUser: Deferred | undefined;
-  /** What `task.run()` has returned. */
+  #deferredReply: Deferred | undefined;
+  /** What `task.run()` has returned last. If it `isUndone`, the method counts as having started no run. */
   #run: StartedRun | undefined;
-  /** Whether a commit point in the middle of the handler had a change or an output. */
+  /** Whether a commit point in the middle of the handler had a change or an output. Only for a warning. */
   #hasCommitted = false;
 
-  /** @param keyed - undefined if the call has no idempotency key, or its receipt answers it */
+  /** @param keyed - undefined if the call has no idempotency key, or its method is not going to run */
   constructor(owner: CallOwner, caller?: Asker, isRepeatable = false, keyed?: Keyed) {
     this.#owner = owner;
     this.#caller = caller;
@@ -124,6 +146,7 @@ export class Call implements MethodCall {
         `run() of the task "${task}" follows that of "${this.#run.task}", and a method returns only one run. Use start() for the others`,
       );
     if (this.#sender === 'parent') this.#owner.parts.refuseMerge('runs that a call() waits for');
+    // `call` is the hash that detects the reuse of an idempotency key, so a caller without a key needs none.
     const caller = this.isAwaited
       ? (this.#keyed?.asCaller() ?? { ticket: id, call: '', keepMs: RESULT_MS })
       : undefined;
@@ -131,7 +154,10 @@ export class Call implements MethodCall {
     return [caller, this.#run];
   }
 
-  /** Returns the answer if it may leave at once. Otherwise the gate sends it later. */
+  /**
+   * Makes the commit point. Returns the answer if it may leave at once. Otherwise the gate sends it later.
+   * If this throws, the handler is undone, and `thrown` gets the error.
+   */
   returned(result: unknown): unknown {
     const [keyed, { transaction, gate }] = [this.#keyed, this.#owner.parts];
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
@@ -140,11 +166,16 @@ export class Call implements MethodCall {
     if (sender !== undefined && isStream(result))
       throw new TypeError('the method returns a stream, which neither the outbox nor call() can read');
     let value: unknown;
-    if (sender === 'outbox')
+    if (sender === 'outbox') {
+      // The outbox only needs to know that its send has committed, so the result is dropped.
       transaction.commit((hasChanged) => keyed!.receipt(hasChanged, { value: undefined }));
-    else if (result instanceof StartedRun) value = this.#commitRun(result);
-    else if (this.#ofUser !== undefined) return void transaction.commit(this.begun);
-    else {
+    } else if (result instanceof StartedRun) {
+      value = this.#commitRun(result);
+    } else if (this.#deferredReply !== undefined) {
+      // The deferred reply answers the call, and stores its outcome then.
+      transaction.commit(this.begun);
+      return undefined;
+    } else {
       if (isStream(result) && RESUMES in result) this.#warnOfChanges();
       value = copyOf(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
@@ -153,7 +184,8 @@ export class Call implements MethodCall {
       this.#noteProgress();
       return value;
     }
-    this.#reachesGate();
+    this.#noteGateReached();
+    this.#takeCaller();
     gate.pass(this.#output({ value }));
     return undefined;
   }
@@ -161,7 +193,8 @@ export class Call implements MethodCall {
   /** For a method whose stream resumes by another call of that method, which would repeat its changes. */
   #warnOfChanges(): void {
     const { life, transaction, tasks } = this.#owner.parts;
-    if (tasks?.warnOfResumingStart() || !(this.#hasCommitted || transaction.hasChanges())) return;
+    const hasWarnedOfTask = tasks?.warnOfResumingStart();
+    if (hasWarnedOfTask || !(this.#hasCommitted || transaction.hasChanges())) return;
     warn(life, {
       code: 'RESUMING_STREAM_CHANGES_STATE',
       per: this.method,
@@ -176,7 +209,7 @@ export class Call implements MethodCall {
   }
 
   /** For the metrics: from now on, the answer waits only for the storage. */
-  #reachesGate(): void {
+  #noteGateReached(): void {
     if (this.#caller instanceof PendingCall)
       this.#caller.timing?.enter('storage', this.#owner.parts.life.process.system.clock.nowMs());
   }
@@ -184,7 +217,7 @@ export class Call implements MethodCall {
   /** A method must return exactly the run that it has started. Only a repetition's run has no `task`. */
   #checkRun(result: unknown): void {
     const run = this.#run?.isUndone === false ? this.#run : undefined;
-    if (run !== undefined && (result !== run || this.#ofUser !== undefined))
+    if (run !== undefined && (result !== run || this.#deferredReply !== undefined))
       throw new TypeError(
         `the method has called run() of the task "${run.task}", and has not returned it. It is no promise: write return task.run(…), or use start(). aroundCall must pass that value on as it is`,
       );
@@ -198,7 +231,8 @@ export class Call implements MethodCall {
   #commitRun({ callId }: StartedRun): unknown {
     const { transaction, callers } = this.#owner.parts;
     transaction.commit();
-    // A parent gets the outcome later, through the outbox. A client reads it from a stream.
+    // A parent gets the outcome later, through the outbox. A client reads it from a stream. Without a
+    // `callId`, nobody waits for it.
     if (this.#sender === 'parent') return STARTED;
     return callId && callers.follow(callId);
   }
@@ -214,16 +248,18 @@ export class Call implements MethodCall {
     const hasChanged = false;
     if (isKept && keyed?.outcome !== undefined && !keyed.isAnswered && 'error' in keyed.outcome)
       this.#record(keyed.outcome, hasChanged);
-    if (this.#ofUser !== undefined && keyed !== undefined) {
-      // The code that has the deferred reply may still answer, but the changes are undone.
+    if (this.#deferredReply !== undefined && keyed !== undefined) {
+      // The code that has the deferred reply may still answer. The changes are undone, so that answer must
+      // not become the receipt.
       keyed.isAnswered = true;
       this.#owner.unanswered.end(keyed.id);
     }
     if (isAnswer && this.#sender === 'parent') this.#cancelCommittedRun();
-    this.#reachesGate();
+    this.#noteGateReached();
+    const hasCaller = this.#takeCaller().from !== undefined;
     parts.gate.pass(this.#output({ error }));
     // A `ReplyError` is logged only if no caller gets it.
-    if (!isAnswer || this.#deferred!.from === undefined) this.#report(error);
+    if (!isAnswer || !hasCaller) this.#report(error);
     return undefined;
   }
 
@@ -246,7 +282,10 @@ export class Call implements MethodCall {
     life.process.system.logger.report(code, line, { key: life.fullKey, thrown: error });
   }
 
-  /** Stores a receipt. If that cannot be encoded, a repetition runs again, or fails as "may have run". */
+  /**
+   * Stores the receipt for an outcome as a commit point of its own, if the table at the top asks for one. If
+   * the outcome cannot be encoded, that is only logged, and a repetition finds `begun` or no receipt.
+   */
   #record(outcome: Outcome, hasChanged: boolean): void {
     try {
       const receipt = this.#keyed?.receipt(hasChanged, outcome);
@@ -256,14 +295,27 @@ export class Call implements MethodCall {
     }
   }
 
-  /** Returns the answer for the gate. If the write fails, the gate drops the answer. */
-  #output(outcome: Outcome): Output {
-    this.#deferred ??= this.#owner.takeCaller();
-    const { reply, fail } = this.#deferred;
-    const drop = (reason: unknown): void => {
-      // An undo gives no reason, and the call goes on waiting.
+  /** From the first call on, only the returned object answers the caller, and not the handler's result. */
+  #takeCaller(): Deferred {
+    this.#takenCaller ??= this.#owner.takeCaller();
+    return this.#takenCaller;
+  }
+
+  /**
+   * Returns what the gate calls if it drops an answer. After a failed write, the call fails with that reason,
+   * unless it can go to the next process. An undo gives no reason, and the call goes on waiting.
+   */
+  #dropFor({ fail }: Deferred): (reason: unknown) => void {
+    return (reason) => {
       if (reason !== undefined && !this.#isRepeatable) fail(reason);
     };
+  }
+
+  /** Returns the handler's own answer, for the gate. Call `#takeCaller` first. */
+  #output(outcome: Outcome): Output {
+    assert(this.#takenCaller !== undefined, 'the caller is taken before its answer goes to the gate');
+    const { reply, fail } = this.#takenCaller;
+    const drop = this.#dropFor(this.#takenCaller);
     if ('value' in outcome) {
       const send = (): void => {
         this.#noteProgress();
@@ -272,12 +324,7 @@ export class Call implements MethodCall {
       return { send, drop };
     }
     const { error } = outcome;
-    const reason =
-      error instanceof ReplyError
-        ? copyOfError(error)
-        : isOfAncestor(error)
-          ? QUEUES_BEHIND_ANCESTOR
-          : undoneReason(error);
+    const reason = reasonForCaller(error);
     const send = (): void => {
       if (error instanceof ReplyError) this.#noteProgress();
       fail(reason);
@@ -290,7 +337,7 @@ export class Call implements MethodCall {
    * undone, the call goes on waiting.
    */
   defer(): Deferred {
-    // A send is delivered when its handler has committed.
+    // A send counts as delivered when its handler has committed, so its deferred reply does nothing.
     return this.#sender === 'outbox'
       ? { from: undefined, reply: () => {}, fail: () => {} }
       : this.deferAnyway();
@@ -298,29 +345,34 @@ export class Call implements MethodCall {
 
   /** Like `defer`, but even a send of an outbox waits for the answer. Beamish's own refusals use this. */
   deferAnyway(): Deferred {
-    this.#deferred ??= this.#owner.takeCaller();
-    const [deferred, keyed, { parts, unanswered }] = [this.#deferred, this.#keyed, this.#owner];
+    const deferred = this.#takeCaller();
+    const [keyed, { parts, unanswered }] = [this.#keyed, this.#owner];
     if (keyed !== undefined) unanswered.begin(keyed);
     const answer = (outcome: Outcome, send: () => void): void => {
-      const { drop } = this.#output({ value: undefined });
       const output: Output = {
+        // Runs as the answer enters the gate's queue, which is after the commit point of a handler that has
+        // given it. The answer then waits for its receipt too.
         atCommit: () => {
-          this.#reachesGate();
+          this.#noteGateReached();
           if (keyed === undefined || keyed.isAnswered) return;
           keyed.isAnswered = true;
-          // The handler that answers may have made the change of this call.
-          this.#record(outcome, parts.gate.phase === 'writing');
+          // The handler that answers may have made the change that this call asked for. If it has changed
+          // anything, its commit point is not durable yet, so the gate is `writing`. An unrelated write
+          // counts too, which only costs a needless receipt.
+          const mayHaveChanged = parts.gate.phase === 'writing';
+          this.#record(outcome, mayHaveChanged);
           unanswered.end(keyed.id);
         },
         send,
-        drop: drop!,
+        drop: this.#dropFor(deferred),
       };
-      // Whatever code gives it, the answer to the running handler's own call may show its changes.
+      // While this call's own handler runs, the answer may show that handler's changes. So it counts as an
+      // output of that handler, and waits for its commit point, even if a timer or a listener gives it.
       const { access, handlers, transaction } = parts;
       if (handlers.running === this && transaction.hasChanges()) handlers.inside(() => access.output(output));
       else access.output(output);
     };
-    this.#ofUser ??= {
+    this.#deferredReply ??= {
       from: deferred.from,
       reply: (given) => {
         const value = copyOf(given);
@@ -331,6 +383,6 @@ export class Call implements MethodCall {
         answer({ error }, () => deferred.fail(error));
       },
     };
-    return this.#ofUser;
+    return this.#deferredReply;
   }
 }

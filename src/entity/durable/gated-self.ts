@@ -7,8 +7,11 @@
  *
  * Each member checks and copies its arguments at once, because the state may change before the message
  * leaves. A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call
- * (`#call`) waits only for earlier commit points. `spec/entity/state/members.spec.ts` lists the members that
- * bypass this.
+ * (`#call`) waits only for earlier commit points. So that it overtakes no message, it takes the handler's
+ * waiting messages along. `spec/entity/state/members.spec.ts` lists the members that bypass the gate.
+ *
+ * `access` knows whether a handler, the body of a task or other code is running, and so for which commit
+ * point an output must wait. An output leaves in the async context (`scope`) of the code that has made it.
  */
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { messageOf } from '../../errors.ts';
@@ -39,6 +42,7 @@ export class GatedSelf extends StateSelf {
     this.#entity = entity;
   }
 
+  /** Runs `replace` as a handler, so that its changes commit. */
   override onReplaceState(replace: (state: unknown) => void): void {
     super.onReplaceState((state) => {
       const { handlers } = this.#entity;
@@ -50,7 +54,7 @@ export class GatedSelf extends StateSelf {
    * Throws now what the message would throw when it leaves: if this process has ended, or if the content for
    * a receiver that is not a local process cannot be encoded. Without `to`, the content is not checked.
    */
-  #check(to: AnyDestination | Ref | undefined, content: unknown): void {
+  #check(to?: AnyDestination | Ref, content?: unknown): void {
     const { alive, system } = this.#process;
     if (!alive) throw deadError(this.#process);
     if (to === undefined || to instanceof Ref) return;
@@ -58,7 +62,10 @@ export class GatedSelf extends StateSelf {
     if (target !== undefined && !(target instanceof Process)) codec.encode(content);
   }
 
-  /** Hands `send` to the gate. Its error can only be logged, because the sending code has gone on by then. */
+  /**
+   * Hands `send` to the gate. Its error can only be logged, because the sending code has gone on by then.
+   * @param to - the receiver. Only an output that has one counts as a message, which a call takes along
+   */
   #message(to: unknown, send: () => unknown): true {
     const scope = currentScope();
     const { system, label } = this.#process;
@@ -76,10 +83,15 @@ export class GatedSelf extends StateSelf {
     return true;
   }
 
-  /** An outgoing call does not wait for the commit point of its own handler, which may need its answer. */
+  /**
+   * An outgoing call does not wait for the commit point of its own handler, which may need its answer. The
+   * promise is `iterable`, so that `for await` can read an answer that is a stream.
+   * @param to - the receiver, if it exists yet. Only for the warning that a call has overtaken a message
+   */
   #call(to: unknown, begin: () => Promise<unknown>): Promise<never> {
     const { gate, access } = this.#entity;
-    // The body of a task may not call. Its run is stuck now, and this call never ends.
+    // `calls` releases the waiting messages. It refuses the body of a task, and makes that run stuck. The
+    // body must not go on then, so its call never ends.
     if (!access.calls(to)) return iterable(new Promise(() => {})) as Promise<never>;
     const scope = currentScope();
     const answer = new Promise<unknown>((resolve, reject) => {
@@ -90,7 +102,7 @@ export class GatedSelf extends StateSelf {
       };
       // The metrics count the running handler's wait at the gate as time of the storage.
       const delaysHandler = !gate.isOpen && this.#entity.handlers.origin?.isCurrent;
-      const endWait = !delaysHandler ? undefined : this.#process.system.meter?.awaitsStorage(this.#process);
+      const endWait = delaysHandler ? this.#process.system.meter?.awaitsStorage(this.#process) : undefined;
       gate.pass({
         send: () => {
           endWait?.();
@@ -114,6 +126,7 @@ export class GatedSelf extends StateSelf {
     return this.#message(to, () => super.send(to, copy));
   }
 
+  /** The registry of the node, with a `send` that passes the gate. */
   override get global(): StateSelf['global'] {
     const registry = super.global;
     const send: typeof registry.send = (name, message) => {
@@ -139,16 +152,17 @@ export class GatedSelf extends StateSelf {
   }
 
   override publish(topic: never, value: unknown): void {
-    this.#check(undefined, nameOfTopic(topic));
+    const name = nameOfTopic(topic);
+    this.#check();
     const copy = copyOf(value);
-    this.#message(`topic ${nameOfTopic(topic)}`, () => super.publish(topic, copy));
+    this.#message(`topic ${name}`, () => super.publish(topic, copy));
   }
 
   override exit(...args: [unknown] | [unknown, unknown]): never {
     // `exit(reason)` ends this process, whose `terminate` waits at the gate. `exit(pid, reason)` is a signal.
     if (args.length === 1) return super.exit(args[0]);
     const [pid, reason] = [this.#process.system.genuine(args[0] as never), copyOf(args[1])];
-    this.#check(undefined, reason);
+    this.#check();
     return void this.#message(pid, () => super.exit(pid, reason)) as never;
   }
 
@@ -161,9 +175,11 @@ export class GatedSelf extends StateSelf {
     const copy = copyOf(message);
     const cancel = super.sendAfter(ms, copy);
     let isCancelled = false;
-    // The timer runs at once, because the handler may wait for it. So an undo may find it in the mailbox.
+    // The timer starts at once, because the handler may wait for it. So the gate has nothing to send, and an
+    // undo must stop the timer, or remove its message from the mailbox.
     const drop = (): void => {
       const { mailbox } = this.#process;
+      // If the timer has never fired, an equal message in the mailbox is not ours.
       if (cancel() || isCancelled || mailbox === undefined) return;
       for (let at = mailbox.length - 1; at >= 0; at -= 1)
         if (Object.is(mailbox.at(at), copy)) return void this.#process.takeAt(at);
@@ -200,6 +216,7 @@ export class GatedSelf extends StateSelf {
     return this.#call(to, () => super.request(to, copy, options));
   }
 
+  /** Bypasses the gate, like `spawnMonitor`, because it must return the pid at once. */
   override spawn(what: never, args: readonly unknown[] = [], options?: object): never {
     return Reflect.apply(super.spawn, this, [what, copyOf(args), options]) as never;
   }

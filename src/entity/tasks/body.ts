@@ -81,13 +81,15 @@ const CHANGED_STATE =
 export class Body extends TaskBodyScope implements RejectionOwner {
   /** The waits that have not got their result, by the index of their step. */
   readonly waits = new Map<number, Wait>();
-  /** The first broken rule. From then on, the body gets no results. */
+  /** The first broken rule. From then on, the body gets no results. `close` sets it too, for that effect. */
   problem: Problem | undefined;
+  /** Set when the function has ended. Its run may still have to wait for steps: see `isOver`. */
   end: End | undefined;
   /** The label of the last step that has thrown an error into the body. */
   thrownBy: string | undefined;
+  /** Makes the error of a cancellation, and notes whether the body has recognized it. */
   readonly cancelled = new Cancelled();
-  /** The waits of steps and calls. Each result asks `isOver`, which must not look at all waits. */
+  /** The waits of `step` and `call`. `isOver` runs after each result, and must not scan all `waits`. */
   readonly #withAttempts = new Map<number, Wait>();
   readonly #run: Run;
   readonly #code: TaskCode;
@@ -98,7 +100,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #unawaited = new UnawaitedSteps();
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
-  /** The key after the last update. Undefined between turns, when no code of the body may run. */
+  /**
+   * The entity's data after the last update, or else at the start of the turn. Set from the first `goOn` of a
+   * turn until `rest`, which is the only time in which code of the body may run.
+   */
   #savepoint: Savepoint | undefined;
   /** The label of the update whose function is on the stack. */
   #updating: string | undefined;
@@ -143,25 +148,31 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   /**
-   * Whether the function has ended, and the run may end too, which aborts its open steps. A cancellation goes
-   * from `none` to `requested`, while the running steps end, and then to `thrown`, when the body gets the
-   * error.
+   * Whether the function has ended, and the run may end too, which aborts its open steps. What the run first
+   * waits for depends on the phase of its cancellation. Its *children* are the runs that its calls started.
+   *
+   * | Cancellation | The run waits for |
+   * |---|---|
+   * | `none` | nothing after an error. After a return: each `step` and `call` that has not lost a race |
+   * | `requested`: the body has not got the error yet | the same, and its children |
+   * | `thrown`: the body has got it | its children, and all steps, calls and results, which may compensate |
    */
   get isOver(): boolean {
     const [{ end }, { steps, children }] = [this, this.#run];
     if (end === undefined) return false;
-    // `self.remove()` ends the open steps anyway. The run ends as an uncancelled one, so its caller gets the
-    // outcome.
+    // After `self.remove()` (`endsTasks`), the open steps end anyway. The run then ends as an uncancelled
+    // one, so that its caller gets the outcome.
     const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
-    // A cancelled run waits for the runs that its calls have started. Once the cancellation is `thrown` into
-    // the body, it also waits for the steps that compensate in other branches.
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;
     // A step has lost a race if the body awaited it, and then went on with another result. A step that the
-    // body never awaited, or began after its last result, must finish first.
-    for (const [index, { promise }] of this.#withAttempts)
-      if (!promise.isAwaited || (steps[index]?.given ?? end.given) >= end.given) return false;
+    // body never awaited, or began after its last result, must finish first. A step that has no record yet
+    // is one of the latter.
+    for (const [index, { promise }] of this.#withAttempts) {
+      const hasLostRace = promise.isAwaited && (steps[index]?.given ?? end.given) < end.given;
+      if (!hasLostRace) return false;
+    }
     return true;
   }
 
@@ -214,6 +225,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     );
   }
 
+  /** `#order` knows only steps that have ended, and that have a wait. */
   #giveNext(): void {
     const step = this.#order.takeNext(this.unvisited);
     this.waits.get(step.index)!.settle(() => this.#resultOf(step, step.end!));
@@ -225,11 +237,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
     if (step.kind === 'unstored') return this.#standInFor(labelOf(step), value as Unstored);
     if (outcome === 'value') return copyOf(value);
+    // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.thrownBy = labelOf(step);
     // The error may make the body skip the `await` of a wait that it has begun, which is then no mistake.
     this.#unawaited.excuseWaits();
     if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
+    // The step has used up its attempts, or has thrown a `ReplyError`.
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
   }
 
@@ -238,8 +252,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return standIn(isArray, () => {
       const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
       const [error, user] = [new TypeError(text), currentOrigin()];
-      // Whatever a later step of this run makes of the error must not be recorded as its outcome. A step of
-      // another run can get the stand-in through a shared variable, and just fails.
+      // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its
+      // attempt is given up. A step of another run can get the stand-in through a shared variable, and just
+      // fails. The idempotency key of a step begins with the id of its run.
       const isOurs = user instanceof AttemptScope && user.step?.idempotencyKey.startsWith(this.#run.head.run);
       if (isOurs && this.problem === undefined) user.givenUp ??= error;
       this.problem ??= { text, step: label, usesUnstored: true };
@@ -250,6 +265,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Ends a turn, and checks the place at which the body has come to rest. */
   rest(): void {
+    // A turn without `goOn` has run no code of the body, and has no savepoint.
     if (this.#isInTurn) {
       this.#checkStateUntouched();
       if (this.#copies.hasChangedOriginal(this.#savepoint!.shadow)) this.#fail(CHANGED_ORIGINAL);
@@ -258,11 +274,15 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (this.end === undefined && this.waits.size === 0) this.#fail(FOREIGN_AWAIT);
     if (!this.isOver) return;
     this.#replay.checkEnd();
-    if (this.problem !== undefined || this.end!.error !== undefined) return;
+    if (this.problem === undefined && this.end?.error === undefined) this.#checkMissedErrors();
+  }
+
+  /** For a body that is over and has returned a value: that value counts unless a `call` failed unseen. */
+  #checkMissedErrors(): void {
     const missed = this.#unawaited.reportMissed(this.#owner, this.#run);
     if (missed === undefined) this.#phase = 'done';
-    // Each replay would meet the same error, so a cancellation that the body has not seen ends the run.
-    // `given` matters only for an end without an error.
+    // A cancelled run must end, and each replay of a stuck one would meet the same error. So the run ends
+    // with the cancellation that the body has not got. `given` matters only for an end without an error.
     else if (this.#run.cancelPhase === 'requested') this.end = { error: cancellation(this.#run), given: 0 };
     else this.#fail(missed.text, missed.step, missed.cause);
   }
@@ -276,12 +296,14 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   // ---- Broken rules ----
 
+  /** Notes the first problem, and returns. `wake` brings the turn that makes the run stuck. */
   #fail(text: string, step?: string, cause?: unknown): void {
     if (this.problem !== undefined) return;
     this.problem = { text, step, cause };
     this.#owner.wake();
   }
 
+  /** Once this is false, a callback that the body has left behind may use `self` like any other code. */
   override get lasts(): boolean {
     return this.end === undefined;
   }
@@ -294,6 +316,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /**
    * Called when an async helper of the body has failed, and nothing awaits it yet. That must not end the
    * program, because each new process would replay the body and end again.
+   *
+   * An error with which a run may end (see `End`) is logged once the body is done. Any other error is a
+   * problem. If the body already has a problem, or is closed, that error is logged if the function has ended,
+   * and dropped otherwise.
    */
   unhandledRejection(error: unknown): void {
     const text = 'a function that the body has not awaited has thrown';
@@ -311,6 +337,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       );
   }
 
+  /** Fails if the state has changed outside of an update. Call this only in a turn. */
   #checkStateUntouched(): void {
     if (this.problem === undefined && this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow))
       this.#fail(CHANGED_STATE);
@@ -331,13 +358,14 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.#owner.parts.refuseMerge('a task with call()');
     checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
     const retry = retryOf(options, { ...this.#code.retry, timeout: DELIVERY_MS });
+    // If the body has set a timeout and handles its error, the call does not wait for a busy receiver.
     const hasDeadline = options.timeout !== undefined && retry.onExhausted === 'throw';
-    const awaited = (): void =>
+    const onAwaitWithoutMethod = (): void =>
       this.#fail(`call("${name}") calls no method. Write await call(name, Entity(key)).method(…)`, name);
     return methodsAt(
       to,
       (message) => this.#wait(name, { ...message, kind: 'call', retry, hasDeadline }, options),
-      awaited,
+      onAwaitWithoutMethod,
     );
   };
 
@@ -357,6 +385,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** @param ms - the time of a `sleep`, or the timeout of an `until` */
   #wait(name: string, plan: Plan, options: AddedOptions, ms?: number): Promise<unknown> {
     const step = this.#visit(plan.kind, name, options, ms);
+    // A replayed call must not get the recorded answer of another receiver.
     if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
@@ -367,7 +396,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
           resolve(result());
         } catch (error) {
           // A step may fail while the body still awaits another one, which must be no unhandled rejection.
-          // The method of the base class does not count as an `await`.
+          // The `then` of a `WaitPromise` would set `isAwaited`, so this uses that of `Promise`.
           Promise.prototype.then.call(promise, undefined, ignore);
           this.#unawaited.stepFailed(step, promise, error);
           reject(error);
@@ -379,8 +408,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
     else this.#unawaited.addWait(step, promise);
     if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
-    // `touched` tells `open-steps.ts` that the body has reached this open step.
     if (step.end !== undefined) this.#order.addReady(step.index);
+    // `touched` tells `open-steps.ts` that the body has reached this open step.
     else this.#run.touched.add(step.index);
     return promise;
   }
@@ -388,17 +417,24 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #update = (name: string, change: (state: object) => unknown, options: AddedOptions = {}) => {
     checkFunction('change', change);
     const step = this.#visit('update', name, checkOptions('', options, ['oldRuns']));
-    // An update without a recorded end is the step that `#visit` has just begun.
-    const begun = this.begun.at(-1);
-    if (step !== undefined && step.end === undefined)
-      begun!.result ??= this.#runUpdate(labelOf(step), change);
-    if (this.problem === undefined) return this.#resultOf(step!, step!.end ?? begun!.result!);
-    // In a turn, an error stops the body. Between turns the caller may be a timer, whose error would end the
-    // program.
-    if (this.#isInTurn) throw new Error(this.problem.text);
+    if (step !== undefined) {
+      const result = step.end ?? this.#resultOfNewUpdate(step, change);
+      if (this.problem === undefined) return this.#resultOf(step, result);
+    }
+    // The body has a problem. In a turn, an error stops the body. Between turns the caller may be a timer,
+    // whose error would end the program.
+    if (this.#isInTurn) throw new Error(this.problem!.text);
     return undefined;
   };
 
+  /** For the update that `#visit` has just added to `begun`. If it is skipped, it already has a result. */
+  #resultOfNewUpdate(step: StepRecord, change: (state: object) => unknown): Result {
+    const begun = this.begun.at(-1)!;
+    begun.result ??= this.#runUpdate(labelOf(step), change);
+    return begun.result;
+  }
+
+  /** Call this only in a turn. `#visit` has checked that. */
   #runUpdate(label: string, change: (state: object) => unknown): Result {
     this.#checkStateUntouched();
     this.#copies.beforeUpdate();
@@ -426,6 +462,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
         value.then(undefined, ignore);
         throw asynchronous();
       }
+      // `returned` and `refused` copy their argument. That must come first, because it may be a part of the
+      // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
       const result = returned(value);
       transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow, label);
       return result;

@@ -4,7 +4,8 @@
  *
  * A call is identified by its name, and by how often the body has used that name. A call without a record is
  * a new step. If recorded steps are still unvisited then, the code no longer fits the run, unless the new
- * step has the option `oldRuns`. Such a step is *inserted*.
+ * step has the option `oldRuns`. Such a step is *inserted*: with `'run'` it runs, and with `'skip'` it is
+ * only recorded as skipped. A run whose code does not fit becomes *stuck*, and waits for new code.
  *
  * The field `given` of a step says how many results the body had got when it made that call. So two steps
  * with the same `given` began side by side, as in `Promise.all`.
@@ -27,7 +28,10 @@ export interface Visit {
 }
 
 export class Replay {
-  /** The new steps of this turn, which its commit point records. Updates and skipped steps have a result. */
+  /**
+   * The new steps that are not in `run.steps` yet. `turn.ts` moves them there when the body has come to rest.
+   * A skipped step has its result at once, and `body.ts` sets that of an update.
+   */
   readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
   readonly #run: Run;
   readonly #parts: KeyParts;
@@ -39,7 +43,7 @@ export class Replay {
   /** All recorded steps before this index are visited or skipped. */
   #caughtUp = 0;
 
-  /** @param fail - makes the run stuck at the end of the turn. It returns, and only its first call counts */
+  /** @param fail - makes the run stuck once the body rests. It returns, and only its first call counts */
   constructor(run: Run, parts: KeyParts, order: ResultOrder, fail: (text: string, step: string) => void) {
     this.#run = run;
     this.#parts = parts;
@@ -47,7 +51,10 @@ export class Replay {
     this.#fail = fail;
   }
 
-  /** The first recorded step that the body has not reached. A rollback may remove a step that was skipped. */
+  /**
+   * The first recorded step that the body has not reached. A skipped step does not count: it has had no
+   * effect, and a rollback of the deploy that added it may remove it from the code.
+   */
   get unvisited(): StepRecord | undefined {
     const { steps } = this.#run;
     while (this.#visited.has(this.#caughtUp) || steps[this.#caughtUp]?.end?.outcome === 'skipped')
@@ -61,15 +68,17 @@ export class Replay {
     const count = (this.#counts.get(name) ?? 0) + 1;
     this.#counts.set(name, count);
     const step = this.#run.find(name, count) ?? this.#begin(visit, count);
-    // A deploy may turn a step into a call, or the reverse, once that has its result.
-    const isAlike = step.end !== undefined && hasAttempts(kind) && hasAttempts(step.kind);
-    if (step.kind !== kind && !isAlike)
+    // A deploy may turn a `step` into a `call`, or the reverse, once that has its result. These two are the
+    // kinds with attempts.
+    const mayChangeKind = step.end !== undefined && hasAttempts(kind) && hasAttempts(step.kind);
+    if (step.kind !== kind && !mayChangeKind)
       this.#fail(
         `"${labelOf(step)}" was recorded by ${kindOf(step)}(), and the code calls ${kind}(). Keep the old call until the old runs have ended`,
         labelOf(step),
       );
     // Only their order tells parallel calls with one name apart. If the body has just called an inserted
     // step, that step may hold up the branch that came first, and this call would take that branch's record.
+    // The twin is the next record with this name, which is a parallel call if it has the same `given`.
     const twin =
       this.#order.hasFreshInsertion && !step.isInserted ? this.#run.find(name, count + 1) : undefined;
     if (twin?.given === step.given)

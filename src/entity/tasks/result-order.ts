@@ -9,6 +9,9 @@
  * The exception is a wait that a deploy has *inserted* before recorded steps. Its branch had gone further in
  * the first process, so the inserted wait goes first. Otherwise another branch could overtake that branch,
  * win its race, or take its records, because steps with one name are told apart only by their order.
+ *
+ * `unvisited`, a parameter below, is the first recorded step that the body has not reached in this process.
+ * Once there is none, the body has caught up with its record, and the exception no longer applies.
  */
 import type { StepKind, StepRecord } from '../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
@@ -20,10 +23,14 @@ export class ResultOrder {
   /** The indexes of the waits whose steps have ended. Those before `#first` have got their results. */
   #ready: number[] = [];
   #first = 0;
+  /** Whether `#ready` is in the order of `end.order`. It is sorted only when a result is needed. */
   #isSorted = true;
-  /** The inserted waits without a result. A wait that follows one of these in its branch takes its place. */
+  /**
+   * The inserted waits without a result, in the order of their branches. When one of them gets its result,
+   * the inserted waits that the body calls next belong to the same branch, and so take its position.
+   */
   readonly #inserted: { readonly index: number; readonly kind: StepKind }[] = [];
-  /** The part of `#inserted` that the body has called since its last result. */
+  /** The range of `#inserted` that the body has called since its last result. It grows at its end. */
   #fresh = { at: 0, count: 0 };
 
   constructor(run: Run) {
@@ -41,7 +48,8 @@ export class ResultOrder {
 
   /** Called when the body waits for an inserted step. */
   addInserted(index: number, kind: StepKind): void {
-    this.#inserted.splice(this.#fresh.at + this.#fresh.count++, 0, { index, kind });
+    this.#inserted.splice(this.#fresh.at + this.#fresh.count, 0, { index, kind });
+    this.#fresh.count += 1;
   }
 
   /** Called when the body waits for a step, and that step has ended. */
@@ -51,40 +59,53 @@ export class ResultOrder {
     this.#ready.push(index);
   }
 
-  /** @param unvisited - the first recorded step that the body has not reached */
   hasNext(unvisited: StepRecord | undefined): boolean {
     return this.#placeOfNext(unvisited) >= 0;
   }
 
   /** Returns the step whose result comes next. Call this only if `hasNext` is true. */
   takeNext(unvisited: StepRecord | undefined): StepRecord {
-    const place = this.#placeOfNext(unvisited);
-    // To remove the first of 100,000 entries would move all others.
-    const index = place === this.#first ? this.#ready[this.#first++] : this.#ready.splice(place, 1)[0];
-    if (this.#first === this.#ready.length) [this.#ready, this.#first] = [[], 0];
-    const step = this.#run.steps[index!]!;
+    const index = this.#removeReady(this.#placeOfNext(unvisited));
+    const step = this.#run.steps[index]!;
+    // An inserted wait may have got its result before steps that ended earlier, and `given` must not fall.
     this.given = Math.max(this.given, step.end!.order + 1);
     const at = step.isInserted
       ? this.#inserted.findIndex((one) => one.index === index)
       : this.#inserted.length;
-    this.#inserted.splice(at, 1);
+    if (step.isInserted) this.#inserted.splice(at, 1);
     // The inserted waits that the body calls next go where this one was, or else to the end.
     this.#fresh = { at, count: 0 };
     return step;
+  }
+
+  /** Removes the entry at this position of `#ready`, and returns it. */
+  #removeReady(place: number): number {
+    const index = this.#ready[place]!;
+    // To splice the first of 100,000 entries would move all others.
+    if (place === this.#first) this.#first += 1;
+    else this.#ready.splice(place, 1);
+    if (this.#first === this.#ready.length) [this.#ready, this.#first] = [[], 0];
+    return index;
   }
 
   /** Returns a position in `#ready`, or -1 if the body must wait. */
   #placeOfNext(unvisited: StepRecord | undefined): number {
     if (this.#ready.length === 0) return -1;
     if (!this.#isSorted) this.#sort();
+    if (this.#inserted.length === 0 || unvisited === undefined) return this.#first;
     // A result may pass the inserted waits if the first process had it before it reached the unvisited step.
-    if (
-      this.#inserted.length === 0 ||
-      (unvisited?.given ?? Infinity) > this.#orderOf(this.#ready[this.#first]!)
-    )
-      return this.#first;
-    // Inserted waits of one kind keep their order too, so only the first of each kind may get its result.
+    if (this.#orderOf(this.#ready[this.#first]!) < unvisited.given) return this.#first;
+    return this.#placeOfInserted();
+  }
+
+  /**
+   * Returns the position in `#ready` of an inserted wait that may get its result, or -1. Inserted waits of
+   * one kind keep the order of their branches, so only the first of each kind may. Different kinds do not
+   * hold each other up, so an inserted `sleep` can win a race against an inserted `step`.
+   */
+  #placeOfInserted(): number {
     const firsts = new Map<StepKind, number>();
+    // In reverse, so that the first wait of a kind is set last.
     for (const { index, kind } of this.#inserted.toReversed()) firsts.set(kind, index);
     return this.#ready.findIndex((index, at) => at >= this.#first && [...firsts.values()].includes(index));
   }

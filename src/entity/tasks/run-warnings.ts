@@ -3,9 +3,9 @@
  * function) that does not do what its author expects, such as a swallowed cancellation or a step that the end
  * of the run aborts. Nothing here changes a run.
  *
- * The records show what happened in parallel. `end.order` numbers the steps as they end, and `given` is how
- * many results the body had got when it began a step. So a step was open when another one ended if its
- * `given` is at most that other step's `end.order`.
+ * The records show what happened in parallel. `end.order` numbers the steps as they end. When the body began
+ * a step, it had got the results whose order is below that step's `given`. So if `a.given <= b.end.order`,
+ * the body began `a` without knowing how `b` ends. Otherwise it began `a` after that.
  *
  * `hiddenAt` is the first step that has thrown the cancellation into the body. It is undefined once the body
  * has tested that error with `instanceof`. A *child* is a run that a `call()` has started.
@@ -31,6 +31,10 @@ const hasFailed = ({ end }: StepRecord): boolean => end?.outcome === 'error' || 
 const failedBeside = (run: Run, open: StepRecord): StepRecord | undefined =>
   run.steps.find((step) => hasFailed(step) && step.end!.order >= open.given);
 
+/** Returns the last step whose error the body had got when it began this one. */
+const failedBefore = (run: Run, later: StepRecord): StepRecord | undefined =>
+  run.steps.findLast((step) => hasFailed(step) && step.end!.order < later.given);
+
 /** @param text - continues the name of the task */
 export function warnOfRun(
   { system, parts }: TaskOwner,
@@ -43,6 +47,7 @@ export function warnOfRun(
   system.logger.report(code, line, { key: parts.fullKey, task: head.name, step: labelOf(step) });
 }
 
+/** Call this only if the body has ended. An error other than the two named here is its cancellation. */
 export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   const { error } = body.end!;
   if (error === undefined) logDone(owner, run, body);
@@ -69,7 +74,8 @@ export function logLostResult(
 }
 
 /**
- * Warns if a run goes on long after a cancellation that it has not recognized, or returns when that is due.
+ * Warns if a run goes on long after a cancellation that it has not recognized. If it is too early for that,
+ * returns the time at which to call this again.
  */
 export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Body): number | undefined {
   const { hiddenAt } = cancelled;
@@ -113,7 +119,8 @@ function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaite
   }
   if (hiddenAt !== undefined)
     warnOfRun(owner, run, 'CANCELLATION_SWALLOWED', `is done ${hidingOf(hiddenAt)}`, hiddenAt);
-  // Nothing tells the loser of a race from the step of an async function that nobody awaits.
+  // An open step has lost a race, or belongs to an async function that nobody awaits. Nothing tells these
+  // apart. But after an error beside it, as in a `Promise.all` that the body has caught, it is no mistake.
   const step = run.openSteps().find(({ kind }) => kind === 'step');
   if (step === undefined || failedBeside(run, step) !== undefined) return;
   const text = `is done, and has aborted its step "${labelOf(step)}". Unless that has lost a race, await it: write await Promise.all(items.map(…)) instead of forEach(async …)`;
@@ -125,18 +132,19 @@ function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaite
  */
 function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
   const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
-  const isBefore = (step: StepRecord): boolean => hasFailed(step) && step.end!.order < hiddenAt!.given;
-  const failed = hiddenAt && hasAttempts(hiddenAt.kind) ? run.steps.findLast(isBefore) : undefined;
-  if (failed === undefined) {
+  // Only a `step` or a `call` can be a cleanup, and not a `sleep` or an `until`.
+  const failed = hiddenAt && hasAttempts(hiddenAt.kind) ? failedBefore(run, hiddenAt) : undefined;
+  if (hiddenAt === undefined || failed === undefined) {
     owner.system.logger.info('process', `the task "${run.head.name}" of ${owner.parts.fullKey} ${ended}`);
     return;
   }
   const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done: catch the TaskCancelledError there, and repeat the step`;
-  warnOfRun(owner, run, 'COMPENSATION_CANCELLED', text, hiddenAt!);
+  warnOfRun(owner, run, 'COMPENSATION_CANCELLED', text, hiddenAt);
 }
 
 /** The end of a run cancels a child, but cannot take back the change of a plain method. */
 function logOpenCall(owner: TaskOwner, run: Run): void {
+  // `mayHaveChild`: the receiver may have committed the call. `awaitsChild`: it has answered with a child.
   const step = run.openSteps().find((one) => mayHaveChild(one) && !awaitsChild(one));
   if (step === undefined) return;
   const text = `has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
@@ -149,6 +157,7 @@ function logOpenChild(owner: TaskOwner, run: Run): void {
   const failed = child && failedBeside(run, child);
   if (child === undefined || failed === undefined) return;
   const { order } = failed.end!;
+  // A step that was open at the error, and succeeded afterwards, shows a race, as in `Promise.any`.
   const hasWon = ({ given, end }: StepRecord): boolean =>
     given <= order && end?.outcome === 'value' && end.order > order;
   if (run.steps.some(hasWon)) return;
@@ -164,6 +173,7 @@ function logFailed(
 ): void {
   const { system, parts } = owner;
   const after = step === undefined ? '' : ` after an error of "${step}"`;
+  // The default code says nothing.
   const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
   const line = `the task "${run.head.name}" of ${parts.fullKey} has failed${after}: ${short(messageOf(error))}${code}`;
   // A caller gets the error, which may be an everyday refusal.

@@ -4,6 +4,12 @@
  *
  * Any code may call them, so they first ask `access`, which knows whether a handler, a task's body or other
  * code is running, and what that code may read and change.
+ *
+ * A *run* is one execution of a task. It is *open* until it ends, even while it is *stuck*, which means that
+ * it waits for an operator or for new code. The option `overlap` says what a start does while a run is open:
+ * `skip` drops the start, `queue` lets it wait, and `replace` cancels the open run first.
+ *
+ * `task.code` is always set here. Only a stored task that the program no longer defines lacks it.
  */
 import { ExitError, LimitError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
@@ -33,6 +39,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
   /**
    * Makes a change if it is possible. Outside of a handler, `access` makes the change later, so the result
    * only says whether the change is possible now.
+   * @param skip - called in place of `change` if the change is impossible at its time
    */
   const request = (
     what: string,
@@ -51,6 +58,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
         'started',
         () => overlap !== 'skip' || !changes.isOpen(task),
         () => addStart(task, changes, input),
+        // At most one warning: `warnIfBlocked` returns whether it has warned.
         () => warnIfBlocked(task, changes) || warnIfLost(task, changes, input.args),
       );
     },
@@ -78,14 +86,16 @@ function readStatus(task: Task, changes: TaskChanges): Status {
   const [{ name, run }, { views, access, life }] = [task, task.owner.parts];
   // The function of `self.latest()` sees only what is durable.
   if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
-  // A task's body must not read this, and becomes stuck. `reads` notes that the code sees uncommitted
-  // changes.
+  // If a task's body reads this, `refuses` makes that body's run stuck.
   const isRefused = access.refuses(`reads the status of the task "${name}"`);
+  // A callback that sees an uncommitted change counts as a part of the running handler from now on.
   if (!isRefused && changes.has(task)) access.reads();
-  // A handler that polls this status would wait for ever, because the task gets no turn meanwhile.
+  // A handler that polls this status would wait for ever, because the task cannot go on meanwhile.
+  // `polls` only notes the read, so that a timeout or the log can name it.
   if (changes.isOpen(task))
     life.waits.polls({ what: `a new status of its own task "${name}"`, cure: TWO_METHODS });
   const status = changes.statusOf(task);
+  // The stored error no longer applies if the running handler has changed the status.
   return { status, error: status === run?.head.status ? run.head.error : undefined };
 }
 
@@ -97,38 +107,47 @@ function inputOf(task: Task, given: readonly unknown[]): Input {
   return { args, ...(trace && { trace }), ...(context && { context }) };
 }
 
+/** For `run()`. Returns what the method must return, so that its caller gets the outcome of the run. */
 function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRun {
   const { access, handlers, fullKey, views, life } = task.owner.parts;
   const call = handlers.running;
   views?.refuseInSelect();
+  // `reads` is false for code that is no part of the running handler, such as a step of a task.
   if (!(isCall(call) && access.reads()))
     throw new TypeError(
       `run() of the task "${task.name}" is only for a method, which returns it to its caller. Use start() here. To wait for a run in a task, use call()`,
     );
   if (task.code!.overlap === 'skip' && changes.isOpen(task)) {
     warnIfBlocked(task, changes);
+    // The call must recognize this error, which it does not store as its answer to a client.
     call.busyError = busyError(task.name, fullKey);
     throw call.busyError;
   }
   const started = addStart(task, changes, input, call)!;
+  // The result is no promise, so a method that awaits it does not wait for the run.
   started.onAwait = () => {
     if (handlers.running === call) warnOfAwaitedRun(life, task.name);
   };
   return started;
 }
 
-/** @param call - set for `run()`, whose caller waits for the outcome */
+/**
+ * Returns a `StartedRun` exactly if it gets a `call`.
+ * @param call - set for `run()`, whose caller waits for the outcome
+ */
 function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodCall): StartedRun | undefined {
   const { system, parts } = task.owner;
   const queued = queuedAfterStart(task, changes);
   const run = Buffer.from(system.random.bytes(16)).toString('hex');
   const [caller, started] = call?.startsRun(task.name, run) ?? [];
   if (caller !== undefined && wouldDeadlock(task, changes, caller)) {
+    // `startsRun` has noted this run, but a method that catches the error need not return it.
     started!.isUndone = true;
     const why = `a call() would queue a run of the task "${task.name}" behind one that waits for that call`;
     throw new ExitError(QUEUES_BEHIND_ANCESTOR, parts.fullKey, why);
   }
-  // A replacement cancels a stuck run, and so does not wait, unless that run is stuck in its compensation.
+  // A queued run waits behind a stuck one. With `replace`, the start cancels the stuck run, and so has to
+  // wait only if that run is already cancelled, and is stuck in its cleanup.
   if (task.run?.head.status === 'stuck' && (queued > 0 || task.run.cancelPhase !== 'none'))
     warnIfBlocked(task, changes);
   // A start takes back an earlier `self.remove()` of this handler.
@@ -149,8 +168,12 @@ function queuedAfterStart(task: Task, changes: TaskChanges): number {
   );
 }
 
-/** Whether the new run would wait behind an open run that waits for it, through a chain of `call()`s. */
+/**
+ * Whether the new run would wait behind an open run that waits for it. `parent` is set if a task has made
+ * this call with `call()`, and its `ancestors` are the runs in that chain of calls.
+ */
 function wouldDeadlock(task: Task, changes: TaskChanges, { parent }: StoredCaller): boolean {
-  const isOpen = !task.hasEnded && changes.lastOf(task) !== 'remove';
-  return isOpen && parent?.ancestors.includes(shortRunId(task.run!.head.run)) === true;
+  // Unlike `changes.isOpen`, this ignores a run that the handler has just started, which has made no call.
+  const hasOpenRun = !task.hasEnded && changes.lastOf(task) !== 'remove';
+  return hasOpenRun && parent?.ancestors.includes(shortRunId(task.run!.head.run)) === true;
 }
