@@ -24,6 +24,7 @@ import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from '../task
 
 /** One key in one process. `committed-state.ts` implements this. */
 export interface SelfParts extends LimiterParts, SelfOwner {
+  /** The readers of `latest()`. Repeated here, because the base interfaces differ in its type. */
   readonly views: LimiterParts['views'];
   latest(select: (state: never) => unknown): AsyncIterableIterator<unknown>;
   table(name: string): unknown;
@@ -81,7 +82,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    */
   commit<T>(change: (() => T) & Synchronous<T>): Promise<T> {
     this.#entity.views?.refuseInSelect();
-    // What follows its first `await` could not be undone.
+    // What an async function does after its first `await` could not be undone.
     if (types.isAsyncFunction(change))
       throw wrongOption(
         'change',
@@ -268,6 +269,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
 
   /** An entity has either `state` or `onSave`. @throws OptionsError */
   override onSave(
+    // No function fits this type, so the compiler refuses each call, and shows the text in its error.
     // biome-ignore lint/suspicious/noExplicitAny: helpers that take any `EntitySelf` must accept this class
     _read: 'The option state is stored without onSave. Remove one of the two' & (() => any),
   ): never {

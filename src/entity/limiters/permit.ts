@@ -9,7 +9,8 @@
  * silent before the release, the permit is *lost*, and the attempt is aborted.
  *
  * A permit is never released before `stored`. If that write fails, the key's next process may get the same
- * grant again, and would run with a permit that the limiter has given to another step.
+ * grant again, and would run with a permit that the limiter has given to another step. `abandon` checks this.
+ * `during` need not, because an attempt begins only after that write.
  */
 import { inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
@@ -30,7 +31,10 @@ export class Permit {
   readonly released: Promise<void>;
   /** The release message, until the limiter has answered it. A leaving process puts it into its outbox. */
   unansweredRelease: readonly [to: string, method: string, args: readonly unknown[]] | undefined;
-  /** Resolves when the limiter has answered the release, or the permit has expired there. */
+  /**
+   * Resolves when the limiter has answered the release, or the permit has expired there. It may never resolve
+   * if the node stops first.
+   */
   readonly returned: Promise<void>;
   #onReleased!: () => void;
   #onReturned!: () => void;
@@ -41,9 +45,11 @@ export class Permit {
   readonly #onLost: (reason: Error) => void;
   /** `granted`: the function of the attempt has not begun. `released`: the release is sent. */
   #phase: 'granted' | 'running' | 'released' = 'granted';
+  /** Independent of the phase. A lost permit is no longer renewed, but is released like any other. */
   #isLost = false;
   /** Whether `stored` was called. */
   #isStored = false;
+  /** Whether `abandon` was called. That can happen before or after `stored`. */
   #isAbandoned = false;
   /** Whether the limiter is known to have held the permit at `#sinceMs`, on the clock of this node. */
   #isConfirmed: boolean;
@@ -65,6 +71,8 @@ export class Permit {
     this.returned = new Promise((resolve) => {
       this.#onReturned = resolve;
     });
+    // A fresh grant counts as a confirmation at the time when the limiter made it. For any other grant,
+    // `#sinceMs` is only the start of the wait for the first renewal.
     const ageMs = system.clock.wallMs() - grant.atMs;
     this.#isConfirmed = Math.abs(ageMs) < FRESH_MS;
     this.#sinceMs = system.clock.nowMs() - (this.#isConfirmed ? Math.max(0, ageMs) : 0);
@@ -88,7 +96,8 @@ export class Permit {
   /** Runs the function of the attempt, and releases the permit at its end. Call this after `whenHeld`. */
   async during(run: () => unknown): Promise<unknown> {
     this.#phase = 'running';
-    // A rate counts from the start of the attempt, which the limiter learns from a renewal.
+    // A limiter's rate counts from the start of the attempt, which the limiter learns from a renewal. If the
+    // function ends at once, the release tells the limiter instead.
     if (this.#grant.hasRate)
       this.#system.clock.setImmediate(() => this.#phase === 'running' && this.#renew());
     try {

@@ -56,8 +56,9 @@ export class Attempts {
   readonly #run: Run;
   /** From `prepare` until the outcome is recorded, by the index of the step. */
   readonly #open = new Map<number, Attempt>();
-  /** The indexes of the attempts that wait for `launch`, and of those that wait for `recordOutcomes`. */
+  /** The indexes of the attempts that wait for `launch`. Some may have been dropped since. */
   readonly #prepared: number[] = [];
+  /** The indexes of the attempts that wait for `recordOutcomes`. Each of them is in `#open`. */
   readonly #ended = new Set<number>();
 
   constructor(task: RunningTask, owner: TaskOwner, run: Run) {
@@ -99,6 +100,7 @@ export class Attempts {
     this.held.release(isPauseOver);
   }
 
+  /** Opens an attempt. A call counts against the run's limit, and the host lists a step as running. */
   #add(step: StepRecord, attempt: Attempt): void {
     const [{ kind, retry }, owner] = [attempt.plan, this.#owner];
     this.#open.set(step.index, attempt);
@@ -122,11 +124,15 @@ export class Attempts {
   // ---- The start ----
 
   /**
-   * Prepares an attempt for a step that is due. This can make the run stuck. Call it only during a commit.
+   * Prepares an attempt for a step that is due. Call this only during a commit.
+   *
+   * This can make the run stuck. The new attempt then needs no cleanup here, because `markStuck` calls
+   * `dropAll`, which takes it out of `#open` with all others.
    */
   prepare(index: number, plan: AttemptPlan): void {
     const [run, { parts, wake }] = [this.#run, this.#owner];
     const step = run.steps[index]!;
+    // `changeStep` replaces the record, so `step` remains the step as it was before this attempt.
     const wasRunning = phaseOf(step) === 'running';
     const attempt = new Attempt(parts.life.process, run.context, plan, () => {
       this.#ended.add(index);
@@ -152,7 +158,8 @@ export class Attempts {
   }
 
   /**
-   * Admits the attempt now, or later through `resume`. A step in a crash loop makes the run stuck instead.
+   * Admits the attempt if the answer is `runs`. After `waits`, the attempt stays in `#open`, and `deaths`
+   * calls `resume` later. After `stuck`, for a step in a crash loop, `markStuck` drops the attempt.
    */
   #askCrashCounts(index: number, attempt: Attempt): void {
     const [run, { deaths, parts }] = [this.#run, this.#owner];
@@ -162,7 +169,8 @@ export class Attempts {
       this.#prepared.push(index);
       this.launch();
     };
-    // This commit stores the step's in-flight marker, so `deaths` need not write it.
+    // The step's *in-flight marker* tells a later process that the step was running at a crash. This commit
+    // stores the marker, so `deaths` need not write it.
     const isCommitting = true;
     const answer = deaths.ask(work, resume, isCommitting);
     if (answer === 'runs') {
@@ -176,7 +184,7 @@ export class Attempts {
     }
   }
 
-  /** Lets the prepared attempts begin when the last commit point is durable. */
+  /** Lets the prepared attempts begin when the last commit is durable. Call this after each commit. */
   launch(): void {
     this.permits?.committed();
     for (const index of this.#prepared.splice(0)) {
@@ -222,6 +230,7 @@ export class Attempts {
       retry: kind === 'call' ? { ...retry, timeout: Number.POSITIVE_INFINITY } : retry,
       trace: run.head.trace,
       idempotencyKey: `${run.head.run}-${index}`,
+      // The advice for a step that needs a context and has none. Only a task with code has attempts.
       noContext: run.context ? undefined : task.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
       warn: (warning, text) =>
         system.logger.report(
@@ -244,6 +253,7 @@ export class Attempts {
       // `leave` has discarded this outcome.
       if (outcome === undefined) continue;
       this.#delete(index);
+      // The next commit looks at this step again, and plans another attempt if the step is still open.
       this.#run.touched.add(index);
       if (!('error' in outcome)) this.#recordResult(index, attempt, outcome);
       else if (outcome.kind === 'revoked')
@@ -270,6 +280,7 @@ export class Attempts {
 
   /** A function that blocks its thread loses its permit in each attempt, so only the first loss is free. */
   #recordLostPermit(index: number, attempt: Attempt, { error }: Failure): Problem | undefined {
+    // Nothing has run, so this loss does not count. The step asks for a new permit.
     if (!attempt.hasBegun) return undefined;
     if (this.#run.steps[index]!.wasRevoked)
       return this.#recordFailure(index, attempt, { error, kind: 'transient' });
@@ -284,6 +295,7 @@ export class Attempts {
     const wasLastAttempt = pauseMs === undefined;
     this.#task.count('step_failed');
     // Only for a call: whether its receiver may have committed it, in this attempt or an earlier one.
+    // `mayHaveChild` means that the step has a `sinceMs`.
     const mayHaveRun = mayHaveChild(before) && mayBeCommitted(error, isFirst);
     const step = run.changeStep(index, {
       type: 'failure',
@@ -341,6 +353,7 @@ export class Attempts {
       else if ('error' in attempt.outcome) attempt.outcome = undefined;
     }
     this.permits?.dropAll();
+    // Only results are left, so this returns no problem.
     this.recordOutcomes();
   }
 }

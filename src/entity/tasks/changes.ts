@@ -28,7 +28,10 @@ type Change =
   | { readonly type: 'remove'; readonly task?: undefined; readonly apply: () => void };
 
 export class TaskChanges {
-  /** The task that was started last, and the handler that started it. A commit point does not reset this. */
+  /**
+   * The task that was started last, and the handler that started it. A commit point or an undo does not reset
+   * this. `start-warnings.ts` reads it to warn of a method that starts a task and returns a resuming stream.
+   */
   lastStarted: { readonly name: string; readonly origin: Origin | undefined } | undefined;
   readonly #changes: Change[] = [];
 
@@ -104,8 +107,10 @@ export class TaskChanges {
   /** Whether a cancellation would change something. */
   canCancel(task: Task): boolean {
     const type = this.lastOf(task);
-    // After a cancellation or a removal in this handler, or without an open run, only a new start is left.
-    if (type !== undefined || task.hasEnded) return type === 'start';
+    // This handler's last change decides: a start can be cancelled, and a cancellation or removal cannot.
+    if (type !== undefined) return type === 'start';
+    // `hasEnded` is also true for a task without a run.
+    if (task.hasEnded) return false;
     // A second cancellation still drops the run that waits to replace the cancelled one.
     return task.run!.cancelPhase === 'none' || (task.code?.overlap === 'replace' && task.queued > 0);
   }
@@ -116,7 +121,7 @@ export class TaskChanges {
     return this.#changes.length;
   }
 
-  /** Forgets all changes but the first `length`. */
+  /** Forgets all changes but the first `length`. Marks their `run()` calls, whose runs will never begin. */
   undoAfter(length: number): void {
     for (const change of this.#changes.splice(length))
       if (change.type === 'start' && change.started !== undefined) change.started.isUndone = true;

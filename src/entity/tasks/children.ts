@@ -7,11 +7,13 @@
  * its parent, that run's parent, and so on.
  *
  * From the first attempt on, a child may exist, whatever the attempts have said. So a run that gives a call
- * up sends a cancellation, which also makes the receiver refuse the call if that arrives later.
+ * up sends a cancellation, which also makes the receiver refuse the call if that arrives later. While a child
+ * may exist, the step has `to`, the receiver's address, and `sinceMs`, since when the receiver may have the
+ * call. `attemptOfCall`, `cancelChild` and `askChildren` rely on these fields.
  *
  * A tool or a restored backup can take the child or its outcome away. So a run that waits asks its children
- * now and then. Only a receiver that cannot give an outcome answers, and the run is then stuck. The body gets
- * no error, because the child may have done its work.
+ * now and then. Only a receiver that cannot give an outcome answers. That child is then *lost*, and the run
+ * is stuck. The body gets no error, because the child may have done its work.
  */
 import { ReplyError } from '../../errors.ts';
 import { addressOf, Once, OWN_METHOD } from '../../process/index.ts';
@@ -67,6 +69,7 @@ export function attemptOfCall(
 ): (context: StepContext) => Promise<unknown> {
   const { system } = life.process;
   const ancestors = [...(head.caller?.parent?.ancestors ?? []), shortRunId(head.run)].slice(-MAX_ANCESTORS);
+  // Until this time, a caller counts as waiting for the child, so no move of its key pauses its steps.
   const awaitedUntilMs = callers.awaitedUntilMs();
   const delivery = {
     id: idempotencyKeyOf(head, step),
@@ -79,7 +82,8 @@ export function attemptOfCall(
     try {
       return await deliver(system, caller, plan, attempt);
     } catch (error) {
-      // A timeout or a full mailbox means a busy receiver. The attempt then waits, and uses no retry.
+      // A timeout or a full mailbox means a busy receiver. The attempt then waits, and uses no retry,
+      // unless the body has set a timeout and handles its end (`hasDeadline`).
       if (!isOfLoad(error) || plan.hasDeadline) throw error;
       return await waitInLine(system, caller, plan, attempt, error);
     }
@@ -88,6 +92,7 @@ export function attemptOfCall(
     call(signal).catch((error: unknown) => {
       switch (kindOfFailure(error)) {
         case 'answered':
+          // The method's own `ReplyError` becomes the step's result.
           throw error;
         case 'final':
           throw new Undelivered(error, 'final');
@@ -110,6 +115,7 @@ export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: stri
   const hasAnswer = awaitsChild(step) || step.end?.outcome === 'value' || step.end?.outcome === 'error';
   if (!hasAnswer || step.to === undefined || step.to === to) return false;
   const recorded = addressOf(step.to);
+  // A node that runs entities has a router.
   return recorded.key !== addressOf(to).key || !life.process.system.router!.lacksHost(recorded);
 }
 
@@ -122,23 +128,29 @@ export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, a
   parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent]);
 }
 
-/** Asks whether the run's children still exist, if that is due. Returns when it is due next. */
+/**
+ * Asks whether the run's children still exist, if that is due. Returns when it is due next, and stores that
+ * time as the run's `asksMs`. Returns undefined if the run has no children.
+ */
 export function askChildren(parts: SendingParts, run: Run): number | undefined {
   const { nowMs } = parts;
   let atMs = run.children.size === 0 ? undefined : (run.head.asksMs ?? nowMs + SHORTEST_PAUSE_MS);
   if (atMs !== undefined && atMs <= nowMs) {
     let pauseMs = SHORTEST_PAUSE_MS;
-    for (const index of run.children)
-      pauseMs = Math.max(pauseMs, nowMs - askChild(parts, run, index).sinceMs!);
+    for (const index of run.children) {
+      askChild(parts, run, index);
+      const waitedMs = nowMs - run.steps[index]!.sinceMs!;
+      pauseMs = Math.max(pauseMs, waitedMs);
+    }
     atMs = nowMs + Math.min(pauseMs, LONGEST_PAUSE_MS);
   }
   run.changeHead({ type: 'plan question', atMs });
   return atMs;
 }
 
-/** Asks one child, and returns its step. */
-function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): StepRecord {
+function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): void {
   const step = run.steps[index]!;
+  // A lost child may have been restored, so its step waits again until the receiver says otherwise.
   if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
   // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
   const method = run.cancelPhase === 'requested' ? CANCEL_CHILD : ASK_CHILD;
@@ -146,7 +158,6 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): S
   // The outbox may drop the question after a few failures, because the run will ask again.
   const isOptional = true;
   outbox.addSystemMessage(step.to!, method, args, isOptional);
-  return step;
 }
 
 /** For `beamish tasks retry`: repeats each call whose receiver has said that no outcome will come. */

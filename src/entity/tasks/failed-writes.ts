@@ -23,10 +23,15 @@ const LONGEST_PAUSE_MS = 250;
 export const writesKeepFailing = (writes: LostWrites | undefined): writes is LostWrites =>
   (writes?.count ?? 0) > 1;
 
+/** One process's access to the count of its key. Each process makes a new object. */
 export class FailedWrites {
   /** The host's counts, by key. */
   readonly #all: Map<string, LostWrites>;
   readonly #key: string;
+  /**
+   * Set by `forgetAfterNextWrite`. It is never cleared, because a failed write ends the process: each later
+   * write that succeeds has that result too, and no new failure can have been counted before it.
+   */
   #hasResult = false;
 
   constructor({ owner, key }: KeyParts) {
@@ -47,11 +52,12 @@ export class FailedWrites {
       : undefined;
   }
 
+  /** Counts a failed write. `probedRun` stays, so that the next process knows of the probe. */
   add(error: unknown): void {
     this.#all.set(this.#key, { ...this.known, count: (this.known?.count ?? 0) + 1, error });
   }
 
-  /** Called when the storage has taken a write that lacks only the end of this run. */
+  /** Called when the storage has taken a write that lacks only the end of this run. The count begins anew. */
   probed(run: string): void {
     this.#all.set(this.#key, { count: 0, error: undefined, probedRun: run });
   }

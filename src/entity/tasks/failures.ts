@@ -10,18 +10,22 @@ import type { Failure } from './results.ts';
 import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
 
-/** Returns the milliseconds until the next attempt, or undefined if this failure was the last one. */
+/**
+ * Returns the milliseconds until the next attempt, or undefined if this failure was the last one.
+ * @param step - the record before this failure is counted
+ */
 export function pauseBeforeRetry(
   step: StepRecord,
   { retry }: AttemptPlan,
   failure: Failure,
 ): number | undefined {
   const { error, kind } = failure;
-  // `step` does not count this failure yet. `forgiven` are the failures before an operator's last retry.
+  // `forgiven` are the failures before an operator's last retry.
   const failures = (step.failures ?? 0) + 1 - (step.forgiven ?? 0);
   // `lost`: the storage did not take the result. The first such failure in a row is always retried, so that
   // one outage makes no run stuck, even with `retries: 0`.
   const isSpared = kind === 'lost' && step.wasLost !== true;
+  // `final`: another attempt would fail in the same way.
   if (kind === 'final' || (isExhausted(retry, failures) && !isSpared)) return undefined;
   if (error instanceof RetryAfterError && Number.isFinite(error.ms)) return Math.max(0, error.ms);
   return pauseAfter(retry, failures);
@@ -29,6 +33,7 @@ export function pauseBeforeRetry(
 
 /**
  * Logs a failed attempt after which the run goes on. A stuck run has a line of its own.
+ * @param step - the record after this failure is counted, so `failures` is the number of the failed attempt
  * @param pauseMs - undefined if the step has no attempts left, and throws into the body
  */
 export function logFailure(
@@ -42,6 +47,7 @@ export function logFailure(
   const next = pauseMs === undefined ? 'has no retries left' : `is retried in ${Math.round(pauseMs)} ms`;
   const text = `the step "${label}" of the task "${task}" of ${parts.fullKey} has failed in attempt ${step.failures}, and ${next}: ${describeThrown(error)}`;
   system.logger.report('STEP_FAILED', text, { key: parts.fullKey, task, step: label, thrown: error });
+  // A second line warns of a pause that looks like a point in time, a likely mistake in a `RetryAfterError`.
   if (pauseMs === undefined || !isTimestamp(pauseMs, parts.nowMs)) return;
   const warning = `retries "${label}" in ${Math.round(pauseMs / YEAR_MS)} years: RetryAfterError takes a duration, and ${pauseMs} is the time ${new Date(pauseMs).toISOString()}. Subtract the current time. \`beamish tasks retry\` ends this wait`;
   warnOfRun(owner, run, 'WAIT_DURATION_IS_TIMESTAMP', warning, step);

@@ -1,6 +1,8 @@
 /**
  * Finds the steps and waits that a *body*, the user's function of a task, has never awaited. A forgotten
  * `await` would silently lose a step's error, or skip a `sleep`. Here a *wait* is a `sleep` or an `until`.
+ * A *helper* is an async function that the body has called. A `Problem` makes the run *stuck*: it then waits
+ * for an operator or for new code.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -11,7 +13,10 @@ import type { Run } from './run.ts';
 
 /** The promise of a step or wait, which knows whether the body has ever asked for its result. */
 export class WaitPromise extends Promise<unknown> {
-  /** Next.js with webpack compiles a field to an assignment, which the getter of `Promise` refuses. */
+  /**
+   * Makes `then` return plain promises. This must be a getter: Next.js with webpack compiles a static field
+   * to an assignment, which fails because `Promise` has only a getter for this property.
+   */
   static override get [Symbol.species](): PromiseConstructor {
     return Promise;
   }
@@ -52,6 +57,7 @@ export class UnawaitedSteps {
   /** The calls of `sleep` and `until`, which the body may await at any time before its end. */
   readonly #waits: Watched[] = [];
 
+  /** The first wait that the body has not awaited. */
   get firstWait(): StepRecord | undefined {
     return this.#waits.find(({ promise }) => !promise.isAwaited)?.step;
   }
@@ -82,15 +88,19 @@ export class UnawaitedSteps {
    */
   reportMissed({ parts, system }: TaskOwner, { head }: Run): Problem | undefined {
     const missed = this.#failed.filter(({ promise }) => !promise.isAwaited);
-    const { step, error = this.#helperError } =
-      missed.find(({ step }) => step.kind === 'call') ?? missed[0] ?? {};
+    // Only one error is reported: that of a call, or else that of another step, or else that of a helper.
+    const missedCall = missed.find(({ step }) => step.kind === 'call');
+    const reported = missedCall ?? missed[0];
+    const step = reported?.step;
+    const error = reported?.error ?? this.#helperError;
     if (error === undefined) return undefined;
     const text =
       step === undefined
         ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
         : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
     // A body that has caught one error rightly skips the `await` of other branches.
-    const hasCaught = this.#hasSeenFailure || missed.length < this.#failed.length;
+    const hasAwaitedLater = missed.length < this.#failed.length;
+    const hasCaught = this.#hasSeenFailure || hasAwaitedLater;
     if (step?.kind === 'call' && !hasCaught) return { text, step: labelOf(step), cause: error };
     const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
     system.logger.report('STEP_ERROR_NOT_AWAITED', line, {

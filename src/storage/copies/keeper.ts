@@ -19,6 +19,14 @@
  *
  * **Join, leave, crash.** When the set of hosts changes, `tick` restores the number of copies. A node that
  * stops first hands its copies to others, in `leave`.
+ *
+ * There are two kinds of removal. `exists(bytes)` is false for both, and `bytes === undefined` tests only for
+ * the first:
+ *
+ * | Made by | Its bytes | What follows |
+ * |---|---|---|
+ * | `remove` | undefined | `open` gets no value from it. It is not restored, and is forgotten later |
+ * | `save` | a journal with only receipts or an outbox | It is opened, restored and kept like a state |
  */
 import { ExitError, FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
@@ -98,7 +106,7 @@ interface Known {
   copies: readonly Copy[];
   /** What `#alarms` has for this key. */
   indexed: SaveDetails | undefined;
-  /** When the key was last opened or stored. A removal is forgotten `REMEMBERED_MS` later. */
+  /** When the key was last opened or stored. `#forgetRemovals` counts from this time. */
   usedMs: number;
   /** When the copies have receipts to delete. Undefined until a sweep has looked at them. */
   expiryMs: number | undefined;
@@ -111,7 +119,7 @@ interface Token {
   count: number;
   includes: Readonly<Record<string, number>>;
   holders: readonly string[];
-  /** Nodes that may have older states. */
+  /** The plain names of the nodes that may have older states, and have not been told to drop them. */
   outdated: readonly string[];
   /** Whether a node may have a copy in which the key exists. */
   mayExist: boolean;
@@ -309,8 +317,8 @@ export class CopyKeeper {
     known.indexed = copies[0];
   }
 
-  /** Returns the storage for this node's processes. @param count - how many hosts should have each state */
-  storage(count: number, merge: Merge | undefined): AppendingStorage {
+  /** Returns the storage for this node's processes. @param wanted - how many hosts should have each state */
+  storage(wanted: number, merge: Merge | undefined): AppendingStorage {
     const union = async (method: 'due' | 'keys', args: readonly unknown[]): Promise<string[]> => {
       const answers = await this.#askAll<readonly string[]>(method, args);
       return [...new Set([...answers.values()].flat())];
@@ -319,7 +327,7 @@ export class CopyKeeper {
       open: (key, toAppend = false) => this.#open(key, merge, toAppend),
       save: (key, state, token, details) => {
         const { bytes, added } = this.#encode(state, token as Token, details);
-        return this.#save(key, bytes, token as Token, details, count, added);
+        return this.#save(key, bytes, token as Token, details, wanted, added);
       },
       remove: async (key, token) => {
         // Every node must know that the state is removed. Otherwise an old copy could come back.
@@ -347,6 +355,7 @@ export class CopyKeeper {
     for (let isRepeated = false; ; isRepeated = true) {
       const opening: Opening = [number + 1, this.#self];
       const answers = await this.#askAll<ReturnType<Answers['open']>>('open', [key, opening]);
+      // There is always an answer, that of this node.
       const latest = [...answers.values()]
         .map((answer) => answer.opening)
         .sort(compareOpenings)
@@ -369,7 +378,9 @@ export class CopyKeeper {
         isRemoved: false,
         journal: undefined,
       };
-      return this.#opened(key, token, merge === undefined ? found.slice(0, 1) : found, merge, toAppend);
+      // Without `merge`, the newest copy wins. The token includes the others, so the next save replaces them.
+      const used = merge === undefined ? found.slice(0, 1) : found;
+      return this.#opened(key, token, used, merge, toAppend);
     }
   }
 
@@ -387,7 +398,10 @@ export class CopyKeeper {
     const appends = toAppend && all.length <= 1;
     const states = all.map((bytes) => {
       if (!isJournal(bytes)) return codec.decode(bytes);
-      const [isOwn, withReceipts] = [false, !appends];
+      // Another process has written this journal, so the first save compacts it, and sends all its bytes.
+      const isOwn = false;
+      // A process that appends gets its receipts from `findReceipt` instead.
+      const withReceipts = !appends;
       token.journal = new Journal(codec, bytes, isOwn);
       return token.journal.value(withReceipts);
     });
@@ -416,7 +430,7 @@ export class CopyKeeper {
   /**
    * Gives a new copy to `wanted` hosts, or to all if there are fewer, and retries until they have it. Then it
    * tells other nodes to drop their older copies.
-   * @param bytes - undefined removes the key
+   * @param bytes - undefined for `remove`
    * @param added - the end of `bytes`, if the rest is that of the last save
    * @throws FencedError if another process has opened the key
    */
@@ -466,20 +480,26 @@ export class CopyKeeper {
       if (answers.includes(undefined)) await this.#pause();
     }
     this.#updateHolders(key, copy);
+    this.#dropOutdated(key, token, copy, wanted);
+    // Only a save that removes an existing key is announced to all hosts.
+    if (!token.mayExist || exists(bytes)) return;
+    token.mayExist = false;
+    await this.#removals.announce(this.#links.hosts(), key, copy);
+  }
+
+  /** Tells the nodes that did not get a new copy to drop their older ones, and updates the token. */
+  #dropOutdated(key: string, token: Token, copy: Copy, wanted: number): void {
     const older = olderThan(copy);
     const nodes = copy.holders.map(nodeOf);
     const outdated = [...new Set([...token.outdated, ...token.holders.map(nodeOf)])].filter(
       (node) => !nodes.includes(node),
     );
-    // If the only holder is lost, an older state is better than none.
+    // If only one host has the new copy although more are wanted, the older copies stay until a later save.
+    // Should that host be lost, an older state is better than none.
     const isSafe = nodes.length >= Math.min(wanted, 2);
     if (isSafe) for (const node of outdated) this.#askNode(node, 'drop', [key, older]).catch(() => {});
     token.outdated = isSafe ? [] : outdated;
     token.holders = copy.holders;
-    // Only a save that removes an existing key is announced to all hosts.
-    if (!token.mayExist || exists(bytes)) return;
-    token.mayExist = false;
-    await this.#removals.announce(this.#links.hosts(), key, copy);
   }
 
   /**
@@ -496,10 +516,10 @@ export class CopyKeeper {
           this.#oldHosts.add(host);
           return 'missing';
         });
-      // After `leaving`, the `put` below gets the same answer, and `#ask` records it.
+      // After `leaving`, the `put` below gets the same answer, and `#askHost` records it.
       if (answer !== 'missing' && answer !== 'leaving') return answer;
     }
-    return await this.#ask(host, 'put', [key, copy]);
+    return await this.#askHost(host, 'put', [key, copy]);
   }
 
   /** @throws FencedError if another process has opened the key while this program was paused */
@@ -539,7 +559,7 @@ export class CopyKeeper {
   }
 
   /** Like `#askNode`, but takes the name of a holder, and notes if that host is leaving. */
-  async #ask(host: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
+  async #askHost(host: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
     const answer = await this.#askNode(nodeOf(host), method, args);
     if (answer === 'leaving') this.#leaving.add(host);
     return answer;
@@ -579,6 +599,7 @@ export class CopyKeeper {
       const missing = connected().filter((node) => !answers.has(node) && !skipped.has(node));
       const isAlone = isHost && hosts().length === 0;
       if (missing.length === 0 && !this.#isAnyAbsent() && (!isAlone || hasLease())) return answers;
+      // With nobody left to ask, this node waits for an absent host or for its lease.
       let mustWait = missing.length === 0;
       await Promise.all(
         missing.map(async (node) => {
@@ -595,17 +616,18 @@ export class CopyKeeper {
     }
   }
 
-  /**
-   * Whether a host is missing that may connect in a moment. After `ABSENT_MS`, we no longer
-   * wait for such a host.
-   */
+  /** Whether a host may connect in a moment, because it has been absent for less than `ABSENT_MS`. */
   #isAnyAbsent(): boolean {
     const nowMs = this.#links.clock.nowMs();
+    this.#updateAbsent(nowMs);
+    return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < ABSENT_MS);
+  }
+
+  #updateAbsent(nowMs: number): void {
     const connected = new Set(this.#links.connected());
     const heard = this.#links.heardLately().filter((node) => !connected.has(node));
     for (const node of this.#absent.keys()) if (!heard.includes(node)) this.#absent.delete(node);
     for (const node of heard) if (!this.#absent.has(node)) this.#absent.set(node, nowMs);
-    return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < ABSENT_MS);
   }
 
   // ---- The number of copies ----
@@ -618,7 +640,8 @@ export class CopyKeeper {
     const connected = this.#links.hosts();
     for (const host of this.#leaving) if (!connected.includes(host)) this.#leaving.delete(host);
     for (const host of this.#oldHosts) if (!connected.includes(host)) this.#oldHosts.delete(host);
-    if (this.#absent.size > 0) this.#isAnyAbsent();
+    // Forget the absences that are over, so that the next absence of such a host gets the full wait.
+    if (this.#absent.size > 0) this.#updateAbsent(clock.nowMs());
     if (this.#known.size === 0) return;
     if (clock.nowMs() - this.#forgotMs > FORGET_EVERY_MS) this.#forgetRemovals();
     void this.#removals.repeat(connected);
@@ -652,6 +675,7 @@ export class CopyKeeper {
         if (!this.#isLeaving && live.length > 0 && live[0] !== this.#self) continue;
         const chosen = this.#rotated(hosts, copy.shard, live).slice(0, missing);
         const kept = { ...copy, holders: [...live, ...chosen] };
+        // The chosen hosts count as holders at once. `#give` takes that back if a host does not get the copy.
         this.#updateHolders(key, kept);
         for (const host of chosen) {
           const entries = entriesByHost.get(host);
@@ -666,7 +690,7 @@ export class CopyKeeper {
 
   /**
    * Sends copies to a host, in parts that fit a message. Returns whether the host has stored all. The host is
-   * taken off the `holders` of the others.
+   * taken off the `holders` of each copy that it has not stored. Pass only copies with bytes.
    */
   async #give(host: string, entries: readonly Entry[]): Promise<boolean> {
     const partBytes = Math.min(PART_BYTES, this.#links.codec.maxBytes / 2);
@@ -682,7 +706,7 @@ export class CopyKeeper {
       // A `drop` may have arrived while the earlier parts were sent.
       const part = entries.slice(start, end).filter((entry) => this.#current(entry) !== undefined);
       // A copy that is too long for a message is alone in its part, and must not hold up the others.
-      const answer = await this.#ask(host, 'keep', [part]).catch(() => 'unsendable');
+      const answer = await this.#askHost(host, 'keep', [part]).catch(() => 'unsendable');
       if (answer === 'unsendable') missed = missed.concat(part);
       else if (answer !== 'stored') {
         missed = missed.concat(entries.slice(start));
