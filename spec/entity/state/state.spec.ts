@@ -199,6 +199,15 @@ describe('undo', () => {
     expect([await get(), log.length]).toEqual([{ balance: 0, log: [] }, 1]);
   });
 
+  it.each<Script>([(self) => self.send(undefined as never, 1), (self) => self.cast(undefined as never, 'm')])(
+    'a message to undefined fails the call: %#',
+    async (script) => {
+      await using cluster = new SimCluster();
+      const { run } = await start(cluster);
+      await expect(cluster.run(run(script))).rejects.toThrow(/to: expected a pid, .* got undefined/);
+    },
+  );
+
   it('a failing alarm is undone and repeated in the same process', async () => {
     await using cluster = new SimCluster();
     const { ada, run, get } = await start(cluster);

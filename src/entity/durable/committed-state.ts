@@ -577,7 +577,8 @@ export class CommittedState
       ...this.deaths.saved(),
     };
     this.#wakeMs = earliest(this.#wakeMs, firstAlarm(envelope));
-    // A key without lists keeps the plain format, which all releases read.
+    // A key without lists keeps the plain format, which all releases read. A new list needs a test here, and
+    // in `isGone` if it outlives a removal. Kept lists need none: their task or outbox has a work record.
     if (receiptsUntilMs === 0 && !this.#feeds?.hasEvents && !hasWorkRecords && rows?.tables === undefined)
       return envelope;
     const feeds = this.#feeds?.stored(isWhole) ?? { feeds: [], events: [] };

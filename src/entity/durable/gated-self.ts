@@ -50,15 +50,18 @@ export class GatedSelf extends StateSelf {
     });
   }
 
+  #checkAlive(): void {
+    if (!this.#process.alive) throw deadError(this.#process);
+  }
+
   /**
-   * Throws now what the message would throw when it leaves: if this process has ended, or if the content for
-   * a receiver that is not a local process cannot be encoded. Without `to`, the content is not checked.
+   * Throws now what the message would throw when it leaves: if this process has ended, if `to` is no
+   * destination, or if the content for a receiver that is not a local process cannot be encoded.
    */
-  #check(to?: AnyDestination | Ref, content?: unknown): void {
-    const { alive, system } = this.#process;
-    if (!alive) throw deadError(this.#process);
-    if (to === undefined || to instanceof Ref) return;
-    const target = system.messages.resolve(to);
+  #check(to: AnyDestination | Ref, content: unknown): void {
+    this.#checkAlive();
+    if (to instanceof Ref) return;
+    const target = this.#process.system.messages.resolve(to);
     if (target !== undefined && !(target instanceof Process)) codec.encode(content);
   }
 
@@ -153,7 +156,7 @@ export class GatedSelf extends StateSelf {
 
   override publish(topic: never, value: unknown): void {
     const name = nameOfTopic(topic);
-    this.#check();
+    this.#checkAlive();
     const copy = copyOf(value);
     this.#message(`topic ${name}`, () => super.publish(topic, copy));
   }
@@ -162,7 +165,7 @@ export class GatedSelf extends StateSelf {
     // `exit(reason)` ends this process, whose `terminate` waits at the gate. `exit(pid, reason)` is a signal.
     if (args.length === 1) return super.exit(args[0]);
     const [pid, reason] = [this.#process.system.genuine(args[0] as never), copyOf(args[1])];
-    this.#check();
+    this.#checkAlive();
     return void this.#message(pid, () => super.exit(pid, reason)) as never;
   }
 

@@ -59,7 +59,7 @@ export class Lanes {
     this.releaseHeld(to);
   }
 
-  /** Releases the system messages that need not wait any longer. */
+  /** Releases the system messages that need not wait any longer. Also call this when a send has failed. */
   releaseHeld(to: string): void {
     const lane = this.#lanes.get(to);
     if (lane === undefined) return;

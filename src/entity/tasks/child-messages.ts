@@ -7,8 +7,8 @@
  * remembers for a while that the call has committed, and with what answer. While a child is open or queued,
  * it has no receipt, and `callers.find` finds it instead.
  *
- * Each message may come twice, late, or before the answer to the call. The handlers cannot throw, so they may
- * change runs and the outbox directly.
+ * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
+ * outbox directly, which nothing can undo, so they must not throw after a change.
  */
 import { OWN_METHOD } from '../../process/index.ts';
 import type { Parent, StoredSend } from '../../storage/stored-sends.ts';

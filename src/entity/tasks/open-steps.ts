@@ -89,7 +89,10 @@ export class OpenSteps {
     run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
   }
 
-  /** False only while a cancellation waits for the step `#awaited`, and no other step can go on. */
+  /**
+   * False only while a cancellation waits for the step `#awaited`, and no other step can go on. Each new way
+   * in which a step can go on must be added here.
+   */
   get #needsLook(): boolean {
     if (this.#awaited === undefined || !this.#isUnderWay(this.#awaited)) return true;
     // A new permit must be used or given back now. A body that is behind may have inserted steps to skip.

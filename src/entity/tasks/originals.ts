@@ -75,6 +75,8 @@ export class Originals {
   }
 
   checkAll(): void {
+    // Begin at the end. From the middle, a removal could move an unvisited entry behind the position.
+    this.#at = 0;
     this.#check(Infinity);
   }
 
