@@ -522,6 +522,7 @@ export class Runtime {
       endings: this.env.endings,
       host: this.env.host,
       frameBytes: this.options.limits.frameBytes,
+      setupMs: this.options.limits.setupMs,
       peers: () =>
         [...this.connections.all()].flatMap(({ isBeamish, peerName }) => (isBeamish ? [peerName] : [])),
       hasDiscovery: Object.keys(discovery).length > 0,

@@ -58,6 +58,7 @@ export function copyKeepers(
       node,
       creation: 1,
       isHost: true,
+      setupMs: 7_000,
       connected: () => others,
       hosts: () => others.map((other) => holderOf(other, 1)),
       heardLately: () => others,

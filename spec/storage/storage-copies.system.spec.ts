@@ -224,7 +224,7 @@ describe('a state with two copies', () => {
   );
 
   it('contains every acknowledged save while nodes are killed, lose their power, stop and start again', () =>
-    overSeeds(seedsFor(4), async (seed) => {
+    overSeeds(seedsFor(4, [893_912_615]), async (seed) => {
       await cluster.dispose();
       cluster = new SimCluster({ seed, latencyMs: [1, 20] });
       const random = randomFrom(seed);

@@ -136,6 +136,7 @@ it(
     expect(await page.content()).not.toContain('secret');
     await stuck.click();
     await page.getByText('100 of 152 steps').waitFor();
+    await page.getByText(/^at charge .*task-cases/).waitFor();
     await page.getByRole('button', { name: 'Show earlier steps' }).click();
     await page.getByText('secret-result').waitFor();
     expect(await page.locator('img').count()).toBe(0);

@@ -37,6 +37,8 @@ export interface EntitiesOptions {
   readonly host: Machine;
   /** The longest message. A longer state cannot move to another node. */
   readonly frameBytes: number;
+  /** How long an attempt to connect can hang. */
+  readonly setupMs: number;
   readonly hasDiscovery: boolean;
   readonly isSimulated: boolean;
   /** Where this node listens. Undefined means all interfaces. */
@@ -106,6 +108,7 @@ export class HostCore implements Host {
       node,
       creation,
       isHost: options.definitions.length > 0,
+      setupMs: options.setupMs,
       connected: () => this.peers.answering(),
       hosts: () => this.peers.hosts(),
       heardLately: () => this.machine.detector.heardLately(),

@@ -63,6 +63,8 @@ export interface CopyLinks {
   readonly creation: number;
   /** A node that hosts no entities keeps no copies. */
   readonly isHost: boolean;
+  /** How long an attempt to connect can hang. */
+  readonly setupMs: number;
   /** The names of the other nodes that are connected and answer, hosts or not. */
   connected(): readonly string[];
   /** The connected nodes that host entities and answer. The function `holderOf` makes these names. */
@@ -157,8 +159,8 @@ interface Answers {
 }
 
 const RETRY_MS = 50;
-/** How long `open` waits for a host that was heard lately, and is not connected to this node. */
-const ABSENT_MS = 3_000;
+/** How long a node may need to connect, once the other side accepts it. */
+const CONNECTING_MS = 3_000;
 /** How long a removed state is remembered, so that a node that was away does not bring it back. */
 const REMEMBERED_MS = 3_600_000;
 /** How often old removals are forgotten. */
@@ -616,11 +618,15 @@ export class CopyKeeper {
     }
   }
 
-  /** Whether a host may connect in a moment, because it has been absent for less than `ABSENT_MS`. */
+  /**
+   * Whether an absent host, which may have the only copy of a key, may still connect. A host can refuse a
+   * restarted node for as long as its own attempt to reach the earlier node of that name hangs.
+   */
   #isAnyAbsent(): boolean {
     const nowMs = this.#links.clock.nowMs();
     this.#updateAbsent(nowMs);
-    return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < ABSENT_MS);
+    const patienceMs = this.#links.setupMs + CONNECTING_MS;
+    return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < patienceMs);
   }
 
   #updateAbsent(nowMs: number): void {
