@@ -66,6 +66,7 @@ async function deployUnderLoad(count: number, storage: object) {
       while ((await client.client(Job(`${key}`), PATIENT).status()) !== 'done') await sleep(500);
   } finally {
     clearInterval(traffic);
+    await Promise.all(hosts.map(({ program }) => program.end('SIGKILL')));
     await nodes.close();
   }
   const lines = programs.flatMap((program) => program.lines);

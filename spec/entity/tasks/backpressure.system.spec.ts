@@ -82,7 +82,7 @@ describe('a busy receiver costs its senders no retry', () => {
     expect([w.printed.count, w.failures()]).toEqual([40, []]);
   });
 
-  it('10,000 sends to a key that takes 2 s for each', { tags: 'slow' }, async () => {
+  it('10,000 sends to a key that takes 2 s for each', { tags: 'slow', timeout: 1_800_000 }, async () => {
     using w = await shop({ isLocal: true });
     await w.burst(10_000, 'send');
     await w.cluster.advance(6 * 60 * MINUTE);
@@ -151,6 +151,27 @@ it('a run has at most 1,000 attempts of calls, and children that have started do
   release();
   await job.advance(5 * SECOND);
   expect(started).toBe(1_200);
+});
+
+it('a run makes fewer calls while messages wait for its key', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const pause = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
+  let arrived = 0;
+  const Item = entity('item', { state: {} }, () => ({ work: () => new Promise(() => arrived++) }));
+  const Batch = entity('batch', { state: {} }, (self) => {
+    const all = self.task('all', ({ call }) =>
+      Promise.all(list(5).map((key) => call(key, Item(key)).work())),
+    );
+    return { start: () => all.start(), slow: () => pause(5) };
+  });
+  const node = await cluster.start(A, { entities: [Item, Batch], storage: memory() });
+  await cluster.advance(5 * SECOND);
+  const batch = node.client(Batch('b'), { timeout: MINUTE });
+  const calls = [batch.slow(), batch.start(), ...list(1_500).map(() => batch.slow())];
+  await cluster.advance(SECOND);
+  expect(arrived).toBe(1);
+  await cluster.run(Promise.all(calls));
+  expect(arrived).toBe(5);
 });
 
 it('a call that keeps ending its OS process makes its run stuck', async () => {

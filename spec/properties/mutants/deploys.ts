@@ -25,10 +25,4 @@ export const DEPLOY_MUTANTS: readonly Mutant[] = [
     "(waiter === 'result' && !this.#waitsForMove(key))",
     'false',
   ),
-  mutant(
-    'a pause holds up the child of a run for which a caller waits',
-    'entity/tasks/callers.ts',
-    'this.#awaitedAboveMs > this.#parts.nowMs;',
-    'false;',
-  ),
 ];

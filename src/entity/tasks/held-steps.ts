@@ -42,9 +42,18 @@ export class HeldSteps {
     return this.paused.size + this.#behindWindow.size > 0;
   }
 
+  /**
+   * How many more calls may begin. The key's waiting messages take places too, or a parent could start
+   * children faster than it takes their outcomes, and these would fill the heap. One call may always be open.
+   */
+  get #room(): number {
+    const waiting = this.#owner.parts.life.process.mailbox?.length ?? 0;
+    return Math.max(1, CALL_WINDOW - waiting) - this.openCalls;
+  }
+
   /** Whether `release` would hand a step back. */
   get canRelease(): boolean {
-    return (this.#behindWindow.size > 0 && this.openCalls < CALL_WINDOW) || this.isPauseOver;
+    return (this.#behindWindow.size > 0 && this.#room > 0) || this.isPauseOver;
   }
 
   /** If the answer is no, the host notes the key, and wakes it when the pause ends. */
@@ -55,7 +64,7 @@ export class HeldSteps {
   /** Returns whether a step that is due must wait. Call this only during a commit. */
   holds(step: StepRecord): boolean {
     const { index, kind, permits } = step;
-    if (kind === 'call' && this.openCalls >= CALL_WINDOW) this.#behindWindow.add(index);
+    if (kind === 'call' && this.#room <= 0) this.#behindWindow.add(index);
     else if (this.#owner.mayBeginSteps()) return false;
     else this.paused.add(index);
     // A new step is `running` from the start. A cancellation would take it for an interrupted one, and run
@@ -73,7 +82,7 @@ export class HeldSteps {
       for (const index of this.paused) touched.add(index);
       this.paused.clear();
     }
-    for (let room = CALL_WINDOW - this.openCalls; room > 0 && this.#behindWindow.size > 0; room -= 1) {
+    for (let room = this.#room; room > 0 && this.#behindWindow.size > 0; room -= 1) {
       const index = this.#nextInWindow.next().value!;
       this.#behindWindow.delete(index);
       touched.add(index);
