@@ -35,6 +35,7 @@ it('copies() answers each message of format 1 as the first release did', () => {
       node: 'c@c.sim',
       creation: 1,
       isHost: true,
+      setupMs: 7_000,
       connected: none,
       hosts: none,
       heardLately: none,

@@ -82,6 +82,8 @@ export class HeldSteps {
       for (const index of this.paused) touched.add(index);
       this.paused.clear();
     }
+    // A cancellation ends all held calls at once, without an attempt.
+    if (this.#run.cancelPhase === 'requested') this.#behindWindow.clear();
     for (let room = this.#room; room > 0 && this.#behindWindow.size > 0; room -= 1) {
       const index = this.#nextInWindow.next().value!;
       this.#behindWindow.delete(index);

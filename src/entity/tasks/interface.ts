@@ -158,7 +158,8 @@ export interface TaskContext<State> {
    * call is stuck if its run would be queued behind one that waits for it, or if the receiver may have
    * committed it longer ago than its `idempotencyTtl`.
    *
-   * A run makes up to 1,000 calls at a time, and further ones wait. A child that has started does not count.
+   * A run makes up to 1,000 calls at a time, fewer while messages wait for its key, and further ones wait.
+   * A child that has started does not count.
    * A replay that calls another key than the recorded one is stuck.
    *
    * When the body ends, the run waits for the children that it has never awaited, and is stuck if one of them

@@ -622,10 +622,9 @@ export class CopyKeeper {
    * Whether an absent host, which may have the only copy of a key, may still connect. A host can refuse a
    * restarted node for as long as its own attempt to reach the earlier node of that name hangs.
    */
-  #isAnyAbsent(): boolean {
+  #isAnyAbsent(patienceMs = this.#links.setupMs + CONNECTING_MS): boolean {
     const nowMs = this.#links.clock.nowMs();
     this.#updateAbsent(nowMs);
-    const patienceMs = this.#links.setupMs + CONNECTING_MS;
     return [...this.#absent.values()].some((sinceMs) => nowMs - sinceMs < patienceMs);
   }
 
@@ -662,7 +661,9 @@ export class CopyKeeper {
   /** Refuses new copies, and resolves when the remaining hosts have taken over those of this node. */
   async leave(): Promise<void> {
     this.#isLeaving = true;
-    while (this.#isRestoring || this.#isAnyAbsent() || !(await this.#restore())) await this.#pause();
+    // A longer wait for an absent host could use up the drain, before any copy is handed over.
+    while (this.#isRestoring || this.#isAnyAbsent(CONNECTING_MS) || !(await this.#restore()))
+      await this.#pause();
   }
 
   /**
