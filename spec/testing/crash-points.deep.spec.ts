@@ -16,7 +16,8 @@ let printed: string;
 beforeEach(() => {
   printed = '';
   vi.spyOn(process.stderr, 'write').mockImplementation((text) => {
-    printed += text;
+    // A slow machine also gets lines of progress.
+    if (!/^explore: \d+ of \d+ runs/.test(`${text}`)) printed += text;
     return true;
   });
 });
