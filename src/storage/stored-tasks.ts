@@ -77,7 +77,7 @@ export interface StepRecord {
   /** Of a `step` with a limiter: its address, and how many permits the step has asked for. */
   readonly limiter?: string;
   readonly permits?: number;
-  /** Its last place in the queue of the limiter. It returns there if it gives its permit back unused. */
+  /** The last place in the queue of the limiter. A step that gives back an unused permit returns there. */
   readonly place?: number;
   /** Whether an attempt has lost its permit. Each further loss counts as a failure. */
   readonly wasRevoked?: true;
