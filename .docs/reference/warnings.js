@@ -3,7 +3,7 @@ import { WARNINGS } from '../../src/platform/warnings/index.ts';
 import { read } from '../files.js';
 import { undescribed } from './api.js';
 
-const CATALOGUE = ['nodes', 'network', 'processes', 'entities', 'keys'].map((name) =>
+const CATALOGUE = ['nodes', 'network', 'processes', 'entities', 'keys', 'tasks'].map((name) =>
   read(`src/platform/warnings/${name}.ts`),
 );
 

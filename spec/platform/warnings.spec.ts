@@ -13,6 +13,7 @@ import { KEY_WARNINGS } from '../../src/platform/warnings/keys.ts';
 import { NETWORK_WARNINGS } from '../../src/platform/warnings/network.ts';
 import { NODE_WARNINGS } from '../../src/platform/warnings/nodes.ts';
 import { PROCESS_WARNINGS } from '../../src/platform/warnings/processes.ts';
+import { TASK_WARNINGS } from '../../src/platform/warnings/tasks.ts';
 import type { SimLog } from '../../src/simulation/sim-log.ts';
 import { errorsIn } from '../../src/testing/explore/logged-errors.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -42,9 +43,14 @@ describe('each warning code', () => {
   });
 
   it('is in only one file of the catalogue', () => {
-    const all = [NODE_WARNINGS, NETWORK_WARNINGS, PROCESS_WARNINGS, ENTITY_WARNINGS, KEY_WARNINGS].flatMap(
-      (part) => Object.keys(part),
-    );
+    const all = [
+      NODE_WARNINGS,
+      NETWORK_WARNINGS,
+      PROCESS_WARNINGS,
+      ENTITY_WARNINGS,
+      KEY_WARNINGS,
+      TASK_WARNINGS,
+    ].flatMap((part) => Object.keys(part));
     expect(all.sort()).toEqual(codes.toSorted());
   });
 });

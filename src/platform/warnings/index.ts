@@ -9,6 +9,7 @@ import { KEY_WARNINGS } from './keys.ts';
 import { NETWORK_WARNINGS } from './network.ts';
 import { NODE_WARNINGS } from './nodes.ts';
 import { PROCESS_WARNINGS } from './processes.ts';
+import { TASK_WARNINGS } from './tasks.ts';
 
 export const WARNINGS = {
   ...NODE_WARNINGS,
@@ -16,6 +17,7 @@ export const WARNINGS = {
   ...PROCESS_WARNINGS,
   ...ENTITY_WARNINGS,
   ...KEY_WARNINGS,
+  ...TASK_WARNINGS,
 };
 
 export type WarningCode = keyof typeof WARNINGS;

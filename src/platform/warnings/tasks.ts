@@ -1,0 +1,269 @@
+/** The warning codes about tasks, the outbox and limiters. */
+import type { WarningRule } from './rule.ts';
+
+export const TASK_WARNINGS = {
+  // ---- Runs of tasks ----
+
+  /**
+   * A run cannot go on, and keeps its record. The line says why: a step has no attempts left, or the body has
+   * thrown, has broken a rule, or no longer fits its record. Fix the cause, and deploy or run
+   * `beamish tasks retry`. To give the run up, use `beamish tasks cancel`.
+   */
+  TASK_STUCK: ['warn', 'process', 'minute'],
+  /**
+   * An attempt of a step or a `call()` has failed, and the run goes on: the step is retried, or it throws a
+   * `StepFailedError` into the body. The line has the original error and its stack. After a short outage of a
+   * service, nothing needs to be done. Otherwise fix the cause: `beamish tasks` lists the runs that wait.
+   */
+  STEP_FAILED: ['warn', 'process', 'minute'],
+  /**
+   * A running step was aborted, and will run again, perhaps while the first attempt still runs. Its node has
+   * stopped without a drain, or the drain has reached its limit. Give `stop()` a drain time that is longer
+   * than your steps, or split long steps. Steps are also aborted if two nodes have run their key, if new code
+   * is loaded in development, or if their shard has a key that only newer code can read.
+   */
+  STEP_ABORTED: ['warn', 'process', 'minute'],
+  /**
+   * An attempt has run for over an hour, and its step has no `timeout`. If the attempt hangs, its run never
+   * ends, and later starts of the task are skipped or wait. Give the step a `timeout`, and pass its `signal`
+   * to your I/O. A step that rightly takes so long gets no line if it has a longer `timeout`.
+   */
+  STEP_HANGS: ['warn', 'process', 'hour'],
+  /**
+   * A step has returned a value that cannot be stored, such as the result of `pg` or `fetch`. The step is
+   * done, and is not repeated. If the run uses that value, the run is stuck, and only `beamish tasks retry`
+   * repeats the step. Return nothing, or the plain data that you need, as in `async () => (await
+   * db.query(…)).rows`.
+   */
+  STEP_RESULT_NOT_STORED: ['warn', 'process', 'hour'],
+  /**
+   * The storage has runs, sends or alarms that are ten minutes overdue, and no connected node hosts their
+   * entity. Most likely, a deploy has dropped or renamed the entity. Host it again until its work has ended,
+   * or copy its keys to the new name. If the work is no longer wanted, remove those keys with `beamish
+   * states`.
+   */
+  WORK_WITHOUT_HOST: ['warn', 'process', 'hour'],
+  /**
+   * A run has ended as failed, because its body has thrown a `ReplyError` or a `StepFailedError`. No caller
+   * waits for the run, and it is not repeated. If the error is expected, catch it in the body. Otherwise fix
+   * its cause, and start the task again.
+   */
+  TASK_FAILED: ['warn', 'process', 'always'],
+  /**
+   * A run has ended as failed, because its body has thrown a `ReplyError` or a `StepFailedError`. The run has
+   * a caller, which gets an error too. If this is an everyday refusal, there is nothing to do. Otherwise fix
+   * the cause that the line gives.
+   */
+  TASK_FAILED_WITH_CALLER: ['warn', 'process', 'minute'],
+  /**
+   * A new run is skipped or has to wait, because the task's last run is stuck, keeps failing, or is cancelled
+   * and has not ended yet. Retry or cancel that run with `beamish tasks`. To start a run right after a
+   * cancellation, give the task `overlap: 'replace'` or `overlap: 'queue'`.
+   */
+  TASK_START_BLOCKED: ['warn', 'process', 'minute'],
+  /**
+   * A `start()` was skipped, because a run with other arguments has not ended, or because the run itself has
+   * called it. To run it afterwards, give the task `overlap: 'queue'`. To drop it without this warning, check
+   * the task's status first.
+   */
+  TASK_START_SKIPPED: ['warn', 'process', 'minute'],
+  /**
+   * A handler has started a task and has then removed its key, so the new run never begins. Call
+   * `self.remove()` in the last `update()` of that run instead.
+   */
+  TASK_STARTED_BEFORE_REMOVAL: ['warn', 'process', 'hour'],
+  /**
+   * A method awaits `task.run()`, which does not wait for the run. Write `return task.run(…)`, and move the
+   * code that needs the outcome into the task.
+   */
+  TASK_RUN_AWAITED: ['warn', 'process', 'hour'],
+  /**
+   * Queued runs of a task were dropped before they began. Either the key has called `self.remove()`, or a
+   * task with `overlap: 'replace'` was cancelled while several runs were queued. If these runs matter, start
+   * them again, and remove a key only when its queue is empty.
+   */
+  QUEUED_RUNS_DROPPED: ['warn', 'process', 'always'],
+  /**
+   * An async function that the body of a task had not awaited has thrown after the run's end. The outcome of
+   * the run stays as it is. Await that function in the body, and fix the error.
+   */
+  TASK_REJECTION_AFTER_END: ['warn', 'process', 'minute'],
+
+  // ---- Steps, waits and updates ----
+
+  /**
+   * A body has returned while one of its steps was open, so that step was aborted. That is harmless if the
+   * step has lost a race. Otherwise await it: write `await Promise.all(items.map(…))` instead of
+   * `forEach(async …)`.
+   */
+  STEP_NOT_AWAITED: ['warn', 'process', 'hour'],
+  /**
+   * A run is done, although a step or an async function of its body has failed while nothing awaited it. So
+   * the body may have missed that error. Add `await` or `catch()`, or use `Promise.allSettled()`.
+   */
+  STEP_ERROR_NOT_AWAITED: ['warn', 'process', 'hour'],
+  /**
+   * `aroundCall` has refused a call from a step whose run has no context. To give steps the context of
+   * `start()`, give the task the option `context: true`. If the task has that option, this run was started
+   * without a context, or before the task had the option. Then use `withContext()` around `start()`, or in
+   * the step.
+   */
+  STEP_WITHOUT_CONTEXT: ['warn', 'process', 'minute'],
+  /**
+   * A step has called one receiver twice with the same `idempotencyKey`. So the method ran only once, and
+   * both calls got its first reply. Make each call a step of its own, or add a suffix to the key, such as the
+   * number of the call.
+   */
+  IDEMPOTENCY_KEY_REUSED: ['warn', 'process', 'minute'],
+  /**
+   * A run is done, but its body has never awaited one of its calls of `sleep()` or `until()`. Add `await`, or
+   * make the call only where the wait is needed.
+   */
+  WAIT_NOT_AWAITED: ['warn', 'process', 'hour'],
+  /**
+   * `sleep()` or `until()` has got a timestamp instead of a duration, so the run waits for decades. Cancel
+   * this run. In the code, subtract the current time in an `update()`, and pass its result. If a
+   * `RetryAfterError` has got the timestamp, subtract the current time there, and use `beamish tasks retry`.
+   */
+  WAIT_DURATION_IS_TIMESTAMP: ['warn', 'process', 'hour'],
+  /**
+   * An update has changed an object that an earlier update has stored, through a variable of the body. That
+   * works now, but would change nothing after a restart. Change the state through the argument of the update,
+   * as in `update(name, (state) => …)`.
+   */
+  UPDATE_CHANGES_BODY_VARIABLE: ['warn', 'process', 'hour'],
+  /**
+   * An update has stored a copy of an object, and code has later changed the original. That change does not
+   * reach the state. Look the object up in `self.state`, and keep only its id or index in variables.
+   */
+  UPDATE_ORIGINAL_CHANGED: ['warn', 'process', 'hour'],
+
+  // ---- Cancellation ----
+
+  /**
+   * A cancelled run has ended as done, or still goes on after ten minutes, and its body has not recognized
+   * the cancellation. `Promise.allSettled()` and a `catch` for all errors can swallow it. Test the error with
+   * `instanceof TaskCancelledError`, and then rethrow it or return.
+   */
+  CANCELLATION_SWALLOWED: ['warn', 'process', 'hour'],
+  /**
+   * The function of a step still runs a minute after its cancellation, and the run cannot end before it. Pass
+   * the step's `signal` to your I/O, or give the step a `timeout`. The signal may be aborted from the start,
+   * so call `signal.throwIfAborted()` first.
+   */
+  STEP_IGNORES_CANCELLATION: ['warn', 'process', 'minute'],
+  /**
+   * A cancelled run must first repeat an interrupted step, whose outcome is unknown, and that step waits for
+   * a permit of a limiter. The cancellation goes on after that attempt. To end the run at once, without
+   * compensation, use `beamish tasks cancel --force`.
+   */
+  CANCELLATION_WAITS_FOR_PERMIT: ['warn', 'process', 'hour'],
+  /**
+   * A cancellation has ended a run at a step that began after the error of another step. If the cancelled
+   * step is a compensation, it may not have done its work. Catch the `TaskCancelledError` there, and repeat
+   * the step.
+   */
+  COMPENSATION_CANCELLED: ['warn', 'process', 'hour'],
+  /**
+   * The body of a cancelled run has run to its end, but its result could not be stored or given to its
+   * caller. The run counts as cancelled, although its steps have done their work. Let the body return plain
+   * data of a size that the storage accepts.
+   */
+  CANCELLED_RUN_RESULT_LOST: ['warn', 'process', 'minute'],
+
+  // ---- Calls and child runs ----
+
+  /**
+   * A run has ended while one of its `call()` steps had no answer. The receiver may have committed that call,
+   * and nothing takes it back. If that matters, wait for all calls, for example with `Promise.allSettled()`.
+   */
+  CALL_OUTCOME_UNKNOWN: ['warn', 'process', 'minute'],
+  /**
+   * A run has ended after the error of one step, and so cancels a child run that may be half done.
+   * `Promise.all()` has this effect. Unless you want it, let all children end, for example with
+   * `Promise.allSettled()`.
+   */
+  CHILD_CANCELLED_BY_ERROR: ['warn', 'process', 'hour'],
+  /**
+   * A run waits for a child run, and could not ask the child's key about it. The run goes on waiting. Check
+   * that a node hosts that entity, and that the key can start: the line ends with the error.
+   */
+  CHILD_UNREACHABLE: ['warn', 'process', 'minute'],
+  /**
+   * A run is stuck, because the key of its child has no record of the child run. That key was removed by a
+   * tool or was not copied to a new storage, or one of the two keys comes from a backup. The child may
+   * already have done its work. Restore its key, or run `beamish tasks retry`, which runs the methods of all
+   * missing children again.
+   */
+  CHILD_RUN_MISSING: ['warn', 'process', 'minute'],
+  /**
+   * A run is stuck, because its child has ended, and the child's key no longer has the outcome. The outcome
+   * was dropped by force, or the parent's key comes from a backup or an older copy. `beamish tasks retry`
+   * runs the methods of all missing children again. If the work must not happen twice, cancel the run
+   * instead.
+   */
+  CHILD_OUTCOME_MISSING: ['warn', 'process', 'minute'],
+  /**
+   * A run is stuck, because the outcome of its child cannot be delivered to it. The line ends with the error.
+   * If the outcome is too large, raise `limits.frameBytes` or the limit of the parent's storage. Otherwise
+   * fix that error, or cancel the run.
+   */
+  CHILD_OUTCOME_UNDELIVERABLE: ['warn', 'process', 'minute'],
+  /**
+   * A cancelled run has waited for a child run whose record or outcome is missing, or cannot be delivered.
+   * The cancellation goes on without that outcome. The child may have done its work, so check its key, and
+   * undo the work if needed.
+   */
+  CANCELLED_CHILD_MISSING: ['warn', 'process', 'hour'],
+
+  // ---- The outbox and limiters ----
+
+  /**
+   * Beamish no longer retries a message of the outbox, and later messages to that receiver wait behind it.
+   * The receiver has refused the message, or its retries have failed. Fix the cause, and use
+   * `beamish tasks retry`, or drop the message with `beamish tasks cancel`. If the message is older than the
+   * receiver's `idempotencyTtl`, first check whether it has already arrived.
+   */
+  OUTBOX_MESSAGE_STUCK: ['warn', 'process', 'minute'],
+  /**
+   * An attempt to deliver a message of the outbox has failed, and is retried. If the receiver's method has
+   * thrown, the receiver's node logs that error too. Fix the cause within about five minutes, or the message
+   * becomes stuck.
+   */
+  OUTBOX_MESSAGE_FAILED: ['warn', 'process', 'minute'],
+  /**
+   * A message that Beamish sends for a task, to a parent, a child or a limiter, has failed more than 20
+   * times. Beamish goes on repeating it. Fix the error in the line, for example by starting a host of the
+   * receiver. Only if that key is gone for good, drop the message with `beamish tasks cancel --force`.
+   */
+  TASK_MESSAGE_UNDELIVERED: ['warn', 'process', 'minute'],
+  /**
+   * A limiter has granted no permit for ten minutes, because all permits are held, and steps are waiting. A
+   * permit returns only when the step's function ends, even after a timeout or the removal of its key. Unless
+   * the steps just take that long, give them a `timeout`, and make their functions end when their `signal`
+   * aborts. A step that holds a permit must not wait for work that needs the same limiter.
+   */
+  LIMITER_STALLED: ['warn', 'process', 'hour'],
+  /**
+   * A step waits for a limiter that no connected node hosts. Add the limiter to the option `entities` of a
+   * node. If a node already has it, check that this node runs and is connected.
+   */
+  LIMITER_NOT_HOSTED: ['warn', 'process', 'minute'],
+  /**
+   * A step waits for a limiter, but the entity of that name is not a limiter on its host. Define it with
+   * `limiter()`, and give no other entity the same name.
+   */
+  NOT_A_LIMITER: ['warn', 'process', 'minute'],
+  /**
+   * A step has asked a limiter again after waiting for an hour or more, and the limiter had no record of it.
+   * The limiter queues the step now. If the limiter had a host all that time, its stored key was lost, so
+   * check its storage.
+   */
+  LIMITER_WAITER_UNKNOWN: ['warn', 'process', 'hour'],
+  /**
+   * A running step has lost its permit, because the limiter has taken the permit back or has not answered for
+   * 20 seconds. The attempt is aborted and repeated. From the second loss on, it counts as failed. Check the
+   * limiter's host and the connection to it, and look for code that blocks the event loop.
+   */
+  PERMIT_LOST: ['warn', 'process', 'minute'],
+} as const satisfies Readonly<Record<string, WarningRule>>;
