@@ -68,7 +68,8 @@ import type { ResolvedOptions } from './resolve-options.ts';
 import { atom } from './term/atom.ts';
 import { BufferPool } from './term/bytes/buffer-pool.ts';
 import { offeredFlags } from './wire/handshake/flags.ts';
-import { roleOf } from './wire/handshake/messages.ts';
+import { can } from './wire/handshake/handshake.ts';
+import { Capability, roleOf } from './wire/handshake/messages.ts';
 import { MsgpackPayload } from './wire/payload/msgpack.ts';
 import { copier, EtfPayload } from './wire/payload/payload.ts';
 
@@ -518,6 +519,7 @@ export class Runtime {
       definitions: entities,
       storage: this.options.storage,
       weight: entityWeight,
+      compatibleWith: this.options.compatibleWith,
       cookies: this.#ownCookies,
       endings: this.env.endings,
       host: this.env.host,
@@ -798,7 +800,8 @@ export class Runtime {
     this.processes.nodeUp(info.name, info, info.hidden);
     this.events.nodeUp(info);
     const { creation, capabilities = 0 } = connection.peer;
-    if (connection.isBeamish) this.entities.nodeUp(info.name, creation, roleOf(capabilities));
+    const isOlder = !can(connection.peer, Capability.FORMAT_7);
+    if (connection.isBeamish) this.entities.nodeUp(info.name, creation, roleOf(capabilities), isOlder);
   }
 
   #nodeDown(connection: Connection, reason: string): void {

@@ -7,7 +7,8 @@
  * Format 4 is the same with another mark, while a run of a task has a context. 0.1.0 would ignore that field.
  * It does not know the mark, and so refuses the key for its `version`. Journals, files and rows keep their
  * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`), and
- * format 6 what tasks need to compose (`stored-sends.ts`).
+ * format 6 what tasks need to compose (`stored-sends.ts`). A key has format 7 while one of its tasks asks for
+ * it, for example a run with scopes (`stored-tasks.ts`). 0.2.0 refuses such a key.
  */
 
 import type { Opened, SaveDetails, Storage } from './index.ts';
@@ -22,12 +23,20 @@ export const APPENDED_FORMAT = 3;
 export const CONTEXT_FORMAT = 4;
 export const ROWS_FORMAT = 5;
 export const COMPOSED_FORMAT = 6;
+export const SCOPES_FORMAT = 7;
 /** The newest format that this release reads. */
-export const NEWEST_FORMAT = COMPOSED_FORMAT;
+export const NEWEST_FORMAT = SCOPES_FORMAT;
 
-/** The marks of a key that does not exist. With the second, it has an outbox, which 0.1.0 must not lose. */
-export const ABSENT_MARKS = ['absent', 'absent 6'] as const;
-const MARKS = [APPENDED_FORMAT, CONTEXT_FORMAT, ROWS_FORMAT, COMPOSED_FORMAT, ...ABSENT_MARKS] as const;
+/** The marks of a key that does not exist. With a number, the key has an outbox in that format. */
+export const ABSENT_MARKS = ['absent', 'absent 6', 'absent 7'] as const;
+const MARKS = [
+  APPENDED_FORMAT,
+  CONTEXT_FORMAT,
+  ROWS_FORMAT,
+  COMPOSED_FORMAT,
+  SCOPES_FORMAT,
+  ...ABSENT_MARKS,
+] as const;
 
 /** The id of a process that has pushed events, and the number of its first event. */
 export type Writer = readonly [id: string, from: number];

@@ -3,7 +3,6 @@
  * `pack` chooses the oldest format that holds an envelope, and `open` reads all.
  */
 import {
-  ABSENT_MARKS,
   APPENDED_FORMAT,
   type Appended,
   COMPOSED_FORMAT,
@@ -12,6 +11,7 @@ import {
   isAppended,
   MARK,
   ROWS_FORMAT,
+  SCOPES_FORMAT,
 } from './appended.ts';
 import { STAGED } from './rows.ts';
 import { alarmsIn, firstAlarm, type SavedAlarms } from './stored-alarms.ts';
@@ -97,9 +97,9 @@ export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope
   deleted?.length ? { deleted } : {};
 
 function formatOf({ tasks, tables, feeds, isAbsent }: Lists): Appended[typeof MARK] {
-  const isComposed = tasks?.some(({ format }) => format !== undefined) === true;
-  if (isAbsent) return ABSENT_MARKS[isComposed ? 1 : 0];
-  if (isComposed) return COMPOSED_FORMAT;
+  if (tasks?.some(({ format }) => format === SCOPES_FORMAT)) return isAbsent ? 'absent 7' : SCOPES_FORMAT;
+  if (tasks?.some(({ format }) => format !== undefined)) return isAbsent ? 'absent 6' : COMPOSED_FORMAT;
+  if (isAbsent) return 'absent';
   if (tables !== undefined || feeds.some(({ paged }) => paged !== undefined)) return ROWS_FORMAT;
   return tasks?.some(({ context }) => context !== undefined) ? CONTEXT_FORMAT : APPENDED_FORMAT;
 }

@@ -27,6 +27,7 @@ import type { CodeVersion } from '../placement/code-version.ts';
 import { Holdings } from '../placement/holdings.ts';
 import type { AlarmSearch } from './alarm-search.ts';
 import { CodeSwap } from './code-swap.ts';
+import type { Compatibility } from './compatibility.ts';
 import { Holds } from './holds.ts';
 import { IdleStops } from './idle-stops.ts';
 import type { KeyBudget } from './key-budget.ts';
@@ -59,6 +60,7 @@ const STABLE_MS = 30_000;
 export interface EntityLinks extends HandoffLinks {
   readonly storages: Storages;
   readonly budget: KeyBudget;
+  readonly compatibility: Compatibility;
   readonly deathWatch: DeathWatch;
   readonly steps: StepLinks;
   readonly router: { redeliver(to: EntityAddress, messages: readonly unknown[]): void };
@@ -187,6 +189,10 @@ export class HostedEntity implements KeyHost {
     const format = Math.min(used, NEWEST_FORMAT);
     if (this.definition.options.state !== undefined && format > version.format)
       this.holdings.version = { ...version, format };
+  }
+
+  mayUseFormat(format: number): boolean {
+    return this.#links.compatibility.allows(this.name, format);
   }
 
   /** Runs all keys with this code from now on. It must have the same storage. */

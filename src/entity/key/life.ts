@@ -31,6 +31,11 @@ export interface StateOwner {
   usesTimer(): void;
   /** Called when a key may write this format, so that its shard moves only to hosts that read it. */
   usesFormat(format: number): void;
+  /**
+   * Whether new work may use this format although an older one would do: the option `compatibleWith` allows
+   * it, and each connected host of the entity reads it. The answer can change, so store it with the work.
+   */
+  mayUseFormat(format: number): boolean;
   /** Knows the next alarm of each key, and starts a process at that time if none runs. */
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;

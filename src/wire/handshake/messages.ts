@@ -34,6 +34,8 @@ export const Capability = {
   REVERSES: 8,
   /** CALL may carry its remaining time, and a refusal may say that the call has not run. */
   OVERLOAD: 16,
+  /** The node reads storage format 7: see `entity/host/compatibility.ts`. */
+  FORMAT_7: 128,
 } as const;
 
 /**
