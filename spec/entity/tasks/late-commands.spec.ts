@@ -89,7 +89,7 @@ it.each(['removed', 'idle'])('a retry reaches a key whose process is just leavin
     this: CommittedState,
     ...args
   ) {
-    if (this.fullKey === 'job/1' && attempts === 1)
+    if (this.life.fullKey === 'job/1' && attempts === 1)
       retried ??= jobs.commandTask('1', 'outbox:bank/1', 'retry').catch(String);
     return stop.apply(this, args);
   });

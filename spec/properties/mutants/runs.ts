@@ -204,7 +204,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a removed key does not deliver its outbox',
     'entity/durable/committed-state.ts',
-    'if (isAsked || this.usedOutbox !== undefined) return true;',
+    'if (isAsked || key.usedOutbox !== undefined) return true;',
     'if (isAsked) return true;',
     1,
   ),

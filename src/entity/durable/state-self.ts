@@ -22,7 +22,7 @@ import {
 import type { Table } from '../state/table.ts';
 import type { Sends, Synchronous, Task, TaskContext, TaskOptions } from '../tasks/interface.ts';
 
-/** One key in one process. `committed-state.ts` implements this. */
+/** One key in one process. `durable-key.ts` implements this. */
 export interface SelfParts extends LimiterParts, SelfOwner {
   /** The readers of `latest()`. Repeated here, because the base interfaces differ in its type. */
   readonly views: LimiterParts['views'];

@@ -1,0 +1,103 @@
+/**
+ * Converts between a key with `state` in memory and its *envelope*, the stored value. Stored envelopes must
+ * open in every later release, and a key that uses nothing new must stay readable for older releases.
+ *
+ * An envelope has the state and the alarms. Its `lists` have the rest: feeds, rows, tasks, the outbox, *kept
+ * lists* (the entries of the outbox and of task queues) and *receipts* (the outcomes of calls with
+ * idempotency keys). `DurableKey.loadParts` reads the lists. An *absent* envelope has no state.
+ *
+ * | The key | `transaction.existence` | What a write stores |
+ * |---|---|---|
+ * | A state was loaded, or a commit has changed something | `exists` | an envelope with the state |
+ * | No state was loaded, and no commit has changed anything | `new` | an absent envelope |
+ * | `self.remove()` has committed, and the process leaves | `removed` | an absent envelope, or none |
+ */
+
+import { isPlain, show } from '../../checks.ts';
+import type { Envelope } from '../../storage/envelope.ts';
+import { copyOf } from '../../term/copy.ts';
+import type { KeyAlarms } from '../key/key-alarms.ts';
+import { deletedFrom, upgraded, withDefaults } from '../key/upgrade.ts';
+import { warnIfLarge, warnOfGetter } from '../state/audit.ts';
+import type { Feeds } from '../state/feeds.ts';
+import type { KeyParts, WorkingPart } from '../state/index.ts';
+import type { KeptLists } from '../state/kept-lists.ts';
+import type { Receipts } from '../state/receipts.ts';
+import type { Rows } from '../state/rows.ts';
+import { Upgrading } from '../state/upgrading.ts';
+
+/** What a key has to store. `durable-key.ts` implements this. */
+export interface StoredParts extends KeyParts {
+  readonly exists: boolean;
+  readonly alarms: KeyAlarms;
+  /** These four are undefined until the key uses them. A read of `feeds` or `kept` would make that part. */
+  readonly usedFeeds: Feeds | undefined;
+  readonly usedReceipts: Receipts | undefined;
+  readonly usedRows: Rows | undefined;
+  readonly usedKept: KeptLists | undefined;
+  /** The tasks and the outbox, as far as they exist. */
+  readonly working: readonly WorkingPart[];
+}
+
+/**
+ * Gives the key its first state: the stored one, upgraded to the version of the code, with the defaults.
+ * @param loaded - undefined if the key does not exist
+ */
+export function openState(key: StoredParts, loaded: Envelope | undefined): void {
+  const { options, getter } = key.life.definition;
+  const isOld = loaded !== undefined && loaded.version !== (options.version ?? 1);
+  // `Upgrading` watches the user's `upgrade`, to warn of the fields that it loses.
+  const upgrading = isOld && isPlain(loaded.state) ? new Upgrading(loaded.state as object) : undefined;
+  const given = upgrading ? { ...loaded!, state: upgrading.argument } : loaded;
+  const { state: saved, deleted } = upgraded(given, options, key.fullKey) ?? {};
+  if (saved !== undefined && !isPlain(saved))
+    throw new Error(
+      `the saved state of ${key.fullKey} is ${show(saved)}, and the option state needs an object. Raise the option version, and let upgrade return an object`,
+    );
+  // `upgrade` and `merge` may have used one object twice, or one of the program.
+  const state = withDefaults(copyOf(saved), options, deleted);
+  upgrading?.warnOfLosses(key.life, saved as Record<string, unknown>);
+  key.transaction.open(state, isOld);
+  warnIfLarge(key, key.transaction.shadow);
+  if (getter !== undefined) warnOfGetter(key.life, getter, 'its option state');
+}
+
+/**
+ * Returns the envelope of the last commit, or undefined to remove the key from the storage. The feeds and
+ * rows count what they return as handed over, so do not discard the result.
+ * @param isWhole - false if the storage appends, and so needs only the new events and rows
+ */
+export function envelopeOf(key: StoredParts, isWhole: boolean): Envelope | undefined {
+  const savedMs = key.nowMs;
+  const { version = 1 } = key.life.definition.options;
+  const { untilMs = 0 } = key.usedReceipts ?? {};
+  const receiptsUntilMs = untilMs > savedMs ? untilMs : 0;
+  const lists = { receipts: key.usedReceipts?.toWrite(savedMs) ?? [], receiptsUntilMs, savedMs };
+  const rows = key.usedRows?.take(isWhole);
+  // The stored field `tasks` has the records of all that is `working`: tasks, and the outbox's summary.
+  const workRecords = key.working.flatMap((part) => part.stored());
+  const hasWorkRecords = workRecords.length > 0;
+  const others = { ...(hasWorkRecords && { tasks: workRecords }), ...key.usedKept?.stored(), ...rows };
+  // A key that does not exist can still have receipts and an outbox.
+  if (!key.exists) {
+    const absent = { ...lists, feeds: [], events: [], isAbsent: true, ...others };
+    // A removal from the storage ends this process's right to write. So a `new` key, whose process goes on,
+    // stores an absent envelope even if that is empty.
+    const isGone = receiptsUntilMs === 0 && !hasWorkRecords && key.transaction.isRemoved;
+    return isGone ? undefined : { state: undefined, version, alarms: {}, lists: absent };
+  }
+  const state = key.transaction.committedState();
+  const envelope = {
+    state,
+    version,
+    ...deletedFrom(state, key.life.definition.options),
+    ...(key.alarms.saved() ?? { alarms: {} }),
+    ...key.deaths.saved(),
+  };
+  // A key without lists keeps the plain format, which all releases read. A new list needs a test here, and
+  // in `isGone` if it outlives a removal. Kept lists need none: their task or outbox has a work record.
+  if (receiptsUntilMs === 0 && !key.usedFeeds?.hasEvents && !hasWorkRecords && rows?.tables === undefined)
+    return envelope;
+  const feeds = key.usedFeeds?.stored(isWhole) ?? { feeds: [], events: [] };
+  return { ...envelope, lists: { ...lists, ...feeds, ...others } };
+}
