@@ -37,7 +37,7 @@ const SERVICES = {
 };
 
 it.each(Object.entries(SERVICES))(
-  'the answer of %s to a step is lost once and late once',
+  'the answer of %s to a step is lost once and late once, and then its request is lost',
   async (name, ask) => {
     const outcomes: string[] = [];
     const serve = () => void createServer((_, response) => response.end('yes')).listen(80);
@@ -55,7 +55,7 @@ it.each(Object.entries(SERVICES))(
       ONE_SEED,
     );
     expect(answers).toEqual([`job.work: ask, the answer of ${name}`]);
-    expect(outcomes.filter((one) => one !== 'yes')).toEqual(['lost', 'late yes']);
+    expect(outcomes.filter((one) => one !== 'yes')).toEqual(['lost', 'late yes', 'lost']);
   },
 );
 

@@ -211,12 +211,29 @@ export interface CallListener {
   /** Code that is no handler has changed an entity with `state`. */
   strayed(text: string): void;
   task?(event: TaskEvent): void;
-  /** An attempt of a step begins, with this origin. */
-  attempts?(origin: CallOrigin): void;
+  /** Returns an error if a call that has begun must fail with it, and not be sent. */
+  refuses?(call: PendingCall): Error | undefined;
+  /**
+   * An attempt of a step begins, with this origin. Returns the function to run in place of `run`.
+   * @param to - the receiver, if the step is a `call()`
+   */
+  attempts?(origin: CallOrigin, run: () => Promise<unknown>, to: string | undefined): () => Promise<unknown>;
+  /** Returns a promise if this attempt of a send must wait for it. */
+  delays?(send: OutboxSend, node: string): Promise<void> | undefined;
   /** Whether only the test ends OS processes, so that no step or alarm is to blame. */
   readonly causesAllCrashes?: boolean;
   /** Returns true if the node crashes at this point. The caller must then do nothing more. */
   crashesAt(point: WritePoint, process: Process): boolean;
+}
+
+/** A message of `self.outbox()`. */
+export interface OutboxSend {
+  /** The same in each attempt. */
+  readonly id: string;
+  /** The whole key of the receiver, as in `order/42`. */
+  readonly to: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
 }
 
 /** The moment before or after a write of an entity with `state`. */
@@ -320,6 +337,8 @@ export class PendingCalls {
     if (timeoutMs !== Number.POSITIVE_INFINITY) this.#startTimeout(call, timeoutMs);
     else if (this.measure !== undefined) call.deadlineMs = this.#clock.nowMs();
     if (signal !== undefined) this.#listen(call, signal);
+    const refusal = this.listener?.refuses?.(call);
+    if (refusal !== undefined) this.reject(call, refusal);
   }
 
   #listen(call: PendingCall, signal: AbortSignal): void {

@@ -152,6 +152,7 @@ export function simEnv(network: SimNetwork, nodeName: string, options: SimEnvOpt
       const { asker } = network.story;
       return (answer) => asker !== undefined && network.story.answers(asker, answer);
     },
+    failsRequest: (service) => network.story.fails(network.story.asker, service),
     onEnd: (close) => owner.onEnd(close),
     refuse(what, why, where = whereCalled() ?? 'an unknown line') {
       network.refused(what, where, why);

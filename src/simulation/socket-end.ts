@@ -55,6 +55,8 @@ export class SocketEnd implements TcpSocket, End {
   #heardMs: number;
   #resend: TimerHandle;
   #prober: Prober | undefined;
+  /** The attempts that have written. */
+  #writers: WeakSet<Asker> | undefined;
   /** The attempts that have got bytes, and have not written since. */
   #answered: WeakSet<Asker> | undefined;
   /** What has arrived since `explore` has taken an answer. */
@@ -106,7 +108,10 @@ export class SocketEnd implements TcpSocket, End {
   write(chunks: readonly Uint8Array[]): string | undefined {
     if (!this.#isOpen || this.#sending !== 'open') return this.#takeError() ?? 'EPIPE';
     this.asker = this.#network.story.writerAfter(this.asker);
-    if (this.asker !== undefined) this.#answered?.delete(this.asker);
+    if (this.asker !== undefined && this.#losesRequest(this.asker)) {
+      this.#reset();
+      return undefined;
+    }
     const { process } = this.#peer.at;
     const isWhole = chunks.length > 1 && this.#network.keepsWritesWhole(this.at.process, process);
     // Both copy the bytes, because the program may use its memory again.
@@ -116,6 +121,19 @@ export class SocketEnd implements TcpSocket, End {
     }
     this.#pump();
     return undefined;
+  }
+
+  /** Notes a write of a step. Returns true if the write begins a request that `explore` lets fail. */
+  #losesRequest(asker: Asker): boolean {
+    const isRequest = this.#answered?.delete(asker) === true || !this.#writers?.has(asker);
+    this.#writers = (this.#writers ?? new WeakSet<Asker>()).add(asker);
+    return isRequest && this.#network.story.fails(asker, shortName(this.#peer.at.process.name));
+  }
+
+  /** Breaks the connection at both ends. */
+  #reset(): void {
+    if (this.#isOpen) this.#out.send('rst');
+    this.broke('ECONNRESET');
   }
 
   end(): void {
@@ -174,8 +192,7 @@ export class SocketEnd implements TcpSocket, End {
     };
     const lose = (): void => {
       this.#withheld = undefined;
-      if (this.#isOpen) this.#out.send('rst');
-      this.broke('ECONNRESET');
+      this.#reset();
     };
     const answer = { service: shortName(this.#peer.at.process.name), deliver, lose };
     if (this.#network.story.answers(asker, answer)) this.#withheld = [];

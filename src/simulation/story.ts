@@ -3,8 +3,9 @@
  * answers, casts, saves of entities, and the steps of tasks. `functions/net/requests.ts` finds the HTTP
  * requests.
  *
- * It also shows `explore` each answer to the code of a step: that of an entity, of an actor on another node,
- * of `remote()`, and the first bytes that a socket gets after a write.
+ * It also shows `explore` each send of an outbox, and each request of a step's code with its answer: to an
+ * entity, to an actor on another node, to `remote()`, and on a socket. There, the answer is the first bytes
+ * after a write, and a request is the first write after an answer.
  */
 import { currentOrigin } from '../entity/key/origins.ts';
 import { type Watched as AskingStep, AttemptScope } from '../entity/tasks/attempt-scope.ts';
@@ -19,7 +20,13 @@ import {
   Process,
   type ProcessSystem,
 } from '../process/index.ts';
-import type { CallListener, CallOrigin, TaskEvent, WritePoint } from '../process/pending-calls.ts';
+import type {
+  CallListener,
+  CallOrigin,
+  OutboxSend,
+  TaskEvent,
+  WritePoint,
+} from '../process/pending-calls.ts';
 import { Pid } from '../term/identifiers.ts';
 import { cut, toText } from '../term/print.ts';
 import type { Answer } from './functions/guest.ts';
@@ -27,7 +34,7 @@ import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
 import type { VirtualClock } from './virtual-clock.ts';
 
-export type { Answer, AskingStep, TaskEvent, WritePoint };
+export type { Answer, AskingStep, OutboxSend, TaskEvent, WritePoint };
 
 /** Characters of one argument, an answer or a state. */
 const MAX_VALUE = 100;
@@ -47,13 +54,23 @@ interface StoryNode {
 /** The attempt of a step whose code sends a request. */
 export type Asker = AttemptScope;
 
-/** `explore` follows the tasks, crashes nodes at their writes, and takes answers. */
+/** `explore` follows the tasks, crashes nodes at their writes, and takes requests, answers and sends. */
 export interface EntityWatcher {
   /** @param member - the name of the node, or of the program that runs it */
   task(event: TaskEvent, member: string): void;
   crashesAt(point: WritePoint, member: string): boolean;
   /** Returns true if it calls `deliver` or `lose` later. */
   takes(step: AskingStep, answer: Answer, member: string): boolean;
+  /** Runs an attempt, or lets it fail. `to` is the receiver of a `call()`. */
+  attempt(
+    step: AskingStep,
+    to: string | undefined,
+    run: () => Promise<unknown>,
+    member: string,
+  ): Promise<unknown>;
+  /** Returns true if the request must fail, and not reach the service. */
+  fails(step: AskingStep, service: string): boolean;
+  delays(send: OutboxSend, member: string): Promise<void> | undefined;
 }
 
 export class Story implements CallListener {
@@ -115,9 +132,39 @@ export class Story implements CallListener {
     return origin instanceof AttemptScope ? (origin.step || !last?.step ? origin : last) : undefined;
   }
 
-  attempts(origin: CallOrigin): void {
-    if (this.watcher !== undefined && origin instanceof AttemptScope)
-      this.#askers = [...this.#askers.filter(({ step }) => step !== undefined), origin];
+  attempts(origin: CallOrigin, run: () => Promise<unknown>, to: string | undefined): () => Promise<unknown> {
+    const { watcher } = this;
+    if (watcher === undefined || !(origin instanceof AttemptScope)) return run;
+    this.#askers = [...this.#askers.filter(({ step }) => step !== undefined), origin];
+    const step = origin.step!;
+    return () => watcher.attempt(step, to, run, this.#nodes.get(step.node)!.member);
+  }
+
+  /** Returns true if `explore` lets a request fail, which then must not reach the service. */
+  fails(asker: Asker | undefined, service: string): boolean {
+    return asker?.step !== undefined && this.watcher?.fails(asker.step, service) === true;
+  }
+
+  refuses(call: PendingCall): Error | undefined {
+    const { origin, method, timeoutMs } = call;
+    if (!(origin instanceof AttemptScope) || !this.#calls.has(call) || isRepeated(call)) return undefined;
+    if (!this.fails(origin, this.#serviceOf(call))) return undefined;
+    const error = new CallTimeoutError(`call of ${method} failed: explore has lost its request`, timeoutMs);
+    return ofCall(error, false);
+  }
+
+  delays(send: OutboxSend, node: string): Promise<void> | undefined {
+    const { member, system } = this.#nodes.get(node)!;
+    // The node's own clock runs nothing after the node's end.
+    return this.watcher
+      ?.delays(send, member)
+      ?.then(() => new Promise((resolve) => system.clock.setImmediate(resolve)));
+  }
+
+  /** Returns a name such as `stock.take()`. */
+  #serviceOf({ routed, target, method }: PendingCall): string {
+    const [receiver] = (routed ? describeDestination(routed) : this.#targetText(target)).split(/[/ ]/);
+    return `${receiver}.${method}()`;
   }
 
   /** Returns the attempts that last in a node or program. */
@@ -150,9 +197,7 @@ export class Story implements CallListener {
       const error = new CallTimeoutError(`call of ${method} failed: explore has lost its answer`, timeoutMs);
       end(true, ofCall(error, true));
     };
-    const isRepeated = call.once !== undefined && (timeoutMs < 0 || timeoutMs > REPEATED_MS);
-    const [receiver] = (routed ? describeDestination(routed) : this.#targetText(target)).split(/[/ ]/);
-    const answer = { service: `${receiver}.${method}()`, deliver, lose: isRepeated ? deliver : fail };
+    const answer = { service: this.#serviceOf(call), deliver, lose: isRepeated(call) ? deliver : fail };
     if (!this.answers(origin, answer)) return;
     // The step must not learn of the answer yet: if it is lost, a second call with its key is a retry.
     call.origin = undefined;
@@ -237,6 +282,10 @@ export class Story implements CallListener {
       : `${nameOfProcess(process)} at ${process.pid.node}`;
   }
 }
+
+/** Whether the router would repeat the call, so that its caller notices no fault. */
+const isRepeated = ({ once, timeoutMs }: PendingCall): boolean =>
+  once !== undefined && (timeoutMs < 0 || timeoutMs > REPEATED_MS);
 
 function nodeOf(target: PendingCall['target']): string | undefined {
   if (target instanceof Process) return target.pid.node;

@@ -10,7 +10,8 @@ const MAX_LATENCY_MS = 20;
  * Makes the methods of an object behave as a service on another machine, for example a fake payment provider.
  * In a simulation, a call and its answer each take 1 to 20 ms. The method goes on if its caller crashes, and
  * a caller that has crashed never gets the answer. Partitions do not affect it. If a step has called it,
- * `explore` also loses and delays the answer. Outside of a simulation, the method is simply called.
+ * `explore` also loses the request, and loses and delays the answer. Either loss is an error with the code
+ * `ECONNRESET`. Outside of a simulation, the method is simply called.
  *
  * A plain object is code of the node that calls it: its timers end with that node, and nothing can stop a
  * promise that other code resolves from waking the crashed node's code.
@@ -49,6 +50,9 @@ export function remote<Service extends object>(
   });
 }
 
+const lost = (what: string): Error =>
+  Object.assign(new Error(`explore has lost ${what}`), { code: 'ECONNRESET' });
+
 function call(caller: Guest, method: string, args: unknown[], act: () => Promise<unknown>): Promise<unknown> {
   const service = withoutProgram(caller);
   const after = ({ env }: Guest, fn: () => void): void =>
@@ -66,10 +70,11 @@ function call(caller: Guest, method: string, args: unknown[], act: () => Promise
       // Also if the caller has crashed, because the service has acted.
       service.tell('request', `${text}: ${valueText(value)}`);
       const deliver = (): void => after(caller, () => resolve(value));
-      const lose = (): void =>
-        fail(Object.assign(new Error(`explore has lost the answer of ${method}()`), { code: 'ECONNRESET' }));
+      const lose = (): void => fail(lost(`the answer of ${method}()`));
       if (!isTaken({ service: `${method}()`, deliver, lose })) deliver();
     };
-    if (caller.isAlive()) after(service, () => within(service, act).then(answer, fail));
+    if (!caller.isAlive()) return;
+    if (caller.failsRequest(`${method}()`)) fail(lost(`the request to ${method}()`));
+    else after(service, () => within(service, act).then(answer, fail));
   });
 }

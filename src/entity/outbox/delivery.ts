@@ -58,6 +58,20 @@ export const callerOn = (system: ProcessSystem): Caller => ({
 export function deliver(
   system: ProcessSystem,
   caller: Caller,
+  message: Message,
+  delivery: Delivery,
+): Promise<unknown> {
+  // Only a simulation has a listener, and only a `call()` has a parent.
+  const listener = delivery.parent === undefined ? system.calls.pending.listener : undefined;
+  const delay = listener?.delays?.({ ...message, id: delivery.id }, system.node);
+  return delay === undefined
+    ? callReceiver(system, caller, message, delivery)
+    : delay.then(() => callReceiver(system, caller, message, delivery));
+}
+
+function callReceiver(
+  system: ProcessSystem,
+  caller: Caller,
   { to, method, args }: Message,
   { id, timeout = DELIVERY_MS, waitMs = timeout, signal, ...durable }: Delivery,
 ): Promise<unknown> {

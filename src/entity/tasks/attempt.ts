@@ -98,9 +98,10 @@ export class Attempt {
     this.#warn = work.warn;
     if (context.signal.aborted)
       this.#warnIfIgnored('Its signal was aborted before it began, so call signal.throwIfAborted() first');
+    const to = this.plan.kind === 'call' ? this.plan.to : undefined;
     // Only a simulation has a listener.
-    this.#system.calls.pending.listener?.attempts?.(this.#scope);
-    (tracing === undefined ? call() : tracing.step(trace, work, call)).then(
+    const start = this.#system.calls.pending.listener?.attempts?.(this.#scope, call, to) ?? call;
+    (tracing === undefined ? start() : tracing.step(trace, work, start)).then(
       (value) => this.#onReturn(value),
       (error) => this.#onThrow(error),
     );

@@ -73,6 +73,11 @@ export interface Guest {
    * @internal
    */
   asks(): (answer: Answer) => boolean;
+  /**
+   * Returns true if `explore` lets the request fail that the running code is about to send.
+   * @internal
+   */
+  failsRequest(service: string): boolean;
   /** Calls `close` when the program ends, unless the returned function was called before. */
   onEnd(close: () => void): () => void;
   /** The code of the program has called a function that cannot be simulated. */

@@ -34,7 +34,7 @@ export interface StepAnswer {
   cancelledAfterMs?: number;
 }
 
-const LATE_MS = 30_000;
+export const LATE_MS = 30_000;
 /** Half of the time that a client of programs has by default, and that the manual gives to a call. */
 const CLIENT_WAITS_MS = 300_000;
 /** Lets the step see its aborted signal first. */

@@ -1,18 +1,21 @@
 /**
- * Tries the points of a run one by one: crashes at each write, and the faults of each answer that a step
- * gets. A run without faults lists them for a seed. The same seed gives the same run up to each of them, so
- * one more run for each fault covers a point.
+ * Tries the points of a run one by one: crashes at each write, the faults of each answer that a step gets,
+ * and then those of requests and sends. A run without faults lists the points for a seed. The same seed gives
+ * the same run up to each of them, so one more run for each fault covers a point.
  */
 import type { AnswerPoint, StepAnswer } from './answers.ts';
+import type { RequestPoint } from './failed-request.ts';
 import { LoggedErrors } from './logged-errors.ts';
 import type { Progress } from './progress.ts';
+import type { StepRequest } from './requests.ts';
 import type { Outcome, Plan } from './run.ts';
 import { NO_FAULTS, type Runner } from './runner.ts';
+import type { Send, SendPoint } from './sends.ts';
 import { entityOf, POINT_FAULTS, type Write } from './watch.ts';
 
 /** What `explore` has reached. */
 export interface Explored {
-  /** The runs without faults and with crash points. Those for answers and random faults come in addition. */
+  /** The runs without faults and with crash points. Those for all other faults come in addition. */
   readonly runs: number;
   /**
    * The steps of tasks, as `order.fulfil: charge`, except those that only random faults have led to. A step
@@ -29,6 +32,13 @@ export interface Explored {
   /** Those of them that were also held back until the client had cancelled their task. */
   readonly cancellations: readonly string[];
   /**
+   * The requests that failed before their effect, as `order.fulfil: charge, the request to charge()`. An
+   * entry ends with `, in each attempt` if the request kept failing.
+   */
+  readonly requests: readonly string[];
+  /** The sends of outboxes that arrived late, by their receiver, as `account.deposit()`. */
+  readonly sends: readonly string[];
+  /**
    * The runs of tasks that have ended as failed, also by a cancellation or with random faults, as
    * `order.fulfil at charge: the card was declined (first with seed 3)`. That alone fails no test.
    */
@@ -41,7 +51,15 @@ const MAX_SEEDS = 10;
  * Points with the same name are tried with this many different histories of their key. Without a limit, a
  * loop of a thousand steps would cost thousands of runs.
  */
-const MAX_HISTORIES = { writes: 4, answers: 2 };
+const MAX_HISTORIES = { writes: 4, answers: 2, requests: 2, sends: 4 };
+/**
+ * The runs for requests and sends are at most this share of all other runs, or `MIN_TRIALS`. Without a limit,
+ * a hundred parallel steps that share a few writes would multiply the time.
+ */
+const TRIALS_SHARE = 0.4;
+const MIN_TRIALS = 6;
+/** The faults that lead to code or orders which no other fault reaches come first. */
+const TRIAL_ORDER = ['exhaustedRequest', 'lateSend', 'lateRetry', 'failedRequest'];
 /**
  * A client may itself wait for the step before it cancels. The recommended timeout of its calls is longer.
  */
@@ -50,6 +68,25 @@ const MAX_CANCEL_MS = 300_000;
 const CANCEL_SLACK_MS = 5_000;
 /** Longer lists are cut in the text. */
 const SHOWN = 30;
+
+/** A planned run with the fault of a request or a send. */
+interface Trial {
+  readonly seed: number;
+  readonly name: string;
+  readonly point: RequestPoint | SendPoint;
+}
+
+/** Puts one trial of each kind before the second of any. Names that differ only in numbers are one kind. */
+function byPriority(trials: readonly Trial[]): Trial[] {
+  const counts = new Map<string, number>();
+  const ranked = trials.map((trial) => {
+    const kind = `${trial.point.fault} ${trial.name.replace(/\d+/g, '')}`;
+    const earlier = counts.get(kind) ?? 0;
+    counts.set(kind, earlier + 1);
+    return { trial, rank: earlier * TRIAL_ORDER.length + TRIAL_ORDER.indexOf(trial.point.fault) };
+  });
+  return ranked.sort((one, other) => one.rank - other.rank).map(({ trial }) => trial);
+}
 
 /** The histories of keys as a tree: each edge is the name of a point. */
 type History = Map<string, History>;
@@ -86,49 +123,85 @@ class Choice<One extends { readonly key: string }> {
 }
 
 const nameOfWrite = ({ key, content }: Write): string => `${entityOf(key)}: ${content}`;
-const nameOfAnswer = ({ key, task, step, name }: StepAnswer): string =>
+const nameInStep = ({ key, task, step, name }: StepAnswer | StepRequest): string =>
   `${entityOf(key)}.${task}: ${step}, ${name}`;
+const nameOfSend = ({ to, method }: Send): string => `${entityOf(to)}.${method}()`;
 const isCancelledSoon = ({ cancelledAfterMs = Infinity }: StepAnswer): boolean =>
   cancelledAfterMs <= MAX_CANCEL_MS;
 
 export class CrashPoints {
   readonly errors = new LoggedErrors();
+  /** How many faults of requests and sends were beyond their share of the runs. */
+  untried = 0;
   /** By their text: the first run in which each has failed. */
   readonly #failedRuns = new Map<string, string>();
   readonly #runner: Runner;
-  readonly #triesAnswers: boolean;
+  readonly #isFull: boolean;
   readonly #steps = new Set<string>();
   readonly #writes = new Choice(nameOfWrite, MAX_HISTORIES.writes);
-  readonly #answers = new Choice(nameOfAnswer, MAX_HISTORIES.answers);
-  readonly #cancellations = new Choice(nameOfAnswer, MAX_HISTORIES.answers);
+  readonly #answers = new Choice<StepAnswer>(nameInStep, MAX_HISTORIES.answers);
+  readonly #cancellations = new Choice<StepAnswer>(nameInStep, MAX_HISTORIES.answers);
   /** A client that waits for a step before it cancels never meets that step. */
   readonly #metByCancel = new Set<string>();
+  readonly #requests = new Choice<StepRequest>(nameInStep, MAX_HISTORIES.requests);
+  readonly #sends = new Choice<Send & { key: string }>(nameOfSend, MAX_HISTORIES.sends);
+  readonly #tried = { requests: new Set<string>(), sends: new Set<string>() };
   #runs = 0;
 
-  constructor(runner: Runner, triesAnswers: boolean) {
+  constructor(runner: Runner, isFull: boolean) {
     this.#runner = runner;
-    this.#triesAnswers = triesAnswers;
+    this.#isFull = isFull;
   }
 
   /** Returns the first run that fails. */
   async search(seeds: number, progress: Progress): Promise<Outcome | undefined> {
+    const trials: Trial[] = [];
+    let otherRuns = seeds;
     for (let seed = 1; seed <= Math.min(seeds, MAX_SEEDS); seed++) {
       const calm = await this.#run(seed);
       if (calm.failure !== undefined) return calm;
+      otherRuns += 1;
       for (const point of this.#pointsOf(calm)) {
         progress.line(`${this.#runs} runs, ${this.#writes.tried.size} crash points, seed ${seed}`);
-        const outcome = await this.#run(seed, point);
-        if (outcome.failure !== undefined) return outcome;
-        if (outcome.point === undefined) return { ...outcome, failure: { error: notReached(point) } };
+        const failed = await this.#try(seed, point);
+        if (failed !== undefined) return failed;
+        otherRuns += 1;
       }
+      if (this.#isFull) trials.push(...this.#trialsOf(calm));
+    }
+    const chosen = byPriority(trials).slice(0, Math.max(MIN_TRIALS, Math.floor(otherRuns * TRIALS_SHARE)));
+    this.untried = trials.length - chosen.length;
+    for (const [at, { seed, name, point }] of chosen.entries()) {
+      progress.line(`${at} of ${chosen.length} runs for requests and sends`);
+      this.#tried['send' in point ? 'sends' : 'requests'].add(name);
+      const failed = await this.#try(seed, point);
+      if (failed !== undefined) return failed;
     }
     return undefined;
+  }
+
+  /** Returns the run if it fails. */
+  async #try(seed: number, point: Plan['point']): Promise<Outcome | undefined> {
+    const outcome = await this.#run(seed, point);
+    if (outcome.failure !== undefined) return outcome;
+    return outcome.point === undefined ? { ...outcome, failure: { error: notReached(point!) } } : undefined;
+  }
+
+  *#trialsOf({ plan: { seed }, seen: { requests, sends } }: Outcome): Generator<Trial> {
+    for (const at of this.#requests.among(requests))
+      for (const point of requests[at]!.points) {
+        const suffix = point.fault === 'exhaustedRequest' ? ', in each attempt' : '';
+        yield { seed, name: `${nameInStep(requests[at]!)}${suffix}`, point };
+      }
+    // All sends share one history, because their order across keys is what a delay changes.
+    for (const send of this.#sends.among(sends.map((one) => ({ ...one, key: '' }))))
+      yield { seed, name: nameOfSend(sends[send]!), point: { fault: 'lateSend', send } };
   }
 
   *#pointsOf({ seen: { writes, answers }, hasDeploy }: Outcome): Generator<Plan['point']> {
     for (const write of this.#writes.among(writes))
       for (const fault of hasDeploy ? POINT_FAULTS : POINT_FAULTS.slice(0, 2)) yield { fault, write };
-    if (!this.#triesAnswers) return;
+    if (!this.#isFull) return;
     for (const answer of this.#answers.among(answers))
       for (const fault of ['lostAnswer', 'lateAnswer'] as const) yield { fault, answer };
     for (const answer of this.#cancellations.among(answers, isCancelledSoon))
@@ -142,9 +215,9 @@ export class CrashPoints {
       plan: point ? { link: {}, steps: [], point } : NO_FAULTS,
     });
     if (point === undefined || 'write' in point) this.#runs += 1;
-    else if (point.waitsMs !== undefined) {
+    else if ('answer' in point && point.waitsMs !== undefined) {
       const held = outcome.seen.answers[point.answer];
-      if ((held?.cancelledAfterMs ?? Infinity) < point.waitsMs) this.#metByCancel.add(nameOfAnswer(held!));
+      if ((held?.cancelledAfterMs ?? Infinity) < point.waitsMs) this.#metByCancel.add(nameInStep(held!));
     }
     for (const step of outcome.seen.steps) this.#steps.add(step);
     const when = point ? `first when ${outcome.point}` : 'without any fault';
@@ -164,17 +237,24 @@ export class CrashPoints {
       crashPoints: [...this.#writes.tried.keys()],
       answers: [...this.#answers.tried.keys()],
       cancellations: [...this.#metByCancel],
+      requests: [...this.#tried.requests],
+      sends: [...this.#tried.sends],
       failedRuns: Array.from(this.#failedRuns, ([run, when]) => `${run} (${when})`),
     };
     // A test may compare the whole result with the fields that 0.1.0 has.
     for (const name of ['answers', 'cancellations', 'failedRuns'] as const)
       Object.defineProperty(explored, name, { enumerable: explored[name].length > 0 });
+    // Or with those that 0.2.0 has.
+    for (const name of ['requests', 'sends']) Object.defineProperty(explored, name, { enumerable: false });
     return explored;
   }
 }
 
-const notReached = (point: Plan['point']): string =>
-  `this seed had ${'write' in point! ? 'a write' : 'an answer'} in one run and not in the next, so something is not simulated or stays from run to run`;
+function notReached(point: NonNullable<Plan['point']>): string {
+  const names = { write: 'a write', answer: 'an answer', request: 'a request', send: 'a send' };
+  const [, what] = Object.entries(names).find(([field]) => field in point)!;
+  return `this seed had ${what} in one run and not in the next, so something is not simulated or stays from run to run`;
+}
 
 const list = (title: string, all: readonly string[]): string[] => [
   `  ${title}: ${all.length}`,
@@ -186,8 +266,8 @@ const listIfAny = (title: string, all: readonly string[]): string[] =>
   all.length > 0 ? list(title, all) : [];
 
 /** Returns undefined if there is nothing to say. */
-export function describeExplored({ explored, errors }: CrashPoints): string | undefined {
-  const { runs, steps, crashPoints, answers, cancellations, failedRuns } = explored;
+export function describeExplored({ explored, errors, untried }: CrashPoints): string | undefined {
+  const { runs, steps, crashPoints, answers, cancellations, requests, sends, failedRuns } = explored;
   const failed = [
     ...listIfAny('runs of tasks that ended as failed', failedRuns),
     ...listIfAny('errors and warnings that nodes have logged', errors.lines),
@@ -199,6 +279,11 @@ export function describeExplored({ explored, errors }: CrashPoints): string | un
     ...list('crash points', crashPoints),
     ...listIfAny('answers that further runs have lost and delayed', answers),
     ...listIfAny('answers that waited for a cancellation', cancellations),
+    ...listIfAny('requests that failed before their effect', requests),
+    ...listIfAny('sends that arrived late', sends),
+    ...(untried > 0
+      ? [`  faults of requests and sends that were not tried: ${untried}. Raise seeds to try more`]
+      : []),
     ...failed,
   ].join('\n');
 }

@@ -24,8 +24,8 @@ export class ExploreError extends Error {
   readonly timeline: string;
   /**
    * The crash point of the run, if it had one:
-   * `a@a.sim crashes before the write of order/1 (charge ended, webhook began)`. Or the fault of an answer:
-   * `the answer of charge() to the step charge of order/1 is lost`.
+   * `a@a.sim crashes before the write of order/1 (charge ended, webhook began)`. Or the fault of a request,
+   * a send or an answer: `the answer of charge() to the step charge of order/1 is lost`.
    */
   readonly crashPoint: string | undefined;
 
@@ -126,10 +126,10 @@ export class Explainer {
     // The last simulation may have been a smaller plan that passed.
     showIfItFails(replay);
     const isRandom = plan.point?.fault === 'randomFaults';
-    const isOfAnswer = point !== undefined && 'answer' in plan.point!;
+    const isOfMessage = point !== undefined && !('write' in plan.point!);
     return new ExploreError(messageOfFailure(failure!), plan, replay, timeline, failure!.error, {
       crashPoint: isRandom ? undefined : point,
-      faults: isRandom ? describeFaults(plan, point) : isOfAnswer ? `the fault: ${point}` : undefined,
+      faults: isRandom ? describeFaults(plan, point) : isOfMessage ? `the fault: ${point}` : undefined,
       reached: this.#reached(),
       excerpt,
     });

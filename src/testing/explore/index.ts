@@ -3,8 +3,9 @@
  *
  * Each run has another seed, from which its faults follow (`random-faults.ts`). `run.ts` does one run,
  * `processes.ts` shares the runs between the cores, and `runner.ts` limits the memory. Random faults seldom
- * hit the moment of a write, so `crash-points.ts` tries each write (`watch.ts`), and each answer that a step
- * gets (`answers.ts`). The first run that fails ends the search, and `failure.ts` explains it.
+ * hit the moment of a write, so `crash-points.ts` tries each write (`watch.ts`), each request of a step
+ * (`requests.ts`), its answer (`answers.ts`), and each send of an outbox (`sends.ts`).
+ * The first run that fails ends the search, and `failure.ts` explains it.
  */
 import {
   checkBoolean,
@@ -48,14 +49,14 @@ export interface ExploreOptions {
    */
   readonly withinMs?: number;
   /**
-   * Whether a node crashes before and after each write of an entity with `state`, and each answer to a step
-   * is lost and late, each time in a run of its own. @default true for entities, for programs that run a
-   * task, and with `deploy`
+   * Whether a node crashes before and after each write of an entity with `state`, each request of a step
+   * fails, each answer is lost and late, and each send of an outbox is late, each time in a run of its own.
+   * @default true for entities, for programs that run a task, and with `deploy`
    */
   readonly crashPoints?: boolean;
   /**
-   * `basic` tries less: no answer is lost or late, random faults are short and begin with the client, and the
-   * default storage is `memory()`. @default 'full'
+   * `basic` tries less: requests, answers and sends get no faults of their own, random faults are short and
+   * begin with the client, and the default storage is `memory()`. @default 'full'
    */
   readonly search?: 'full' | 'basic';
   /** Whether a stuck task counts as ended. Otherwise it fails the run. @default false */
@@ -98,6 +99,9 @@ const ALONE_MS = 3_000;
  * and starts again. With `deploy`, the next release also replaces the nodes after each write. Then each
  * answer that a step gets from `remote()`, an entity or a socket is lost, and late: by 30 s, plus the step's
  * timeout and backoff. If the client cancels the task within five minutes, the answer also waits for that.
+ * Then each request of a step fails before its effect: once, and with `onExhausted: 'throw'` also until the
+ * step has no retries left. Each send of an outbox arrives 30 s late.
+ *
  * Runs with random faults follow, most of which begin at a write. It ends with the first run that fails: a
  * task is stuck, the client or the check throws an error, or a seed gives two different runs.
  *
@@ -127,7 +131,7 @@ const ALONE_MS = 3_000;
  * );
  * ```
  *
- * Only answers come late, never requests, and at most 5 minutes late while the client waits. Random faults
+ * A step's request never comes late, and its answer at most 5 minutes while the client waits. Random faults
  * also begin behind long sleeps, and include partitions, pauses and outages of the database of up to 30
  * seconds. A deploy is tried both node by node and on all nodes at once.
  *

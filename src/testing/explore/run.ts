@@ -15,7 +15,10 @@ import { toText } from '../../term/print.ts';
 import { describeStep, failIfFalse, ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import { type AnswerPoint, Answers, type StepAnswer } from './answers.ts';
+import type { RequestPoint } from './failed-request.ts';
 import { errorsIn } from './logged-errors.ts';
+import { Requests, type StepRequest } from './requests.ts';
+import { type Send, type SendPoint, Sends } from './sends.ts';
 import { describePoint, type Point, Watch, type Write } from './watch.ts';
 import { CLIENT, type World } from './worlds.ts';
 
@@ -45,7 +48,7 @@ export interface Script {
 }
 
 export interface Plan extends FaultPlan {
-  readonly point?: Point | AnswerPoint | undefined;
+  readonly point?: Point | AnswerPoint | RequestPoint | SendPoint | undefined;
 }
 
 export interface Outcome {
@@ -61,6 +64,9 @@ export interface Outcome {
   readonly seen: {
     readonly writes: readonly Write[];
     readonly answers: readonly StepAnswer[];
+    /** Empty in a run with faults. */
+    readonly requests: readonly StepRequest[];
+    readonly sends: readonly Send[];
     readonly steps: readonly string[];
     readonly failedRuns: readonly string[];
     readonly errors: readonly string[];
@@ -113,7 +119,9 @@ class Run {
   readonly #cluster: SimCluster;
   readonly #watch: Watch;
   readonly #answers: Answers;
-  /** The point of the plan, unless it is at an answer. */
+  readonly #requests: Requests;
+  readonly #sends: Sends;
+  /** The point of the plan, if it is at a write. */
   readonly #atWrite: Point | undefined;
   /** For the report. */
   readonly #faults: { readonly atMs: number; readonly text: string }[] = [];
@@ -139,12 +147,14 @@ class Run {
     });
     this.#cluster = cluster;
     const { point } = plan;
-    const atAnswer = point && 'answer' in point ? point : undefined;
+    const tell = (text: string): void => this.#tell('fault', text);
     this.#atWrite = point && 'write' in point ? point : undefined;
-    this.#answers = new Answers(atAnswer, cluster.clock, (text) => this.#tell('fault', text));
+    this.#answers = new Answers(point && 'answer' in point ? point : undefined, cluster.clock, tell);
+    this.#requests = new Requests(point && 'request' in point ? point : undefined, cluster.clock, tell);
+    this.#sends = new Sends(point && 'send' in point ? point : undefined, cluster.clock, tell);
     this.#watch = new Watch(
       this.#atWrite,
-      this.#answers,
+      { answers: this.#answers, requests: this.#requests, sends: this.#sends },
       cluster.clock,
       script.allowStuck ? undefined : this.#fail,
     );
@@ -155,7 +165,7 @@ class Run {
 
   /** Only the first error counts. If a program has ended, that is why the rest has failed. */
   readonly #fail = (error: unknown, hint?: string): void => {
-    this.#failure ??= { error, hint };
+    this.#failure ??= { error, hint: hint ?? this.#requests.failed?.hint };
   };
 
   #tell(event: 'fault' | 'crash_point', text: string): void {
@@ -164,20 +174,22 @@ class Run {
   }
 
   get #isDisturbed(): boolean {
-    return this.#phase === 'disturbing' || this.#answers.isHolding;
+    return this.#phase === 'disturbing' || this.#answers.isHolding || this.#sends.isHolding;
   }
 
   async outcome(): Promise<Outcome> {
     const cluster = this.#cluster;
     await this.#play().catch(this.#fail);
-    const failure = this.#failure;
+    const failure = this.#requests.failed?.excusesFailure ? undefined : this.#failure;
     if (failure !== undefined)
       cluster.timeline.record('network', 'failed', messageOf(failure.error).split('\n')[0]);
     const timeline = cluster.timeline.toString();
     const hasFaults = this.#plan.point !== undefined || this.#plan.steps.length > 0;
     const errors = errorsIn(cluster.timeline.events, hasFaults);
     const { writes, steps, failedRuns, hasTasks, reached } = this.#watch;
-    const point = reached ? describePoint(this.#atWrite!.fault, reached) : this.#answers.reached;
+    const point = reached
+      ? describePoint(this.#atWrite!.fault, reached)
+      : (this.#answers.reached ?? this.#requests.failed?.description ?? this.#sends.reached);
     const excerpt = failure && (hasTasks || point) ? excerptOf(cluster.timeline.events) : undefined;
     if (this.#script.report !== undefined)
       writeReport(
@@ -198,6 +210,8 @@ class Run {
       seen: {
         writes,
         answers: this.#answers.all,
+        requests: hasFaults ? [] : this.#requests.list(),
+        sends: this.#sends.all,
         steps: [...steps],
         failedRuns: [...failedRuns],
         errors,
@@ -224,7 +238,13 @@ class Run {
     await this.#wait(withinMs, () => client !== undefined);
     const isSettled = (): boolean => watch.isSettled && !this.#isDisturbed;
     const untilMs = cluster.nowMs + withinMs;
-    const recoveredMs = (): number => Math.max(this.#faultsEndedMs, this.#answers.endedMs) + recoverMs;
+    const recoveredMs = (): number =>
+      Math.max(
+        this.#faultsEndedMs,
+        this.#answers.endedMs,
+        this.#sends.endedMs,
+        this.#requests.failed?.endedMs ?? -Infinity,
+      ) + recoverMs;
     // While the cluster recovers, a message or an alarm may start another task, or lead to the point.
     do {
       await this.#wait(untilMs - cluster.nowMs, isSettled);

@@ -4,12 +4,15 @@ import {
   type AskingStep,
   describeTaskEvent,
   type EntityWatcher,
+  type OutboxSend,
   type TaskEvent,
   type WritePoint,
 } from '../../simulation/story.ts';
 import type { VirtualClock } from '../../simulation/virtual-clock.ts';
 import { cut } from '../../term/print.ts';
 import type { Answers } from './answers.ts';
+import type { Requests } from './requests.ts';
+import type { Sends } from './sends.ts';
 
 /**
  * What can happen at a write:
@@ -58,6 +61,8 @@ export class Watch implements EntityWatcher {
   readonly outdated = new Set<string>();
   readonly #point: Point | undefined;
   readonly #answers: Answers;
+  readonly #requests: Requests;
+  readonly #sends: Sends;
   readonly #clock: VirtualClock;
   readonly #stuck: ((error: Error) => void) | undefined;
   /** By key, as the following maps. */
@@ -68,12 +73,14 @@ export class Watch implements EntityWatcher {
   /** @param stuck - hears of each stuck task. Undefined if the test allows them */
   constructor(
     point: Point | undefined,
-    answers: Answers,
+    { answers, requests, sends }: { answers: Answers; requests: Requests; sends: Sends },
     clock: VirtualClock,
     stuck: ((error: Error) => void) | undefined,
   ) {
     this.#point = point;
     this.#answers = answers;
+    this.#requests = requests;
+    this.#sends = sends;
     this.#clock = clock;
     this.#stuck = stuck;
   }
@@ -81,6 +88,7 @@ export class Watch implements EntityWatcher {
   task(event: TaskEvent, member: string): void {
     const { key, task, type, step, error = '' } = event;
     this.hasTasks = true;
+    this.#requests.task(event);
     if (type === 'cancelled') this.#answers.cancelled(event);
     if (type === 'attempt' || type === 'cancelled') return;
     if (type === 'failed') {
@@ -94,7 +102,26 @@ export class Watch implements EntityWatcher {
   }
 
   takes(step: AskingStep, answer: Answer, member: string): boolean {
-    return this.members.includes(member) && this.#answers.takes(step, answer);
+    if (!this.members.includes(member)) return false;
+    this.#requests.answered(step, answer.service);
+    return this.#answers.takes(step, answer);
+  }
+
+  attempt(
+    step: AskingStep,
+    to: string | undefined,
+    run: () => Promise<unknown>,
+    member: string,
+  ): Promise<unknown> {
+    return this.members.includes(member) ? this.#requests.attempt(step, to, run) : run();
+  }
+
+  fails(step: AskingStep, service: string): boolean {
+    return this.#requests.fails(step, service);
+  }
+
+  delays(send: OutboxSend, member: string): Promise<void> | undefined {
+    return this.members.includes(member) ? this.#sends.delays(send) : undefined;
   }
 
   crashesAt({ key, side, tasks }: WritePoint, member: string): boolean {
