@@ -1,6 +1,7 @@
 /** With `copies()`, a removal reaches every old copy of its key. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { copies, entity } from '../../src/index.ts';
+import { inspectionOf } from '../../src/storage/abilities.ts';
 import type { Copy } from '../../src/storage/copies/copy.ts';
 import { holderOf } from '../../src/storage/copies/keeper.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -56,6 +57,26 @@ describe('removed keys', () => {
     await all('remove', true);
     expect(await listed()).toEqual([]);
   });
+});
+
+it('a removed key leaves the memory when its receipts have expired, without another call', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const storage = copies(2);
+  const Cart = entity('cart', { state: {}, storage, idempotencyTtl: 120_000 }, (self) => ({
+    remove: () => self.remove(),
+  }));
+  for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
+  await cluster.advance(3_000);
+  const keys = ['ada', 'ben', 'cy', 'dan'];
+  const reader = inspectionOf(storage)!.reader();
+  const stored = () => cluster.run(Promise.all(keys.map((key) => reader.read(`cart/${key}`))));
+  for (const key of keys)
+    await cluster.run(cluster.node(A).client(Cart(key), { idempotencyKey: 'once' }).remove());
+  cluster.crash(A);
+  await cluster.advance(60_000);
+  expect(await stored()).not.toContain(undefined);
+  await cluster.advance(180_000);
+  expect(await stored()).toEqual(keys.map(() => undefined));
 });
 
 describe('a keeper', () => {

@@ -228,7 +228,7 @@ const METHODS = {
   ),
 };
 
-/** The request `copies` contains one of these requests, for `src/storage/copies/keeper.ts`. */
+/** The request `copies` contains one of these requests, for `src/storage/copies/protocol.ts`. */
 const COPIES: Readonly<Record<string, Method>> = {
   open: method([string, opening], fields({ opening, copies: listOf(copy) })),
   put: method([string, copy], stored),

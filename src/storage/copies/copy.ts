@@ -94,3 +94,7 @@ export function unionOf(copies: readonly Copy[]): Record<string, number> {
 export function olderThan(copy: Copy): Copy['includes'] {
   return { ...copy.includes, [makerOf(copy)]: copy.count - 1 };
 }
+
+/** Whether the copy is the result of the save with this opening and count. */
+export const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
+  copy.count === count && compareOpenings(copy.opening, opening) === 0;

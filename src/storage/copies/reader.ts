@@ -1,6 +1,6 @@
 /**
  * Lets tools read the states of `copies()` without disturbing the processes of their keys. The states are in
- * the memory of the *hosts* (the nodes that run entities), so each read asks all hosts. `keeper.ts` answers.
+ * the memory of the *hosts* (the nodes that run entities), so each read asks all hosts. `store.ts` answers.
  *
  * The bytes of a state are either one encoded value or a *journal*: a log that also has the key's events and
  * receipts (the records of calls with an idempotency key).
