@@ -24,6 +24,22 @@ it('a limiter serves its waiters after a clock that was ahead has been corrected
   expect(job.done).toEqual(['a', 'b', 'c']);
 });
 
+it('a start from a clock that was ahead counts only once, although the limiter restarts', async () => {
+  const Hourly = limiter('hourly', { rate: { count: 1, per: 60 * MINUTE } });
+  using job = await world(({ step, effect }) => step('a', effect('a'), { limiter: Hourly('k') }), {
+    more: [Hourly],
+  });
+  job.cluster.clockSkew('a@a.sim', DAY);
+  await job.advance(2 * SECOND);
+  await job.call('start');
+  await job.advance(2 * SECOND);
+  job.cluster.clockSkew('a@a.sim', 0);
+  await job.advance(90 * MINUTE);
+  await job.call('start');
+  await job.advance(5 * SECOND);
+  expect(job.done).toEqual(['a', 'a']);
+});
+
 it('the key of a limiter is removed when it has nothing to remember, and not before', async () => {
   using job = await world(
     async ({ step, effect }) => {

@@ -293,6 +293,7 @@ class Limiter {
       if (sinceMs > nowMs) {
         // A clock that was ahead has been corrected. The start was no later than now.
         this.#counting.set(permitId, nowMs);
+        if (!this.#held.has(permitId)) this.#permits.set(permitId, nowMs);
         continue;
       }
       if (sinceMs + this.#countsForMs > nowMs) break;
