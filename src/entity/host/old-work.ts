@@ -7,6 +7,7 @@
  *   that has dropped or renamed the entity. The search for alarms meets such keys anyway. Only then does a
  *   check read them, because the storage also calls stuck tasks and expired receipts overdue.
  */
+import { atMost } from '../../platform/wait.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import { dueMsOf, type Envelope, open } from '../../storage/envelope.ts';
 import { livingHosts } from '../../storage/hosts/index.ts';
@@ -21,6 +22,8 @@ const OVERDUE_MS = 600_000;
 const CHECK_MS = 600_000;
 /** If a check must read many keys, it pauses for this many times as long as it has taken. */
 const REST_FACTOR = 20;
+/** How long a node that stops waits for a check, whose reads have no time limit. */
+const PATIENCE_MS = 5_000;
 
 export interface OldWorkCount {
   readonly entity: string;
@@ -83,9 +86,9 @@ export class OldWork {
     return firstMs - this.#core.system.clock.nowMs();
   }
 
-  /** Resolves when no check uses a storage any more. Call this when the node is stopping. */
+  /** Waits for a check that still uses a storage. Call this when the node is stopping. */
   async close(): Promise<void> {
-    await this.#checking;
+    if (this.#checking) await atMost(this.#core.system.clock, PATIENCE_MS, this.#checking);
   }
 
   // ---- Hung attempts ----
