@@ -1,6 +1,9 @@
 /**
  * Stops the processes of one entity that have had no message for its `idleTimeout`, or that the budget of the
  * OS process evicts before that (`key-budget.ts`).
+ *
+ * A *walk* looks at all processes. Up to 1,000 keys, one begins each second. With more keys, walks are rarer,
+ * so a key stops up to 10 s late, and at most a tenth of its `idleTimeout`.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { isBusy, type ProcessSystem } from '../../process/index.ts';
@@ -10,6 +13,9 @@ import type { KeyHost, KeyProcess } from './key-process.ts';
 
 /** While stops wait in the pacer, each start makes this many of them, so they keep up on a busy storage. */
 const STOPS_PER_START = 2;
+
+/** The time between the starts of two walks: for each key, at most, and at most of the `idleTimeout`. */
+const PERIOD = { msPerKey: 1, longestMs: 10_000, longestShare: 0.1 } as const;
 
 const MORE_HEAP = 'Give the OS process more heap (node --max-old-space-size), or add nodes';
 
@@ -25,8 +31,9 @@ export class IdleStops {
   readonly #entity: Entity;
   readonly #system: ProcessSystem;
   readonly #clock: Clock;
-  /** The stops of the last tick that are still to make. */
+  /** The stops of the last walk that are still to make. */
   #walk: Generator<void, void, boolean | undefined> | undefined;
+  #nextWalkMs = Number.NEGATIVE_INFINITY;
 
   constructor(entity: Entity, system: ProcessSystem, budget: KeyBudget) {
     this.budget = budget;
@@ -39,7 +46,9 @@ export class IdleStops {
   tick(nowMs: number): void {
     const { idleTimeout = Number.POSITIVE_INFINITY } = this.#entity.definition.options;
     if (idleTimeout === Number.POSITIVE_INFINITY || this.#walk !== undefined) return;
-    this.#walk = this.#stop(nowMs - idleTimeout);
+    // Only a walk gives the budget back the keys that it has passed over.
+    if (nowMs < this.#nextWalkMs && !this.budget.isExceeded) return;
+    this.#walk = this.#stop(nowMs, idleTimeout);
     this.#entity.pacer.walk('stops', 'message', this.#walk);
   }
 
@@ -50,20 +59,24 @@ export class IdleStops {
   }
 
   /** Yields before each stop, so that the pacer can spread them. It gets true if a start makes the stop. */
-  *#stop(usedUntilMs: number): Generator<void, void, boolean | undefined> {
+  *#stop(startMs: number, idleTimeout: number): Generator<void, void, boolean | undefined> {
     const entity = this.#entity;
     const isIdle = (one: KeyProcess): boolean => {
       if (one.process.extras?.streams?.size) one.usedMs = this.#clock.nowMs();
-      else if (one.usedMs <= usedUntilMs) return this.#mayStop(one);
+      else if (one.usedMs <= startMs - idleTimeout) return this.#mayStop(one);
       return false;
     };
+    let keys = 0;
     for (const one of entity.keyProcesses()) {
+      keys += 1;
       // The budget has passed it over, and the reason has ended without a message.
       if (one.isEvictable && one.older === undefined && this.#mayEvict(one)) this.budget.used(one);
       if (!isIdle(one)) continue;
       const isUrgent = yield;
       if (entity.keyProcessOf(one.key) === one && isIdle(one)) one.stopIdle(isUrgent ? 'urgent' : 'paced');
     }
+    const { msPerKey, longestMs, longestShare } = PERIOD;
+    this.#nextWalkMs = startMs + Math.min(keys * msPerKey, longestMs, idleTimeout * longestShare);
     this.#walk = undefined;
   }
 
@@ -105,9 +118,10 @@ export class IdleStops {
     return untilMs;
   }
 
-  #mayStop({ process, state: { isWorking, hasAlarms, nextAlarmMs } }: KeyProcess): boolean {
-    if (isBusy(process) || isWorking) return false;
-    if (this.#entity.storage === undefined) return !hasAlarms;
+  #mayStop({ process, state }: KeyProcess): boolean {
+    if (isBusy(process) || state.isWorking) return false;
+    if (this.#entity.storage === undefined) return !state.hasAlarms;
+    const { nextAlarmMs } = state;
     // The next tick would start it too late for such an alarm.
     return nextAlarmMs === undefined || nextAlarmMs > this.#clock.wallMs() + BEAT_MS;
   }

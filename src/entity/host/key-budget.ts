@@ -99,6 +99,11 @@ export class KeyBudget {
     return this.#full !== undefined;
   }
 
+  /** Whether evictions have not freed enough memory. */
+  get isExceeded(): boolean {
+    return this.bytes > this.limitBytes || this.isHeapFull;
+  }
+
   /** Whether a call may start a key. */
   admits(nowMs: number): boolean {
     if (nowMs - this.#readMs >= READING_MS) this.tick(nowMs);
