@@ -43,6 +43,55 @@ it.each<[string, (self: Self) => unknown, string[]]>([
   expect(lab.log).toEqual(lines.map((line) => expect.stringContaining(line)));
 });
 
+it.each<[string, (self: Self) => unknown, string?]>([
+  ['a new value is logged', (self) => self.state.list.push(1), 'self.state.list'],
+  ['a new state is logged', (self) => (self.state = { balance: 7 }), 'self.state.balance'],
+  ['a row is logged', (self) => ['a', 'b'].map((key) => self.table('t').set(key, 2)), 'the table "t"'],
+  ['an event is logged', (self) => self.feed('f').push(2), 'the feed "f"'],
+  ['a read is not logged', (self) => self.state.balance],
+  ['the default state is not logged', (self) => (self.state = { balance: 100, list: [] })],
+  ['a deletion is not logged', (self) => [self.table('t').delete('a'), self.table('t').clear()]],
+  ['a change before a second removal is not logged', (self) => [self.state.balance++, self.remove()]],
+])('after self.remove(), %s, and the key is gone', async (_, use, lost) => {
+  using lab = await start(undefined, { state: { list: [] } });
+  const change = (self: Self) => [self.state.balance++, self.table('t').set('a', 1), self.feed('f').push(1)];
+  await lab.run(change);
+  await lab.run(async (self) => void [change(self), await self.remove(), use(self)]);
+  expect(lab.log).toEqual(lost ? [expect.stringContaining(`has changed ${lost} after self.remove()`)] : []);
+  expect(await lab.keys()).toEqual([]);
+});
+
+it("a task's update after its removal of the key is logged, unless the update is undone", async () => {
+  let task: Any;
+  using lab = await start((self) => {
+    task = self.task('job', async ({ update }) => {
+      update('forget', () => void self.remove());
+      update('late', (state) => state.balance++);
+      update('undone', () => [self.table('t').set('a', 1), refuse()]);
+    });
+  });
+  await lab.run(() => task.run());
+  expect(lab.log).toContainEqual(expect.stringContaining('has changed self.state.balance after'));
+});
+
+it.each<[Any[], object, boolean]>([
+  [[null, 5], { to: 10 }, true],
+  [[null, 5], { to: 10, reverse: true }, true],
+  [[[null, 'a']], { to: [10] }, true],
+  [[['open', null]], { prefix: ['open'], to: ['open', 10] }, true],
+  [[['open', null]], { from: ['open'], to: ['open', 10] }, true],
+  [[['open', null]], { from: ['open', null], to: ['open', 10] }, false],
+  [[[null, 'a']], { prefix: [null], to: [10] }, false],
+  [[[5, null]], { to: [10, 'a'] }, false],
+  [[null, 5], { from: null, to: 10 }, false],
+  [[null, 5], {}, false],
+])('a list of the keys %j with %j warns of null: %s', async (keys, options, warns) => {
+  using lab = await start();
+  await lab.run((self) => keys.map((key) => self.table('t').set(key, 1)));
+  expect(await lab.run((self) => self.table('t').list(options))).toHaveLength(keys.length);
+  expect(lab.log).toEqual(warns ? [expect.stringMatching(/table "t".*null sorts below/)] : []);
+});
+
 it("a step's feed.state() lacks the events of a running handler", async () => {
   const seen: unknown[] = [];
   const look = (self: Self) => sleep(200).then(() => seen.push(...self.feed('f').state().events));

@@ -37,7 +37,6 @@ import type { Feed, FeedOptions } from '../key/feed-interface.ts';
 import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
 import type { Life, StateOwner } from '../key/life.ts';
 import { WAKE } from '../key/own-messages.ts';
-import { type Site, warn } from '../key/warnings.ts';
 import { Outbox } from '../outbox/index.ts';
 import { Access } from '../state/access/index.ts';
 import { AlarmChanges } from '../state/alarm-changes.ts';
@@ -56,11 +55,9 @@ import { Transaction, type TransactionOwner } from '../state/transaction.ts';
 import { Callers } from '../tasks/callers.ts';
 import { Tasks } from '../tasks/index.ts';
 import { KeyStore } from './key-store.ts';
+import { LostUpdates } from './lost-updates.ts';
 import { SYSTEM_MESSAGES } from './own-methods.ts';
 import type { ActorParts } from './state-actor.ts';
-
-/** A key can have 1,000 tables, but a log line names only this many. */
-const MAX_NAMED = 5;
 
 const NO_PARTS: readonly never[] = [];
 
@@ -95,6 +92,7 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   working: readonly WorkingPart[] = NO_PARTS;
   /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
   hasSetup = true;
+  #lostUpdates: LostUpdates | undefined;
 
   constructor(life: Life, owner: StateOwner) {
     this.life = life;
@@ -262,7 +260,13 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   }
 
   table(name: string): unknown {
-    return tableIn(this.rowsFor('tables'), this.access, name);
+    return tableIn(this.rowsFor('tables'), this, name);
+  }
+
+  /** Only a task can overwrite a row with what it has read earlier, so other keys have no watcher. */
+  get tableWatcher(): LostUpdates | undefined {
+    this.#lostUpdates ??= this.tasks && this.transaction.add(new LostUpdates(this, this.tasks));
+    return this.#lostUpdates;
   }
 
   task(...definition: Parameters<Tasks['define']>): ReturnType<Tasks['define']> {
@@ -298,15 +302,6 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   removed(): void {
     this.usedRows?.removed();
     this.life.process.post(WAKE);
-  }
-
-  /** Warns that a handler has taken back its own `self.remove()`. @param kept - names what stays */
-  keptAnyway(site: Site, kept: readonly string[]): void {
-    const some = kept.slice(0, MAX_NAMED).join(', ') + (kept.length > MAX_NAMED ? ' and more' : '');
-    const what = `is not removed and keeps ${some}, because after self.remove() its handler has saved, set an alarm or started a task`;
-    const cure =
-      'Let self.remove() be the last of these: the end of the handler stores it. To begin anew, use the next call';
-    warn(this.life, { code: 'REMOVAL_TAKEN_BACK', what, site, cure });
   }
 
   /** Stores a receipt alone. A removed key gets one only while other receipts keep it in the storage. */

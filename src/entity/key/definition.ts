@@ -272,7 +272,7 @@ export interface StateQuery<E extends AnyEntity = AnyEntity, Field extends Order
   readonly orderBy?: Field | undefined;
   /** The lowest value of the field of `orderBy`. It is included, also with `reverse`. */
   readonly from?: BoundOf<E, NoInfer<Field>> | undefined;
-  /** The values of the field of `orderBy` are below this one, also with `reverse`. */
+  /** The values of the field of `orderBy` are below this one, also with `reverse`. That includes `null`. */
   readonly to?: BoundOf<E, NoInfer<Field>> | undefined;
   /** Whether the highest row comes first. @default false */
   readonly reverse?: boolean | undefined;

@@ -161,7 +161,8 @@ export class EntitySelf<State = unknown> extends ActorSelf {
    * A read of a key without a state leaves the key's name in the backend until its process stops, or for a
    * day after a crash. `postgres()` keeps only a hash.
    *
-   * With `state`, it takes effect when the handler commits.
+   * With `state`, it takes effect when the handler commits. So it also deletes the handler's later changes,
+   * and the log names them.
    */
   remove(): Promise<void> {
     return this.#entity.remove();

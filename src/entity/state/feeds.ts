@@ -100,7 +100,10 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
 
   override push(event: T): void {
     const copy = storable(event, 'event');
-    this.#access.change(`has pushed to its feed "${this.name}"`, () => this.add(copy));
+    this.#access.change(`has pushed to its feed "${this.name}"`, () => {
+      this.add(copy);
+      this.#access.owner.transaction.addsTo('feed', this.name);
+    });
   }
 
   /** For a commit point. The event must never change. */

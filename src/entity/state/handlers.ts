@@ -33,6 +33,8 @@ export interface Handler {
   thrown(error: unknown): unknown;
   /** For a commit point in the middle of the handler. */
   readonly begun?: ReceiptMaker | undefined;
+  /** The step or the stream whose `self.commit()` this handler is. */
+  readonly step?: Origin | undefined;
 }
 
 /** Is told of each run, in this order. */

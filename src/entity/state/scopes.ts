@@ -9,6 +9,8 @@ export class StepScope extends Origin {
   givenUp: Error | undefined;
   /** Set if it has changed a copy of the state, which stores nothing. */
   lostChange: Error | undefined;
+  /** Set when the promise of its code has resolved. */
+  returned: 'nothing' | 'a value' | undefined;
   #open = 0;
   /** How often the code has asked for this copy. */
   #reads = 0;
@@ -25,13 +27,17 @@ export class StepScope extends Origin {
       this.#open -= 1;
       if (!this.lasts) this.#copy = undefined;
     };
+    const resolved = (value: unknown): void => {
+      this.returned = value === undefined ? 'nothing' : 'a value';
+      end();
+    };
     let result: T | undefined;
     this.#open += 1;
     try {
       result = this.run(code);
       return result;
     } finally {
-      if (isPromise(result)) result.then(end, end);
+      if (isPromise(result)) result.then(resolved, end);
       else end();
     }
   }

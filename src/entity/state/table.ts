@@ -21,6 +21,7 @@ import {
   withPrefix,
 } from '../../storage/key-order.ts';
 import { copyOf } from '../../term/copy.ts';
+import { isBelowByNull, NULL_CURE } from '../key/null-bounds.ts';
 import { here, warn } from '../key/warnings.ts';
 import type { Access } from './access/index.ts';
 import type { Listing, Row } from './row-pages.ts';
@@ -36,7 +37,7 @@ export interface ListOptions<Key extends TableKey = string> {
   readonly prefix?: (Key extends string ? string : Key extends KeyPart ? never : Bound<Key>) | undefined;
   /** The lowest key, which is included, also with `reverse`. */
   readonly from?: Bound<Key> | undefined;
-  /** The keys must be lower than this one, also with `reverse`. */
+  /** The keys must be lower than this one, also with `reverse`. `null` is lower than any other value. */
   readonly to?: Bound<Key> | undefined;
   /** The key of the last row of the previous page. It need not exist any more. `null` is a key too. */
   readonly after?: Key | undefined;
@@ -73,6 +74,22 @@ export interface Table<Value = unknown, Key extends TableKey = string> {
   list(options?: ListOptions<Key>): Promise<{ key: Key; value: Value }[]>;
 }
 
+export type RowChange =
+  | { readonly type: 'set' | 'delete'; readonly table: string; readonly key: Ordered }
+  | { readonly type: 'clear'; readonly table: string };
+
+/** Is told of the reads outside of handlers, and of all changes. A change may still be undone. */
+export interface TableWatcher {
+  reads(table: string, listing: Listing, result: Promise<Row[]>): void;
+  changes(change: RowChange): void;
+}
+
+interface TableOwner {
+  readonly access: Access;
+  /** Read this at each use, because a key may get its watcher after its tables. */
+  readonly tableWatcher: TableWatcher | undefined;
+}
+
 function listingOf(options: ListOptions<TableKey>): Listing {
   const known = ['prefix', 'from', 'to', 'after', 'reverse', 'limit'];
   // These three may be null, which is a key.
@@ -91,13 +108,18 @@ function listingOf(options: ListOptions<TableKey>): Listing {
   };
 }
 
-export function tableIn(rows: Rows, access: Access, name: string): Table<unknown, TableKey> {
+export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unknown, TableKey> {
+  const { access } = owner;
   storable(checkText('name', name, "the name of the table, as in self.table('scores')"), 'name');
   if (name.startsWith(RESERVED))
     throw wrongOption('name', `a name that does not begin with "${RESERVED}"`, show(name));
   const change = (apply: () => void): void => access.change(`has changed its table "${name}"`, apply);
   const read = <T>(listing: Listing, result: (found: Row[]) => T): Promise<T> =>
-    access.read(`the table "${name}"`, (isLive) => rows.read(name, listing, isLive).then(result));
+    access.read(`the table "${name}"`, (isLive) => {
+      const found = rows.read(name, listing, isLive);
+      if (!isLive) owner.tableWatcher?.reads(name, listing, found);
+      return found.then(result);
+    });
   const keyOf = (key: unknown): Ordered => encodeKey('key', key, name);
   return {
     get: (key) => {
@@ -106,13 +128,24 @@ export function tableIn(rows: Rows, access: Access, name: string): Table<unknown
     },
     set: (key, value) => {
       const [encoded, copy] = [keyOf(key), storable(value, 'value')];
-      change(() => rows.set(name, encoded, copy));
+      change(() => {
+        rows.set(name, encoded, copy);
+        access.owner.transaction.addsTo('table', name);
+        owner.tableWatcher?.changes({ type: 'set', table: name, key: encoded });
+      });
     },
     delete: (key) => {
       const encoded = keyOf(key);
-      change(() => rows.delete(name, encoded));
+      change(() => {
+        rows.delete(name, encoded);
+        owner.tableWatcher?.changes({ type: 'delete', table: name, key: encoded });
+      });
     },
-    clear: () => change(() => rows.clear(name)),
+    clear: () =>
+      change(() => {
+        rows.clear(name);
+        owner.tableWatcher?.changes({ type: 'clear', table: name });
+      }),
     list: (options = {}) => {
       const listing = listingOf(options);
       if (options.reverse && options.after === null) {
@@ -124,9 +157,17 @@ export function tableIn(rows: Rows, access: Access, name: string): Table<unknown
           cure: 'For the first page, write after: cursor ?? undefined',
         });
       }
-      return read(listing, (found) =>
-        found.map(({ key, value }) => ({ key: decodeKey(key), value: copyOf(value) })),
-      );
+      const { prefix, from = prefix, to } = options;
+      return read(listing, (found) => {
+        const page = found.map(({ key, value }) => ({ key: decodeKey(key), value: copyOf(value) }));
+        const lowest = page.at(listing.reverse ? -1 : 0);
+        if (lowest !== undefined && isBelowByNull(lowest.key, from, to)) {
+          const { life } = access.owner;
+          const what = `has listed its table "${name}" with the option to, and has got a key with null, because null sorts below all values`;
+          warn(life, { code: 'RANGE_INCLUDES_NULL', per: life.definition.name, what, cure: NULL_CURE });
+        }
+        return page;
+      });
     },
   };
 }

@@ -5,8 +5,10 @@
  */
 import { strict as assert } from 'node:assert';
 import type { Receipt } from '../../storage/appended.ts';
+import type { Life } from '../key/life.ts';
 import { here, type Site } from '../key/warnings.ts';
 import type { Gate } from './gate.ts';
+import { type SinceRemoval, warnOfDiscarded, warnOfKept } from './removal-warnings.ts';
 import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shadow.ts';
 
 /** What a key stores beside its state, such as its feeds, rows, alarms or tasks. */
@@ -33,12 +35,11 @@ export interface Part {
 }
 
 export interface TransactionOwner {
+  readonly life: Life;
   /** Asks for a write of the last commit point, and of this receipt. */
   write(receipt?: Receipt): void;
   stateCommitted(shadow: Shadow, before: Shadow): void;
   removed(): void;
-  /** A removal was taken back at this place. @param kept - what it was to delete, and what stays */
-  keptAnyway(site: Site, kept: readonly string[]): void;
 }
 
 /** Returns the receipt of the running call, if it needs one. It must add no change to the transaction. */
@@ -54,7 +55,7 @@ export interface Savepoint {
 type Removal =
   | { readonly phase: 'none' }
   /** The next commit point removes the key. */
-  | { readonly phase: 'wanted' }
+  | ({ readonly phase: 'wanted' } & SinceRemoval)
   /** Code at `site` has saved, set an alarm or started a task. The key stays, but its earlier work ends. */
   | { readonly phase: 'taken back'; readonly site: Site };
 
@@ -148,8 +149,22 @@ export class Transaction {
   }
 
   remove(): void {
-    this.#removal = { phase: 'wanted' };
+    let shadow: Shadow | undefined;
+    try {
+      shadow = this.isDirty() ? capture(this.value, this.#shadow, 'self.state') : this.#shadow;
+    } catch {
+      // The handler may still repair a state that cannot be stored. Otherwise its commit throws.
+    }
+    this.#removal = { phase: 'wanted', shadow, added: [] };
     for (const part of this.#parts) part.remove?.();
+  }
+
+  /** Called for each new row or event, so that a removal can name the later data that it deletes. */
+  addsTo(kind: 'table' | 'feed', name: string): void {
+    const removal = this.#removal;
+    if (removal.phase !== 'wanted') return;
+    const what = `the ${kind} "${name}"`;
+    if (!removal.added.includes(what)) this.#removal = { ...removal, added: [...removal.added, what] };
   }
 
   /** Takes back a `remove` since the last commit point. */
@@ -177,8 +192,8 @@ export class Transaction {
     if (this.#removal.phase === 'taken back') {
       const kept = this.#parts.flatMap((part) => part.unremoved?.() ?? []);
       if (this.existence === 'exists' && isEqual(shadow, before)) kept.unshift('its state');
-      if (kept.length > 0) this.#owner.keptAnyway(this.#removal.site, kept);
-    }
+      if (kept.length > 0) warnOfKept(this.#owner.life, this.#removal.site, kept);
+    } else if (this.#removal.phase === 'wanted') warnOfDiscarded(this.#owner.life, this.#removal, shadow);
     this.#shadow = shadow;
     this.#mustWrite = false;
     this.isCommitting = true;

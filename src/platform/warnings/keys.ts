@@ -159,8 +159,10 @@ export const KEY_WARNINGS = {
    */
   REMOVAL_TAKEN_BACK: ['warn', 'process', 'hour'],
   /**
-   * A handler has removed its key inside `self.commit()`, and has changed it afterwards. Those changes are
-   * not stored. Call `self.remove()` outside of `self.commit()`, or last.
+   * After `self.remove()`, and before the end of that handler, code has changed the state, set a row or
+   * pushed to a feed. Those changes are deleted with the key. To reset a key, assign `self.state` and
+   * `clear()` its tables instead of removing it. To delete a key, call `self.remove()` last, for example
+   * after the last event for the readers of a feed.
    */
   CHANGE_AFTER_REMOVAL: ['warn', 'process', 'hour'],
   /**
@@ -269,6 +271,24 @@ export const KEY_WARNINGS = {
    * list is empty. For the first page, write `after: cursor ?? undefined`.
    */
   TABLE_LIST_AFTER_NULL: ['warn', 'process', 'hour'],
+  /**
+   * A step has read a row, other code has changed that row, and the step's task has then overwritten or
+   * deleted it. The other change is lost, so check the row that the line names. Read and change the row in
+   * one method, and let the task `call()` that method on its own key. If the task is meant to overwrite any
+   * change, do that in such a method too.
+   *
+   * Not every loss is logged. A process remembers only the last 100 reads of a run, with 100 changed rows
+   * each, and forgets them when it stops. A read no longer counts after an `until`, or a call to the run's
+   * own key. Parallel branches of one run can overwrite each other unnoticed.
+   */
+  TABLE_LOST_UPDATE: ['warn', 'process', 'hour'],
+  /**
+   * `entityStates()` or `table.list()` with `to` has returned a row only because `null` sorts below all other
+   * values. For example, an invoice without a due date counts as overdue. In a query, `undefined` and values
+   * that cannot be sorted count as `null`. To leave these rows out, add the lowest real value, as in
+   * `from: 0`, or `from: ['open', 0]` for arrays. If you want them, write `null` in its place.
+   */
+  RANGE_INCLUDES_NULL: ['warn', 'process', 'hour'],
   /**
    * An entity with `self.onSave()` has saved a state that lacks its feed. Readers get only saved events, so
    * they get none. Let the function of `self.onSave()` return `feed.state()` too.

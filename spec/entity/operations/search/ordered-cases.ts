@@ -245,6 +245,22 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     expect(lines).toHaveLength(isMixed ? 1 : 0);
   });
 
+  it('logs that a range without a lower bound has returned null', async () => {
+    const node = await startWith(make(), Item);
+    await setItems(node, openAt({ late: 5, undated: null, future: 50 }));
+    const before = log.length;
+    const below10 = (more: object) => keysOf(node.entityStates(Item, { ...OPEN, to: 10, ...more }));
+    expect(await below10({ from: 0 })).toEqual(['late']);
+    expect(await below10({ from: null })).toEqual(['undated', 'late']);
+    expect(await below10({ reverse: true, limit: 1 })).toEqual(['late']);
+    expect(await below10({ where: { at: null } })).toEqual(['undated']);
+    expect(log.slice(before)).toEqual([]);
+    expect(await below10({ reverse: true })).toEqual(['late', 'undated']);
+    expect(log.slice(before)).toEqual([
+      expect.stringContaining('item/undated, because null in its field at'),
+    ]);
+  });
+
   if (!lasts) return;
 
   it('gives states from before the index as a process would see them, as copies', async () => {

@@ -91,6 +91,21 @@ it('a bound of another type than the default of its field is logged', async () =
   expect(await logs(null, { from: 1 })).toBe('');
 });
 
+it.each([
+  [null, 10],
+  [undefined, new Date(10)],
+  [
+    ['eu', null],
+    ['eu', 10],
+  ],
+])('a query is logged if it returns %j as lower than %j', async (at, to) => {
+  const node = await startWith(memory(), Item);
+  await node.call(Item('a'), 'set', { at, status: 'open' });
+  const before = log.length;
+  expect(await node.entityStates(Item, { orderBy: 'at', to })).toHaveLength(1);
+  expect(log.slice(before)).toEqual([expect.stringContaining('item/a, because null in its field at')]);
+});
+
 it('a limit of 0 gives an empty page', async () => {
   const node = await startWith(memory(), Item);
   await setItems(node, openAt({ a: 1 }));

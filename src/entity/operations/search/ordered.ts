@@ -18,6 +18,7 @@ import {
   ALL,
   type Bounds,
   beyond,
+  decodeKey,
   encodeKey,
   narrowed,
   type Ordered,
@@ -40,6 +41,7 @@ import {
   sortedAs,
   type Where,
 } from '../../key/indexed-fields.ts';
+import { isBelowByNull, NULL_CURE } from '../../key/null-bounds.ts';
 import { Cursors, type Position } from './cursor.ts';
 import type { Indexer } from './indexer.ts';
 import { byCodePoint } from './key-orders.ts';
@@ -77,6 +79,8 @@ export class OrderedSearch {
   readonly #cursors: Cursors;
   readonly #after: Position | undefined;
   readonly #bounds: Bounds;
+  /** The bounds as the user has given them. Empty if `where` fixes the field of `orderBy`. */
+  readonly #given: Pick<OrderedQuery, 'from' | 'to'>;
   readonly #checksEnds: boolean;
   /** A bound, or else the first value that was read. */
   #sample: Sample | undefined;
@@ -101,6 +105,7 @@ export class OrderedSearch {
     this.#bounds = this.#after
       ? beyond(bounds, this.#after.value + bytesOfKey(this.#after.key), reverse)
       : bounds;
+    this.#given = isFixed ? {} : { from, to };
     const bound = from ?? to ?? null;
     if (bound !== null) this.#sample = { value: bound, source: 'which a query compares with' };
     const isTyped = (fieldIn((definition.options.state ?? {}) as Where, orderBy ?? '') ?? null) !== null;
@@ -124,7 +129,17 @@ export class OrderedSearch {
       rows = new Map(kept.map((row) => [row.key, row]));
       if (reached !== undefined && this.#compare(kept.at(-1)!.at, reached) <= 0) break;
     }
-    return best().map((row) => ({ key: row.key, state: row.state, cursor: this.#cursors.of(row) }));
+    const page = best();
+    this.#warnIfNull(page.at(this.#reverse ? -1 : 0));
+    return page.map((row) => ({ key: row.key, state: row.state, cursor: this.#cursors.of(row) }));
+  }
+
+  #warnIfNull(lowest: Row | undefined): void {
+    const { from, to } = this.#given;
+    if (lowest === undefined || to === undefined || !isBelowByNull(decodeKey(lowest.value), from, to)) return;
+    const { name } = this.#definition;
+    const line = `a query of ${name} with the option to has returned ${fullKey(name, lowest.key)}, because null in its field ${this.#orderBy} sorts below all values. ${NULL_CURE}`;
+    this.#logger.report('RANGE_INCLUDES_NULL', line, { per: `${name}.${this.#orderBy}` });
   }
 
   #compare(one: Ordered, other: Ordered): number {

@@ -39,7 +39,11 @@ class Commit {
   }
 
   runAsHandler(): void {
-    const handler = { returned: (result: unknown) => this.#returned(result), thrown: this.#reject };
+    const handler = {
+      returned: (result: unknown) => this.#returned(result),
+      thrown: this.#reject,
+      step: this.#step,
+    };
     this.#start(() => this.#owner.handlers.run(() => this.#work(), handler));
   }
 

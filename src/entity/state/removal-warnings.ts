@@ -1,0 +1,50 @@
+/** The warnings for a handler that goes on using its key after `self.remove()`. */
+import { isDeepStrictEqual } from 'node:util';
+import type { Life } from '../key/life.ts';
+import { type Site, warn } from '../key/warnings.ts';
+import { copyFrom, isEqual, type Shadow } from './shadow.ts';
+
+/** A key can have 1,000 tables, but a log line names only this many. */
+const MAX_NAMED = 5;
+
+type Fields = Readonly<Record<string, unknown>>;
+
+/** What a key had at `self.remove()`, and what it has got since. */
+export interface SinceRemoval {
+  /** A snapshot of the state at the removal. Undefined if that state could not be stored. */
+  readonly shadow: Shadow | undefined;
+  /** Names the tables and feeds that have got new data. */
+  readonly added: readonly string[];
+}
+
+const listed = (names: readonly string[]): string =>
+  names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ' and more' : '');
+
+/** Warns that a handler has taken back its own `self.remove()`. @param kept - names what stays */
+export function warnOfKept(life: Life, site: Site, kept: readonly string[]): void {
+  const what = `is not removed and keeps ${listed(kept)}, because after self.remove() its handler has saved, set an alarm or started a task`;
+  const cure =
+    'Let self.remove() be the last of these: the end of the handler stores it. To begin anew, use the next call';
+  warn(life, { code: 'REMOVAL_TAKEN_BACK', what, site, cure });
+}
+
+/** Warns if a removal deletes data that is newer than itself. @param last - the state at the commit */
+export function warnOfDiscarded(life: Life, { shadow, added }: SinceRemoval, last: Shadow): void {
+  const lost = [...(shadow === undefined ? [] : lostFields(life, shadow, last)), ...added];
+  if (lost.length === 0) return;
+  warn(life, {
+    code: 'CHANGE_AFTER_REMOVAL',
+    per: life.definition.name,
+    what: `has changed ${listed(lost)} after self.remove(), and those changes are deleted with the key`,
+    cure: 'To reset the key, assign self.state and clear() its tables instead. To delete the key, call self.remove() last',
+  });
+}
+
+/** A field that was deleted, or set to its default, is not lost: a new key has the defaults. */
+function lostFields({ definition }: Life, atRemoval: Shadow, last: Shadow): string[] {
+  if (isEqual(atRemoval, last)) return [];
+  const harmless = [copyFrom(atRemoval), definition.options.state] as Fields[];
+  return Object.entries(copyFrom(last) as Fields)
+    .filter(([field, value]) => !harmless.some((state) => isDeepStrictEqual(state[field], value)))
+    .map(([field]) => `self.state.${field}`);
+}
