@@ -16,7 +16,7 @@ import type { StoredCaller } from './stored-sends.ts';
  */
 export type RunStatus = 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
 
-export type StepKind = 'step' | 'update' | 'sleep' | 'until' | 'call';
+export type StepKind = 'step' | 'update' | 'sleep' | 'until' | 'call' | 'scope';
 
 /** What is kept of the error of a failed attempt, beside `StepRecord.error`. */
 export interface Thrown {
@@ -34,7 +34,7 @@ export interface Unstored {
   readonly isArray: boolean;
 }
 
-/** One call of `step`, `update`, `sleep`, `until` or `call`. */
+/** One call of `step`, `update`, `sleep`, `until`, `call` or `scope`. */
 export interface StepRecord {
   /** Its position among the calls of the run, from 0. */
   readonly index: number;
@@ -44,12 +44,12 @@ export interface StepRecord {
    */
   readonly kind: StepKind | 'unstored';
   readonly name: string;
-  /** Counts the calls with this name, from 1. */
+  /** Counts the calls with this name, from 1. Scopes are counted apart from steps. */
   readonly count: number;
   readonly beganMs: number;
   /** The body had got the results before this `order` when it made the call. */
   readonly given: number;
-  /** The end of a sleep, the timeout of a condition, or the next attempt of a step that has failed. */
+  /** The end of a sleep, the timeout of a condition or a scope, or the next attempt of a step. */
   readonly dueMs?: number;
   /** How many attempts have failed. */
   readonly failures?: number;
@@ -83,6 +83,17 @@ export interface StepRecord {
   readonly wasRevoked?: true;
   /** Set while it waits for a permit: when it asks again. */
   readonly asksMs?: number;
+  /** Of a `call` without retries left, which waits until its receiver says whether it has committed. */
+  readonly givesUp?: true;
+  /** The index of the innermost scope around it. Scopes need format 7. */
+  readonly scope?: number;
+  /** Of a `scope`: whether it has the option `shield`. */
+  readonly isShield?: true;
+  /**
+   * Of a `scope` that cancels the steps inside. `isThrown`: the body has got that cancellation. `isOfRun`:
+   * the cancellation comes from `cancel()`.
+   */
+  readonly cancel?: { readonly isThrown: boolean; readonly isOfRun?: true };
   /** Absent while it is open. */
   readonly end?: StepEnd;
 }
@@ -92,7 +103,7 @@ export interface StepEnd {
   readonly order: number;
   readonly atMs: number;
   readonly outcome: 'value' | 'error' | 'cancelled' | 'skipped' | 'exhausted';
-  /** The result, or the `ReplyParts` of a `ReplyError`. */
+  /** The result, the `ReplyParts` of a `ReplyError`, or the index of the scope that has cancelled it. */
   readonly value?: unknown;
 }
 
@@ -105,7 +116,7 @@ export interface StoredTask {
   readonly startedMs: number;
   /** When it has ended, or became stuck. */
   readonly stoppedMs?: number;
-  /** When the key needs a process for it. */
+  /** When the key needs a process for it. For a stuck run, that is the timeout of a scope. */
   readonly wakeMs?: number;
   /** Why it is stuck, or has failed. */
   readonly error?: string;
@@ -125,6 +136,8 @@ export interface StoredTask {
   readonly context?: string;
   /** The format that the run needs, if that is 6 or later. */
   readonly format?: number;
+  /** Set at its start, if the idempotency keys of its steps come from their names. That needs format 7. */
+  readonly hasNamedKeys?: true;
   readonly caller?: StoredCaller;
   /** Set while it waits for children: when it asks whether they still exist. */
   readonly asksMs?: number;

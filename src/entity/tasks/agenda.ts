@@ -1,6 +1,6 @@
 /**
- * Knows which open steps of a run need a look at a commit point (the end of each handler), so that a commit
- * point costs no more in a run with thousands of open steps.
+ * Knows which open steps and scopes of a run need a look at a commit point (the end of each handler), so that
+ * a commit point costs no more in a run with thousands of open steps.
  *
  * `take` hands steps out and forgets them. The caller must `keep` each one that goes on waiting for a time or
  * a condition. Any other step comes back only when its index is added to `run.touched`, as each change of its
@@ -14,6 +14,8 @@ import type { Run } from './run.ts';
 /** When a step next needs a look: to ask its limiter again, to retry, or to end its wait. */
 const timeOf = ({ asksMs, dueMs }: StepRecord): number | undefined => asksMs ?? dueMs;
 
+const timerKeyOf = (step: StepRecord): string => encodePart(timeOf(step))! + encodePart(step.index);
+
 export class Agenda {
   readonly #run: Run;
   /** The indexes of the `until` steps, whose conditions each commit point checks. */
@@ -26,7 +28,7 @@ export class Agenda {
   }
 
   /** Returns the steps that are new, have changed, are due or have a condition, and forgets them. */
-  take(nowMs: number): number[] {
+  take(nowMs: number): StepRecord[] {
     const indexes = new Set([...this.#run.touched, ...this.#conditions]);
     this.#run.touched.clear();
     this.#conditions.clear();
@@ -35,15 +37,18 @@ export class Agenda {
       indexes.add(value.index);
       this.#timers = without(this.#timers, key);
     }
-    return [...indexes].filter((index) => this.#run.open.has(index)).sort((one, other) => one - other);
+    return Array.from(indexes, (index) => this.#run.steps[index]!).filter(({ end }) => end === undefined);
+  }
+
+  /** Drops the timer of a step that no longer waits for its time. */
+  forget(step: StepRecord): void {
+    if (timeOf(step) !== undefined) this.#timers = without(this.#timers, timerKeyOf(step));
   }
 
   /** Takes back a step that goes on waiting. */
   keep(step: StepRecord): void {
-    const [{ kind, index }, dueMs] = [step, timeOf(step)];
-    if (kind === 'until') this.#conditions.add(index);
-    if (dueMs !== undefined)
-      this.#timers = withValue(this.#timers, encodePart(dueMs)! + encodePart(index), step);
+    if (step.kind === 'until') this.#conditions.add(step.index);
+    if (timeOf(step) !== undefined) this.#timers = withValue(this.#timers, timerKeyOf(step), step);
   }
 
   /** The earliest time of a kept step. Reading it drops the stale entries before that. */

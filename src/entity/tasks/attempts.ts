@@ -38,6 +38,8 @@ import { type RunningTask, type TaskOwner, workOf } from './owner.ts';
 import { exhaustionOf, type Failure, type Problem, type Result } from './results.ts';
 import type { Run } from './run.ts';
 import { logAborted, warnOfRun } from './run-warnings.ts';
+import { cancellerOf, isCancelled } from './scope-machine.ts';
+import { stepKeyOf } from './step-keys.ts';
 import { mayHaveChild, phaseOf } from './step-machine.ts';
 import { StepPermits } from './step-permits.ts';
 import { thrownOf } from './thrown.ts';
@@ -210,8 +212,9 @@ export class Attempts {
     // While the write was under way, the attempt may have been dropped.
     if (this.#open.get(index) !== attempt) return;
     const [run, task, { parts, system, entity, deaths, deathWatch }] = [this.#run, this.#task, this.#owner];
-    // A cancelled run repeats a step whose outcome is unknown, with a signal that is aborted from the start.
-    if (run.cancelPhase === 'requested') attempt.abortFirst(cancellation(run));
+    // A cancelled step whose outcome is unknown is repeated, with a signal that is aborted from the start.
+    const canceller = cancellerOf(run, step);
+    if (canceller !== undefined) attempt.abortFirst(cancellation(run, canceller));
     task.tell('attempt', name);
     const work = workOf(run, index);
     // If an uncaught error of the function ends the OS process, that crash counts against this step.
@@ -229,7 +232,7 @@ export class Attempts {
       // The delivery of a call applies the timeout itself.
       retry: kind === 'call' ? { ...retry, timeout: Number.POSITIVE_INFINITY } : retry,
       trace: run.head.trace,
-      idempotencyKey: `${run.head.run}-${index}`,
+      idempotencyKey: stepKeyOf(run.head, step),
       // The advice for a step that needs a context and has none. Only a task with code has attempts.
       noContext: run.context ? undefined : task.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
       warn: (warning, text) =>
@@ -309,17 +312,17 @@ export class Attempts {
       sinceMs: mayHaveRun ? sinceAfter(error, before.sinceMs!) : undefined,
     });
     this.#task.tell('failure', step.name, step.error);
-    // A requested cancellation will end this step anyway.
-    if (run.cancelPhase === 'requested') return undefined;
+    // The cancellation will end this step anyway.
+    if (isCancelled(run, step)) return undefined;
     if (wasLastAttempt && (plan.retry.onExhausted === 'stuck' || kind !== 'transient'))
       return { text: exhaustionOf(step), step: labelOf(step), cause: error, isExhausted: true };
     logFailure(this.#owner, run, step, failure, pauseMs);
     if (!wasLastAttempt) return undefined;
-    // The step gives up, so cancel a possible child. `false`: nothing waits for that child's end.
-    if (mayHaveRun) cancelChild(parts, run.head, step, false);
     // Releases before this format do not know the outcome `exhausted`, so they must not load this key.
     this.#task.useFormat(COMPOSED_FORMAT);
-    this.#task.endStep(index, { outcome: 'exhausted' });
+    // The body would undo a call that has committed. So the receiver must first cancel it, or give its result.
+    if (mayHaveRun) cancelChild(parts, run.head, run.changeStep(index, { type: 'give up' }), true);
+    else this.#task.endStep(index, { outcome: 'exhausted' });
     return undefined;
   }
 

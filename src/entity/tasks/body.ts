@@ -1,5 +1,5 @@
 /**
- * The *body*: the user's function of a task, in one process, and the five functions that it gets. Each call
+ * The *body*: the user's function of a task, in one process, and the six functions that it gets. Each call
  * of those is a *step* in the run's stored record. A new process runs the body again from its start, and
  * gives it the recorded results: a *replay*.
  *
@@ -8,8 +8,9 @@
  * many it had got at some moment.
  *
  * `step`, `call`, `sleep` and `until` only note a *wait*, and return its promise. `open-steps.ts` ends the
- * steps behind those waits. `update` runs at once, as a part of the turn, after a savepoint that can undo it.
- * `replay.ts` finds the record for each of these calls, and `result-order.ts` chooses the next result.
+ * steps behind those waits. `update` runs at once, as a part of the turn (`updates.ts`). `scope` groups waits
+ * (`scopes.ts`). `replay.ts` finds the record for each of these calls, and `result-order.ts` chooses the next
+ * result.
  *
  * The body must be deterministic: it awaits only its steps, and uses the entity only in an `update`. If the
  * code breaks a rule, the body gets a `problem`, and the run becomes *stuck*, until an operator or new code
@@ -19,12 +20,10 @@
  * of a `call` is a problem, and that of a `step` is logged.
  */
 import { strict as assert } from 'node:assert';
-import { types } from 'node:util';
-import { checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../checks.ts';
-import { ReplyError, stackOf } from '../../errors.ts';
+import { checkBoolean, checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../checks.ts';
+import { stackOf } from '../../errors.ts';
 import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
-import { isPromise } from '../../platform/listeners.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
 import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
@@ -32,29 +31,24 @@ import { currentOrigin } from '../key/origins.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
 import { storable } from '../state/shadow.ts';
-import type { Savepoint } from '../state/transaction.ts';
-import { AttemptScope } from './attempt-scope.ts';
 import { Cancelled, cancellation } from './cancellation.ts';
 import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
-import type { AddedOptions, RetryOptions, StepOptions, TaskContext } from './interface.ts';
+import type { AddedOptions, RetryOptions, ScopeOptions, StepOptions, TaskContext } from './interface.ts';
 import type { TaskOwner } from './owner.ts';
 import { Replay } from './replay.ts';
 import { ResultOrder } from './result-order.ts';
-import { type Problem, type Result, refused, returned } from './results.ts';
+import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
+import type { Canceller } from './scope-machine.ts';
+import { type Scope, Scopes } from './scopes.ts';
+import { isStepOf } from './step-keys.ts';
 import { hasAttempts } from './step-machine.ts';
 import { stepFailedError } from './thrown.ts';
-import { endingErrorOf, UnawaitedSteps, WaitPromise } from './unawaited.ts';
+import { endingErrorOf, UnawaitedSteps } from './unawaited.ts';
 import { standIn } from './unstored.ts';
-import { UpdateCopies } from './update-copies.ts';
-
-interface Wait {
-  readonly plan: Plan;
-  readonly promise: WaitPromise;
-  /** Settles the promise with what `result` returns or throws. */
-  readonly settle: (result: () => unknown) => void;
-}
+import { Updates } from './updates.ts';
+import { hasLostRace, Pending, Wait } from './waits.ts';
 
 /** How the function has ended. */
 interface End {
@@ -65,17 +59,10 @@ interface End {
   readonly given: number;
 }
 
-const ignore = (): void => {};
-const never = (): Promise<never> => new Promise(ignore);
+const never = (): Promise<never> => new Promise(() => {});
 
 const FOREIGN_AWAIT =
   'the body awaits something that is not a step, call, sleep or until, and would repeat it after a restart. Write await step(name, () => …), or await sleep(name, ms)';
-
-const CHANGED_ORIGINAL =
-  'the body changes an object through a reference that it has kept, but the state has a copy of it. Write update(name, (state) => …), or store the object again before the next await';
-
-const CHANGED_STATE =
-  'the body changes the state through a reference that it has kept, and would do so again after a restart. Write update(name, (state) => …)';
 
 /** As an `Origin`, a body marks its code across `await`s: `run` enters it, and `isCurrent` says who calls. */
 export class Body extends TaskBodyScope implements RejectionOwner {
@@ -89,6 +76,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   thrownBy: string | undefined;
   /** Makes the error of a cancellation, and notes whether the body has recognized it. */
   readonly cancelled = new Cancelled();
+  /** Undefined until the body calls `scope()`. */
+  scopes: Scopes | undefined;
+  /** Set if the last result was `true` from an `until` whose condition no longer held by then. */
+  staleCondition: StepRecord | undefined;
   /** The waits of `step` and `call`. `isOver` runs after each result, and must not scan all `waits`. */
   readonly #withAttempts = new Map<number, Wait>();
   readonly #run: Run;
@@ -96,17 +87,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #owner: TaskOwner;
   readonly #order: ResultOrder;
   readonly #replay: Replay;
-  readonly #copies: UpdateCopies;
+  readonly #updates: Updates;
   readonly #unawaited = new UnawaitedSteps();
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
-  /**
-   * The entity's data after the last update, or else at the start of the turn. Set from the first `goOn` of a
-   * turn until `rest`, which is the only time in which code of the body may run.
-   */
-  #savepoint: Savepoint | undefined;
-  /** The label of the update whose function is on the stack. */
-  #updating: string | undefined;
 
   constructor(run: Run, code: TaskCode, owner: TaskOwner) {
     super(owner.parts.life.process.pid);
@@ -115,7 +99,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.#owner = owner;
     this.#order = new ResultOrder(run);
     this.#replay = new Replay(run, owner.parts, this.#order, (text, step) => this.#fail(text, step));
-    this.#copies = new UpdateCopies(owner.parts.life, owner.originals, run.head.name);
+    this.#updates = new Updates(owner, run.head.name, (text, step, cause) => this.#fail(text, step, cause));
   }
 
   // ---- Where the body stands ----
@@ -125,26 +109,35 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#replay.begun;
   }
 
+  get wrapped(): Replay['wrapped'] {
+    return this.#replay.wrapped;
+  }
+
+  /** Whether the turn must end, to record `begun`. A scope that a deploy has added interrupts no replay. */
+  get hasNewSteps(): boolean {
+    return this.begun.some(({ step }) => step.kind !== 'scope' || !step.isInserted);
+  }
+
   /** The first recorded step that the replay has not reached. Undefined once the body has caught up. */
   get unvisited(): StepRecord | undefined {
     return this.#replay.unvisited;
   }
 
-  /** The first `sleep` or `until` whose promise the body has not used. */
+  /** The first `sleep`, `until` or `scope` whose promise the body has not used. */
   get unawaited(): StepRecord | undefined {
     return this.#unawaited.firstWait;
   }
 
   get isUpdating(): boolean {
-    return this.#updating !== undefined;
+    return this.#updates.running !== undefined;
   }
 
   get canGoOn(): boolean {
-    return this.#phase === 'new' || this.#order.hasNext(this.unvisited);
+    return this.#phase === 'new' || this.scopes?.leaving !== undefined || this.#order.hasNext(this.unvisited);
   }
 
   get #isInTurn(): boolean {
-    return this.#savepoint !== undefined;
+    return this.#updates.isInTurn;
   }
 
   /**
@@ -156,24 +149,26 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    * | `none` | nothing after an error. After a return: each `step` and `call` that has not lost a race |
    * | `requested`: the body has not got the error yet | the same, and its children |
    * | `thrown`: the body has got it | its children, and all steps, calls and results, which may compensate |
+   *
+   * In each phase, the run also waits for its shields, and for the scopes that are on their way out.
    */
   get isOver(): boolean {
-    const [{ end }, { steps, children }] = [this, this.#run];
+    const [{ end }, { children }] = [this, this.#run];
     if (end === undefined) return false;
     // After `self.remove()` (`endsTasks`), the open steps end anyway. The run then ends as an uncancelled
     // one, so that its caller gets the outcome.
-    const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
+    const { endsTasks } = this.#owner.parts.transaction;
+    if (this.#hasCleanup && !endsTasks) return false;
+    const cancelPhase = endsTasks ? 'none' : this.#run.cancelPhase;
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;
-    // A step has lost a race if the body awaited it, and then went on with another result. A step that the
-    // body never awaited, or began after its last result, must finish first. A step that has no record yet
-    // is one of the latter.
-    for (const [index, { promise }] of this.#withAttempts) {
-      const hasLostRace = promise.isAwaited && (steps[index]?.given ?? end.given) < end.given;
-      if (!hasLostRace) return false;
-    }
+    for (const wait of this.#withAttempts.values()) if (!hasLostRace(wait, end.given)) return false;
     return true;
+  }
+
+  get #hasCleanup(): boolean {
+    return this.scopes !== undefined && this.scopes.cleanupCount > 0;
   }
 
   // ---- A turn ----
@@ -188,7 +183,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const { parts, system } = this.#owner;
     assert(parts.handlers.running?.kind === 'turn', 'a body runs only in a turn');
     assert(this.canGoOn && this.problem === undefined, 'a body goes on only with a result');
-    this.#savepoint ??= parts.transaction.savepoint();
+    this.#updates.beginTurn();
     const goOn = (): void => (this.#phase === 'new' ? this.#start() : this.#giveNext());
     // If the node watches unhandled rejections, those of the body go to `unhandledRejection`.
     const rejections = system.watchRejections();
@@ -204,6 +199,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       sleep: this.#sleep,
       until: this.#until,
       call: this.#call,
+      scope: this.#scope,
     };
     const args = copyOf(this.#run.head.args);
     const end = (how: Omit<End, 'given'>): void => {
@@ -225,24 +221,76 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     );
   }
 
-  /** `#order` knows only steps that have ended, and that have a wait. */
   #giveNext(): void {
-    const step = this.#order.takeNext(this.unvisited);
-    this.waits.get(step.index)!.settle(() => this.#resultOf(step, step.end!));
-    this.waits.delete(step.index);
-    this.#withAttempts.delete(step.index);
+    const scope = this.scopes?.leaving;
+    if (scope !== undefined) this.#leave(scope);
+    // `#order` knows only steps that have ended, and that have a wait.
+    else this.#give(this.#order.takeNext(this.unvisited));
   }
 
-  /** Returns or throws what the body gets for a step. */
+  #give(step: StepRecord): void {
+    const [wait, end] = [this.waits.get(step.index)!, step.end!];
+    this.waits.delete(step.index);
+    this.#withAttempts.delete(step.index);
+    this.scopes?.removeWait(wait);
+    this.staleCondition = end.value === true && this.#isStale(wait.plan) ? step : undefined;
+    try {
+      if (end.outcome === 'cancelled') this.#giveCancellation(step, wait);
+      else wait.resolve(this.#resultOf(step, end));
+    } catch (error) {
+      this.#reject(step, wait, error);
+    }
+  }
+
+  #giveCancellation(step: StepRecord, wait: Wait): void {
+    const by = (step.end!.value ?? 'run') as Canceller;
+    const error = by === 'run' ? this.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
+    const isLeftover = this.scopes?.noteCancellation(wait, by, error);
+    if (isLeftover) wait.reject(error);
+    else {
+      this.#noteError(step);
+      this.#reject(step, wait, error);
+    }
+  }
+
+  #leave(scope: Scope): void {
+    const error = this.scopes!.leave(scope);
+    if (error === undefined) scope.pending.resolve(scope.end!.value);
+    else {
+      this.#unawaited.excuseWaits();
+      this.#reject(scope.record, scope.pending, error);
+    }
+  }
+
+  #reject(step: StepRecord, pending: Pending, error: unknown): void {
+    this.#unawaited.stepFailed(step, pending.promise, error);
+    pending.reject(error);
+  }
+
+  #noteError(step: StepRecord): void {
+    this.thrownBy = labelOf(step);
+    // The error may make the body skip the `await` of a wait that it has begun, which is then no mistake.
+    this.#unawaited.excuseWaits();
+  }
+
+  /** Whether this is an `until` whose condition does not hold now. A replay gets old results on purpose. */
+  #isStale(plan: Plan): boolean {
+    if (plan.kind !== 'until' || this.unvisited !== undefined) return false;
+    const { handlers, transaction } = this.#owner.parts;
+    try {
+      return !handlers.inside(() => plan.condition(transaction.value));
+    } catch {
+      return true;
+    }
+  }
+
+  /** Returns or throws what the body gets for a step that was not cancelled. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
     if (step.kind === 'unstored') return this.#standInFor(labelOf(step), value as Unstored);
     if (outcome === 'value') return copyOf(value);
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
-    this.thrownBy = labelOf(step);
-    // The error may make the body skip the `await` of a wait that it has begun, which is then no mistake.
-    this.#unawaited.excuseWaits();
-    if (outcome === 'cancelled') throw this.cancelled.errorOf(this.#run, step);
+    this.#noteError(step);
     // The step has used up its attempts, or has thrown a `ReplyError`.
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
   }
@@ -254,9 +302,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       const [error, user] = [new TypeError(text), currentOrigin()];
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its
       // attempt is given up. A step of another run can get the stand-in through a shared variable, and just
-      // fails. The idempotency key of a step begins with the id of its run.
-      const isOurs = user instanceof AttemptScope && user.step?.idempotencyKey.startsWith(this.#run.head.run);
-      if (isOurs && this.problem === undefined) user.givenUp ??= error;
+      // fails.
+      if (isStepOf(this.#run.head, user) && this.problem === undefined) user.givenUp ??= error;
       this.problem ??= { text, step: label, usesUnstored: true };
       this.#owner.wake();
       throw error;
@@ -265,13 +312,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Ends a turn, and checks the place at which the body has come to rest. */
   rest(): void {
-    // A turn without `goOn` has run no code of the body, and has no savepoint.
-    if (this.#isInTurn) {
-      this.#checkStateUntouched();
-      if (this.#copies.hasChangedOriginal(this.#savepoint!.shadow)) this.#fail(CHANGED_ORIGINAL);
-    }
-    this.#savepoint = undefined;
-    if (this.end === undefined && this.waits.size === 0) this.#fail(FOREIGN_AWAIT);
+    this.#updates.endTurn();
+    const isWaiting = this.end === undefined || (this.#hasCleanup && !this.isOver);
+    if (isWaiting && this.waits.size === 0 && !this.canGoOn) this.#fail(FOREIGN_AWAIT);
     if (!this.isOver) return;
     this.#replay.checkEnd();
     if (this.problem === undefined && this.end?.error === undefined) this.#checkMissedErrors();
@@ -290,8 +333,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Called when the run has ended, is stuck or has lost its process. */
   close(): void {
     this.problem ??= { text: 'the run is over' };
-    this.#copies.close();
-    this.#savepoint = undefined;
+    this.#updates.close();
   }
 
   // ---- Broken rules ----
@@ -337,12 +379,6 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       );
   }
 
-  /** Fails if the state has changed outside of an update. Call this only in a turn. */
-  #checkStateUntouched(): void {
-    if (this.problem === undefined && this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow))
-      this.#fail(CHANGED_STATE);
-  }
-
   // ---- The functions that the user's code gets ----
 
   readonly #step = (name: string, run: never, options: StepOptions & AddedOptions = {}): Promise<unknown> => {
@@ -382,6 +418,36 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#wait(name, plan, options, checkDuration('timeout', timeout));
   };
 
+  readonly #scope = (name: string, run: () => unknown, options: ScopeOptions = {}): Promise<unknown> => {
+    const { timeout = Infinity, shield = false } = checkOptions('', options, ['timeout', 'shield']);
+    checkFunction('run', run);
+    const [ms, isShield] = [checkDuration('timeout', timeout), checkBoolean('shield', shield)];
+    const record = this.#visit('scope', name, { oldRuns: 'run' }, ms, isShield);
+    if (record === undefined) return never();
+    this.scopes ??= new Scopes();
+    const pending = new Pending(record.given, this.scopes.current);
+    this.#unawaited.addWait(record, pending.promise);
+    // `touched` tells `open-steps.ts` to watch the deadline.
+    this.#run.touched.add(record.index);
+    this.scopes.enter(record, pending, (scope) => void this.#runInScope(scope, run));
+    return pending.promise;
+  };
+
+  async #runInScope(scope: Scope, run: () => unknown): Promise<void> {
+    let end: { readonly value?: unknown; readonly error?: unknown };
+    try {
+      end = { value: await run() };
+    } catch (error) {
+      const label = labelOf(scope.record);
+      // A deploy can fix a bug, but could not take back the cancellations that the scope's end would cause.
+      if (endingErrorOf(error) === undefined)
+        return this.#fail(`the scope "${label}" has thrown`, label, error);
+      end = { error };
+    }
+    if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT);
+    this.scopes!.functionEnded(scope, { ...end, given: this.#order.given });
+  }
+
   /** @param ms - the time of a `sleep`, or the timeout of an `until` */
   #wait(name: string, plan: Plan, options: AddedOptions, ms?: number): Promise<unknown> {
     const step = this.#visit(plan.kind, name, options, ms);
@@ -389,29 +455,16 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
-    let settle!: Wait['settle'];
-    const promise = new WaitPromise((resolve, reject) => {
-      settle = (result) => {
-        try {
-          resolve(result());
-        } catch (error) {
-          // A step may fail while the body still awaits another one, which must be no unhandled rejection.
-          // The `then` of a `WaitPromise` would set `isAwaited`, so this uses that of `Promise`.
-          Promise.prototype.then.call(promise, undefined, ignore);
-          this.#unawaited.stepFailed(step, promise, error);
-          reject(error);
-        }
-      };
-    });
-    const wait = { plan, promise, settle };
+    const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan);
     this.waits.set(step.index, wait);
+    this.scopes?.addWait(wait);
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
-    else this.#unawaited.addWait(step, promise);
+    else this.#unawaited.addWait(step, wait.promise);
     if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
     if (step.end !== undefined) this.#order.addReady(step.index);
     // `touched` tells `open-steps.ts` that the body has reached this open step.
     else this.#run.touched.add(step.index);
-    return promise;
+    return wait.promise;
   }
 
   readonly #update = (name: string, change: (state: object) => unknown, options: AddedOptions = {}) => {
@@ -430,62 +483,30 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** For the update that `#visit` has just added to `begun`. If it is skipped, it already has a result. */
   #resultOfNewUpdate(step: StepRecord, change: (state: object) => unknown): Result {
     const begun = this.begun.at(-1)!;
-    begun.result ??= this.#runUpdate(labelOf(step), change);
+    begun.result ??= this.#updates.run(labelOf(step), change);
     return begun.result;
   }
 
-  /** Call this only in a turn. `#visit` has checked that. */
-  #runUpdate(label: string, change: (state: object) => unknown): Result {
-    this.#checkStateUntouched();
-    this.#copies.beforeUpdate();
-    this.#updating = label;
-    try {
-      const result = this.#changeState(label, change);
-      this.#savepoint = this.#owner.parts.transaction.savepoint(this.#savepoint);
-      return result;
-    } catch (error) {
-      this.#fail(`the update "${label}" has thrown`, label, error);
-      // The run is stuck, and its turn is undone, so this result is never stored.
-      return { outcome: 'skipped' };
-    } finally {
-      this.#updating = undefined;
-    }
-  }
-
-  /** A `ReplyError` undoes the update, and is its result. Other errors pass. */
-  #changeState(label: string, change: (state: object) => unknown): Result {
-    const { transaction, handlers } = this.#owner.parts;
-    try {
-      if (types.isAsyncFunction(change)) throw asynchronous();
-      const value = handlers.inside(() => change(transaction.value));
-      if (isPromise(value)) {
-        value.then(undefined, ignore);
-        throw asynchronous();
-      }
-      // `returned` and `refused` copy their argument. That must come first, because it may be a part of the
-      // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
-      const result = returned(value);
-      transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow, label);
-      return result;
-    } catch (error) {
-      if (!(error instanceof ReplyError)) throw error;
-      const result = refused(error);
-      this.#savepoint!.undo();
-      return result;
-    }
-  }
-
   /** Returns the record for a call of the body, or undefined if the body has a problem. */
-  #visit(kind: StepKind, name: string, { oldRuns }: AddedOptions, ms = Infinity): StepRecord | undefined {
+  #visit(
+    kind: StepKind,
+    name: string,
+    { oldRuns }: AddedOptions,
+    ms = Infinity,
+    isShield = false,
+  ): StepRecord | undefined {
     storable(checkText('name', name, `a name, as in ${kind}('charge', …)`), 'name');
     if (oldRuns !== undefined) checkOneOf('oldRuns', oldRuns, ['skip', 'run']);
-    if (this.#updating !== undefined)
-      this.#fail(`${kind}("${name}") is called inside of an update. Call it in the body`, this.#updating);
+    if (this.isUpdating)
+      this.#fail(
+        `${kind}("${name}") is called inside of an update. Call it in the body`,
+        this.#updates.running,
+      );
     else if (!this.isCurrent)
       this.#fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
     else if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT, name);
     if (this.problem !== undefined) return undefined;
-    const step = this.#replay.visit({ kind, name, oldRuns, ms });
+    const step = this.#replay.visit({ kind, name, oldRuns, ms, scope: this.scopes?.ownerOfNew, isShield });
     return this.problem === undefined ? step : undefined;
   }
 }
@@ -493,6 +514,3 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 /** A negative duration counts as 0, because it is often the difference of two dates. */
 const checkDuration = (option: string, ms: number): number =>
   typeof ms === 'number' && ms < 0 ? 0 : checkMs(option, ms, Number.POSITIVE_INFINITY);
-
-const asynchronous = (): Error =>
-  new TypeError('its function must be synchronous. Await a step first, and then update with its result');

@@ -31,7 +31,7 @@ import { tuple } from '../../term/tuple.ts';
 import type { SendingParts } from '../outbox/index.ts';
 import type { Handler } from '../state/handlers.ts';
 
-/** The system message to a parent's key: `(task, runId, index, outcome)`. */
+/** The system message to a parent's key: `(task, runId, index, outcome, callId)`. 0.2.0 sends no id. */
 export const CHILD_ENDED = `${OWN_METHOD}ended`;
 
 /**
@@ -54,6 +54,8 @@ const AWAITED_MS = 60_000;
 export interface RunOutcome {
   readonly outcome: 'value' | 'error' | 'cancelled';
   readonly value?: unknown;
+  /** Set if the body has caught its cancellation, and has returned this value. */
+  readonly wasCancelled?: true;
 }
 
 export const cancelled = (message: string): RunOutcome => ({
@@ -235,7 +237,7 @@ export class Callers {
     // - an object: the parent gets the outcome, and the receipt says only that the child has run.
     // - null: the parent no longer waits. The receipt is the same, and nobody is told.
     // - undefined: the run is not a child, so the receipt has the outcome.
-    if (parent) this.tell(parent, outcome);
+    if (parent) this.tell(parent, callId, outcome);
     if (parent !== undefined) parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN });
     else
       parts.write({
@@ -248,8 +250,8 @@ export class Callers {
   }
 
   /** Sends a child's outcome to its parent. */
-  tell({ address, task, run, index }: Parent, outcome: RunOutcome): void {
-    this.#parts.outbox.addSystemMessage(address, CHILD_ENDED, [task, run, index, outcome]);
+  tell({ address, task, run, index }: Parent, callId: string, outcome: RunOutcome): void {
+    this.#parts.outbox.addSystemMessage(address, CHILD_ENDED, [task, run, index, outcome, callId]);
   }
 
   /**

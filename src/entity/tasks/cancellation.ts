@@ -2,12 +2,14 @@
  * Makes the `TaskCancelledError` that a body gets, and tracks whether the body has recognized it.
  *
  * A body may catch its cancellation and return. But `Promise.allSettled` and a `catch` for all errors swallow
- * the cancellation by accident, which deserves a warning. So `instanceof TaskCancelledError` marks the error
- * as recognized. A read of its `code` does not, because the body may be looking for another code.
+ * the cancellation by accident, which deserves a warning. So `instanceof TaskCancelledError` and a read of
+ * `code` mark the error as recognized. The body may be looking for another code, but correct code must get no
+ * warning.
  */
 import { TaskCancelledError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
+import type { Canceller } from './scope-machine.ts';
 
 /** A global symbol, because the body may use the class of another copy of the package. */
 const RECOGNIZE = Symbol.for('beamish.recognizeCancellation');
@@ -25,10 +27,12 @@ Object.defineProperty(TaskCancelledError, Symbol.hasInstance, {
 export const isCancellation = (error: unknown): error is TaskCancelledError =>
   hasInstance.call(TaskCancelledError, error);
 
-export const cancellation = (run: Run): TaskCancelledError =>
-  new TaskCancelledError(`the task "${run.head.name}" was cancelled`);
+export function cancellation({ head, steps }: Run, by: Canceller = 'run'): TaskCancelledError {
+  const scope = by === 'run' ? '' : `the scope "${labelOf(steps[by]!)}" of `;
+  return new TaskCancelledError(`${scope}the task "${head.name}" was cancelled`);
+}
 
-/** What one body has done with its cancellation. */
+/** What one body has done with the cancellation of its run. */
 export class Cancelled {
   #first: StepRecord | undefined;
   #isRecognized = false;
@@ -43,7 +47,20 @@ export class Cancelled {
       this.#isRecognized = true;
     };
     this.#first ??= step;
-    return Object.defineProperty(cancellation(run), RECOGNIZE, { value: recognize });
+    const error = cancellation(run);
+    let { code } = error;
+    return Object.defineProperties(error, {
+      [RECOGNIZE]: { value: recognize },
+      code: {
+        get: () => {
+          recognize();
+          return code;
+        },
+        set: (value) => {
+          code = value;
+        },
+      },
+    });
   }
 }
 

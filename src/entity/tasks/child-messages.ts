@@ -10,19 +10,22 @@
  * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
  * outbox directly, which nothing can undo, so they must not throw after a change.
  */
-import { OWN_METHOD } from '../../process/index.ts';
+import { Once, OWN_METHOD } from '../../process/index.ts';
 import type { Parent, StoredSend } from '../../storage/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
+import { DELIVERY_MS } from '../outbox/delivery.ts';
 import type { MessageRules } from '../outbox/index.ts';
 import { textOf } from '../outbox/retry.ts';
 import type { Asker, SystemSender } from '../outbox/system-messages.ts';
 import type { KeyParts } from '../state/index.ts';
-import { DAY_MS } from '../state/receipts.ts';
+import { DAY_MS, Keyed } from '../state/receipts.ts';
 import { CHILD_ENDED, cancelled, HAS_RUN, outcomeIn, type RunOutcome } from './callers.ts';
 import { ASK_CHILD, CANCEL_CHILD, callIdOf } from './children.ts';
 import type { TaskParts } from './owner.ts';
 import type { Problem } from './results.ts';
+import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
+import { cancellerOf, isCancelled } from './scope-machine.ts';
 import { awaitsChild, mayHaveChild } from './step-machine.ts';
 import type { Task } from './task.ts';
 import type { Tasks } from './tasks.ts';
@@ -47,7 +50,7 @@ function sendLoss(outbox: SystemSender, { parent, ticket: callId }: Asker, loss:
 /** Answers only if no outcome will come. A parent that has got the outcome meanwhile ignores the answer. */
 async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise<void> {
   const asker = { parent, ticket: callId };
-  // The arguments of that message are `(task, runId, index, outcome)`.
+  // The arguments of that message are `(task, runId, index, outcome, callId)`.
   const isOutcome = ({ method, args: [, run, index] }: StoredSend): boolean =>
     method === CHILD_ENDED && run === parent.run && index === parent.index;
   if (parts.callers.find(callId) !== undefined) return;
@@ -55,6 +58,14 @@ async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise
   if (parts.outbox.hurry(isOutcome, asker)) return;
   const child = (await parts.receiptOf(callId)) === undefined ? 'unknown' : 'ended';
   sendLoss(parts.outbox, asker, { child });
+}
+
+/** Whether this key would refuse a call from that time, because its receipt may have expired. */
+function isTooOld({ life }: Parts, sinceMs: number): boolean {
+  const [{ clock }, isExplicit] = [life.process.system, true];
+  const once = Once.of('durable', '', isExplicit, DELIVERY_MS, clock.nowMs());
+  once.durable = { sinceMs };
+  return new Keyed(once, '', clock, life.definition.options.idempotencyTtl).mayBeForgotten;
 }
 
 /**
@@ -65,19 +76,28 @@ async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise
  * | an open or queued child | the outcome of that child, when the cancellation has ended it |
  * | the receipt of an ended child (`HAS_RUN`) | what `onAskChild` sends |
  * | the receipt of a method that has answered without a run | that answer |
+ * | no receipt, but one may have expired | what `onAskChild` sends |
  * | another receipt, or none | the refusal |
  *
  * @param parent - null if the parent waits for no outcome
+ * @param sinceMs - since when this key may have the call. Release 0.2.0 does not send it
  */
-async function onCancelChild(parts: Parts, callId: string, parent: Parent | null): Promise<void> {
+async function onCancelChild(
+  parts: Parts,
+  callId: string,
+  parent: Parent | null,
+  sinceMs = Infinity,
+): Promise<void> {
   const { callers } = parts;
   const isAwaited = parent !== null;
   const open = callers.find(callId);
   if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
   const receipt = await parts.receiptOf(callId);
   // The child has ended, and its outcome is in the outbox, has arrived, or is lost.
-  if (receipt?.value === HAS_RUN && receipt.outcome === 'begun')
-    return isAwaited ? await onAskChild(parts, callId, parent) : undefined;
+  const hasRun = receipt?.value === HAS_RUN && receipt.outcome === 'begun';
+  // This key cannot say that such an old call has not committed. A late copy is refused for its age.
+  const mayBeForgotten = receipt === undefined && isTooOld(parts, sinceMs);
+  if (hasRun || mayBeForgotten) return isAwaited ? await onAskChild(parts, callId, parent) : undefined;
   const refusal = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
   // The refusal must outlast any late copy of the call.
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
@@ -87,38 +107,54 @@ async function onCancelChild(parts: Parts, callId: string, parent: Parent | null
   // `call` is the hash of the method and its arguments. A receipt without one is the refusal above, from an
   // earlier copy of this message, and must not reach the parent as an error of the method.
   const answer = receipt?.call ? outcomeIn(receipt) : undefined;
-  callers.tell(parent, answer ?? refusal);
+  callers.tell(parent, callId, answer ?? refusal);
 }
 
 // ---- At the parent's key ----
 
-function onChildEnded(parts: Parts, name: string, runId: string, index: number, outcome: RunOutcome): void {
+/** Returns the step of a call. After a restore, a call with a named key can have another index than before. */
+function stepOfCall(run: Run, index: number, callId: string | undefined): StepRecord | undefined {
+  const step = run.steps[index];
+  if (!run.head.hasNamedKeys || callId === undefined) return step;
+  const isMeant = (one: StepRecord): boolean => callIdOf(run.head, one) === callId;
+  return step !== undefined && isMeant(step) ? step : run.openSteps().find(isMeant);
+}
+
+function onChildEnded(
+  parts: Parts,
+  name: string,
+  runId: string,
+  index: number,
+  outcome: RunOutcome,
+  callId?: string,
+): void {
   const task = parts.tasks?.named(name);
-  const run = task?.run;
+  const step = task?.run?.head.run === runId ? stepOfCall(task.run, index, callId) : undefined;
   // The outcome may come before the answer to the call. So `awaitsChild` would be too strict here.
-  const isAwaited = run?.head.run === runId && run.open.has(index) && mayHaveChild(run.steps[index]!);
-  if (isAwaited) takeOutcome(task!, index, outcome);
+  const isAwaited = step !== undefined && step.end === undefined && mayHaveChild(step);
+  if (isAwaited) takeOutcome(task!, step, outcome);
   // No step awaits the outcome here, but a newer process of this key may have the run. `confirmUnknown` makes
   // sure that a replaced process fails instead of acknowledging the message, so the child sends it again.
   else parts.callers.confirmUnknown();
 }
 
-/** Gives a child's outcome to the open step at `index` of the task's run. */
-function takeOutcome(task: Task, index: number, { outcome, value }: RunOutcome): void {
-  const run = task.run!;
+/** Gives a child's outcome to an open step of the task's run. */
+function takeOutcome(task: Task, step: StepRecord, { outcome, value, wasCancelled }: RunOutcome): void {
+  const [run, { index }] = [task.run!, step];
   // An attempt of the call may still wait for its answer. `steps` is undefined if no body runs here.
   task.steps?.attempts.drop(index, () => new Error('the child has ended'));
-  // If the run itself is being cancelled, the step stays open, and gets that cancellation together with the
-  // other open steps. Any other cancellation of the child is an error of the step.
-  if (outcome === 'cancelled' && run.cancelPhase === 'requested')
-    run.changeStep(index, { type: 'child cancelled' });
+  // A cancelled step stays open, and gets its cancellation together with the other steps. If the step has not
+  // asked for it, the cancellation of a child is an error, and a value that the child has returned counts.
+  const isConfirmation = outcome === 'cancelled' || wasCancelled === true;
+  if (isConfirmation && isCancelled(run, step)) run.changeStep(index, { type: 'child cancelled' });
+  else if (isConfirmation && step.givesUp) task.endStep(index, { outcome: 'exhausted' });
   else
     task.endStep(index, {
       outcome: outcome === 'value' ? 'value' : 'error',
       ...(value !== undefined && { value }),
     });
   // The run may be stuck because of this very step. `resume` then makes it active again: open, and not stuck.
-  if (run.head.step === labelOf(run.steps[index]!)) task.resume();
+  if (run.head.step === labelOf(step)) task.resume();
   // Without a body in this process, no commit point would notice that the run can go on.
   if (task.isActive) run.changeHead({ type: 'run' });
 }
@@ -129,10 +165,11 @@ function onChildLost(parts: Parts, name: string, index: number, callId: string, 
   const [run, step] = [task?.run, task?.run?.steps[index]];
   // A late message may be about an earlier run, or about the call before a retry. Its call id then differs.
   if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
-  if (run.cancelPhase === 'requested') {
+  // `cancel()` is how an operator ends such a run. But after a scope, the body might do the child's work again.
+  if (cancellerOf(run, step) === 'run') {
     const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work. Check that key`;
     warnOfRun(task.owner, run, 'CANCELLED_CHILD_MISSING', text, step);
-    takeOutcome(task, index, { outcome: 'cancelled' });
+    takeOutcome(task, step, { outcome: 'cancelled' });
     return;
   }
   // After an `error`, the outcome may still come, so the step goes on awaiting it.
@@ -145,7 +182,7 @@ function onChildLost(parts: Parts, name: string, index: number, callId: string, 
 
 const LOSSES = {
   unknown:
-    'knows nothing of it: that key was removed by a tool, was not copied, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again, like that of each other lost child',
+    'knows nothing of it: that key was removed by a tool, was not copied, has forgotten the call after its idempotencyTtl, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again, like that of each other lost child',
   ended:
     'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again, like that of each other lost child',
 };
@@ -166,6 +203,19 @@ function logUnreachable({ life, fullKey }: KeyParts, { to }: StoredSend, error: 
   life.process.system.logger.report('CHILD_UNREACHABLE', line, { key: fullKey });
 }
 
+/** Warns if a step waits for a receiver that does not answer its cancellation. */
+function logUnanswered(parts: KeyParts, { to, args, failures }: StoredSend, error: unknown): void {
+  const parent = args[1] as Parent | null;
+  // A single failure is ordinary, for example during a failover.
+  if (parent === null || failures === 1) return;
+  // The outbox passes its whole key, but knows only the lower parts of it.
+  const task = (parts as Parts).tasks?.named(parent.task);
+  const step = task?.run?.head.run === parent.run ? task.run.steps[parent.index] : undefined;
+  if (step === undefined || !awaitsChild(step)) return;
+  const text = `gives up its call "${labelOf(step)}", and waits until ${to} says whether that call has committed. Check that a node hosts that key, and that none of its methods hangs: ${textOf(error)}`;
+  warnOfRun(task!.owner, task!.run!, 'CALL_AWAITS_CONFIRMATION', text, step);
+}
+
 /** The handlers, by the name of their method. */
 export const CHILD_METHODS = {
   [ASK_CHILD]: onAskChild,
@@ -177,6 +227,7 @@ export const CHILD_METHODS = {
 /** What the outbox must know about these messages. */
 export const CHILD_MESSAGES: Readonly<Record<string, MessageRules>> = {
   [ASK_CHILD]: { givenUp: logUnreachable },
+  [CANCEL_CHILD]: { failed: logUnanswered },
   [CHILD_ENDED]: {
     undeliverable: (outbox, asker, error) => sendLoss(outbox, asker, { error: textOf(error) }),
   },

@@ -30,12 +30,14 @@ import type { TaskParts } from './owner.ts';
 import { Undelivered } from './results.ts';
 import type { Run } from './run.ts';
 import type { Head } from './run-machine.ts';
+import { isCancelled } from './scope-machine.ts';
+import { stepKeyOf } from './step-keys.ts';
 import { awaitsChild, phaseOf } from './step-machine.ts';
 
 /** The answer to a `call()` whose method has returned a run. */
 export const STARTED = atom('$beamish:started');
 
-/** System messages to a child's key, both with the arguments `(callId, parent)`. */
+/** System messages to a child's key, both with the arguments `(callId, parent, sinceMs)`. */
 export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
 export const ASK_CHILD = `${OWN_METHOD}child`;
 
@@ -49,8 +51,8 @@ const LONGEST_PAUSE_MS = 86_400_000;
 export const shortRunId = (run: string): string => run.slice(0, 12);
 
 /** The same in each attempt. `refusals` changes it when an operator's retry must run the method anew. */
-const idempotencyKeyOf = ({ run }: Head, { index, refusals }: StepRecord): string =>
-  `${run}-${index}${refusals === undefined ? '' : `-${refusals}`}`;
+const idempotencyKeyOf = (head: Head, step: StepRecord): string =>
+  `${stepKeyOf(head, step)}${step.refusals === undefined ? '' : `-${step.refusals}`}`;
 
 /** Returns the id under which the receiver knows the call. */
 export const callIdOf = (head: Head, step: StepRecord): string =>
@@ -125,7 +127,7 @@ export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: stri
  */
 export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, awaits: boolean): void {
   const parent = awaits ? parentOf(parts.fullKey, head, step) : null;
-  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent]);
+  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent, step.sinceMs]);
 }
 
 /**
@@ -153,8 +155,8 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): v
   // A lost child may have been restored, so its step waits again until the receiver says otherwise.
   if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
   // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
-  const method = run.cancelPhase === 'requested' ? CANCEL_CHILD : ASK_CHILD;
-  const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step)];
+  const method = step.givesUp || isCancelled(run, step) ? CANCEL_CHILD : ASK_CHILD;
+  const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step), step.sinceMs];
   // The outbox may drop the question after a few failures, because the run will ask again.
   const isOptional = true;
   outbox.addSystemMessage(step.to!, method, args, isOptional);

@@ -75,6 +75,11 @@ export class HeldSteps {
     return true;
   }
 
+  /** Called for a cancelled step, which needs no attempt. */
+  forgetCall(index: number): void {
+    this.#behindWindow.delete(index);
+  }
+
   /** Lets the next look at the run's steps include those that may begin now. */
   release(isPauseOver: boolean): void {
     const { touched } = this.#run;
@@ -82,8 +87,6 @@ export class HeldSteps {
       for (const index of this.paused) touched.add(index);
       this.paused.clear();
     }
-    // A cancellation ends all held calls at once, without an attempt.
-    if (this.#run.cancelPhase === 'requested') this.#behindWindow.clear();
     for (let room = this.#room; room > 0 && this.#behindWindow.size > 0; room -= 1) {
       const index = this.#nextInWindow.next().value!;
       this.#behindWindow.delete(index);

@@ -30,6 +30,9 @@
  * its receiver commits once. If the receiver's method returns a run, that run is a child (`children.ts`,
  * `child-messages.ts`). Ended runs go to the history (`history.ts`).
  *
+ * **A scope** (`scopes.ts`, `scope-machine.ts`) owns the steps that begin in its function. At its timeout or
+ * its end, it cancels them in the same way as `cancel()` does for the whole run (`cancelled-steps.ts`).
+ *
  * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`).
  *
  * **The context** of a start is stored with the run, if the task has that option. The body and each attempt

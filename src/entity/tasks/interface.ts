@@ -100,14 +100,29 @@ export interface AddedOptions {
   readonly oldRuns?: 'skip' | 'run' | undefined;
 }
 
+/** The options of a scope. A scope that has begun keeps them, even if a deploy changes them. */
+export interface ScopeOptions {
+  /**
+   * After this many milliseconds, the scope cancels what is open inside. The deadline outlasts restarts.
+   * @default Infinity
+   */
+  readonly timeout?: number | undefined;
+  /**
+   * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
+   * this for cleanup. The scope's own `timeout` still applies. @default false
+   */
+  readonly shield?: boolean | undefined;
+}
+
 /** What the function of a step gets. */
 export interface StepContext {
   /** Counts from 1. An attempt that a crash or a deploy has interrupted is repeated with the same number. */
   readonly attempt: number;
   /**
-   * Is aborted by `cancel()`, at the `timeout`, and when the run ends. A drain or a rebalance waits for the
-   * step. When the drain time is over, and in a `stop()` without a drain, the step gets one more second
-   * before the abort. A cancelled run repeats an interrupted step with a signal that is already aborted.
+   * Is aborted by `cancel()`, at the `timeout`, and when the step's scope or run ends. A drain or a rebalance
+   * waits for the step. When the drain time is over, and in a `stop()` without a drain, the step gets one
+   * more second before the abort. If a cancelled step was interrupted, it is repeated with a signal that is
+   * already aborted.
    */
   readonly signal: AbortSignal;
   /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */
@@ -157,6 +172,10 @@ export interface TaskContext<State> {
    * the body cancels the children that have lost a race. A child that is stuck keeps its parent waiting. A
    * call is stuck if its run would be queued behind one that waits for it, or if the receiver may have
    * committed it longer ago than its `idempotencyTtl`.
+   *
+   * A call that gives up with `onExhausted: 'throw'` first asks its receiver. If the call has committed after
+   * all, it returns the result. So a `StepFailedError` means that the method has not committed, or that its
+   * child is cancelled.
    *
    * A run makes up to 1,000 calls at a time, fewer while messages wait for its key, and further ones wait.
    * A child that has started does not count.
@@ -227,6 +246,26 @@ export interface TaskContext<State> {
     condition: ((state: State) => T) & Synchronous<T>,
     options?: AddedOptions & { readonly timeout?: number | undefined },
   ): Promise<boolean>;
+  /**
+   * Runs a part of the body, and returns its result. Each step, call, wait and scope that begins in the async
+   * context of `run` belongs to the scope. When `run` returns, throws or times out, the scope cancels what is
+   * still open inside, and awaits that. After a return, steps that were never awaited finish first.
+   *
+   * ```js
+   * await scope('book', () => Promise.all([step('room', bookRoom), step('car', bookCar)]), { timeout: 60_000 });
+   * ```
+   *
+   * A scope throws its timeout or a cancellation from outside even if `run` has swallowed it, unless `run`
+   * then throws a `ReplyError` or a `StepFailedError`. If no wait was cancelled, the scope returns its result,
+   * however late. Any unexpected error that leaves `run` makes the task stuck, and cancels nothing.
+   *
+   * The result is not stored, and need not be plain data. Step names get no prefix, and a scope may have the
+   * name of a step. Until the run ends, a node with Beamish 0.2.0 cannot load the key.
+   *
+   * @throws ReplyError with the code `ScopeTimeout`, and the name in `data.scope`
+   * @throws TaskCancelledError after `cancel()`, or if a scope around this one is cancelled
+   */
+  scope<T>(name: string, run: () => T | PromiseLike<T>, options?: ScopeOptions): Promise<T>;
 }
 
 // biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods
@@ -254,7 +293,7 @@ export interface PastRun {
   readonly endedAt: number;
   /** Why it has failed. */
   readonly error: string | undefined;
-  /** The last 50, in the order in which they began. Updates and waits have no attempts. */
+  /** The last 50, in the order in which they began. Updates, waits and scopes have no attempts. */
   readonly steps: readonly {
     readonly name: string;
     readonly startedAt: number;
@@ -270,6 +309,10 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * logged if the run is stuck or cancelled, or if its step has failed more than ten times. Without a
    * caller, as in an alarm or a cast, it is also logged if the arguments differ, or if the run itself calls
    * it.
+   *
+   * A cancelled run's own `start()` returns false until the body has got its `TaskCancelledError`, and while
+   * another run waits to replace it.
+   *
    * @throws EncodeError if an argument is not plain data
    */
   start(...args: Args): boolean;
@@ -298,9 +341,10 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    */
   runs(): Promise<PastRun[]>;
   /**
-   * Aborts the `signal` of the running steps, and lets them end. Then the waits of the body throw a
-   * `TaskCancelledError`, once: later steps run, so that it can compensate. Returns false if there is no run,
-   * or it was cancelled before. Queued runs go on, but one that waits to replace it does not.
+   * Aborts the `signal` of the running steps, and lets them and all shields end. Then the waits of the body
+   * throw a `TaskCancelledError`. The open scopes stay cancelled, and later steps outside of them run.
+   * Returns false if there is no run, or it was cancelled before. Queued runs go on, but one that waits to
+   * replace it does not.
    *
    * `Promise.any` wraps the error in an `AggregateError`.
    */

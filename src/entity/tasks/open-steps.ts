@@ -13,27 +13,26 @@
  * returns when its index is added to `run.touched`: by a change of its record, the end of its attempt, the
  * release of a held step, or the body reaching it.
  *
- * In two situations the run is *restricted*, and a commit point looks at all open steps to choose those that
- * may go on:
+ * A step that a cancellation has reached goes to `cancelled-steps.ts`, and so does a scope at its deadline.
  *
- * - **The body is behind its record** (`body.unvisited`), because a deploy has inserted a step before
- *   recorded ones. Only the inserted steps go on, or other branches would begin new steps before the body has
- *   caught up.
- * - **A cancellation is requested.** Only the steps whose outcome is unknown go on. When none is left, all
- *   open steps end as cancelled, and so the body gets `TaskCancelledError`.
+ * The body is *behind* its record (`body.unvisited`) if a deploy has inserted a step before recorded ones.
+ * Each commit point then looks at all open steps, and lets only the inserted ones go on. Otherwise other
+ * branches would begin new steps before the body has caught up.
  */
 import { isPromise } from '../../platform/listeners.ts';
 import { earliest, labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { Agenda } from './agenda.ts';
 import { Attempts } from './attempts.ts';
 import type { Body } from './body.ts';
+import { CancelledSteps, hasUnknownOutcome } from './cancelled-steps.ts';
 import { askChildren } from './children.ts';
 import type { AttemptPlan, Plan } from './definition.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Result } from './results.ts';
 import type { Run } from './run.ts';
 import { watchCancellation } from './run-warnings.ts';
-import { awaitsChild, mayBeInterrupted, phaseOf } from './step-machine.ts';
+import { cancellerOf } from './scope-machine.ts';
+import { awaitsChild, hasAttempts, phaseOf } from './step-machine.ts';
 
 /**
  * A step with `unstored` has run before, and was to be repeated because its result could not be stored. It
@@ -41,6 +40,16 @@ import { awaitsChild, mayBeInterrupted, phaseOf } from './step-machine.ts';
  */
 const resultOfSkip = ({ unstored }: StepRecord): Result =>
   unstored === undefined ? { outcome: 'skipped' } : { outcome: 'value', value: unstored, isUnstored: true };
+
+/**
+ * Orders the steps of one commit point. After an outage, waits and scopes must end in the order of their
+ * times. Attempts come last, because a timeout may cancel them.
+ */
+function inOrder(steps: StepRecord[], nowMs: number): StepRecord[] {
+  const timeOf = ({ kind, dueMs = nowMs }: StepRecord): number =>
+    hasAttempts(kind) ? nowMs + 1 : Math.min(dueMs, nowMs);
+  return steps.sort((one, other) => timeOf(one) - timeOf(other) || one.index - other.index);
+}
 
 export class OpenSteps {
   readonly body: Body;
@@ -51,11 +60,10 @@ export class OpenSteps {
   readonly #owner: TaskOwner;
   readonly #run: Run;
   #agenda: Agenda;
-  /**
-   * The index of one child or running step for which a cancellation waits. Until that one ends, a commit
-   * point can skip its look at all steps. The middle one is chosen, because steps tend to end in order.
-   */
-  #awaited: number | undefined;
+  /** Undefined until the run has a scope, or is cancelled. */
+  #cancelled: CancelledSteps | undefined;
+  /** How many steps the run had at the last commit point. The later ones have had no attempt. */
+  #firstNew: number;
   /** A look at one step can make the run stuck, which closes this object in the middle of the loop. */
   #isClosed = false;
 
@@ -66,6 +74,7 @@ export class OpenSteps {
     this.#owner = owner;
     this.#run = run;
     this.#agenda = new Agenda(run);
+    this.#firstNew = run.steps.length;
   }
 
   /** Whether an attempt has ended, a time has come, or a held step may begin. */
@@ -83,43 +92,35 @@ export class OpenSteps {
   /** Ends the waits that are over, prepares the attempts that are due, and sets the status of the run. */
   settle(): void {
     const [run, { body, attempts }] = [this.#run, this];
-    if (this.#needsLook) this.#lookAtSteps();
+    this.#lookAtSteps();
     if (this.#isClosed) return;
     const hasWork = body.canGoOn || attempts.areUnderWay;
     run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
   }
 
-  /**
-   * False only while a cancellation waits for the step `#awaited`, and no other step can go on. Each new way
-   * in which a step can go on must be added here.
-   */
-  get #needsLook(): boolean {
-    if (this.#awaited === undefined || !this.#isUnderWay(this.#awaited)) return true;
-    // A new permit must be used or given back now. A body that is behind may have inserted steps to skip.
-    return this.attempts.permits?.hasArrivals || this.hasNews || this.body.unvisited !== undefined;
+  #useCancelled(): CancelledSteps {
+    this.#cancelled ??= new CancelledSteps(this.#task, this.#owner, this.#run, this.body, this.attempts);
+    return this.#cancelled;
   }
 
   #lookAtSteps(): void {
     const [run, { body }, { parts }] = [this.#run, this, this.#owner];
     const { nowMs } = parts;
-    const isRestricted = body.unvisited !== undefined || run.cancelPhase === 'requested';
-    // This adds to `run.touched`, and so must come before the agenda's `take`.
+    const isBehind = body.unvisited !== undefined;
+    // These two add to `run.touched`, and so must come before the agenda's `take`.
+    if (body.scopes !== undefined) this.#useCancelled().recordScopes(body.scopes.changed);
     this.attempts.releaseHeld();
-    // The times of the steps that may not go on must not wake the key.
-    if (isRestricted) this.#agenda = new Agenda(run);
-    const steps = isRestricted
-      ? this.#chooseWhileRestricted()
-      : this.#agenda.take(nowMs).map((index) => run.steps[index]!);
-    for (const step of steps) {
-      const plan = body.waits.get(step.index)?.plan;
-      // A step that awaits a child has nothing to do: a message from that child ends it.
-      if (plan !== undefined && !awaitsChild(step)) this.#lookAt(step, plan, nowMs);
+    for (const { index } of inOrder(isBehind ? this.#chooseWhileBehind() : this.#agenda.take(nowMs), nowMs)) {
+      this.#lookAt(index, nowMs);
       if (this.#isClosed) return;
     }
+    this.#firstNew = run.steps.length;
+    this.#throwCancellations();
+    if (this.#isClosed) return;
     // Only now is it known which of the new permits have got an attempt.
     this.attempts.permits?.dropUnused(this.attempts.held.paused);
-    // When the restriction ends, the agenda must learn of all open steps again.
-    if (isRestricted) for (const index of run.open) run.touched.add(index);
+    // When the body has caught up, the agenda must learn of all open steps again.
+    if (isBehind) for (const index of [...run.open, ...run.openScopes]) run.touched.add(index);
     // `asksMs` is when the run next asks whether its children exist. `askChildren` clears it if none is left.
     const asksChildren = run.children.size > 0 || run.head.asksMs !== undefined;
     // Each of the two functions sends its questions or logs its warning if due, and returns its next time.
@@ -130,8 +131,18 @@ export class OpenSteps {
     );
   }
 
+  /** Takes an index, because the look at a scope may have replaced the record of a step inside. */
+  #lookAt(index: number, nowMs: number): void {
+    const step = this.#run.steps[index]!;
+    // A step that awaits a child has nothing to do: a message from that child ends it.
+    if (step.end !== undefined || awaitsChild(step)) return;
+    const plan = this.body.waits.get(index)?.plan;
+    if (step.kind === 'scope') this.#lookAtScope(step, nowMs);
+    else if (plan !== undefined && !this.#stopIfCancelled(step)) this.#lookAtStep(step, plan, nowMs);
+  }
+
   /** `step.dueMs` is the time of the next attempt, the end of a `sleep`, or the timeout of an `until`. */
-  #lookAt(step: StepRecord, plan: Plan, nowMs: number): void {
+  #lookAtStep(step: StepRecord, plan: Plan, nowMs: number): void {
     const { index, dueMs } = step;
     if (plan.kind === 'step' || plan.kind === 'call') {
       if (dueMs !== undefined && dueMs > nowMs) this.#agenda.keep(step);
@@ -179,54 +190,50 @@ export class OpenSteps {
     }
   }
 
-  // ---- A run that is restricted ----
-
-  /** Returns the open steps that may go on. */
-  #chooseWhileRestricted(): StepRecord[] {
+  /** Returns the scopes, and the open steps that may go on while the body is behind its record. */
+  #chooseWhileBehind(): StepRecord[] {
     const [run, { body }] = [this.#run, this];
+    // The steps that may not go on must neither wake the key nor get a cancellation.
+    this.#agenda = new Agenda(run);
+    this.#cancelled?.unparkAll();
     const reached = run.openSteps().filter(({ index }) => body.waits.has(index));
-    const inserted = body.unvisited === undefined ? [] : reached.filter(({ isInserted }) => isInserted);
-    const isCancelled = run.cancelPhase === 'requested';
-    if (inserted.length > 0) return isCancelled ? this.#skipInserted(inserted) : inserted;
+    const inserted = reached.filter(({ isInserted }) => isInserted);
+    const scopes = Array.from(run.openScopes, (index) => run.steps[index]!);
     // With no inserted step open, none has to go first, and to hold back the others would halt the run.
-    return isCancelled ? this.#cancelWhenIdle(reached) : reached;
+    return scopes.concat(inserted.length > 0 ? inserted : reached);
   }
 
-  #isUnderWay(index: number): boolean {
-    return this.#run.children.has(index) || this.attempts.open.has(index);
-  }
+  // ---- Cancellations ----
 
-  /**
-   * Whether the cancellation must wait for this step: it awaits a child, or its function may have run without
-   * a recorded outcome. Call this only for a cancelled run.
-   */
-  #delaysCancellation(step: StepRecord): boolean {
-    // `asked` is how many steps had begun at `cancel()`. A later one looks interrupted, but has never run.
-    return awaitsChild(step) || (mayBeInterrupted(step) && step.index < this.#run.head.cancel!.asked);
-  }
-
-  /**
-   * Skips the inserted steps, because the body must get the cancellation where its record ends. Returns those
-   * that cannot be skipped.
-   */
-  #skipInserted(inserted: readonly StepRecord[]): StepRecord[] {
-    this.#awaited = undefined;
-    for (const step of inserted)
-      if (!this.#delaysCancellation(step)) this.#task.endStep(step.index, resultOfSkip(step));
-    return inserted.filter((step) => this.#delaysCancellation(step));
-  }
-
-  /** Returns the steps that delay the cancellation. If there are none, ends the reached ones as cancelled. */
-  #cancelWhenIdle(reached: readonly StepRecord[]): StepRecord[] {
-    const delaying = reached.filter((step) => this.#delaysCancellation(step));
-    // An interrupted step is not under way until its repetition is prepared.
-    const underWay = delaying.filter(({ index }) => this.#isUnderWay(index));
-    this.#awaited = underWay[underWay.length >> 1]?.index;
-    // A body that still has a result to get may go on to other steps first.
-    if (delaying.length === 0 && reached.length > 0 && !this.body.canGoOn) {
-      for (const { index } of reached) this.#task.endStep(index, { outcome: 'cancelled' });
-      this.#run.changeHead({ type: 'throw cancellation' });
+  #lookAtScope(scope: StepRecord, nowMs: number): void {
+    if ((scope.dueMs ?? Infinity) > nowMs) {
+      this.#agenda.keep(scope);
+      return;
     }
-    return delaying;
+    for (const { index } of this.#useCancelled().timeOut(scope))
+      if (this.body.waits.has(index)) this.#stopIfCancelled(this.#run.steps[index]!);
+    // At once, because the waits and scopes that come next in this commit point have later times.
+    this.#throwCancellations();
+  }
+
+  /** Returns whether a cancellation stops this open step. Call this only for a step that has a wait. */
+  #stopIfCancelled(step: StepRecord): boolean {
+    const [run, { index }] = [this.#run, step];
+    const by = cancellerOf(run, step);
+    if (by === undefined) return false;
+    // A new step is `running` from the start, so the next process would take it for an interrupted one.
+    if (index >= this.#firstNew && step.kind === 'step' && phaseOf(step) === 'running')
+      run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
+    else if (hasUnknownOutcome(run, step, by)) return false;
+    this.#agenda.forget(step);
+    // An inserted step is skipped, because the body must get the cancellation where its record ends.
+    if (step.isInserted && this.body.unvisited !== undefined) this.#task.endStep(index, resultOfSkip(step));
+    else this.#useCancelled().park(index, by);
+    return true;
+  }
+
+  #throwCancellations(): void {
+    // A body that is still catching up may reach further open steps.
+    if (this.body.unvisited === undefined || !this.body.canGoOn) this.#cancelled?.throwWhereIdle();
   }
 }

@@ -7,6 +7,8 @@
  * step has the option `oldRuns`. Such a step is *inserted*: with `'run'` it runs, and with `'skip'` it is
  * only recorded as skipped. A run whose code does not fit becomes *stuck*, and waits for new code.
  *
+ * A new scope needs no `oldRuns`, so a deploy can *wrap* the steps of an open run in it.
+ *
  * The field `given` of a step says how many results the body had got when it made that call. So two steps
  * with the same `given` began side by side, as in `Promise.all`.
  */
@@ -15,16 +17,21 @@ import type { KeyParts } from '../state/index.ts';
 import type { AddedOptions } from './interface.ts';
 import type { ResultOrder } from './result-order.ts';
 import type { Result } from './results.ts';
-import type { Run } from './run.ts';
+import { numberedName, type Run } from './run.ts';
+import { scopeAround } from './scope-machine.ts';
+import { findOutwards, type Scope } from './scopes.ts';
 import { hasAttempts } from './step-machine.ts';
 
-/** One call of `step`, `call`, `update`, `sleep` or `until`. */
+/** One call of `step`, `call`, `update`, `sleep`, `until` or `scope`. */
 export interface Visit {
   readonly kind: StepKind;
   readonly name: string;
   readonly oldRuns: AddedOptions['oldRuns'];
-  /** The time of a `sleep`, or the timeout of an `until`. Otherwise `Infinity`. */
+  /** The time of a `sleep`, or the timeout of an `until` or a `scope`. Otherwise `Infinity`. */
   readonly ms: number;
+  /** The scope around the call. */
+  readonly scope: Scope | undefined;
+  readonly isShield: boolean;
 }
 
 export class Replay {
@@ -33,6 +40,8 @@ export class Replay {
    * A skipped step has its result at once, and `body.ts` sets that of an update.
    */
   readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
+  /** The open records that a deploy has wrapped, with their new scopes. `turn.ts` records these too. */
+  readonly wrapped: { readonly index: number; readonly scope: number }[] = [];
   readonly #run: Run;
   readonly #parts: KeyParts;
   readonly #order: ResultOrder;
@@ -65,9 +74,11 @@ export class Replay {
   /** Returns the record for a call, which may be a new one. */
   visit(visit: Visit): StepRecord {
     const { kind, name } = visit;
-    const count = (this.#counts.get(name) ?? 0) + 1;
-    this.#counts.set(name, count);
-    const step = this.#run.find(name, count) ?? this.#begin(visit, count);
+    const key = numberedName(visit);
+    const count = (this.#counts.get(key) ?? 0) + 1;
+    this.#counts.set(key, count);
+    const step = this.#run.find(key, count) ?? this.#begin(visit, count);
+    if (step.end === undefined && step.scope !== visit.scope?.record.index) this.#wrap(step, visit.scope);
     // A deploy may turn a `step` into a `call`, or the reverse, once that has its result. These two are the
     // kinds with attempts.
     const mayChangeKind = step.end !== undefined && hasAttempts(kind) && hasAttempts(step.kind);
@@ -80,7 +91,7 @@ export class Replay {
     // step, that step may hold up the branch that came first, and this call would take that branch's record.
     // The twin is the next record with this name, which is a parallel call if it has the same `given`.
     const twin =
-      this.#order.hasFreshInsertion && !step.isInserted ? this.#run.find(name, count + 1) : undefined;
+      this.#order.hasFreshInsertion && !step.isInserted ? this.#run.find(key, count + 1) : undefined;
     if (twin?.given === step.given)
       this.#fail(
         `an added step holds up one of the parallel branches that call "${name}", so they could swap their results. Add it before or after these branches, or to all of them`,
@@ -90,13 +101,25 @@ export class Replay {
     return step;
   }
 
+  /** For an open record whose scope differs from that in the code. The code may only have added scopes. */
+  #wrap(step: StepRecord, scope: Scope | undefined): void {
+    let recorded = scopeAround(this.#run, step);
+    while (recorded?.end?.outcome === 'skipped') recorded = scopeAround(this.#run, recorded);
+    if (recorded !== undefined && !findOutwards(scope, ({ record }) => record.index === recorded.index))
+      this.#fail(
+        `"${labelOf(step)}" has begun in the scope "${labelOf(recorded)}", and the code now calls it outside. Keep that scope and its name until the old runs have ended`,
+        labelOf(step),
+      );
+    else if (scope !== undefined) this.wrapped.push({ index: step.index, scope: scope.record.index });
+  }
+
   /** Called when the body has ended, which it must not do before its record does. */
   checkEnd(): void {
     const { unvisited } = this;
     if (unvisited !== undefined) this.#failBefore(unvisited, 'ends', '');
   }
 
-  #begin({ kind, name, oldRuns, ms }: Visit, count: number): StepRecord {
+  #begin({ kind, name, oldRuns, ms, scope, isShield }: Visit, count: number): StepRecord {
     const { unvisited } = this;
     const beganMs = this.#parts.nowMs;
     const step: StepRecord = {
@@ -108,6 +131,8 @@ export class Replay {
       given: this.#order.given,
       ...(Number.isFinite(ms) && { dueMs: beganMs + ms }),
       ...(unvisited && { isInserted: true }),
+      ...(scope && { scope: scope.record.index }),
+      ...(isShield && { isShield }),
     };
     this.begun.push(unvisited && oldRuns === 'skip' ? { step, result: { outcome: 'skipped' } } : { step });
     if (unvisited && oldRuns === undefined)
@@ -119,7 +144,7 @@ export class Replay {
   #failBefore(unvisited: StepRecord, does: string, advice: string): void {
     const label = labelOf(unvisited);
     this.#fail(
-      `the body ${does}, but has not reached the recorded step "${label}". ${advice}If a deploy or a rollback has renamed or removed "${label}", keep that name until the old runs have ended. Otherwise the body depends on something that no step or update has recorded`,
+      `the body ${does}, but has not reached the recorded ${unvisited.kind === 'scope' ? 'scope' : 'step'} "${label}". ${advice}If a deploy or a rollback has renamed or removed "${label}", keep that name until the old runs have ended. Otherwise the body depends on something that no step or update has recorded`,
       label,
     );
   }

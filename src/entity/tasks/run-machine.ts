@@ -7,7 +7,7 @@
  * |---|---|---|
  * | running | has an attempt under way, or a result for its body. The key needs a process at once | `waiting`, `stuck`, `done`, `failed` |
  * | waiting | needs no process before `wakeMs`, a message or a change of the state | `running`, `stuck`, `done`, `failed` |
- * | stuck | keeps its steps, and waits for an operator or for new code | `running`; `failed` by force |
+ * | stuck | keeps its steps, and waits for an operator, for new code, or for a scope's timeout at `wakeMs` | `running`; `failed` by force |
  * | done, failed | has ended. Only its times and its error stay | |
  *
  * An *attempt* is one call of a step's function, or one delivery of a `call()`. A *child* is a run that such
@@ -18,7 +18,7 @@
  * | Cancellation | Meaning |
  * |---|---|
  * | none | Nobody has cancelled the run. |
- * | requested | The run waits for its running steps and its children, and begins no other attempt. |
+ * | requested | The run waits for its running steps, its children and its shields, and begins no other attempt. |
  * | thrown | The body has got `TaskCancelledError`, and may begin new steps to compensate. |
  */
 import { strict as assert } from 'node:assert';
@@ -57,6 +57,8 @@ export type RunEvent =
       readonly isExhausted: true | undefined;
       /** Set if the body has used the result of `step`, which could not be stored. */
       readonly usesUnstored: true | undefined;
+      /** When the timeout of a scope reaches the step that has no attempts left. */
+      readonly wakeMs: number | undefined;
     }
   | { readonly type: 'resume' }
   /** `steps`: how many steps have begun so far. The head has that number as `cancel.asked`. */
@@ -90,8 +92,10 @@ export const RUN_EVENTS: Readonly<Record<RunEvent['type'], readonly RunStatus[]>
   'plan question': OPEN,
 };
 
+export type NewRun = QueuedRun & Pick<Head, 'hasNamedKeys'>;
+
 /** Returns the head of a run that begins now. */
-export function firstHead(name: string, { trace, ...run }: QueuedRun, nowMs: number): Head {
+export function firstHead(name: string, { trace, ...run }: NewRun, nowMs: number): Head {
   return { name, status: 'running', startedMs: nowMs, ...run, wakeMs: nowMs, ...(trace && { trace }) };
 }
 
@@ -110,12 +114,12 @@ export function nextHead(head: Head, event: RunEvent): Head {
     case 'wait':
       return changed(head, { status: 'waiting', wakeMs: event.wakeMs });
     case 'get stuck': {
-      const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted, usesUnstored } = event;
+      const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted, usesUnstored, wakeMs } = event;
       return changed(head, {
         status: 'stuck',
         stoppedMs,
         stuckOn,
-        wakeMs: undefined,
+        wakeMs,
         error,
         step,
         isExhausted,

@@ -8,7 +8,8 @@
  * the body began `a` without knowing how `b` ends. Otherwise it began `a` after that.
  *
  * `hiddenAt` is the first step that has thrown the cancellation into the body. It is undefined once the body
- * has tested that error with `instanceof`. A *child* is a run that a `call()` has started.
+ * has tested that error's class or code. A *child* is a run that a `call()` has started. A *shield* is a scope
+ * that no cancellation reaches, and in which a body cleans up.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';
@@ -20,6 +21,7 @@ import { hidingOf } from './cancellation.ts';
 import type { TaskOwner } from './owner.ts';
 import type { Problem } from './results.ts';
 import type { Run } from './run.ts';
+import { isShielded } from './scope-machine.ts';
 import { awaitsChild, hasAttempts, mayHaveChild } from './step-machine.ts';
 
 /** A cleanup may take so long without a warning. */
@@ -53,6 +55,7 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   if (error === undefined) logDone(owner, run, body);
   else if (error instanceof ReplyError || error instanceof StepFailedError)
     logFailed(owner, run, error, body.thrownBy);
+  else if (body.scopes !== undefined && run.cancelPhase === 'none') logEscaped(owner, run, error);
   else logCancelled(owner, run, body);
   logOpenCall(owner, run);
   logOpenChild(owner, run);
@@ -80,7 +83,9 @@ export function logLostResult(
 export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Body): number | undefined {
   const { hiddenAt } = cancelled;
   if (hiddenAt === undefined) return undefined;
-  const dueMs = hiddenAt.end!.atMs + CLEANUP_MS;
+  // A shield may take any time, so the ten minutes begin again at its end.
+  for (const index of run.openScopes) if (run.steps[index]!.isShield) return undefined;
+  const dueMs = Math.max(hiddenAt.end!.atMs, run.lastShieldEndMs) + CLEANUP_MS;
   if (dueMs > owner.parts.nowMs) return dueMs;
   const [open] = run.open;
   const what = open === undefined ? 'goes on' : `waits at "${labelOf(run.steps[open]!)}"`;
@@ -103,7 +108,17 @@ export function logAborted(owner: TaskOwner, run: Run, index: number): void {
   );
 }
 
-/** Warns if a new `sleep` or `until` has got a timestamp instead of a duration. */
+/** Warns if the body acts on a condition that no longer holds. Call this before `begun` is recorded. */
+export function logStaleCondition(owner: TaskOwner, run: Run, { staleCondition: stale, begun }: Body): void {
+  if (stale === undefined) return;
+  const acts = begun.some(({ step }) => step.kind === 'update' || hasAttempts(step.kind));
+  // A body that has noticed the change waits again.
+  if (!acts || begun.some(({ step }) => step.kind === 'until' && step.name === stale.name)) return;
+  const text = `goes on after "${labelOf(stale)}", but another task or branch has changed the state, and that condition no longer holds. If it must hold, check it again in the next update(), and wait again if it is false`;
+  warnOfRun(owner, run, 'CONDITION_STALE', text, stale);
+}
+
+/** Warns if a new `sleep`, `until` or `scope` has got a timestamp instead of a duration. */
 export function logTimestamp(owner: TaskOwner, run: Run, step: StepRecord): void {
   const { kind, beganMs, dueMs = Infinity } = step;
   const ms = dueMs - beganMs;
@@ -112,12 +127,16 @@ export function logTimestamp(owner: TaskOwner, run: Run, step: StepRecord): void
   warnOfRun(owner, run, 'WAIT_DURATION_IS_TIMESTAMP', text, step);
 }
 
+/** Call this only for a run that has had a wait. */
+const endsWithCleanup = (run: Run): boolean =>
+  isShielded(run, run.steps.findLast(({ kind }) => kind !== 'update')!);
+
 function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
   if (unawaited !== undefined) {
     const text = `is done, but has never waited for "${labelOf(unawaited)}". Write await ${unawaited.kind}(…), or call it only where it is needed`;
     warnOfRun(owner, run, 'WAIT_NOT_AWAITED', text, unawaited);
   }
-  if (hiddenAt !== undefined)
+  if (hiddenAt !== undefined && !endsWithCleanup(run))
     warnOfRun(owner, run, 'CANCELLATION_SWALLOWED', `is done ${hidingOf(hiddenAt)}`, hiddenAt);
   // An open step has lost a race, or belongs to an async function that nobody awaits. Nothing tells these
   // apart. But after an error beside it, as in a `Promise.all` that the body has caught, it is no mistake.
@@ -127,18 +146,30 @@ function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaite
   warnOfRun(owner, run, 'STEP_NOT_AWAITED', text, step);
 }
 
+/** For a run that nobody has cancelled, and that has ended by the cancellation of one of its scopes. */
+function logEscaped({ system, parts }: TaskOwner, { head }: Run, error: Error): void {
+  const line = `the task "${head.name}" of ${parts.fullKey} has failed, because it awaits a step outside of the scope that has cancelled this step. Begin shared steps before the scope: ${error.message}`;
+  system.logger.report('SCOPE_CANCELLATION_ESCAPED', line, { key: parts.fullKey, task: head.name });
+}
+
 /**
  * A cancellation is ordinary. But if it has hit a step that began after an error, it may have cut a cleanup.
  */
 function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
   const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
-  // Only a `step` or a `call` can be a cleanup, and not a `sleep` or an `until`.
-  const failed = hiddenAt && hasAttempts(hiddenAt.kind) ? failedBefore(run, hiddenAt) : undefined;
+  // Only a `step` or a `call` can be a cleanup. A body with shields has said where it cleans up, and a scope
+  // without a shield says that its steps may be cancelled.
+  const mayCleanUp =
+    hiddenAt &&
+    hasAttempts(hiddenAt.kind) &&
+    hiddenAt.scope === undefined &&
+    !run.steps.some(({ isShield }) => isShield);
+  const failed = mayCleanUp ? failedBefore(run, hiddenAt) : undefined;
   if (hiddenAt === undefined || failed === undefined) {
     owner.system.logger.info('process', `the task "${run.head.name}" of ${owner.parts.fullKey} ${ended}`);
     return;
   }
-  const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done: catch the TaskCancelledError there, and repeat the step`;
+  const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done, and Beamish will not repeat the step. Put it into scope(name, fn, { shield: true })`;
   warnOfRun(owner, run, 'COMPENSATION_CANCELLED', text, hiddenAt);
 }
 
@@ -147,7 +178,7 @@ function logOpenCall(owner: TaskOwner, run: Run): void {
   // `mayHaveChild`: the receiver may have committed the call. `awaitsChild`: it has answered with a child.
   const step = run.openSteps().find((one) => mayHaveChild(one) && !awaitsChild(one));
   if (step === undefined) return;
-  const text = `has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, wait for all calls, as with Promise.allSettled`;
+  const text = `has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, put the calls into a scope(), or use Promise.allSettled`;
   warnOfRun(owner, run, 'CALL_OUTCOME_UNKNOWN', text, step);
 }
 

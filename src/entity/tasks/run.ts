@@ -1,7 +1,7 @@
 /**
- * The record of one run of a task: its *head* (status, times, arguments) and its steps. `run-machine.ts` and
- * `step-machine.ts` decide each change. This file keeps the results, indexes them, and decides which records
- * a write has. It knows nothing of the user's code, and reads no clock.
+ * The record of one run of a task: its *head* (status, times, arguments), its steps and its scopes. The
+ * three machines beside this file decide each change. This file keeps the results, indexes them, and decides
+ * which records a write has. It knows nothing of the user's code, and reads no clock.
  *
  * Each write has the whole stored task, so that holds only the recent records of steps. Older records move to
  * the task's *feed*, an append-only list in which a later record of a step replaces an earlier one. The
@@ -11,8 +11,7 @@
 
 import { strict as assert } from 'node:assert';
 import { type CallContext, contextFrom } from '../../platform/call-context.ts';
-import type { QueuedRun } from '../../storage/stored-sends.ts';
-import { labelOf, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
+import { labelOf, type StepEnd, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
 import { capture } from '../state/shadow.ts';
 import type { Result } from './results.ts';
 import {
@@ -20,30 +19,46 @@ import {
   cancelPhaseOf,
   firstHead,
   type Head,
+  type NewRun,
   nextHead,
   type RunEnd,
   type RunEvent,
 } from './run-machine.ts';
+import { nextScope, type ScopeEvent, scopeAround } from './scope-machine.ts';
 import { awaitsChild, nextStep, type StepEvent } from './step-machine.ts';
 
 /** Ended steps move to the feed when they are this many, or this large. Open ones move when they are more. */
 const RECENT_STEPS = 8;
 const RECENT_BYTES = 2_000;
 
+/** The stored task has this many of the scopes around a step, for the tools. */
+const SHOWN_SCOPES = 8;
+
+/** Scopes are numbered apart from steps, so that a deploy which adds a scope renumbers no step. */
+export const numberedName = ({ kind, name }: Pick<StepRecord, 'kind' | 'name'>): string =>
+  // No stored name has this half of a surrogate pair.
+  kind === 'scope' ? `\ud800${name}` : name;
+
 export class Run {
-  /** The latest record of each step, by index. */
+  /** The latest record of each step and scope, by index. */
   readonly steps: StepRecord[] = [];
   /** The indexes of the steps that have not ended. */
   readonly open = new Set<number>();
+  /** The same for scopes. */
+  readonly openScopes = new Set<number>();
   /** The indexes of the calls that wait for a child, the run that their receiver has started. */
   readonly children = new Set<number>();
   /** The indexes of the steps that the next commit must look at. `agenda.ts` empties this set. */
   readonly touched = new Set<number>();
   readonly context: CallContext | undefined;
+  /** When a scope with `shield` has last ended, or 0. */
+  lastShieldEndMs = 0;
   #head: Head;
   #needsWrite = false;
   /** The indexes of the steps with each name, in order. A step's `count` is its position there, from 1. */
   readonly #named = new Map<string, number[]>();
+  /** By the index of a scope: the open steps and all scopes that are directly inside. */
+  #members: Map<number, Set<number>> | undefined;
   /** The steps that have ended, and are not in the feed yet. */
   #recent: StepRecord[];
   /** The size of the results that this process has added to `#recent`. Loaded ones do not count. */
@@ -67,7 +82,7 @@ export class Run {
     for (const { index, end } of steps) if (end === undefined) this.#recentOpen.add(index);
   }
 
-  static begin(task: string, run: QueuedRun, nowMs: number): Run {
+  static begin(task: string, run: NewRun, nowMs: number): Run {
     return Run.#withoutSteps(firstHead(task, run, nowMs));
   }
 
@@ -85,13 +100,25 @@ export class Run {
     return cancelPhaseOf(this.#head);
   }
 
-  /** Returns the record of the `count`-th step with this name, counted from 1. */
+  /** Returns the record of the `count`-th step with this `numberedName`, counted from 1. */
   find(name: string, count: number): StepRecord | undefined {
     return this.steps[this.#named.get(name)?.[count - 1] ?? -1];
   }
 
   openSteps(): StepRecord[] {
     return Array.from(this.open, (index) => this.steps[index]!);
+  }
+
+  /** Returns the open steps inside of a scope, at any depth. */
+  openStepsIn(scope: number): StepRecord[] {
+    const indexes = [scope];
+    for (const index of indexes) for (const member of this.#members?.get(index) ?? []) indexes.push(member);
+    return indexes.filter((index) => this.open.has(index)).map((index) => this.steps[index]!);
+  }
+
+  /** Returns the open step with this label. */
+  findOpen(label: string | undefined): StepRecord | undefined {
+    return this.openSteps().find((step) => labelOf(step) === label);
   }
 
   // ---- Changes ----
@@ -113,7 +140,6 @@ export class Run {
       'a new step is open, and the last one',
     );
     this.#record(step);
-    this.#recentOpen.add(step.index);
   }
 
   /** Returns the new record of the step. */
@@ -123,45 +149,68 @@ export class Run {
     // would replace this one.
     if (event.type === 'reopen') this.#recent = this.#recent.filter((one) => one.index !== index);
     this.#record(step);
-    this.#recentOpen.add(index);
     return step;
   }
 
   endStep(index: number, atMs: number, { isUnstored, ...result }: Result): void {
     const end = { order: this.#nextOrder, atMs, ...result };
-    const step = nextStep(this.steps[index]!, { type: 'end', end, isUnstored });
-    this.#record(step);
-    this.#recentOpen.delete(index);
-    this.#recent.push(step);
+    this.#record(nextStep(this.steps[index]!, { type: 'end', end, isUnstored }));
     // The snapshot of `capture` serves only to measure the result.
     if (end.value !== undefined) this.#recentBytes += capture([end.value], undefined, 'result').bytes;
   }
 
+  changeScope(index: number, event: Exclude<ScopeEvent, { type: 'end' }>): void {
+    this.#record(nextScope(this.steps[index]!, event));
+  }
+
+  endScope(index: number, atMs: number, outcome: StepEnd['outcome']): void {
+    this.#record(
+      nextScope(this.steps[index]!, { type: 'end', end: { order: this.#nextOrder, atMs, outcome } }),
+    );
+  }
+
   #record(step: StepRecord): void {
     this.#index(step);
+    if (step.end === undefined) this.#recentOpen.add(step.index);
+    else {
+      this.#recentOpen.delete(step.index);
+      this.#recent.push(step);
+    }
     this.touched.add(step.index);
     this.#needsWrite = true;
   }
 
   #index(step: StepRecord): void {
-    const { index, name, count, end, failures = 0 } = step;
+    const { index, kind, count, end, failures = 0 } = step;
     assert(index <= this.steps.length, 'the steps of a run have no gaps');
     if (index === this.steps.length) {
       // The step is new. With a `count` above 1, an earlier step has made the list of its name.
-      if (count === 1) this.#named.set(name, [index]);
-      else this.#named.get(name)!.push(index);
+      if (count === 1) this.#named.set(numberedName(step), [index]);
+      else this.#named.get(numberedName(step))!.push(index);
     }
+    if (step.scope !== undefined) this.#indexMember(step, step.scope);
     this.steps[index] = step;
     if (this.#failing?.index === index) this.#failing = undefined;
     if (awaitsChild(step)) this.children.add(index);
     else this.children.delete(index);
+    const open = kind === 'scope' ? this.openScopes : this.open;
     if (end === undefined) {
-      this.open.add(index);
+      open.add(index);
       if (failures > 0 && failures >= (this.#failing?.failures ?? 0)) this.#failing = step;
     } else {
-      this.open.delete(index);
+      open.delete(index);
       this.#nextOrder = Math.max(this.#nextOrder, end.order + 1);
+      if (step.isShield) this.lastShieldEndMs = Math.max(this.lastShieldEndMs, end.atMs);
     }
+  }
+
+  /** Call this while `steps` still has the earlier record, which may name another scope. */
+  #indexMember({ index, kind, end }: StepRecord, scope: number): void {
+    this.#members ??= new Map();
+    this.#members.get(this.steps[index]?.scope ?? scope)?.delete(index);
+    // A scope that has ended can still have open steps: those of a branch that it has left behind.
+    if (end === undefined || kind === 'scope')
+      this.#members.set(scope, (this.#members.get(scope) ?? new Set()).add(index));
   }
 
   // ---- Writes ----
@@ -201,16 +250,26 @@ export class Run {
 
   /**
    * Returns the stored task. Beside the records that the feed lacks, it has those that a list of tasks shows:
-   * a few open steps, the one that fails most often, and the one at which the run is stuck.
+   * a few open steps, the one that fails most often, the one at which the run is stuck, and their scopes.
    */
   stored(): StoredTask {
     const { status, step: label } = this.#head;
-    const stuck = status === 'stuck' ? this.openSteps().find((one) => labelOf(one) === label) : undefined;
+    const stuck = status === 'stuck' ? this.findOpen(label) : undefined;
     // Of many open steps, only the first is shown, so that the write stays small.
     const shown = this.open.size <= RECENT_STEPS ? this.open : [this.open.values().next().value];
     const open = new Set([...shown, ...this.#recentOpen, this.#failing?.index, stuck?.index]);
     // There may be no failing or stuck step.
     open.delete(undefined);
+    if (this.openScopes.size > 0)
+      for (const index of [...open]) for (const scope of this.#shownScopesOf(index!)) open.add(scope);
     return { ...this.#head, steps: [...this.#recent, ...Array.from(open, (index) => this.steps[index!]!)] };
+  }
+
+  #shownScopesOf(index: number): number[] {
+    const scopes: number[] = [];
+    let scope = scopeAround(this, this.steps[index]!);
+    for (; scope !== undefined && scopes.length < SHOWN_SCOPES; scope = scopeAround(this, scope))
+      if (scope.end === undefined) scopes.push(scope.index);
+    return scopes;
   }
 }

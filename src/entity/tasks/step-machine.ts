@@ -1,11 +1,11 @@
 /**
- * The life of one step, as a machine without I/O. `nextStep` is the only code that changes a `StepRecord`,
+ * The life of one step, as a machine without I/O. `nextStep` is the only code that changes a step's record,
  * and it asserts that each event comes in a phase that allows it. ARCHITECTURE.md has the diagram.
  *
  * | Phase | The step | What comes next |
  * |---|---|---|
  * | waiting | is a `sleep` or an `until`, or for a moment an `update` | `ended` |
- * | running | may have an attempt under way, which the next process repeats after a crash. Or it is a `call` that waits for its run's cancellation | any phase but `waiting` and `child lost` |
+ * | running | may have an attempt under way, which the next process repeats after a crash. Or it is a `call` that waits for its cancellation | any phase but `waiting` and `child lost` |
  * | scheduled | has no attempt under way. The next one is due at `dueMs` | `running`, `awaiting permit`, `awaiting child`, `ended` |
  * | awaiting permit | is in the queue of its limiter, and asks again at `asksMs` | `scheduled`; `running` if an earlier attempt was interrupted; `ended` |
  * | awaiting child | is a `call` whose receiver will send an outcome, or confirm a cancellation | `child lost`, `running`, `ended` |
@@ -27,6 +27,7 @@
  * - `wasRevoked`: an attempt has lost its permit. Each further loss counts as a failure.
  * - `isRefused`: the receiver has refused the `call` for good. `refusals` counts the new idempotency keys
  *   that the call has got from an operator's retries.
+ * - `givesUp`: the `call` has no retries left, and has asked its receiver whether it has committed.
  * - `lostChild`: the receiver knows no such child (`unknown`), or no longer has its outcome (`ended`).
  */
 import { strict as assert } from 'node:assert';
@@ -105,8 +106,10 @@ export type StepEvent =
   | { readonly type: 'granted'; readonly place: number | undefined; readonly nowMs: number }
   /** The step no longer wants a permit. */
   | { readonly type: 'leave queue' }
-  /** The receiver has started a child. Or the run is cancelled, and the receiver must confirm that. */
+  /** The receiver has started a child. Or the call is cancelled, and the receiver must confirm that. */
   | { readonly type: 'await child' }
+  /** The last attempt of a call has failed, but the receiver may have committed it, and must say so. */
+  | { readonly type: 'give up' }
   /** The receiver has confirmed the cancellation. The step ends when the body gets that cancellation. */
   | { readonly type: 'child cancelled' }
   | { readonly type: 'child lost'; readonly how: NonNullable<StepRecord['lostChild']> }
@@ -119,7 +122,18 @@ export type StepEvent =
     }
   /** An unstored step becomes due again. `isPassed`: the body has begun further steps since its end. */
   | { readonly type: 'reopen'; readonly nowMs: number; readonly isPassed: boolean }
+  /** A deploy has put a new scope around the step. */
+  | { readonly type: 'wrap'; readonly scope: number }
   | { readonly type: 'end'; readonly end: StepEnd; readonly isUnstored?: true | undefined };
+
+const OPEN: readonly StepPhase[] = [
+  'waiting',
+  'running',
+  'scheduled',
+  'awaiting permit',
+  'awaiting child',
+  'child lost',
+];
 
 /** The phases in which each event may come. */
 export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[]>> = {
@@ -133,6 +147,7 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   granted: ['awaiting permit'],
   'leave queue': ['awaiting permit'],
   'await child': ['running', 'scheduled', 'awaiting child', 'child lost'],
+  'give up': ['scheduled'],
   'child cancelled': ['awaiting child', 'child lost'],
   'child lost': ['awaiting child', 'child lost'],
   'ask child': ['child lost'],
@@ -140,8 +155,21 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   'retry permit': ['awaiting permit'],
   'retry child': ['child lost'],
   reopen: ['ended'],
-  end: ['waiting', 'running', 'scheduled', 'awaiting permit', 'awaiting child', 'child lost'],
+  wrap: OPEN,
+  end: OPEN,
 };
+
+/** The fields that a step loses at its end. */
+const WHILE_OPEN = [
+  'dueMs',
+  'sinceMs',
+  'awaits',
+  'givesUp',
+  'asksMs',
+  'place',
+  'wasRevoked',
+  'unstored',
+] as const;
 
 /** A limiter may have lost its queue, so a step asks again after this, and whenever its wait has doubled. */
 const ASKS_AGAIN_MS = 3_600_000;
@@ -199,10 +227,11 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'leave queue':
       return without(step, 'asksMs');
     case 'await child':
+    case 'give up':
       assert(step.kind === 'call' && mayHaveChild(step), 'only a call that may have run can have a child');
-      return { ...without(step, 'dueMs'), awaits: true };
+      return { ...without(step, 'dueMs'), awaits: true, ...(event.type === 'give up' && { givesUp: true }) };
     case 'child cancelled':
-      return without(step, 'sinceMs', 'awaits');
+      return without(step, 'sinceMs', 'awaits', 'givesUp');
     case 'child lost':
       return { ...step, lostChild: event.how };
     case 'ask child':
@@ -217,7 +246,7 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'retry child': {
       // After an `ended` child, only a new idempotency key runs the method again. After an `unknown` one, the
       // call keeps its key, and so finds the child if that has been restored meanwhile.
-      const unsent = without(step, 'lostChild', 'awaits', 'sinceMs');
+      const unsent = without(step, 'lostChild', 'awaits', 'sinceMs', 'givesUp');
       return { ...(step.lostChild === 'ended' ? withNewKey(unsent) : unsent), dueMs: event.nowMs };
     }
     case 'reopen':
@@ -230,14 +259,15 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
         // A replay lets an inserted step go before the recorded ones that follow it.
         ...(event.isPassed && { isInserted: true }),
       };
+    case 'wrap':
+      return { ...step, scope: event.scope };
     case 'end': {
       const { end, isUnstored } = event;
       assert(!isUnstored || step.kind === 'step', 'only the function of a step can return anything');
-      const ended = { ...without(step, 'dueMs', 'awaits', 'asksMs', 'place', 'wasRevoked', 'unstored'), end };
-      // A step without attempts left keeps `sinceMs`, because its call may still have a child, which the end
-      // of the run must cancel. It keeps `thrown`, because each replay throws the last error again.
+      const ended = { ...without(step, ...WHILE_OPEN), end };
+      // A step without attempts left keeps `thrown`, because each replay throws the last error again.
       if (end.outcome === 'exhausted') return ended;
-      return { ...without(ended, 'sinceMs', 'thrown'), ...(isUnstored && { kind: 'unstored' }) };
+      return { ...without(ended, 'thrown'), ...(isUnstored && { kind: 'unstored' }) };
     }
     default:
       return event satisfies never;
@@ -260,7 +290,7 @@ function withRequest(step: StepRecord, limiter: string, nowMs: number): StepReco
 /** The receiver remembers its answer under the old idempotency key, which contains `refusals`. */
 const withNewKey = (step: StepRecord): StepRecord => ({ ...step, refusals: (step.refusals ?? 0) + 1 });
 
-function without(step: StepRecord, ...fields: readonly (keyof StepRecord)[]): StepRecord {
+export function without(step: StepRecord, ...fields: readonly (keyof StepRecord)[]): StepRecord {
   const kept: Partial<Record<keyof StepRecord, unknown>> = {};
   for (const field of Object.keys(step) as (keyof StepRecord)[])
     if (!fields.includes(field)) kept[field] = step[field];

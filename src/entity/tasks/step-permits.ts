@@ -25,6 +25,7 @@ import type { Attempt } from './attempt.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
+import { isCancelled } from './scope-machine.ts';
 import { isQueuedAt, phaseOf } from './step-machine.ts';
 
 /** Tells the limiter that a step in the phase `awaiting permit` gives up. Call this only during a commit. */
@@ -82,8 +83,8 @@ export class StepPermits {
       return true;
     }
     if (!isQueuedHere || step.asksMs! <= parts.nowMs) this.#request(step.index, limiter, isQueuedHere);
-    // A cancelled run attempts only steps whose earlier attempt was interrupted.
-    if (run.cancelPhase === 'requested') {
+    // A cancelled step is attempted only if its earlier attempt was interrupted.
+    if (isCancelled(run, step)) {
       const text = `is cancelled, but first waits for a permit of ${limiter}, to repeat its interrupted step "${labelOf(step)}". To end it at once, without compensation, use \`beamish tasks cancel --force\``;
       warnOfRun(this.#owner, run, 'CANCELLATION_WAITS_FOR_PERMIT', text, step);
     }

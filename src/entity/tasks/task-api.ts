@@ -15,6 +15,7 @@ import { ExitError, LimitError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
 import { QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
 import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
+import { currentOrigin } from '../key/origins.ts';
 import { traceOf } from '../outbox/delivery.ts';
 import { storable } from '../state/shadow.ts';
 import { busyError, isCall, type MethodCall, type StartedRun } from './callers.ts';
@@ -23,6 +24,7 @@ import { shortRunId } from './children.ts';
 import { pastRuns } from './history.ts';
 import type { Task as TaskApi } from './interface.ts';
 import { TWO_METHODS, warnIfBlocked, warnIfLost, warnOfAwaitedRun } from './start-warnings.ts';
+import { isStepOf } from './step-keys.ts';
 import type { Task } from './task.ts';
 
 const MAX_QUEUED = 10_000;
@@ -54,6 +56,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
   return {
     start: (...args) => {
       const input = inputOf(task, args);
+      if (wouldOutliveCancellation(task)) return false;
       return request(
         'started',
         () => overlap !== 'skip' || !changes.isOpen(task),
@@ -80,6 +83,17 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
       return readStatus(task, changes).error;
     },
   };
+}
+
+/**
+ * Whether a cancelled run is starting its own successor, which would make the cancellation vanish. A run that
+ * has got the error may restart itself on purpose, but not in place of the run that waits to replace it.
+ */
+function wouldOutliveCancellation(task: Task): boolean {
+  const { run, steps, code, queued } = task;
+  if (steps === undefined || run!.cancelPhase === 'none') return false;
+  const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, currentOrigin());
+  return isOwnCode && (run!.cancelPhase === 'requested' || (code!.overlap === 'replace' && queued > 0));
 }
 
 function readStatus(task: Task, changes: TaskChanges): Status {

@@ -10,15 +10,17 @@
  */
 import { ReplyError, StepFailedError } from '../../errors.ts';
 import { methodError, partsOfReply } from '../../process/index.ts';
-import { COMPOSED_FORMAT } from '../../storage/appended.ts';
+import { COMPOSED_FORMAT, SCOPES_FORMAT } from '../../storage/appended.ts';
 import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
 import { cancellation } from './cancellation.ts';
+import { interrupt } from './cancelled-steps.ts';
 import type { TaskChanges } from './changes.ts';
 import { NOT_STORED, writesKeepFailing } from './failed-writes.ts';
 import { type Problem, refused, returned } from './results.ts';
-import { logEnd, logLostResult, logTimestamp } from './run-warnings.ts';
+import { logEnd, logLostResult, logStaleCondition, logTimestamp } from './run-warnings.ts';
+import { isCancelled } from './scope-machine.ts';
 import type { Task } from './task.ts';
 
 /** What the commit point of a turn must do. */
@@ -31,6 +33,8 @@ type Verdict =
   | { readonly type: 'finish as cancelled'; readonly body: Body; readonly problem: Problem }
   /** Undo the turn, and test the storage. The turn may remove the key, so no part of it may commit alone. */
   | { readonly type: 'probe' }
+  /** Let a stuck run go on, because the timeout of a scope has reached its step. */
+  | { readonly type: 'resume' }
   /** Undo the turn, and mark the run as stuck. */
   | { readonly type: 'stuck'; readonly problem: Problem };
 
@@ -61,16 +65,18 @@ export function takeTurn(task: Task, changes: TaskChanges): unknown {
 /** Lets the body go on as far as this turn allows. */
 async function play(task: Task): Promise<Verdict> {
   const { clock } = task.owner.system;
+  if (!task.isActive) return { type: 'resume' };
   // First record the results and failures of the steps whose functions have ended since the last turn.
   const problem = task.steps?.attempts.recordOutcomes();
   if (problem !== undefined) return stuck(problem);
   if (task.code === undefined)
     return stuck({ text: `the code has no task "${task.name}". Keep it until its runs have ended` });
   const { body } = task.useSteps(task.code);
-  while (body.canGoOn && body.problem === undefined && body.begun.length === 0 && !body.isOver) {
+  while (body.canGoOn && body.problem === undefined && !body.hasNewSteps && !body.isOver) {
     body.goOn();
     // The body runs in microtasks, so it has come to rest when none is left.
     await new Promise<void>(clock.afterMicrotasks ?? ((resolve) => clock.setImmediate(resolve)));
+    body.scopes?.advance(body.unvisited);
   }
   // `rest` checks the rules for the place where the body has stopped, and so may set `body.problem`.
   body.rest();
@@ -112,7 +118,8 @@ const cancelledOutcome = ({ name, owner }: Task): RunOutcome =>
 /** Returns what the run's caller gets. Without a caller, the body may return anything. @throws EncodeError */
 function outcomeOf(task: Task, { error, value }: NonNullable<Body['end']>): RunOutcome {
   if (task.run!.head.caller === undefined) return { outcome: 'value' };
-  if (error === undefined) return returned(value) as RunOutcome;
+  const wasCancelled = task.run!.cancelPhase === 'thrown';
+  if (error === undefined) return { ...returned(value), ...(wasCancelled && { wasCancelled }) } as RunOutcome;
   if (error instanceof ReplyError) return refused(error) as RunOutcome;
   // Any error but these two and a cancellation has already made the run stuck.
   if (!(error instanceof StepFailedError)) return cancelledOutcome(task);
@@ -125,12 +132,15 @@ function outcomeOf(task: Task, { error, value }: NonNullable<Body['end']>): RunO
 
 function apply(task: Task, verdict: Verdict): void {
   if (verdict.type === 'probe') task.probe();
+  else if (verdict.type === 'resume') task.resume();
   else if (verdict.type === 'stuck') {
     if (task.isActive) task.markStuck(verdict.problem);
   }
   // An update of this turn may have removed the key, which has deleted the run.
   else if (task.steps?.body === verdict.body) {
+    logStaleCondition(task.owner, task.run!, verdict.body);
     recordNewSteps(task, verdict.body);
+    recordWrapped(task, verdict.body);
     if (verdict.type === 'finish') finish(task, verdict.body, verdict.outcome);
     if (verdict.type === 'finish as cancelled') finishAsCancelled(task, verdict.problem);
   }
@@ -145,9 +155,28 @@ function recordNewSteps(task: Task, body: Body): void {
     // Releases before this format know no calls, so they must not open this key.
     if (step.kind === 'call') task.useFormat(COMPOSED_FORMAT);
     logTimestamp(task.owner, run, step);
-    task.tell('began', step.name);
+    if (step.kind === 'scope') task.useFormat(SCOPES_FORMAT);
+    else task.tell('began', step.name);
     // An update or a skipped step has its result already.
     if (result !== undefined) task.endStep(step.index, result);
+  }
+}
+
+/** Records the new scopes that a deploy has put around open steps and scopes. */
+function recordWrapped(task: Task, body: Body): void {
+  const run = task.run!;
+  for (const { index, scope } of body.wrapped.splice(0)) {
+    const isScope = run.openScopes.has(index);
+    if (isScope) run.changeScope(index, { type: 'wrap', scope });
+    else run.changeStep(index, { type: 'wrap', scope });
+    // The deploy may have widened a scope that is cancelled already.
+    const steps = isScope ? run.openStepsIn(index) : [run.steps[index]!];
+    interrupt(
+      task.owner,
+      run,
+      task.steps!.attempts,
+      steps.filter((step) => isCancelled(run, step)),
+    );
   }
 }
 

@@ -1,8 +1,8 @@
 /**
  * Finds the steps and waits that a *body*, the user's function of a task, has never awaited. A forgotten
- * `await` would silently lose a step's error, or skip a `sleep`. Here a *wait* is a `sleep` or an `until`.
- * A *helper* is an async function that the body has called. A `Problem` makes the run *stuck*: it then waits
- * for an operator or for new code.
+ * `await` would silently lose a step's error, or skip a `sleep`. Here a *wait* is a `sleep`, an `until` or a
+ * `scope`. A *helper* is an async function that the body has called. A `Problem` makes the run *stuck*: it
+ * then waits for an operator or for new code.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -10,25 +10,7 @@ import { isCancellation } from './cancellation.ts';
 import type { TaskOwner } from './owner.ts';
 import type { Problem } from './results.ts';
 import type { Run } from './run.ts';
-
-/** The promise of a step or wait, which knows whether the body has ever asked for its result. */
-export class WaitPromise extends Promise<unknown> {
-  /**
-   * Makes `then` return plain promises. This must be a getter: Next.js with webpack compiles a static field
-   * to an assignment, which fails because `Promise` has only a getter for this property.
-   */
-  static override get [Symbol.species](): PromiseConstructor {
-    return Promise;
-  }
-
-  isAwaited = false;
-
-  // biome-ignore lint/suspicious/noThenProperty: it is a promise
-  override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
-    this.isAwaited = true;
-    return super.then(...handlers) as Promise<A | B>;
-  }
-}
+import type { WaitPromise } from './waits.ts';
 
 /**
  * Returns the error with which a run fails if its body throws this value. Returns undefined for other errors,
@@ -54,7 +36,7 @@ export class UnawaitedSteps {
   #helperError: unknown;
   /** Whether a step failed while the body awaited it. */
   #hasSeenFailure = false;
-  /** The calls of `sleep` and `until`, which the body may await at any time before its end. */
+  /** The waits, which the body may await at any time before its end. */
   readonly #waits: Watched[] = [];
 
   /** The first wait that the body has not awaited. */

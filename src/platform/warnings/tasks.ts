@@ -138,12 +138,42 @@ export const TASK_WARNINGS = {
    */
   UPDATE_ORIGINAL_CHANGED: ['warn', 'process', 'hour'],
 
+  /**
+   * A run goes on after an `until()` whose condition no longer holds. One change wakes all tasks and branches
+   * that wait for it, so two of them can spend the same deposit. Check the condition again in the `update()`
+   * that relies on it, and wait again under the same name if it is false. If the condition only marks an
+   * event, let the state keep a counter instead of a flag that a task resets.
+   */
+  CONDITION_STALE: ['warn', 'process', 'hour'],
+
+  // ---- Scopes ----
+
+  /**
+   * A step or a wait has begun in a scope that was cancelled or had ended, so it has thrown a
+   * `TaskCancelledError` without running. Put cleanup into a scope with `shield: true`. In a loop with a
+   * `catch`, rethrow the cancellation. Jobs that waited in a queue such as `p-limit` are rightly skipped.
+   */
+  WAIT_IN_CANCELLED_SCOPE: ['warn', 'process', 'hour'],
+  /**
+   * The timeout of a scope has come, but the scope has no open step to cancel, and goes on waiting. Its
+   * function awaits a promise that began outside, as in `scope('book', () => booking)`. Call `step()` and
+   * `call()` inside of the function.
+   */
+  SCOPE_AWAITS_OUTER_PROMISE: ['warn', 'process', 'hour'],
+  /**
+   * A run has failed with a `TaskCancelledError`, although nobody has called `cancel()`. A scope has cancelled
+   * a step at its end, and the body has awaited that step's promise afterwards. Begin such a step before the
+   * scope.
+   */
+  SCOPE_CANCELLATION_ESCAPED: ['warn', 'process', 'minute'],
+
   // ---- Cancellation ----
 
   /**
    * A cancelled run has ended as done, or still goes on after ten minutes, and its body has not recognized
    * the cancellation. `Promise.allSettled()` and a `catch` for all errors can swallow it. Test the error with
-   * `instanceof TaskCancelledError`, and then rethrow it or return.
+   * `instanceof TaskCancelledError` or by its `code`, and then rethrow it or return. The time in a scope with
+   * `shield: true` does not count.
    */
   CANCELLATION_SWALLOWED: ['warn', 'process', 'hour'],
   /**
@@ -160,8 +190,8 @@ export const TASK_WARNINGS = {
   CANCELLATION_WAITS_FOR_PERMIT: ['warn', 'process', 'hour'],
   /**
    * A cancellation has ended a run at a step that began after the error of another step. If the cancelled
-   * step is a compensation, it may not have done its work. Catch the `TaskCancelledError` there, and repeat
-   * the step.
+   * step is a compensation, it may not have done its work. Put each compensation into a scope with
+   * `shield: true`.
    */
   COMPENSATION_CANCELLED: ['warn', 'process', 'hour'],
   /**
@@ -175,9 +205,16 @@ export const TASK_WARNINGS = {
 
   /**
    * A run has ended while one of its `call()` steps had no answer. The receiver may have committed that call,
-   * and nothing takes it back. If that matters, wait for all calls, for example with `Promise.allSettled()`.
+   * and nothing takes it back. If that matters, put the calls into a `scope()`, which waits for their answers.
    */
   CALL_OUTCOME_UNKNOWN: ['warn', 'process', 'minute'],
+  /**
+   * A `call()` was cancelled or has no retries left, and its receiver does not say whether it has committed.
+   * The run waits for that answer, because a compensation could otherwise undo what never happened. Start a
+   * node that hosts the receiver, or end the method that blocks it. `beamish tasks cancel --force` ends the
+   * run without the answer.
+   */
+  CALL_AWAITS_CONFIRMATION: ['warn', 'process', 'minute'],
   /**
    * A run has ended after the error of one step, and so cancels a child run that may be half done.
    * `Promise.all()` has this effect. Unless you want it, let all children end, for example with

@@ -1,0 +1,108 @@
+/**
+ * Runs the functions of `update()` for one *body*, the user's function of a task, and checks that the body
+ * changes the state nowhere else. The body runs only in a *turn*, a handler of its entity. Each update is a
+ * part of that handler, and begins at a *savepoint*, to which a `ReplyError` undoes it.
+ */
+import { types } from 'node:util';
+import { ReplyError } from '../../errors.ts';
+import { isPromise } from '../../platform/listeners.ts';
+import type { Savepoint } from '../state/transaction.ts';
+import type { TaskOwner } from './owner.ts';
+import { type Result, refused, returned } from './results.ts';
+import { UpdateCopies } from './update-copies.ts';
+
+const CHANGED_ORIGINAL =
+  'the body changes an object through a reference that it has kept, but the state has a copy of it. Write update(name, (state) => …), or store the object again before the next await';
+
+const CHANGED_STATE =
+  'the body changes the state through a reference that it has kept, and would do so again after a restart. Write update(name, (state) => …)';
+
+const asynchronous = (): Error =>
+  new TypeError('its function must be synchronous. Await a step first, and then update with its result');
+
+/** Makes the run stuck when the turn ends, which undoes that turn. Only the first call counts. */
+type Fail = (text: string, step?: string, cause?: unknown) => void;
+
+export class Updates {
+  /** The label of the update whose function is on the stack. */
+  running: string | undefined;
+  readonly #owner: TaskOwner;
+  readonly #copies: UpdateCopies;
+  readonly #fail: Fail;
+  /** The entity's data after the last update, or else at the start of the turn. Undefined between turns. */
+  #savepoint: Savepoint | undefined;
+
+  constructor(owner: TaskOwner, task: string, fail: Fail) {
+    this.#owner = owner;
+    this.#copies = new UpdateCopies(owner.parts.life, owner.originals, task);
+    this.#fail = fail;
+  }
+
+  /** Whether code of the body may run now. */
+  get isInTurn(): boolean {
+    return this.#savepoint !== undefined;
+  }
+
+  /** Call this before code of the body runs. A second call in one turn does nothing. */
+  beginTurn(): void {
+    this.#savepoint ??= this.#owner.parts.transaction.savepoint();
+  }
+
+  endTurn(): void {
+    // A turn that has run no code of the body has no savepoint.
+    if (this.#savepoint === undefined) return;
+    this.#checkStateUntouched();
+    if (this.#copies.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
+    this.#savepoint = undefined;
+  }
+
+  close(): void {
+    this.#copies.close();
+    this.#savepoint = undefined;
+  }
+
+  #checkStateUntouched(): void {
+    if (this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow)) this.#fail(CHANGED_STATE);
+  }
+
+  /** Call this only in a turn. */
+  run(label: string, change: (state: object) => unknown): Result {
+    this.#checkStateUntouched();
+    this.#copies.beforeUpdate();
+    this.running = label;
+    try {
+      const result = this.#changeState(label, change);
+      this.#savepoint = this.#owner.parts.transaction.savepoint(this.#savepoint);
+      return result;
+    } catch (error) {
+      this.#fail(`the update "${label}" has thrown`, label, error);
+      // The run is stuck, and its turn is undone, so this result is never stored.
+      return { outcome: 'skipped' };
+    } finally {
+      this.running = undefined;
+    }
+  }
+
+  /** A `ReplyError` undoes the update, and is its result. Other errors pass. */
+  #changeState(label: string, change: (state: object) => unknown): Result {
+    const { transaction, handlers } = this.#owner.parts;
+    try {
+      if (types.isAsyncFunction(change)) throw asynchronous();
+      const value = handlers.inside(() => change(transaction.value));
+      if (isPromise(value)) {
+        value.then(undefined, () => {});
+        throw asynchronous();
+      }
+      // `returned` and `refused` copy their argument. That must come first, because it may be a part of the
+      // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
+      const result = returned(value);
+      transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow, label);
+      return result;
+    } catch (error) {
+      if (!(error instanceof ReplyError)) throw error;
+      const result = refused(error);
+      this.#savepoint!.undo();
+      return result;
+    }
+  }
+}
