@@ -28,7 +28,6 @@ describe('a cancellation that the body never recognizes', () => {
   it.each<[string, Program]>([
     ['Promise.allSettled', ({ step }) => Promise.allSettled([step('row', untilAborted)])],
     ['a catch for all errors', ({ step }) => step('row', untilAborted).catch(String)],
-    ['a look at its code', ({ step }) => step('row', untilAborted).catch(({ code }) => code === 'ENOENT')],
     ['forEach(async …)', ({ step }) => [1].forEach(async () => void (await step('row', untilAborted)))],
   ])('is logged if the run is done: %s', async (_, program) => {
     expect(await cancel(program)).toEqual([

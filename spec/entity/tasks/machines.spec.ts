@@ -19,6 +19,8 @@ describe('the step machine', () => {
     { ...FAILURE, sinceMs: 2 },
     { type: 'crash loop', error: 'it crashes', nowMs: 3 },
     { type: 'child lost', how: 'ended' },
+    { type: 'give up' },
+    { type: 'wrap', scope: 0 },
     CALL,
     REQUEST,
     END,

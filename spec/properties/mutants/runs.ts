@@ -6,6 +6,7 @@ const ACTOR = 'entity/durable/state-actor.ts';
 const API = 'entity/tasks/task-api.ts';
 const ATTEMPTS = 'entity/tasks/attempts.ts';
 const CALLERS = 'entity/tasks/callers.ts';
+const CANCELLED = 'entity/tasks/cancelled-steps.ts';
 const CHILD_MESSAGES = 'entity/tasks/child-messages.ts';
 const CHILDREN = 'entity/tasks/children.ts';
 const LANES = 'entity/outbox/lanes.ts';
@@ -273,14 +274,14 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'cancel() does not cancel the children',
-    TASK,
-    "cancelChild(this.owner.parts, run.head, run.changeStep(index, { type: 'await child' }), true);",
+    CANCELLED,
+    "cancelChild(parts, run.head, run.changeStep(index, { type: 'await child' }), true);",
     "run.changeStep(index, { type: 'await child' });",
     1,
   ),
   mutant(
     'cancel() does not wait for the children',
-    TASK,
+    CANCELLED,
     "run.changeStep(index, { type: 'await child' })",
     'run.steps[index]',
     2,
@@ -330,8 +331,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a call that is given up leaves its child running',
     ATTEMPTS,
-    'if (mayHaveRun) cancelChild(parts, run.head, step, false);',
-    '',
+    'if (mayHaveRun) cancelChild(',
+    'if (false) cancelChild(',
     'a call that is given up cancels its child at once',
   ),
   mutant(

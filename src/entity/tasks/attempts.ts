@@ -320,7 +320,8 @@ export class Attempts {
     if (!wasLastAttempt) return undefined;
     // Releases before this format do not know the outcome `exhausted`, so they must not load this key.
     this.#task.useFormat(COMPOSED_FORMAT);
-    // The body would undo a call that has committed. So the receiver must first cancel it, or give its result.
+    // The body would undo a call that has committed. So the receiver must first cancel it, or give its
+    // result.
     if (mayHaveRun) cancelChild(parts, run.head, run.changeStep(index, { type: 'give up' }), true);
     else this.#task.endStep(index, { outcome: 'exhausted' });
     return undefined;

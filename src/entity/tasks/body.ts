@@ -36,19 +36,19 @@ import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
 import type { AddedOptions, RetryOptions, ScopeOptions, StepOptions, TaskContext } from './interface.ts';
 import type { TaskOwner } from './owner.ts';
+import { hasLostRace, Pending } from './pending.ts';
 import { Replay } from './replay.ts';
 import { ResultOrder } from './result-order.ts';
 import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
 import type { Canceller } from './scope-machine.ts';
-import { type Scope, Scopes } from './scopes.ts';
+import { type Scope, Scopes, Wait } from './scopes.ts';
 import { isStepOf } from './step-keys.ts';
 import { hasAttempts } from './step-machine.ts';
 import { stepFailedError } from './thrown.ts';
 import { endingErrorOf, UnawaitedSteps } from './unawaited.ts';
 import { standIn } from './unstored.ts';
 import { Updates } from './updates.ts';
-import { hasLostRace, Pending, Wait } from './waits.ts';
 
 /** How the function has ended. */
 interface End {
@@ -425,7 +425,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const record = this.#visit('scope', name, { oldRuns: 'run' }, ms, isShield);
     if (record === undefined) return never();
     this.scopes ??= new Scopes();
-    const pending = new Pending(record.given, this.scopes.current);
+    const pending = new Pending(record.given, this.scopes.current?.pending);
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);

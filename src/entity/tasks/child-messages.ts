@@ -112,7 +112,9 @@ async function onCancelChild(
 
 // ---- At the parent's key ----
 
-/** Returns the step of a call. After a restore, a call with a named key can have another index than before. */
+/**
+ * Returns the step of a call. After a restore, a call with a named key can have another index than before.
+ */
 function stepOfCall(run: Run, index: number, callId: string | undefined): StepRecord | undefined {
   const step = run.steps[index];
   if (!run.head.hasNamedKeys || callId === undefined) return step;
@@ -165,7 +167,8 @@ function onChildLost(parts: Parts, name: string, index: number, callId: string, 
   const [run, step] = [task?.run, task?.run?.steps[index]];
   // A late message may be about an earlier run, or about the call before a retry. Its call id then differs.
   if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
-  // `cancel()` is how an operator ends such a run. But after a scope, the body might do the child's work again.
+  // `cancel()` is how an operator ends such a run. But after a scope, the body might do the child's work
+  // again.
   if (cancellerOf(run, step) === 'run') {
     const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work. Check that key`;
     warnOfRun(task.owner, run, 'CANCELLED_CHILD_MISSING', text, step);

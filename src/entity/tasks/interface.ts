@@ -256,8 +256,8 @@ export interface TaskContext<State> {
    * ```
    *
    * A scope throws its timeout or a cancellation from outside even if `run` has swallowed it, unless `run`
-   * then throws a `ReplyError` or a `StepFailedError`. If no wait was cancelled, the scope returns its result,
-   * however late. Any unexpected error that leaves `run` makes the task stuck, and cancels nothing.
+   * then throws a `ReplyError` or a `StepFailedError`. If no wait was cancelled, the scope returns its
+   * result, however late. Any unexpected error that leaves `run` makes the task stuck, and cancels nothing.
    *
    * The result is not stored, and need not be plain data. Step names get no prefix, and a scope may have the
    * name of a step. Until the run ends, a node with Beamish 0.2.0 cannot load the key.

@@ -18,7 +18,7 @@ import type { Originals } from './originals.ts';
 import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
 
-/** One key with `state`. `../durable/committed-state.ts` implements this. */
+/** One key with `state`. `../durable/durable-key.ts` implements this. */
 export interface TaskParts extends SendingParts {
   /** Made at the first read. */
   readonly callers: Callers;

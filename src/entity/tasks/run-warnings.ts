@@ -8,8 +8,8 @@
  * the body began `a` without knowing how `b` ends. Otherwise it began `a` after that.
  *
  * `hiddenAt` is the first step that has thrown the cancellation into the body. It is undefined once the body
- * has tested that error's class or code. A *child* is a run that a `call()` has started. A *shield* is a scope
- * that no cancellation reaches, and in which a body cleans up.
+ * has tested that error's class or code. A *child* is a run that a `call()` has started. A *shield* is a
+ * scope that no cancellation reaches, and in which a body cleans up.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';

@@ -19,10 +19,11 @@ import { AsyncLocalStorage } from 'node:async_hooks';
 import { ReplyError } from '../../errors.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tasks.ts';
 import { isCancellation } from './cancellation.ts';
+import type { Plan } from './definition.ts';
+import { hasLostRace, Pending } from './pending.ts';
 import type { Canceller } from './scope-machine.ts';
 import { hasAttempts } from './step-machine.ts';
 import { endingErrorOf } from './unawaited.ts';
-import { hasLostRace, type Pending, type Wait } from './waits.ts';
 
 const current = new AsyncLocalStorage<Scope>();
 
@@ -31,6 +32,18 @@ interface End {
   readonly value?: unknown;
   readonly error?: unknown;
   readonly given: number;
+}
+
+/** A pending `step`, `call`, `sleep` or `until`. */
+export class Wait extends Pending {
+  readonly plan: Plan;
+  readonly scope: Scope | undefined;
+
+  constructor(given: number, scope: Scope | undefined, plan: Plan) {
+    super(given, scope?.pending);
+    this.plan = plan;
+    this.scope = scope;
+  }
 }
 
 export class Scope {
@@ -92,7 +105,8 @@ export function findOutwards(scope: Scope | undefined, test: (scope: Scope) => b
 
 /** Whether `scope` has work that must finish before `returned`, which is `scope` or around it, cancels. */
 function hasUnawaitedWork(scope: Scope, returned: Scope): boolean {
-  const mustFinish = (pending: Pending): boolean => !hasLostRace(pending, returned.end!.given, returned);
+  const mustFinish = (pending: Pending): boolean =>
+    !hasLostRace(pending, returned.end!.given, returned.pending);
   for (const wait of scope.withAttempts) if (mustFinish(wait)) return true;
   for (const inner of scope.inner) {
     // The branch that awaits a cleanup goes on afterwards, just like one that awaits a step.

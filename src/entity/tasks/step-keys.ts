@@ -1,4 +1,6 @@
-/** The idempotency keys of the steps and calls of a run. A run keeps its formula from its start to its end. */
+/**
+ * The idempotency keys of the steps and calls of a run. A run keeps its formula from its start to its end.
+ */
 import { createHash } from 'node:crypto';
 import type { StepRecord } from '../../storage/stored-tasks.ts';
 import type { Origin } from '../key/origins.ts';

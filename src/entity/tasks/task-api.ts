@@ -92,7 +92,9 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
 function wouldOutliveCancellation(task: Task): boolean {
   const { run, steps, code, queued } = task;
   if (steps === undefined || run!.cancelPhase === 'none') return false;
-  const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, currentOrigin());
+  const { handlers } = task.owner.parts;
+  const origin = handlers.running?.askedBy ?? currentOrigin();
+  const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, origin);
   return isOwnCode && (run!.cancelPhase === 'requested' || (code!.overlap === 'replace' && queued > 0));
 }
 

@@ -8,9 +8,9 @@ import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { isCancellation } from './cancellation.ts';
 import type { TaskOwner } from './owner.ts';
+import type { WaitPromise } from './pending.ts';
 import type { Problem } from './results.ts';
 import type { Run } from './run.ts';
-import type { WaitPromise } from './waits.ts';
 
 /**
  * Returns the error with which a run fails if its body throws this value. Returns undefined for other errors,

@@ -161,9 +161,9 @@ export const TASK_WARNINGS = {
    */
   SCOPE_AWAITS_OUTER_PROMISE: ['warn', 'process', 'hour'],
   /**
-   * A run has failed with a `TaskCancelledError`, although nobody has called `cancel()`. A scope has cancelled
-   * a step at its end, and the body has awaited that step's promise afterwards. Begin such a step before the
-   * scope.
+   * A run has failed with a `TaskCancelledError`, although nobody has called `cancel()`. A scope has
+   * cancelled a step at its end, and the body has awaited that step's promise afterwards. Begin such a step
+   * before the scope.
    */
   SCOPE_CANCELLATION_ESCAPED: ['warn', 'process', 'minute'],
 
@@ -205,7 +205,8 @@ export const TASK_WARNINGS = {
 
   /**
    * A run has ended while one of its `call()` steps had no answer. The receiver may have committed that call,
-   * and nothing takes it back. If that matters, put the calls into a `scope()`, which waits for their answers.
+   * and nothing takes it back. If that matters, put the calls into a `scope()`, which waits for their
+   * answers.
    */
   CALL_OUTCOME_UNKNOWN: ['warn', 'process', 'minute'],
   /**
@@ -214,7 +215,7 @@ export const TASK_WARNINGS = {
    * node that hosts the receiver, or end the method that blocks it. `beamish tasks cancel --force` ends the
    * run without the answer.
    */
-  CALL_AWAITS_CONFIRMATION: ['warn', 'process', 'minute'],
+  CALL_AWAITS_CONFIRMATION: ['warn', 'process', 'hour'],
   /**
    * A run has ended after the error of one step, and so cancels a child run that may be half done.
    * `Promise.all()` has this effect. Unless you want it, let all children end, for example with

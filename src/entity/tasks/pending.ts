@@ -1,6 +1,4 @@
 /** The promises that a *body*, the user's function of a task, gets for its steps and scopes. */
-import type { Plan } from './definition.ts';
-import type { Scope } from './scopes.ts';
 
 /** A promise that knows whether the body has ever asked for its result. */
 export class WaitPromise extends Promise<unknown> {
@@ -28,14 +26,14 @@ export class Pending {
   readonly promise: WaitPromise;
   /** How many results the body had got when it made this call. */
   readonly given: number;
-  /** The scope around this call. */
-  readonly scope: Scope | undefined;
+  /** The call of `scope()` around this call. */
+  readonly outer: Pending | undefined;
   resolve!: (value: unknown) => void;
   #reject!: (error: unknown) => void;
 
-  constructor(given: number, scope: Scope | undefined) {
+  constructor(given: number, outer: Pending | undefined) {
     this.given = given;
-    this.scope = scope;
+    this.outer = outer;
     this.promise = new WaitPromise((resolve, reject) => {
       this.resolve = resolve;
       this.#reject = reject;
@@ -50,16 +48,6 @@ export class Pending {
   }
 }
 
-/** A pending `step`, `call`, `sleep` or `until`. */
-export class Wait extends Pending {
-  readonly plan: Plan;
-
-  constructor(given: number, scope: Scope | undefined, plan: Plan) {
-    super(given, scope);
-    this.plan = plan;
-  }
-}
-
 /**
  * Whether a function that has returned had awaited this call, and then went on with another result. A call
  * that began after the last result, or inside of a scope that was never awaited, has lost no race.
@@ -67,8 +55,8 @@ export class Wait extends Pending {
  * @param given - how many results the body had got when the function returned
  * @param returned - the scope of that function. Undefined for the body itself
  */
-export function hasLostRace(pending: Pending, given: number, returned?: Scope): boolean {
-  for (let { scope } = pending; scope !== undefined && scope !== returned; scope = scope.outer)
-    if (!scope.pending.promise.isAwaited) return false;
+export function hasLostRace(pending: Pending, given: number, returned?: Pending): boolean {
+  for (let { outer } = pending; outer !== undefined && outer !== returned; outer = outer.outer)
+    if (!outer.promise.isAwaited) return false;
   return pending.promise.isAwaited && pending.given < given;
 }
