@@ -12,6 +12,7 @@ import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
 import { bankOf } from '../compose-cases.ts';
+import { startTrips } from '../scope-cases.ts';
 import { HOSTILE, SOON, shopOf } from '../task-cases.ts';
 import { change, changesIn, nodes, setUp } from './changes-nodes.ts';
 import { parseOpenMetrics } from './open-metrics.ts';
@@ -341,4 +342,21 @@ it('the answer to a forced end tells its run from the next one', async () => {
   const end = () => change(node, 'cancel-task', { entity: 'job', key: '1', task: 'work', force: true });
   expect(await end()).toMatchObject({ outcome: expect.stringContaining('Its next run has begun') });
   expect(await end()).toMatchObject({ outcome: 'The task was cancelled. Its status is failed.' });
+});
+
+it('the page shows the scopes around a step, and their timeouts', {
+  ...needs('Chromium'),
+  tags: 'slow',
+}, async () => {
+  const browser = await launchBrowser();
+  onTestFinished(() => browser.close());
+  const node = await startTrips(nodes, { admin: {} });
+  const { page, errors } = await openPage(browser, nodes, node.adminUrl!);
+  await page.getByText('Tasks', { exact: true }).first().click();
+  await page.getByRole('row', { name: /rest in trip > book .*scope timeout in 12 h/ }).waitFor();
+  await page.getByRole('button', { name: 'trip/shielded' }).click();
+  const steps = page.getByRole('list', { name: 'Steps' });
+  for (const text of ['in undo', 'open, shielded', 'open, timeout in 12 h'])
+    await steps.getByText(text).waitFor();
+  expect([await paleTexts(page), errors]).toEqual([[], []]);
 });

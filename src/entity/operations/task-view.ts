@@ -5,6 +5,7 @@
 
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
+import { SCOPES_FORMAT } from '../../storage/appended.ts';
 import { fullKey } from '../../storage/shards.ts';
 import { OTHER_SENDS, taskOfSends } from '../../storage/stored-sends.ts';
 import {
@@ -39,6 +40,20 @@ const COUNT_MS = 1_000;
 
 export type ListedStatus = Exclude<RunStatus, 'done'>;
 
+/** What an open scope does to the steps inside. */
+export interface ScopeState {
+  /** When the scope cancels them. */
+  readonly timeoutAt?: number;
+  /** Set if no outer cancellation or timeout reaches them. */
+  readonly isShield?: true;
+  /** Set if the scope has cancelled them, and waits for their end. */
+  readonly isCancelling?: true;
+}
+
+export interface ScopeRow extends ScopeState {
+  readonly name: string;
+}
+
 /** A task without its arguments and results, which may be secret. */
 export interface TaskRow {
   readonly entity: string;
@@ -50,7 +65,7 @@ export interface TaskRow {
   readonly startedAt: number;
   /** When it has ended, or became stuck. */
   readonly stoppedAt: number | undefined;
-  /** Of several open steps, the one that has failed most often. */
+  /** Of several open steps, the one that has failed most often. A scope only if the run is stuck at it. */
   readonly step: string | undefined;
   readonly kind: StepKind | undefined;
   /** How many attempts of the step have failed. */
@@ -72,15 +87,29 @@ export interface TaskRow {
   readonly awaits?: true;
   /** Set while the step waits for a permit of this limiter. */
   readonly limiter?: string;
+  /** Set if the `call` has no retries left, and waits for its receiver to say whether it has committed. */
+  readonly givesUp?: true;
+  /** The open scopes around the step, the outermost first. Absent if there are none. */
+  readonly scopes?: readonly ScopeRow[];
+  /** The storage format that the run needs, if release 0.2.0 cannot read that format. */
+  readonly format?: number;
 }
 
-export interface StepRow extends Pick<TaskRow, 'attempts' | 'error' | 'dueAt' | 'to' | 'awaits' | 'limiter'> {
+/** A step or a scope. */
+export interface StepRow
+  extends ScopeState,
+    Pick<TaskRow, 'attempts' | 'error' | 'dueAt' | 'to' | 'awaits' | 'limiter' | 'givesUp'> {
   /** Its position in the run, from 1. */
   readonly number: number;
   readonly step: string;
   readonly kind: StepKind;
-  /** `stopped`: the task is stuck at another place, or the run has ended before the step. */
-  readonly status: ListedStatus | 'done' | 'cancelled' | 'skipped' | 'timeout' | 'stopped';
+  /** The `number` of the innermost scope in which it began. */
+  readonly scope?: number;
+  /**
+   * `stopped`: the task is stuck at another place, or the run has ended before the step. `open`: a scope that
+   * has not ended.
+   */
+  readonly status: ListedStatus | 'done' | 'cancelled' | 'skipped' | 'timeout' | 'stopped' | 'open';
   readonly startedAt: number;
   readonly endedAt: number | undefined;
   /** The beginning of the result, in the syntax of JavaScript. */
@@ -283,7 +312,8 @@ async function detailsOf(
 
 function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
   const isActive = task.status === 'running' || task.status === 'waiting';
-  const step = isActive ? currentStep(task) : task.steps.find((one) => labelOf(one) === task.step);
+  const step = isActive ? currentStep(task) : task.steps.find((one) => isStoppedAt(task, one));
+  const scopes = step === undefined ? [] : scopesAround(task, step);
   // The error of the task would repeat the step and its attempts.
   const isOfStep = task.error === undefined || (task.isExhausted && step?.error !== undefined);
   return {
@@ -303,11 +333,54 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     ...(task.queued ? { queued: task.queued } : {}),
     ...receiverOf(step ?? {}),
     ...limiterOf(step),
+    ...(scopes.length > 0 && { scopes }),
+    ...(task.format === SCOPES_FORMAT && { format: task.format }),
   };
 }
 
-const receiverOf = ({ to, awaits }: { readonly to?: string | undefined; readonly awaits?: true }) =>
-  to === undefined ? {} : { to: escaped(to), ...(awaits && { awaits }) };
+/** A run is stuck at a scope whose function has thrown. But a step with the same label comes first. */
+function isStoppedAt(task: StoredTask, record: StepRecord): boolean {
+  if (labelOf(record) !== task.step) return false;
+  if (record.kind !== 'scope') return true;
+  const isOpenStep = (one: StepRecord): boolean => one.kind !== 'scope' && one.end === undefined;
+  const hasStep =
+    task.usesUnstored || task.steps.some((one) => isOpenStep(one) && labelOf(one) === task.step);
+  return record.end === undefined && !hasStep;
+}
+
+function scopesAround(task: StoredTask, step: StepRecord): ScopeRow[] {
+  const byIndex = new Map<number | undefined, StepRecord>(task.steps.map((one) => [one.index, one]));
+  const rows: ScopeRow[] = [];
+  for (let scope = byIndex.get(step.scope); scope !== undefined; scope = byIndex.get(scope.scope))
+    if (scope.end === undefined) rows.push({ name: labelOf(scope), ...scopeStateOf(task, scope) });
+  return rows.reverse();
+}
+
+function scopeStateOf(
+  { status, wakeMs = Infinity }: StoredTask,
+  { dueMs, isShield, cancel }: StepRecord,
+): ScopeState {
+  // In a stuck run, no timeout comes before the run wakes.
+  const timesOut = Number.isFinite(dueMs) && (status !== 'stuck' || dueMs! >= wakeMs);
+  return {
+    ...(timesOut && { timeoutAt: dueMs! }),
+    ...(isShield && { isShield }),
+    ...(cancel && { isCancelling: true }),
+  };
+}
+
+function receiverOf({
+  to,
+  awaits,
+  givesUp,
+  end,
+}: Pick<StepRecord, 'awaits' | 'givesUp' | 'end'> & { readonly to?: string | undefined }): Pick<
+  TaskRow,
+  'to' | 'awaits' | 'givesUp'
+> {
+  if (to === undefined) return {};
+  return { to: escaped(to), ...(awaits && { awaits }), ...(givesUp && end === undefined && { givesUp }) };
+}
 
 const limiterOf = (step: StepRecord | undefined): Pick<TaskRow, 'limiter'> =>
   step?.asksMs !== undefined ? { limiter: escaped(step.limiter!) } : {};
@@ -316,14 +389,17 @@ const limiterOf = (step: StepRecord | undefined): Pick<TaskRow, 'limiter'> =>
 function currentStep({ steps }: StoredTask): StepRecord | undefined {
   const rank = ({ kind, awaits, asksMs, failures = 0 }: StepRecord): number =>
     awaits || asksMs ? 2 : hasAttempts(kind) ? 3 + failures : kind === 'until' ? 1 : 0;
-  return steps.filter(({ end }) => end === undefined).sort((one, other) => rank(other) - rank(one))[0];
+  return steps
+    .filter(({ kind, end }) => kind !== 'scope' && end === undefined)
+    .sort((one, other) => rank(other) - rank(one))[0];
 }
 
 function stepRowOf(task: StoredTask, step: StepRecord, characters: number): StepRow {
   const [kind, { index, beganMs, dueMs, failures = 0, thrown, end }] = [kindOf(step), step];
   const status = end === undefined ? openStatus(task, step) : endStatus(kind, end);
   const hasResult = status === 'done' && (hasAttempts(kind) || kind === 'update') && end!.value !== undefined;
-  const error = end?.outcome === 'error' ? (end!.value as { readonly message: string }).message : step.error;
+  const hasOwnError = end?.outcome === 'error' && kind !== 'scope';
+  const error = hasOwnError ? (end!.value as { readonly message: string }).message : step.error;
   return {
     number: index + 1,
     step: labelOf(step),
@@ -338,6 +414,8 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     ...(thrown?.stack && { stack: thrown.stack }),
     ...receiverOf(step),
     ...limiterOf(step),
+    ...(step.scope !== undefined && { scope: step.scope + 1 }),
+    ...(status === 'open' && scopeStateOf(task, step)),
   };
 }
 
@@ -379,7 +457,8 @@ function runRowOf(
 }
 
 function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {
-  if (task.status === 'stuck') return labelOf(step) === task.step ? 'stuck' : 'stopped';
+  if (step.kind === 'scope') return task.status === 'stuck' && isStoppedAt(task, step) ? 'stuck' : 'open';
+  if (task.status === 'stuck') return isStoppedAt(task, step) ? 'stuck' : 'stopped';
   return phaseOf(step) === 'running' ? 'running' : 'waiting';
 }
 

@@ -1,5 +1,14 @@
 /** The lines that `beamish tasks` prints without `--json`. */
-import { addressText, durationText, nextText, statusText, tookText } from '../inspect/task-text.ts';
+import {
+  addressText,
+  durationText,
+  nextText,
+  pathText,
+  scopeNamer,
+  statusText,
+  stepStatusText,
+  tookText,
+} from '../inspect/task-text.ts';
 import type { ListedStatus, RetryReport, RunRow, TaskPage, Timeline } from '../inspect/tasks.ts';
 import type { Io } from './command.ts';
 import { boldTable, columns, printable } from './output.ts';
@@ -11,6 +20,10 @@ const NAMED_FAILURES = 20;
 
 const short = (text = '', characters = TEXT_CHARACTERS): string =>
   printable(text.length <= characters ? text : `${text.slice(0, characters - 1).toWellFormed()}…`);
+
+/** Returns `room in book` for a step in a scope. */
+const stepText = (step: string | undefined, scope: string | undefined): string =>
+  short(step, NAME_CHARACTERS) + (scope === undefined ? '' : ` in ${short(scope, NAME_CHARACTERS)}`);
 
 const tableOf = (...args: Parameters<typeof boldTable>): string[] =>
   boldTable(...args).map((line) => line.trimEnd());
@@ -27,7 +40,7 @@ export function listLines(
     printable(addressText(row)),
     row.isOutbox ? printable(row.task) : short(row.task, NAME_CHARACTERS),
     statusText(row),
-    short(row.step, NAME_CHARACTERS),
+    stepText(row.step, row.scopes && pathText(row.scopes)),
     row.attempts || '',
     printable(nextText(row, nowMs)),
     short(row.error),
@@ -57,6 +70,7 @@ export function timelineLines(io: Io, timeline: Timeline): string[] {
     task: printable(task),
     status: statusText(timeline),
     step: step && printable(step),
+    scope: timeline.scopes && printable(pathText(timeline.scopes)),
     next: printable(nextText(timeline, nowMs)),
     parent: parent && printable(`${parent.address} ${parent.task}`),
     error: error && printable(error),
@@ -92,12 +106,13 @@ function runLine({ status, startedAt, stoppedAt, error, steps, stepCount }: RunR
 }
 
 function stepLines(io: Io, { steps }: Pick<Timeline, 'steps'>, nowMs: number): string[] {
+  const scopeOf = scopeNamer(steps);
   const rows = steps.map(({ to, ...one }) => [
     one.number,
     new Date(one.startedAt).toJSON(),
     one.kind,
-    short(one.step, NAME_CHARACTERS) + (to === undefined ? '' : ` to ${printable(to)}`),
-    one.status,
+    stepText(one.step, scopeOf(one)) + (to === undefined ? '' : ` to ${printable(to)}`),
+    stepStatusText(one),
     tookText(one) || nextText(one, nowMs),
     one.attempts || '',
     short(one.status === 'done' ? one.result : one.error),

@@ -105,6 +105,7 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     "With overlap: 'replace', cancel without --force also drops the run that waits.",
     'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
+    'The step "room in trip > book" is in the scope book, which is in the scope trip. show lists each open scope with its timeout.',
     'A step or alarm that keeps ending its OS process is stuck too. An alarm is the TASK alarm:NAME; cancel skips this time of it.',
     'Failed sends are the TASK outbox:ENTITY/KEY; retry sends the first one again, and cancel drops it. outbox:* stands for all other receivers, but its count and its retry can include the listed ones.',
   ],

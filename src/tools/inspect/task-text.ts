@@ -1,7 +1,7 @@
 /** The words for tasks that the command line and the page of the dashboard share. */
 
 import type { TaskCommand, TaskCommanded } from '../../entity/key/key-state.ts';
-import type { StepRow, TaskRow } from '../../entity/operations/task-view.ts';
+import type { ScopeRow, ScopeState, StepRow, TaskRow } from '../../entity/operations/task-view.ts';
 import { OTHER_SENDS } from '../../storage/stored-sends.ts';
 
 const UNITS = [
@@ -29,25 +29,53 @@ export function durationText(ms: number): string {
   return `${Number((Math.max(0, ms) / unitMs).toFixed(ms < 10 * unitMs ? 1 : 0))} ${unit}`;
 }
 
+function dueText(what: string, dueAt: number, nowMs: number): string {
+  const ms = dueAt - nowMs;
+  return ms >= 0 ? `${what} in ${durationText(ms)}` : `${what} due ${durationText(-ms)} ago`;
+}
+
+type Waiting = Pick<
+  TaskRow,
+  'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to' | 'limiter' | 'givesUp' | 'scopes'
+> &
+  ScopeState;
+
 /** Says what happens next by itself, such as `attempt in 12 s`. Empty if nothing does. */
-export function nextText(
-  {
-    kind,
-    dueAt,
-    isQueued,
-    awaits,
-    to,
-    limiter,
-  }: Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to' | 'limiter'>,
+export const nextText = (row: Waiting, nowMs: number): string =>
+  [waitText(row, nowMs), deadlineText(row, nowMs)].filter(Boolean).join(', ');
+
+function waitText(
+  { kind, dueAt, isQueued, awaits, to, limiter, givesUp, timeoutAt }: Waiting,
   nowMs: number,
 ): string {
   if (isQueued) return 'waits for its turn after a crash loop';
   if (limiter !== undefined) return `waits for the limiter ${limiter}`;
+  if (givesUp) return `asks ${to ?? 'its receiver'} whether the call has committed`;
   if (awaits) return `waits for ${to ?? 'its child'}`;
+  if (timeoutAt !== undefined) return dueText('timeout', timeoutAt, nowMs);
   if (dueAt === undefined || !Number.isFinite(dueAt)) return '';
-  const what = kind === 'until' ? 'timeout' : kind === 'sleep' ? 'wake-up' : 'attempt';
-  const ms = dueAt - nowMs;
-  return ms >= 0 ? `${what} in ${durationText(ms)}` : `${what} due ${durationText(-ms)} ago`;
+  return dueText(kind === 'until' ? 'timeout' : kind === 'sleep' ? 'wake-up' : 'attempt', dueAt, nowMs);
+}
+
+/** Names the first timeout of a scope that reaches the step. Empty if the step is due before that. */
+export function deadlineText({ scopes = [], dueAt = Infinity }: Waiting, nowMs: number): string {
+  const shield = scopes.findLastIndex(({ isShield }) => isShield);
+  const reaching = scopes.slice(Math.max(0, shield));
+  if (reaching.some(({ isCancelling }) => isCancelling)) return 'its scope is cancelled';
+  const firstAt = Math.min(...reaching.map(({ timeoutAt = Infinity }) => timeoutAt));
+  return firstAt < dueAt ? dueText('scope timeout', firstAt, nowMs) : '';
+}
+
+/** Returns `trip > book` for the scope `book` inside the scope `trip`. */
+export const pathText = (scopes: readonly ScopeRow[]): string => scopes.map(({ name }) => name).join(' > ');
+
+export const stepStatusText = ({ status, isCancelling, isShield }: StepRow): string =>
+  `${isCancelling ? 'cancelling' : status}${isShield ? ', shielded' : ''}`;
+
+/** Returns a function that names the scope of a step. A scope that is not among the rows has only a number. */
+export function scopeNamer(steps: readonly StepRow[]): (step: Pick<StepRow, 'scope'>) => string | undefined {
+  const names = new Map(steps.map(({ number, step }) => [number, step]));
+  return ({ scope }) => (scope === undefined ? undefined : (names.get(scope) ?? `#${scope}`));
 }
 
 /** How long a step has taken. Empty for an update, and for a step that has not ended. */

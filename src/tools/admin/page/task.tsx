@@ -5,7 +5,9 @@ import {
   hasEnded,
   isOtherSends,
   nextText,
+  scopeNamer,
   statusText,
+  stepStatusText,
   tookText,
 } from '../../inspect/task-text.ts';
 import type { RunRow, Timeline } from '../../inspect/tasks.ts';
@@ -202,20 +204,26 @@ interface StepProps {
 }
 
 function Steps({ run, ...props }: StepProps & { readonly run: Pick<RunRow, 'run' | 'steps'> }) {
+  const scopeOf = scopeNamer(run.steps);
   return (
     <ul class="timeline" aria-label="Steps">
       {run.steps.toReversed().map((step) => (
-        <Step key={`${run.run} ${step.number}`} step={step} {...props} />
+        <Step key={`${run.run} ${step.number}`} step={step} scope={scopeOf(step)} {...props} />
       ))}
     </ul>
   );
 }
 
-function Step({ step: { to, ...step }, nowMs, open }: StepProps & { readonly step: StepRow }) {
+function Step({
+  step: { to, ...step },
+  scope,
+  nowMs,
+  open,
+}: StepProps & { readonly step: StepRow; readonly scope: string | undefined }) {
   const { number, kind, status, startedAt, attempts, error, stack, result } = step;
   const took = tookText(step);
   const notes = [
-    step.awaits ? '' : took === '' ? status : `${status} after ${took}`,
+    step.awaits ? '' : took === '' ? stepStatusText(step) : `${status} after ${took}`,
     attempts > 0 ? plural(attempts, 'failed attempt') : '',
     clipped(nextText(step, nowMs)),
   ];
@@ -226,6 +234,7 @@ function Step({ step: { to, ...step }, nowMs, open }: StepProps & { readonly ste
           <span class="soft">{number}.</span> <b>{clipped(step.step)}</b>{' '}
           {kind !== 'step' && <span class="tag">{kind}</span>}{' '}
           {to !== undefined && <KeyLink address={to} open={open} />}
+          {scope !== undefined && <span class="soft"> in {clipped(scope)}</span>}
         </span>
         <time>{dateText(startedAt)}</time>
       </p>
@@ -277,7 +286,7 @@ function changesOf(details: Timeline): readonly Change[] {
   };
   const cancel: Change = {
     label: 'Cancel the task',
-    warning: 'The task gets a TaskCancelledError. Its later steps still run, so it can compensate.',
+    warning: 'The task gets a TaskCancelledError. Its body goes on, so it can compensate.',
     run: send('cancel-task', { force: false }),
   };
   const end: Change = {

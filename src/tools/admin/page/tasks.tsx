@@ -1,6 +1,6 @@
 /** The view with the tasks of all entities. */
 import { useState } from 'preact/hooks';
-import { addressText, nextText, statusText } from '../../inspect/task-text.ts';
+import { addressText, deadlineText, nextText, pathText, statusText } from '../../inspect/task-text.ts';
 import type { RetryReport, TaskCounts, TaskList } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
@@ -186,6 +186,7 @@ function Rows({ list, open }: { readonly list: TaskList; readonly open: OpenProc
                 <p class="narrow clipped">
                   {clipped(row.task)}
                   {row.step !== undefined && ` at ${clipped(row.step)}`}
+                  {row.scopes && ` in ${clipped(pathText(row.scopes))}`}
                   {row.error !== undefined && `: ${row.error}`}
                 </p>
               </td>
@@ -197,12 +198,16 @@ function Rows({ list, open }: { readonly list: TaskList; readonly open: OpenProc
                 )}
                 <p class="narrower soft">{clipped(nextText(row, list.atMs))}</p>
               </td>
-              <td class="wide">{row.step}</td>
+              <td class="wide">
+                {row.step}
+                {row.scopes && <p class="clipped soft">in {clipped(pathText(row.scopes))}</p>}
+              </td>
               <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
-              <td class={row.awaits || row.limiter ? 'wider wrap' : 'wider'}>
-                {row.awaits ? (
+              <td class={row.awaits || row.limiter || row.givesUp || row.scopes ? 'wider wrap' : 'wider'}>
+                {row.awaits && !row.givesUp ? (
                   <>
                     waits for <KeyLink address={row.to!} open={open} />
+                    {row.scopes && <p>{deadlineText(row, list.atMs)}</p>}
                   </>
                 ) : (
                   clipped(nextText(row, list.atMs))
