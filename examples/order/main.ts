@@ -2,7 +2,7 @@
  * One node of the shop, with its HTTP routes. Environment variables:
  *
  * - `PORT`, `HOST`: where the shop listens. Default: 8080, 127.0.0.1.
- * - `WAIT_MS`: how long an order waits for its webhook. Default: three days.
+ * - `WAIT_MS`: how long an order waits for its charge and webhook. Default: three days.
  * - `CRON`: when the nightly job runs, in Berlin's time zone. Default: `0 3 * * *`.
  * - `PROVIDER_URL`: the payment provider. Default: a fake that fails 3 of 10 requests, before or after their
  *   effect. Each step passes on its idempotency key, so a repeated step charges once.
@@ -30,6 +30,7 @@ const db = DATABASE_URL ? (await import('beamish/postgres')).postgres(DATABASE_U
 const node = await startNode({
   entities: [Order, Stock, Nightly],
   storage: db ?? local('orders'),
+  compatibleWith: '0.3',
   ...(db && { discovery: db.discovery() }),
   stopOnSignals: { drain: 10_000 },
 });
@@ -44,6 +45,7 @@ function route(method: string, url: string): Promise<unknown> | undefined {
   const order = node.client(Order(id), PATIENT);
   if (method === 'PUT' && path === 'orders') return order.place();
   if (method === 'GET' && path === 'orders') return order.status();
+  if (method === 'DELETE' && path === 'orders') return order.cancel();
   if (method === 'POST' && path === 'webhook') return order.confirm();
   return undefined;
 }

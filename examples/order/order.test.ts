@@ -13,17 +13,22 @@ const PATIENT = { retry: true, timeout: 600_000 };
 const EXPECTED = {
   confirmed: { status: 'shipped', effects: ['charge', 'ship'] },
   silent: { status: 'refunded', effects: ['charge', 'refund'] },
+  cancelled: { status: 'refunded', effects: ['charge', 'refund'] },
   declined: { status: 'declined', effects: [] },
 };
 
 test('money and stock are right, wherever a node crashes', async () => {
   await explore(() => ({
     entities: [Order, Stock],
+    node: { compatibleWith: '0.3' },
     programs: { provider: () => void fakeProvider().listen(80) },
     client: async (node) => {
       for (const id of Object.keys(EXPECTED)) await node.client(Order(id), PATIENT).place();
       await sleep(Math.random() * 2_000); // The webhook comes before or after the answer to the charge.
       await node.client(Order('confirmed'), PATIENT).confirm();
+      const cancelled = node.client(Order('cancelled'), PATIENT);
+      while ((await cancelled.status()) === 'new') await sleep(1_000);
+      await cancelled.cancel();
     },
     check: async (node) => {
       for (const [id, expected] of Object.entries(EXPECTED)) {

@@ -1,6 +1,6 @@
 /** The client of the provider that charges, ships and refunds. `PROVIDER_URL` is its address. */
 
-/** How long an order waits for the provider's webhook. */
+/** How long an order waits for its charge and the provider's webhook. */
 export const WAIT_MS = Number(process.env.WAIT_MS ?? 3 * 86_400_000);
 
 interface Context {
@@ -24,5 +24,6 @@ async function post(action: string, order: string, { idempotencyKey, signal }: C
 export const provider = {
   charge: (order: string, context: Context) => post('charge', order, context),
   ship: (order: string, context: Context) => post('ship', order, context),
+  /** Returns the order's charge, if there is one. The provider declines a charge that arrives later. */
   refund: (order: string, context: Context) => post('refund', order, context),
 };

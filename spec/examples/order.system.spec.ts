@@ -9,9 +9,9 @@ import { kill, LONG, startServer, temporaryFolder } from '../support/served.ts';
 
 const example = (file: string) => fileURLToPath(new URL(`../../examples/order/${file}`, import.meta.url));
 
-it('order/: the order has at most 25 lines, and its README links to them', () => {
+it('order/: the order has at most 40 lines, and its README links to them', () => {
   const source = readFileSync(example('order.ts'), 'utf8');
-  expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(25);
+  expect(source.trimEnd().split('\n').length).toBeLessThanOrEqual(40);
   expect(readFileSync(example('README.md'), 'utf8')).toContain('](order.ts)');
 });
 
@@ -43,6 +43,10 @@ it('order/: a waiting order is in the nightly report, and is shipped after kill 
   await expect.poll(() => ask('GET', '/orders/a'), LONG).toBe('shipped');
   await expect.poll(() => ask('GET', '/orders/b-declined'), LONG).toBe('declined');
   expect(await ask('PUT', '/orders/a')).toBe(false);
+  await ask('PUT', '/orders/c');
+  await expect.poll(() => ask('GET', '/orders/c'), LONG).toBe('waiting');
+  await ask('DELETE', '/orders/c');
+  await expect.poll(() => ask('GET', '/orders/c'), LONG).toBe('refunded');
   expect(await ask('GET', '/stock')).toBe(99);
   expect(await (await fetch(`${variables.PROVIDER_URL}/effects/a`)).json()).toEqual(['charge', 'ship']);
   expect((await request('GET', '/webhook/a')).status).toBe(404);

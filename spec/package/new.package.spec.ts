@@ -151,7 +151,7 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     const file = join(app, 'src/customer.ts');
     const code = readFileSync(file, 'utf8');
     onTestFinished(() => writeFileSync(file, code));
-    writeFileSync(file, code.replace(`${step}(item, idempotencyKey)`, `${step}(item)`));
+    writeFileSync(file, code.replace(`${step}(purchase, idempotencyKey)`, `${step}(purchase)`));
     await expect(run('npm', ['test'], app)).rejects.toThrow(
       new RegExp(`'${step} tea',[\\s#+]+'${step} tea'`),
     );

@@ -45,8 +45,9 @@ async function testOrder(order: readonly Change[], next?: readonly Change[], isF
   await (await import(join(folder, 'main.ts'))).run();
 }
 
-const CHARGE = "const charged = await step('charge'";
-const SHIP = "await step('ship', (context) => provider.ship(id, context));";
+const CHARGE = "declined = !(await step('charge'";
+const SHIP =
+  "await scope('deliver', () => step('ship', (context) => provider.ship(id, context)), { shield: true });";
 const OWN_KEY = '{ idempotencyKey: crypto.randomUUID(), signal: new AbortController().signal }';
 const addedStep = (options: string): Change => [
   CHARGE,
@@ -81,7 +82,7 @@ it('finds a branch on a reference to the state that the setup has kept', async (
   const error = await failureOf(
     testOrder([
       ['const fulfil =', 'const kept = self.state; const fulfil ='],
-      ["if (charged) mark('waiting');", "if (charged && !kept.confirmed) mark('waiting');"],
+      ["if (!declined) mark('waiting');", "if (!declined && !kept.confirmed) mark('waiting');"],
     ]),
   );
   expect(error.crashPoint).toContain('crashes');

@@ -1,24 +1,33 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import type { Node } from 'beamish';
+import { type Node, ReplyError } from 'beamish';
 import { explore, remote } from 'beamish/testing';
 import { customerWith } from './customer.ts';
+import type { Purchase } from './provider.ts';
 
-function scenario() {
+function scenario(item: string, expected: string[]) {
   const effects = new Map<unknown, string>();
-  // Like a real provider, the fake takes each request without a key for a new one.
-  const record = (action: string) => (item: string, key?: string) =>
-    void effects.set(key ?? effects.size, `${action} ${item}`);
-  const Customer = customerWith(remote({ charge: record('charge'), ship: record('ship') }));
+  const record = (action: string) => (purchase: Purchase, key?: string) => {
+    if (action === 'ship' && purchase.item === 'unicorn') throw new ReplyError('sold out');
+    // Like a real provider, the fake takes each request without a key for a new one.
+    effects.set(key ?? effects.size, `${action} ${purchase.item}`);
+  };
+  const provider = remote({ charge: record('charge'), ship: record('ship'), cancel: record('cancel') });
+  const Customer = customerWith(provider);
   return {
     entities: [Customer],
-    client: (node: Node) => node.client(Customer('ada'), { retry: true, timeout: 60_000 }).order('tea'),
-    check: () => assert.deepEqual([...effects.values()], ['charge tea', 'ship tea']),
+    node: { compatibleWith: '0.3' } as const,
+    client: (node: Node) => node.client(Customer('ada'), { retry: true, timeout: 60_000 }).order(item),
+    check: () => assert.deepEqual([...effects.values()], expected),
   };
 }
 
 // `explore` repeats the scenario in a simulated cluster. It crashes a node at each commit, and loses each
 // answer of the provider. Each seed adds a run with random faults, such as network partitions.
 test('an order is charged once and shipped once, despite crashes', async () => {
-  await explore(scenario, { seeds: 3 });
+  await explore(() => scenario('tea', ['charge tea', 'ship tea']), { seeds: 3 });
+});
+
+test('an order that cannot be shipped is cancelled once, despite crashes', async () => {
+  await explore(() => scenario('unicorn', ['charge unicorn', 'cancel unicorn']), { seeds: 3 });
 });

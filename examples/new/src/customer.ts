@@ -3,25 +3,42 @@ import type { Provider } from './provider.ts';
 
 interface Order {
   item: string;
-  status: 'queued' | 'paid' | 'shipped';
+  status: 'queued' | 'paid' | 'shipped' | 'cancelled';
 }
+
+const DAY = 86_400_000;
 
 /**
  * An entity is an actor with a key, here one for each customer. A key runs once in the whole cluster and
  * handles one call at a time, so it needs no locks. The caller gets its answer when the state is stored.
  */
 export const customerWith = (provider: Provider) =>
-  entity('customer', { state: { orders: [] as Order[] } }, (self) => {
+  entity('customer', { state: { orders: [] as Order[] } }, (self, customer) => {
     // A task resumes after a crash, on any node. A step that was interrupted runs again, with the same
     // idempotency key. Remove a key, and `npm test` finds the duplicate.
     const fulfil = self.task(
       'fulfil',
-      async ({ step, sleep, update }, index: number, item: string) => {
-        await step('charge', ({ idempotencyKey }) => provider.charge(item, idempotencyKey));
-        update('paid', (state) => (state.orders[index]!.status = 'paid'));
-        await sleep('pack', 5_000);
-        await step('ship', ({ idempotencyKey }) => provider.ship(item, idempotencyKey));
-        update('shipped', (state) => (state.orders[index]!.status = 'shipped'));
+      async ({ scope, step, sleep, update }, index: number, item: string) => {
+        const purchase = { id: `${customer}/${index}`, item };
+        const mark = (status: Order['status']) =>
+          update(status, (state) => (state.orders[index]!.status = status));
+        const deliver = async () => {
+          await step('charge', ({ idempotencyKey }) => provider.charge(purchase, idempotencyKey));
+          mark('paid');
+          await sleep('pack', 5_000);
+          await step('ship', ({ idempotencyKey }) => provider.ship(purchase, idempotencyKey));
+          mark('shipped');
+        };
+        const undo = () => step('cancel', ({ idempotencyKey }) => provider.cancel(purchase, idempotencyKey));
+        try {
+          // After a refusal, a timeout or a cancellation, the scope ends its steps before it throws.
+          await scope('deliver', deliver, { timeout: DAY });
+        } catch (error) {
+          // No cancellation interrupts a scope with a shield.
+          await scope('undo', undo, { shield: true });
+          mark('cancelled');
+          throw error;
+        }
       },
       { overlap: 'queue' },
     );

@@ -36,6 +36,8 @@ const Customer = customerWith(fakeProvider);
 const node = await startNode({
   entities: [Customer],
   storage: db ?? local('data'),
+  // A new app never rolls back to an earlier release of Beamish, so it can use the newest storage format.
+  compatibleWith: '0.3',
   // Nodes on one folder find each other without discovery.
   ...(db && { discovery: db.discovery() }),
 });

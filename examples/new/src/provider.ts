@@ -1,18 +1,31 @@
 import { appendFile, mkdir, readFile } from 'node:fs/promises';
+import { ReplyError } from 'beamish';
+
+export interface Purchase {
+  id: string;
+  item: string;
+}
 
 /** A service outside of the app. It ignores a request whose idempotency key it has seen before. */
 export interface Provider {
-  charge(item: string, idempotencyKey: string): Promise<void>;
-  ship(item: string, idempotencyKey: string): Promise<void>;
+  charge(purchase: Purchase, idempotencyKey: string): Promise<void>;
+  /** Throws a `ReplyError` if the item is sold out. A step does not retry that error. */
+  ship(purchase: Purchase, idempotencyKey: string): Promise<void>;
+  /** Undoes whatever has happened for this purchase, which may be nothing, and refuses its later requests. */
+  cancel(purchase: Purchase, idempotencyKey: string): Promise<void>;
 }
 
 /** Replace it with a real one. Its memory is a file, which all copies of the app on this machine share. */
 export const fakeProvider: Provider = {
-  charge: (item, key) => record('charged', item, key),
-  ship: (item, key) => record('shipped', item, key),
+  charge: (purchase, key) => record('charged', purchase, key),
+  async ship(purchase, key) {
+    if (purchase.item === 'unicorn') throw new ReplyError('unicorns are sold out');
+    await record('shipped', purchase, key);
+  },
+  cancel: (purchase, key) => record('cancelled', purchase, key),
 };
 
-async function record(action: string, item: string, key: string): Promise<void> {
+async function record(action: string, { item }: Purchase, key: string): Promise<void> {
   await mkdir('data', { recursive: true });
   const seen = await readFile('data/provider.log', { encoding: 'utf8', flag: 'a+' });
   const line = `${action} ${JSON.stringify(item)}`;
