@@ -142,6 +142,12 @@ describe.each([
     replayWith(error);
     expect((await failureOf(explore(saga(false), ONE_SEED))).timeline).toBe(error.timeline);
   });
+
+  it('passes with a scope', tags, async () => {
+    const { requests } = await explore(saga(true), ONE_SEED);
+    expect(requests).toContainEqual(expect.stringContaining('job.work: room'));
+    expect(printed()).not.toContain('not tried');
+  });
 });
 
 const Quota = limiter('quota', { concurrency: 1 });
