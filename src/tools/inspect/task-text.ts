@@ -72,7 +72,7 @@ export const pathText = (scopes: readonly ScopeRow[]): string => scopes.map(({ n
 export const stepStatusText = ({ status, isCancelling, isShield }: StepRow): string =>
   `${isCancelling ? 'cancelling' : status}${isShield ? ', shielded' : ''}`;
 
-/** Returns a function that names the scope of a step. A scope that is not among the rows has only a number. */
+/** Returns a function that names the scope of a step. A scope without a row has only its number. */
 export function scopeNamer(steps: readonly StepRow[]): (step: Pick<StepRow, 'scope'>) => string | undefined {
   const names = new Map(steps.map(({ number, step }) => [number, step]));
   return ({ scope }) => (scope === undefined ? undefined : (names.get(scope) ?? `#${scope}`));
