@@ -30,6 +30,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   tasksCompose: 40,
   limitsHold: 40,
   deploysRepeatNothing: 8,
+  scopesOwnTheirWork: 300,
   arbitratedReadsAreFresh: 40,
   denseMembership: 10,
   denseNames: 10,

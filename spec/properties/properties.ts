@@ -38,6 +38,7 @@ import { densePlan, type Planner } from './dense.ts';
 import { deploysRepeatNothing } from './deploys.ts';
 import { limitsHold, lostPermitsEnd } from './limiters.ts';
 import { locksAreFreed } from './locks.ts';
+import { scopesOwnTheirWork } from './scopes.ts';
 import { startingNodesRespectNames } from './starting-nodes.ts';
 import { onlyDurableStatesShow } from './states.ts';
 import { tablesAreSortedMaps } from './tables.ts';
@@ -539,6 +540,7 @@ export const PROPERTIES = noticingAssertions({
   limitsHold,
   lostPermitsEnd,
   deploysRepeatNothing,
+  scopesOwnTheirWork,
   arbitratedReadsAreFresh,
   // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.
   denseMembership: (seed) => membershipConverges(seed, densePlan),

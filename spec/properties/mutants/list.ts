@@ -9,6 +9,7 @@ import type { RUN_RULES } from '../run-rules.ts';
 import { DEPLOY_MUTANTS } from './deploys.ts';
 import { LIMITER_MUTANTS } from './limiters.ts';
 import { RUN_MUTANTS } from './runs.ts';
+import { SCOPE_MUTANTS } from './scopes.ts';
 
 export interface Mutant {
   readonly bug: string;
@@ -603,4 +604,5 @@ export const MUTANTS: readonly Mutant[] = [
   ...RUN_MUTANTS,
   ...LIMITER_MUTANTS,
   ...DEPLOY_MUTANTS,
+  ...SCOPE_MUTANTS,
 ];

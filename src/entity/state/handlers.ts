@@ -22,8 +22,6 @@ export type HandlersPhase = 'idle' | 'running' | 'awaiting' | 'closed';
 
 /** What happens at the end of one run of a handler. */
 export interface Handler {
-  /** For `self.commit()`: the step or the stream that has called it. */
-  readonly askedBy?: Origin | undefined;
   /**
    * - `call`: a call, a cast or a message.
    * - `turn`: a task goes on. A turn awaits no code of the user, and has only one commit point.

@@ -120,8 +120,16 @@ export type StepEvent =
       readonly type: 'retry attempt' | 'retry permit' | 'retry child';
       readonly nowMs: number;
     }
-  /** An unstored step becomes due again. `isPassed`: the body has begun further steps since its end. */
-  | { readonly type: 'reopen'; readonly nowMs: number; readonly isPassed: boolean }
+  /**
+   * An unstored step becomes due again. `isPassed`: the body has begun further steps since its end. `scope`:
+   * the innermost scope around it that has not ended.
+   */
+  | {
+      readonly type: 'reopen';
+      readonly nowMs: number;
+      readonly isPassed: boolean;
+      readonly scope: number | undefined;
+    }
   /** A deploy has put a new scope around the step. */
   | { readonly type: 'wrap'; readonly scope: number }
   | { readonly type: 'end'; readonly end: StepEnd; readonly isUnstored?: true | undefined };
@@ -252,7 +260,8 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'reopen':
       assert(step.kind === 'unstored', 'a step whose result is stored never runs again');
       return {
-        ...without(step, 'end'),
+        ...without(step, 'end', 'scope'),
+        ...(event.scope !== undefined && { scope: event.scope }),
         kind: 'step',
         unstored: step.end!.value as Unstored,
         dueMs: event.nowMs,

@@ -93,7 +93,7 @@ function wouldOutliveCancellation(task: Task): boolean {
   const { run, steps, code, queued } = task;
   if (steps === undefined || run!.cancelPhase === 'none') return false;
   const { handlers } = task.owner.parts;
-  const origin = handlers.running?.askedBy ?? currentOrigin();
+  const origin = handlers.running?.step ?? currentOrigin();
   const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, origin);
   return isOwnCode && (run!.cancelPhase === 'requested' || (code!.overlap === 'replace' && queued > 0));
 }

@@ -1,0 +1,115 @@
+/** The part of `list.ts` that removes each rule of scopes in turn. */
+import type { Mutant } from './list.ts';
+
+const mutant = (bug: string, file: string, find: string, replace: string, likelySeed: number): Mutant => ({
+  bug,
+  file: `entity/tasks/${file}.ts`,
+  find,
+  replace,
+  caughtBy: 'scopesOwnTheirWork',
+  seeds: 300,
+  likelySeed,
+});
+
+export const SCOPE_MUTANTS: readonly Mutant[] = [
+  mutant('a cancellation passes a shield', 'scope-machine', 'if (scope.isShield) return canceller;', '', 1),
+  mutant(
+    'a scope is cancelled only once',
+    'scope-machine',
+    'if (scope.cancel !== undefined) canceller',
+    'if (scope.cancel?.isThrown === false) canceller',
+    1,
+  ),
+  mutant(
+    'scopes forget the cancellation of their run',
+    'cancelled-steps',
+    "if (!scope.isShield && cancellerOf(run, scope) === 'run')",
+    'if (false)',
+    1,
+  ),
+  mutant(
+    'a scope leaves before what is inside',
+    'scopes',
+    'this.waitCount + this.cleanupCount === 0',
+    'true',
+    1,
+  ),
+  mutant(
+    'a scope does not cancel the losers of a race',
+    'cancelled-steps',
+    "scope.phase === 'closing' && phase === 'open'",
+    'false',
+    1,
+  ),
+  mutant(
+    'a function can swallow the timeout of its scope',
+    'scopes',
+    'isOwn || !this.hasTimedOut',
+    'isOwn || !this.hasTimedOut || error === undefined',
+    1,
+  ),
+  mutant(
+    'a function can swallow an outer cancellation',
+    'scopes',
+    'fromOutside !== undefined &&',
+    'false &&',
+    1,
+  ),
+  mutant(
+    'a scope does not await a running step',
+    'cancelled-steps',
+    '(mayBeInterrupted(step) && !isLater)',
+    'false',
+    1,
+  ),
+  mutant(
+    'a scope does not cancel its children',
+    'cancelled-steps',
+    'if (mayHaveChild(step)) {',
+    "if (mayHaveChild(step) && cancellerOf(run, step) === 'run') {",
+    1,
+  ),
+  mutant(
+    'a timeout misses the steps of inner scopes',
+    'run',
+    "end === undefined || kind === 'scope'",
+    "end === undefined && kind !== 'scope'",
+    1,
+  ),
+  mutant('a new step runs in a cancelled scope', 'open-steps', 'index >= this.#firstNew &&', 'false &&', 1),
+  mutant(
+    'a new process forgets the deadline of a scope',
+    'body',
+    'this.#run.touched.add(record.index);',
+    '',
+    1,
+  ),
+  mutant(
+    'a timeout does not reach a stuck step',
+    'task',
+    'exhausted && deadlineOf(run, exhausted)',
+    'undefined',
+    1,
+  ),
+  mutant(
+    'the end of a running step does not release the parked ones',
+    'scopes',
+    'if (scope.parked.size > 0) this.changed.add(scope);',
+    '',
+    1,
+  ),
+  mutant(
+    'a result overtakes a scope that leaves',
+    'body',
+    'if (scope !== undefined) this.#leave(scope);',
+    'if (scope !== undefined && !this.#order.hasNext(this.unvisited)) this.#leave(scope);',
+    1,
+  ),
+  mutant(
+    'a call gives up without asking its receiver',
+    'attempts',
+    'if (mayHaveRun) cancelChild(',
+    'if (false) cancelChild(',
+    1,
+  ),
+];
