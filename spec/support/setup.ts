@@ -21,7 +21,10 @@ beforeEach(({ task, onTestFailed, onTestFinished }) => {
     output = takeOutput();
   });
   onTestFailed(() => {
-    task.meta.output = output;
+    // After a timeout, the pending requests and sockets show what the test has waited for.
+    task.meta.output = task.context.signal.aborted
+      ? `${output}pending: ${process.getActiveResourcesInfo().join(', ')}\n`
+      : output;
   });
 });
 

@@ -190,3 +190,20 @@ it('a call that keeps ending its OS process makes its run stuck', async () => {
     { status: 'stuck', error: expect.stringContaining('died 5 times') },
   ]);
 });
+
+it('deferred replies count as progress of a busy receiver', async () => {
+  const Slow = entity('slow', { state: {} }, (self) => ({
+    async print() {
+      await job.pause(2_000);
+      const deferred = self.deferReply();
+      deferred.reply(true);
+      return deferred;
+    },
+  }));
+  const program = ({ call }) =>
+    Promise.all(Array.from({ length: 30 }, () => call('print', Slow('1'), { retries: 0 }).print()));
+  using job = await world(program, { more: [Slow] });
+  await job.call('start');
+  await job.advance(180_000);
+  expect(await job.look()).toMatchObject({ status: 'done' });
+});

@@ -52,7 +52,18 @@ export function programOf(random: SeededRandom, isCancelled: boolean): Part[] {
         isSafe: own.length === 0 && (shield || place.isSafe),
         obeysCancel: place.obeysCancel && !shield,
       };
-      return { type: 'scope', timeout, shield, part: part(inside, depth) };
+      // Only the end of the scope ends the loser of this race.
+      const racing = { ...inside, isSafe: false };
+      const race = () => ({
+        type: 'race',
+        parts: [part(racing, depth), add(racing, () => ({ type: 'until', ms: Infinity }))],
+      });
+      return {
+        type: 'scope',
+        timeout,
+        shield,
+        part: random.chance(0.15) ? add(inside, race) : part(inside, depth),
+      };
     });
   const leaf = (place: Place): Part =>
     add(place, () => {

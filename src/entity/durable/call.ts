@@ -363,7 +363,10 @@ export class Call implements MethodCall {
           this.#record(outcome, mayHaveChanged);
           unanswered.end(keyed.id);
         },
-        send,
+        send: () => {
+          this.#noteProgress();
+          send();
+        },
         drop: this.#dropFor(deferred),
       };
       // While this call's own handler runs, the answer may show that handler's changes. So it counts as an

@@ -29,6 +29,8 @@ export interface EntityOptions<State = any> {
    * refused, and Bun and Deno refuse nothing. In a burst, a node expects each key to be as large as the
    * entity's recent ones, so hundreds of much larger states at once can exhaust the heap.
    *
+   * If a node runs over 1,000 keys of the entity, a key may stop late by a tenth of this time, up to 10 s.
+   *
    * @default 300_000 for an entity with `state`, otherwise Infinity
    */
   readonly idleTimeout?: number;

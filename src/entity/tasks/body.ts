@@ -419,8 +419,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   };
 
   readonly #scope = (name: string, run: () => unknown, options: ScopeOptions = {}): Promise<unknown> => {
-    const { timeout = Infinity, shield = false } = checkOptions('', options, ['timeout', 'shield']);
+    checkText('name', name, "a name, as in scope('book', …)");
     checkFunction('run', run);
+    const { timeout = Infinity, shield = false } = checkOptions('', options, ['timeout', 'shield']);
     const [ms, isShield] = [checkDuration('timeout', timeout), checkBoolean('shield', shield)];
     const record = this.#visit('scope', name, { oldRuns: 'run' }, ms, isShield);
     if (record === undefined) return never();
