@@ -180,7 +180,7 @@ export function resolveEnv(options: NodeOptions, platform: Env): Env {
   const parts = checkEnv('env', given);
   // These parts belong to the real program. So a node with its own clock, as in a simulation, does not get
   // them.
-  const { rejections, watchdog, workers, stopSignals, tracing, whenCollected, ...rest } = platform;
+  const { rejections, endings, watchdog, workers, stopSignals, tracing, whenCollected, ...rest } = platform;
   const env: { -readonly [K in keyof Env]: Env[K] } = parts.clock === undefined ? { ...platform } : rest;
   const others = [
     'rejections',

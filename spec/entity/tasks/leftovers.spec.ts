@@ -1,7 +1,8 @@
 /** Work that a key still has when it is stuck, removed, or run by older code. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { entity, memory, ReplyError } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
+import { endings } from '../../../src/platform/node/endings.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
 let cluster: SimCluster;
@@ -148,4 +149,11 @@ it('the log says when a removal drops the run that waits to replace another', as
   expect(String(cluster.timeline).match(/drops \d.*/g)).toEqual([
     'drops 1 queued run: each was cancelled by self.remove() [QUEUED_RUNS_DROPPED]',
   ]);
+});
+
+it('a simulated step leaves no listener on the real process, which would keep the simulation in memory', async () => {
+  using listen = vi.spyOn(endings, 'listen');
+  using w = await world(({ step }) => step('one', () => 1));
+  expect(await w.call('result')).toBe(1);
+  expect(listen).not.toHaveBeenCalled();
 });
