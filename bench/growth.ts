@@ -137,6 +137,22 @@ const CURVES: readonly Curve[] = [
     },
   },
   {
+    name: 'scopes',
+    columns: [
+      'scopes in a run',
+      'CPU ms, each times out',
+      'CPU ms, each cleans up after cancel()',
+      'CPU ms, in a row',
+      'CPU ms, nested',
+    ],
+    async *lines(fleet) {
+      const worker = fleet.worker('scopes');
+      await worker.ask('scopes', { count: 1_000 });
+      for (const count of [300, 3_000]) yield [count, ...(await worker.ask<number[]>('scopes', { count }))];
+      await worker.end();
+    },
+  },
+  {
     name: 'pool',
     columns: ['workers', 'small tasks/s', 'heavy tasks/s', 'MiB each'],
     async *lines(fleet) {

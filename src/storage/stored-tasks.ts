@@ -91,9 +91,10 @@ export interface StepRecord {
   readonly isShield?: true;
   /**
    * Of a `scope` that cancels the steps inside. `isThrown`: the body has got that cancellation. `isOfRun`:
-   * the cancellation comes from `cancel()`.
+   * the cancellation comes from `cancel()`. `keepsResult`: no cancellation from outside reaches the steps any
+   * more.
    */
-  readonly cancel?: { readonly isThrown: boolean; readonly isOfRun?: true };
+  readonly cancel?: { readonly isThrown: boolean; readonly isOfRun?: true; readonly keepsResult?: true };
   /** Absent while it is open. */
   readonly end?: StepEnd;
 }
@@ -128,8 +129,11 @@ export interface StoredTask {
   readonly usesUnstored?: true;
   /** The start of the node on which it became stuck. Any other may have new code, and tries again. */
   readonly stuckOn?: string;
-  /** `asked`: how many steps had begun at `cancel()`. `isThrown`: the body has got the cancellation. */
-  readonly cancel?: { readonly asked: number; readonly isThrown: boolean };
+  /**
+   * `asked`: how many steps had begun at `cancel()`. `isThrown`: the body has got the cancellation.
+   * `isAtEnd`: nobody has called `cancel()`, but the body has ended while scopes were open.
+   */
+  readonly cancel?: { readonly asked: number; readonly isThrown: boolean; readonly isAtEnd?: true };
   /** The span in which it was started. */
   readonly trace?: string;
   /** The context of its start, as JSON. It needs format 4, and no tool may show it. */

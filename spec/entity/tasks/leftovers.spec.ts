@@ -4,6 +4,7 @@ import { entity, memory, ReplyError } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { endings } from '../../../src/platform/node/endings.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { world } from './world.ts';
 
 let cluster: SimCluster;
 beforeEach(() => {

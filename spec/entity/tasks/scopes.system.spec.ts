@@ -302,6 +302,116 @@ describe('the timeout of a scope', () => {
   });
 });
 
+describe('the leftovers of a function', () => {
+  const ship = (c: Any) =>
+    c.scope('race', () => Promise.race([c.work('ship', 9 * SECOND), c.until('stop', () => false)]));
+  check('do not turn a late success into an outer timeout', 'ship ok done', (c) =>
+    c.tell(c.scope('o', () => ship(c), SOON)),
+  );
+  check(
+    'leave cancel() to the next wait',
+    'ship ok failed',
+    (c) => c.tell(ship(c)).then(() => c.work('never')),
+    CANCEL,
+  );
+  check('do not count as steps that were never awaited', 'audit done', (c) =>
+    c.scope('s', async () => {
+      const poll = async () => {
+        for (let left = 50; left > 0; left -= 1) await c.step('poll', () => c.pause(700));
+        c.say('never');
+      };
+      await Promise.race([c.sleep('win', SECOND), poll()]);
+      c.work('audit', 2 * SECOND);
+    }),
+  );
+  check(
+    'begin no shield after the end of their scope, even after a replay',
+    'refund done',
+    async (c) => {
+      const quote = c.sleep('quote', MINUTE);
+      const pay = () => quote.then(() => cleanUp(c, 'never'));
+      await c
+        .scope('o', () => Promise.all([c.scope('i', pay), c.refuse('f', SECOND)]))
+        .catch(() => c.work('refund'));
+      await c.sleep('z', HOUR);
+    },
+    { crash: 9 * SECOND, logs: ['WAIT_IN_CANCELLED_SCOPE'] },
+  );
+});
+
+describe('the end of the body', () => {
+  const rent = (c: Any) =>
+    c.scope('rent', () => c.sleep('use', DAY).finally(() => cleanUp(c, 'delete', MINUTE)));
+  check(
+    'lets the open scopes clean up after an error, and begins no other step',
+    'delete failed',
+    (c) =>
+      Promise.all([
+        rent(c),
+        c.refuse('f', SECOND),
+        c.sleep('z', 30 * SECOND).then(() => c.scope('late', () => c.work('never'))),
+      ]),
+    { logs: ['TASK_FAILED'] },
+  );
+  check('lets a scope clean up that has lost a race', 'delete done', (c) =>
+    Promise.race([rent(c), c.sleep('win', SECOND)]),
+  );
+
+  it('gives its result if the last update of a scope has removed the key', async () => {
+    using w = await world(({ scope, sleep, update, self }) =>
+      scope('s', () => sleep('z', SECOND).then(() => update('remove', () => self.remove() && 7))),
+    );
+    expect(await w.call('result')).toBe(7);
+  });
+});
+
+describe('a step that a deploy adds for old runs', () => {
+  const RUN = { oldRuns: 'run' };
+  const added = (code: (c: Any) => unknown) => async (c: Any) => {
+    if (c.isNew) await code(c);
+    await c.sleep('z', HOUR);
+  };
+  check(
+    'obeys the timeout of its new scope',
+    'ScopeTimeout done',
+    added((c) =>
+      c
+        .scope('n', () => c.step('fraud', () => c.typo(), RUN), SOON)
+        .catch(({ code }) => c.work(code, 0, RUN)),
+    ),
+    { deploy: SECOND },
+  );
+  check(
+    'ends before its new scope does',
+    'room release done',
+    added((c) => {
+      const flight = () => c.step('flight', () => Promise.reject(new ReplyError('no')), RUN);
+      return c
+        .scope('n', () => Promise.all([flight(), c.work('room', 9 * SECOND, RUN)]))
+        .catch(() => c.work('release', 0, RUN));
+    }),
+    { deploy: SECOND },
+  );
+  check(
+    'is skipped in a scope that has thrown',
+    'undo done',
+    async (c) => {
+      await c
+        .scope(
+          's',
+          async () => {
+            if (c.isNew) await c.work('never', 0, RUN);
+            await c.sleep('a', HOUR);
+          },
+          SOON,
+        )
+        .catch(() => c.work('undo'));
+      await c.sleep('z', HOUR);
+    },
+    { deploy: MINUTE },
+  );
+});
+
 describe('a shield', () => {
   check(
     'delays cancel() until the next wait outside',

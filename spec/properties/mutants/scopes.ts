@@ -12,7 +12,7 @@ const mutant = (bug: string, file: string, find: string, replace: string, likely
 });
 
 export const SCOPE_MUTANTS: readonly Mutant[] = [
-  mutant('a cancellation passes a shield', 'scope-machine', 'if (scope.isShield) return canceller;', '', 2),
+  mutant('a cancellation passes a shield', 'scope-machine', 'scope.isShield || ', '', 2),
   mutant(
     'a scope is cancelled only once',
     'scope-machine',
@@ -30,14 +30,14 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
   mutant(
     'a scope leaves before what is inside',
     'scopes',
-    'this.waitCount + this.cleanupCount === 0',
+    'this.waitCount + this.mustFinishCount === 0',
     'true',
     2,
   ),
   mutant(
     'a scope does not cancel the losers of a race',
     'cancelled-steps',
-    "scope.phase === 'closing' && phase === 'open'",
+    "scope.phase === 'closing'",
     'false',
     2,
   ),

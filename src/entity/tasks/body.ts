@@ -20,7 +20,16 @@
  * of a `call` is a problem, and that of a `step` is logged.
  */
 import { strict as assert } from 'node:assert';
-import { checkBoolean, checkFunction, checkMs, checkOneOf, checkOptions, checkText } from '../../checks.ts';
+import {
+  checkBoolean,
+  checkFunction,
+  checkMs,
+  checkOneOf,
+  checkOptions,
+  checkText,
+  show,
+  wrongOption,
+} from '../../checks.ts';
 import { stackOf } from '../../errors.ts';
 import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
@@ -113,9 +122,14 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#replay.wrapped;
   }
 
-  /** Whether the turn must end, to record `begun`. A scope that a deploy has added interrupts no replay. */
-  get hasNewSteps(): boolean {
-    return this.begun.some(({ step }) => step.kind !== 'scope' || !step.isInserted);
+  takeBegun(): Replay['begun'] {
+    return this.#replay.takeBegun();
+  }
+
+  /** Whether the turn must end, to record `begun`. No turn follows `self.remove()`, so scopes leave first. */
+  get mustCommit(): boolean {
+    const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.endsTasks;
+    return this.#replay.hasNewSteps && !isLastChance;
   }
 
   /** The first recorded step that the replay has not reached. Undefined once the body has caught up. */
@@ -140,26 +154,32 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#updates.isInTurn;
   }
 
+  /** Whether the function has ended, and the run may end too, which aborts its open steps. */
+  get isOver(): boolean {
+    return this.end !== undefined && !this.#awaitsScopes && this.#areStepsOver;
+  }
+
+  /** Whether only scopes keep the run open, and nothing has cancelled them yet. */
+  get mustCloseScopes(): boolean {
+    return this.#awaitsScopes && this.#run.cancelPhase === 'none' && !this.canGoOn && this.#areStepsOver;
+  }
+
   /**
-   * Whether the function has ended, and the run may end too, which aborts its open steps. What the run first
-   * waits for depends on the phase of its cancellation. Its *children* are the runs that its calls started.
+   * Whether the function has ended, and no step keeps the run open. What the run waits for depends on the
+   * phase of its cancellation. Its *children* are the runs that its calls started.
    *
    * | Cancellation | The run waits for |
    * |---|---|
    * | `none` | nothing after an error. After a return: each `step` and `call` that has not lost a race |
    * | `requested`: the body has not got the error yet | the same, and its children |
    * | `thrown`: the body has got it | its children, and all steps, calls and results, which may compensate |
-   *
-   * In each phase, the run also waits for its shields, and for the scopes that are on their way out.
    */
-  get isOver(): boolean {
+  get #areStepsOver(): boolean {
     const [{ end }, { children }] = [this, this.#run];
     if (end === undefined) return false;
     // After `self.remove()` (`endsTasks`), the open steps end anyway. The run then ends as an uncancelled
     // one, so that its caller gets the outcome.
-    const { endsTasks } = this.#owner.parts.transaction;
-    if (this.#hasCleanup && !endsTasks) return false;
-    const cancelPhase = endsTasks ? 'none' : this.#run.cancelPhase;
+    const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;
@@ -167,8 +187,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return true;
   }
 
-  get #hasCleanup(): boolean {
-    return this.scopes !== undefined && this.scopes.cleanupCount > 0;
+  get #awaitsScopes(): boolean {
+    return (this.scopes?.mustFinishCount ?? 0) > 0 && !this.#owner.parts.transaction.endsTasks;
   }
 
   // ---- A turn ----
@@ -206,6 +226,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       // Outside of a turn, only a foreign promise can have let the function go on.
       if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT);
       this.end = { ...how, given: this.#order.given };
+      // A run is cancelled only once, so nothing would end the scopes that have begun since.
+      if (!this.cancelled.isThrown) this.scopes?.bodyEnded();
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
     // The sends of the body's updates continue the trace of its start.
@@ -244,9 +266,11 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #giveCancellation(step: StepRecord, wait: Wait): void {
     const by = (step.end!.value ?? 'run') as Canceller;
-    const error = by === 'run' ? this.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
-    const isLeftover = this.scopes?.noteCancellation(wait, by, error);
-    if (isLeftover) wait.reject(error);
+    const isByCommand = by === 'run' && this.#run.isCancelled;
+    const error = isByCommand ? this.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
+    const canceller = this.scopes?.noteCancellation(wait, by, error);
+    // A leftover of a function that has ended, such as the loser of a race, is no error of the body.
+    if (!isByCommand && !canceller?.hasTimedOut) wait.reject(error);
     else {
       this.#noteError(step);
       this.#reject(step, wait, error);
@@ -258,6 +282,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (error === undefined) scope.pending.resolve(scope.end!.value);
     else {
       this.#unawaited.excuseWaits();
+      if (scope.hasTimedOut && error !== scope.end!.error) this.thrownBy = labelOf(scope.record);
       this.#reject(scope.record, scope.pending, error);
     }
   }
@@ -313,7 +338,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Ends a turn, and checks the place at which the body has come to rest. */
   rest(): void {
     this.#updates.endTurn();
-    const isWaiting = this.end === undefined || (this.#hasCleanup && !this.isOver);
+    const isWaiting = this.end === undefined || this.#awaitsScopes;
     if (isWaiting && this.waits.size === 0 && !this.canGoOn) this.#fail(FOREIGN_AWAIT);
     if (!this.isOver) return;
     this.#replay.checkEnd();
@@ -326,7 +351,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (missed === undefined) this.#phase = 'done';
     // A cancelled run must end, and each replay of a stuck one would meet the same error. So the run ends
     // with the cancellation that the body has not got. `given` matters only for an end without an error.
-    else if (this.#run.cancelPhase === 'requested') this.end = { error: cancellation(this.#run), given: 0 };
+    else if (this.#run.isCancelled && this.#run.cancelPhase === 'requested')
+      this.end = { error: cancellation(this.#run), given: 0 };
     else this.#fail(missed.text, missed.step, missed.cause);
   }
 
@@ -420,13 +446,16 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   readonly #scope = (name: string, run: () => unknown, options: ScopeOptions = {}): Promise<unknown> => {
     checkText('name', name, "a name, as in scope('book', …)");
-    checkFunction('run', run);
+    if (typeof run !== 'function')
+      throw wrongOption('run', `a function, as in scope('${name}', () => …)`, show(run));
     const { timeout = Infinity, shield = false } = checkOptions('', options, ['timeout', 'shield']);
-    const [ms, isShield] = [checkDuration('timeout', timeout), checkBoolean('shield', shield)];
+    const ms = checkDuration('timeout', timeout);
+    // Nothing begins in a scope that has ended, because the compensation of that scope may be over.
+    const isShield = checkBoolean('shield', shield) && !this.scopes?.isLeftBehind;
     const record = this.#visit('scope', name, { oldRuns: 'run' }, ms, isShield);
     if (record === undefined) return never();
     this.scopes ??= new Scopes();
-    const pending = new Pending(record.given, this.scopes.current?.pending);
+    const pending = new Pending(this.scopes.givenOfLoser ?? record.given, this.scopes.current?.pending);
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
@@ -456,7 +485,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
-    const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan);
+    const wait = new Wait(this.scopes?.givenOfLoser ?? step.given, this.scopes?.ownerOf(step), plan);
     this.waits.set(step.index, wait);
     this.scopes?.addWait(wait);
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
@@ -507,7 +536,17 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
     else if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT, name);
     if (this.problem !== undefined) return undefined;
-    const step = this.#replay.visit({ kind, name, oldRuns, ms, scope: this.scopes?.ownerOfNew, isShield });
+    const { scopes } = this;
+    const isTooLate = oldRuns === 'run' && hasAttempts(kind) && scopes?.replaysFailure;
+    const step = this.#replay.visit({
+      kind,
+      name,
+      oldRuns: isTooLate ? 'skip' : oldRuns,
+      ms,
+      scope: scopes?.ownerOfNew,
+      isShield,
+    });
+    scopes?.visited(step);
     return this.problem === undefined ? step : undefined;
   }
 }

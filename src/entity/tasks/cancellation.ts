@@ -37,6 +37,10 @@ export class Cancelled {
   #first: StepRecord | undefined;
   #isRecognized = false;
 
+  get isThrown(): boolean {
+    return this.#first !== undefined;
+  }
+
   /** The first step that has thrown the cancellation, unless the body has recognized the error. */
   get hiddenAt(): StepRecord | undefined {
     return this.#isRecognized ? undefined : this.#first;

@@ -13,6 +13,7 @@
  *
  * Parking is not stored: each process parks the steps again. Call all of this only during a commit.
  */
+import { strict as assert } from 'node:assert';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { Attempts } from './attempts.ts';
 import type { Body } from './body.ts';
@@ -21,7 +22,7 @@ import { cancelChild } from './children.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
-import { type Canceller, cancellerOf, scopePhaseOf } from './scope-machine.ts';
+import { type Canceller, cancellerOf, isCancelled, scopePhaseOf } from './scope-machine.ts';
 import { findOutwards, type Scope } from './scopes.ts';
 import { awaitsChild, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
 
@@ -50,6 +51,13 @@ export function interrupt(
     attempts?.open.get(index)?.cancel(reasonOnce());
     run.touched.add(index);
   }
+}
+
+/** Cancels all steps of a run outside of its shields. @param isAtEnd - set if its body has ended */
+export function cancelRun(owner: TaskOwner, run: Run, attempts: Attempts | undefined, isAtEnd?: true): void {
+  run.changeHead({ type: 'cancel', steps: run.steps.length, ...(isAtEnd && { isAtEnd }) });
+  const reached = run.openSteps().filter((step) => cancellerOf(run, step) === 'run');
+  interrupt(owner, run, attempts, reached);
 }
 
 /** Whether a cancellation must wait for this step: it awaits a child, or its function may have begun. */
@@ -92,10 +100,17 @@ export class CancelledSteps {
       // In a replay, the record may be ahead of the body.
       if (scope.phase === 'left' && phase !== 'ended')
         run.endScope(index, this.#owner.parts.nowMs, scope.outcome!);
-      else if (scope.phase === 'closing' && phase === 'open') this.#cancel(index);
+      else if (scope.phase === 'closing') this.#close(scope, run.steps[index]!);
       if (scope.parked.size > 0) this.#toCheck.add(scope);
     }
     changed.clear();
+  }
+
+  /** Cancels the leftovers of a scope whose function has ended, unless that has happened before. */
+  #close(scope: Scope, record: StepRecord): void {
+    if (scopePhaseOf(record) !== 'open') return;
+    const keepsResult = isCancelled(this.#run, record) && scope.error() === undefined;
+    this.#cancel(record.index, keepsResult ? 'keep result' : 'cancel');
   }
 
   /** Cancels a scope whose deadline has come. Returns the steps that this reaches. */
@@ -105,12 +120,12 @@ export class CancelledSteps {
       const text = `cannot end the scope "${labelOf(scope)}" at its timeout, because that scope awaits a promise from outside. Begin the steps inside of the scope's function`;
       warnOfRun(this.#owner, this.#run, 'SCOPE_AWAITS_OUTER_PROMISE', text, scope);
     }
-    return this.#cancel(scope.index);
+    return this.#cancel(scope.index, 'cancel');
   }
 
-  #cancel(index: number): StepRecord[] {
+  #cancel(index: number, type: 'cancel' | 'keep result'): StepRecord[] {
     const run = this.#run;
-    run.changeScope(index, { type: 'cancel' });
+    run.changeScope(index, { type });
     // This leaves out the steps in shields, and those that a cancellation from further out has reached.
     const steps = run.openStepsIn(index).filter((step) => cancellerOf(run, step) === index);
     interrupt(this.#owner, run, this.#attempts, steps);
@@ -125,7 +140,8 @@ export class CancelledSteps {
     const scope =
       by === 'run'
         ? undefined
-        : findOutwards(this.#body.waits.get(index)!.scope, ({ record }) => record.index === by)!;
+        : findOutwards(this.#body.waits.get(index)!.scope, ({ record }) => record.index === by);
+    assert(by === 'run' || scope !== undefined, 'the scope that cancels a step is around its wait');
     this.#sets.set(index, (scope?.parked ?? this.#parkedForRun).add(index));
     if (scope !== undefined) this.#toCheck.add(scope);
     this.#attempts.held.forgetCall(index);
@@ -174,7 +190,11 @@ export class CancelledSteps {
     this.#throws.set(scope, throws);
     if (scopePhaseOf(record) === 'cancelling') run.changeScope(record.index, { type: 'throw' });
     else {
-      const text = `skips "${labelOf(first)}", because the scope "${labelOf(record)}" is cancelled or has ended. If that is a cleanup, put it into scope(name, fn, { shield: true })`;
+      const why =
+        record.end === undefined
+          ? 'is cancelled. If that is a cleanup, put it into scope(name, fn, { shield: true })'
+          : 'has ended. Await promises from outside before the scope, and not inside';
+      const text = `skips "${labelOf(first)}", because the scope "${labelOf(record)}" ${why}`;
       warnOfRun(this.#owner, run, 'WAIT_IN_CANCELLED_SCOPE', text, first);
     }
     this.#end(scope.parked, record.cancel!.isOfRun ? 'run' : record.index);

@@ -94,8 +94,9 @@ export interface AddedOptions {
    * `'run'` it now. Without it, such a run is stuck. A skipped `until` returns false.
    *
    * While an old run waits at an added step, its parallel branches pause too, so add steps outside of them
-   * where you can. A cancellation skips added steps that have not begun. After a rollback that removes the
-   * step, runs that skipped it continue, and runs that ran it become stuck.
+   * where you can. A cancellation skips added steps that have not begun, and so does a scope that has already
+   * thrown. After a rollback that removes the step, runs that skipped it continue, and runs that ran it
+   * become stuck.
    */
   readonly oldRuns?: 'skip' | 'run' | undefined;
 }

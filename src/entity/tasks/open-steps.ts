@@ -226,9 +226,12 @@ export class OpenSteps {
       run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
     else if (hasUnknownOutcome(run, step, by)) return false;
     this.#agenda.forget(step);
+    if (!step.isInserted || this.body.unvisited === undefined) this.#useCancelled().park(index, by);
     // An inserted step is skipped, because the body must get the cancellation where its record ends.
-    if (step.isInserted && this.body.unvisited !== undefined) this.#task.endStep(index, resultOfSkip(step));
-    else this.#useCancelled().park(index, by);
+    else if (by === 'run' || !run.steps[by]!.isInserted) this.#task.endStep(index, resultOfSkip(step));
+    // But an inserted scope ends before that place. Parking could deadlock, because inserted steps get their
+    // results in the order of their branches.
+    else this.#task.endStep(index, { outcome: 'cancelled', value: by });
     return true;
   }
 

@@ -40,6 +40,8 @@ export class Replay {
    * A skipped step has its result at once, and `body.ts` sets that of an update.
    */
   readonly begun: { readonly step: StepRecord; result?: Result }[] = [];
+  /** Whether `begun` has anything but inserted scopes, for which a replay need not stop. */
+  hasNewSteps = false;
   /** The open records that a deploy has wrapped, with their new scopes. `turn.ts` records these too. */
   readonly wrapped: { readonly index: number; readonly scope: number }[] = [];
   readonly #run: Run;
@@ -69,6 +71,11 @@ export class Replay {
     while (this.#visited.has(this.#caughtUp) || steps[this.#caughtUp]?.end?.outcome === 'skipped')
       this.#caughtUp += 1;
     return steps[this.#caughtUp];
+  }
+
+  takeBegun(): Replay['begun'] {
+    this.hasNewSteps = false;
+    return this.begun.splice(0);
   }
 
   /** Returns the record for a call, which may be a new one. */
@@ -105,6 +112,8 @@ export class Replay {
   #wrap(step: StepRecord, scope: Scope | undefined): void {
     let recorded = scopeAround(this.#run, step);
     while (recorded?.end?.outcome === 'skipped') recorded = scopeAround(this.#run, recorded);
+    // The record belongs to a branch that its scope has left behind, and stays cancelled there.
+    if (recorded?.end !== undefined) return;
     if (recorded !== undefined && !findOutwards(scope, ({ record }) => record.index === recorded.index))
       this.#fail(
         `"${labelOf(step)}" has begun in the scope "${labelOf(recorded)}", and the code now calls it outside. Keep that scope and its name until the old runs have ended`,
@@ -134,6 +143,7 @@ export class Replay {
       ...(scope && { scope: scope.record.index }),
       ...(isShield && { isShield }),
     };
+    this.hasNewSteps ||= kind !== 'scope' || unvisited === undefined;
     this.begun.push(unvisited && oldRuns === 'skip' ? { step, result: { outcome: 'skipped' } } : { step });
     if (unvisited && oldRuns === undefined)
       this.#failBefore(unvisited, `begins the new step "${labelOf(step)}"`, adviceForAdded(step));

@@ -20,6 +20,9 @@
  * | none | Nobody has cancelled the run. |
  * | requested | The run waits for its running steps, its children and its shields, and begins no other attempt. |
  * | thrown | The body has got `TaskCancelledError`, and may begin new steps to compensate. |
+ *
+ * A run also cancels itself, with `isAtEnd`, if its body ends while scopes are open. That lets the scopes
+ * clean up, and does not change the run's outcome.
  */
 import { strict as assert } from 'node:assert';
 import type { QueuedRun } from '../../storage/stored-sends.ts';
@@ -62,7 +65,7 @@ export type RunEvent =
     }
   | { readonly type: 'resume' }
   /** `steps`: how many steps have begun so far. The head has that number as `cancel.asked`. */
-  | { readonly type: 'cancel'; readonly steps: number }
+  | { readonly type: 'cancel'; readonly steps: number; readonly isAtEnd?: true }
   | { readonly type: 'throw cancellation' }
   | ({ readonly type: 'finish'; readonly nowMs: number } & RunEnd)
   /** This many runs are now queued behind this one. */
@@ -130,7 +133,9 @@ export function nextHead(head: Head, event: RunEvent): Head {
       return changed(head, { ...NOT_STUCK, status: 'running', wakeMs: head.startedMs });
     case 'cancel':
       assert(cancelPhaseOf(head) === 'none', 'a run is cancelled only once');
-      return changed(head, { cancel: { asked: event.steps, isThrown: false } });
+      return changed(head, {
+        cancel: { asked: event.steps, isThrown: false, ...(event.isAtEnd && { isAtEnd: true }) },
+      });
     case 'throw cancellation':
       assert(cancelPhaseOf(head) === 'requested', 'the body gets a requested cancellation only once');
       return changed(head, { cancel: { ...head.cancel!, isThrown: true } });

@@ -55,7 +55,7 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   if (error === undefined) logDone(owner, run, body);
   else if (error instanceof ReplyError || error instanceof StepFailedError)
     logFailed(owner, run, error, body.thrownBy);
-  else if (body.scopes !== undefined && run.cancelPhase === 'none') logEscaped(owner, run, error);
+  else if (body.scopes !== undefined && !run.isCancelled) logEscaped(owner, run, error);
   else logCancelled(owner, run, body);
   logOpenCall(owner, run);
   logOpenChild(owner, run);
@@ -84,7 +84,7 @@ export function watchCancellation(owner: TaskOwner, run: Run, { cancelled }: Bod
   const { hiddenAt } = cancelled;
   if (hiddenAt === undefined) return undefined;
   // A shield may take any time, so the ten minutes begin again at its end.
-  for (const index of run.openScopes) if (run.steps[index]!.isShield) return undefined;
+  if (run.openShields > 0) return undefined;
   const dueMs = Math.max(hiddenAt.end!.atMs, run.lastShieldEndMs) + CLEANUP_MS;
   if (dueMs > owner.parts.nowMs) return dueMs;
   const [open] = run.open;

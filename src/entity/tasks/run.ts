@@ -39,6 +39,9 @@ export const numberedName = ({ kind, name }: Pick<StepRecord, 'kind' | 'name'>):
   // No stored name has this half of a surrogate pair.
   kind === 'scope' ? `\ud800${name}` : name;
 
+const isOpenShield = (step: StepRecord | undefined): boolean =>
+  step?.isShield === true && step.end === undefined;
+
 export class Run {
   /** The latest record of each step and scope, by index. */
   readonly steps: StepRecord[] = [];
@@ -51,7 +54,8 @@ export class Run {
   /** The indexes of the steps that the next commit must look at. `agenda.ts` empties this set. */
   readonly touched = new Set<number>();
   readonly context: CallContext | undefined;
-  /** When a scope with `shield` has last ended, or 0. */
+  /** How many scopes with `shield` are open, and when one has last ended. */
+  openShields = 0;
   lastShieldEndMs = 0;
   #head: Head;
   #needsWrite = false;
@@ -98,6 +102,11 @@ export class Run {
 
   get cancelPhase(): CancelPhase {
     return cancelPhaseOf(this.#head);
+  }
+
+  /** Whether somebody has cancelled the run. That the run closes its scopes at its end does not count. */
+  get isCancelled(): boolean {
+    return this.#head.cancel !== undefined && !this.#head.cancel.isAtEnd;
   }
 
   /** Returns the record of the `count`-th step with this `numberedName`, counted from 1. */
@@ -189,6 +198,7 @@ export class Run {
       else this.#named.get(numberedName(step))!.push(index);
     }
     if (step.scope !== undefined) this.#indexMember(step, step.scope);
+    this.openShields += Number(isOpenShield(step)) - Number(isOpenShield(this.steps[index]));
     this.steps[index] = step;
     if (this.#failing?.index === index) this.#failing = undefined;
     if (awaitsChild(step)) this.children.add(index);

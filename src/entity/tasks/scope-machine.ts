@@ -30,6 +30,11 @@ export function scopePhaseOf({ end, cancel }: StepRecord): ScopePhase {
 export type ScopeEvent =
   /** The deadline has come, or the function has ended while steps inside are open. */
   | { readonly type: 'cancel' }
+  /**
+   * The function has returned while a cancellation from outside waited for its steps. That success counts, so
+   * the scope itself cancels the leftovers, and the other cancellation goes to the next wait outside.
+   */
+  | { readonly type: 'keep result' }
   /** The waits inside get this scope's cancellation. */
   | { readonly type: 'throw' }
   /** The waits inside get the run's cancellation. Only the scopes remember that, because it comes once. */
@@ -43,6 +48,7 @@ const NOT_ENDED: readonly ScopePhase[] = ['open', 'cancelling', 'cancelled'];
 /** The phases in which each event may come. */
 const SCOPE_EVENTS: Readonly<Record<ScopeEvent['type'], readonly ScopePhase[]>> = {
   cancel: ['open'],
+  'keep result': ['open'],
   throw: ['cancelling'],
   'throw for run': NOT_ENDED,
   wrap: NOT_ENDED,
@@ -59,8 +65,10 @@ export function nextScope(scope: StepRecord, event: ScopeEvent): StepRecord {
   switch (event.type) {
     case 'cancel':
       return { ...without(scope, 'dueMs'), cancel: { isThrown: false } };
+    case 'keep result':
+      return { ...without(scope, 'dueMs'), cancel: { isThrown: false, keepsResult: true } };
     case 'throw':
-      return { ...scope, cancel: { isThrown: true } };
+      return { ...scope, cancel: { ...scope.cancel, isThrown: true } };
     case 'throw for run':
       assert(!scope.isShield, 'the cancellation of a run reaches no shield');
       return { ...without(scope, 'dueMs'), cancel: { isThrown: true, isOfRun: true } };
@@ -93,7 +101,7 @@ export function cancellerOf(run: Tree, step: StepRecord): Canceller | undefined 
   let canceller: Canceller | undefined;
   for (let scope = scopeAround(run, step); scope !== undefined; scope = scopeAround(run, scope)) {
     if (scope.cancel !== undefined) canceller = scope.index;
-    if (scope.isShield) return canceller;
+    if (scope.isShield || scope.cancel?.keepsResult) return canceller;
   }
   return cancelPhaseOf(run.head) === 'requested' ? 'run' : canceller;
 }

@@ -61,10 +61,15 @@ export class Scope {
   readonly withAttempts = new Set<Wait>();
   /** How many waits are inside, at any depth. */
   waitCount = 0;
-  /** Whether the scopes around this one, and the run, must await it: it is a shield, or is on its way out. */
-  isCleanup = false;
-  /** How many scopes inside, at any depth, have `isCleanup`. */
-  cleanupCount = 0;
+  /**
+   * Whether the scopes around this one, and the run, may end only after it. A shield must finish from its
+   * start. Any other scope must once it is on its way out, because its cleanup may follow.
+   */
+  mustFinish = false;
+  /** How many scopes inside, at any depth, must finish. */
+  mustFinishCount = 0;
+  /** Whether a step inside is older than the scope, which a deploy has therefore added. */
+  wrapsOldSteps = false;
   /** The steps that wait to get this scope's cancellation, by index. `cancelled-steps.ts` keeps this set. */
   readonly parked = new Set<number>();
   /** Whether this scope's own deadline has cancelled a wait. */
@@ -80,10 +85,12 @@ export class Scope {
   }
 
   get canLeave(): boolean {
-    return this.phase === 'passing' || (this.phase === 'closing' && this.waitCount + this.cleanupCount === 0);
+    return (
+      this.phase === 'passing' || (this.phase === 'closing' && this.waitCount + this.mustFinishCount === 0)
+    );
   }
 
-  /** Returns the error that `scope()` throws, if any. Call this only when the scope can leave. */
+  /** Returns the error that `scope()` throws, if any. Call this only after the function's end. */
   error(): unknown {
     const [{ error }, { fromOutside, record }] = [this.end!, this];
     if (this.phase === 'passing') return error;
@@ -105,12 +112,12 @@ export function findOutwards(scope: Scope | undefined, test: (scope: Scope) => b
 
 /** Whether `scope` has work that must finish before `returned`, which is `scope` or around it, cancels. */
 function hasUnawaitedWork(scope: Scope, returned: Scope): boolean {
-  const mustFinish = (pending: Pending): boolean =>
+  const isUnawaited = (pending: Pending): boolean =>
     !hasLostRace(pending, returned.end!.given, returned.pending);
-  for (const wait of scope.withAttempts) if (mustFinish(wait)) return true;
+  for (const wait of scope.withAttempts) if (isUnawaited(wait)) return true;
   for (const inner of scope.inner) {
-    // The branch that awaits a cleanup goes on afterwards, just like one that awaits a step.
-    if (inner.isCleanup && mustFinish(inner.pending)) return true;
+    // The branch that awaits such a scope goes on afterwards, just like one that awaits a step.
+    if (inner.mustFinish && isUnawaited(inner.pending)) return true;
     if (hasUnawaitedWork(inner, returned)) return true;
   }
   return false;
@@ -121,8 +128,13 @@ export class Scopes {
   readonly open = new Map<number, Scope>();
   /** The scopes whose phase has changed, or whose parked steps may be ready. Each commit empties this set. */
   readonly changed = new Set<Scope>();
-  /** How many scopes have `isCleanup`. */
-  cleanupCount = 0;
+  /** How many scopes must finish. */
+  mustFinishCount = 0;
+  /**
+   * Set while the loser of a race goes on in a scope that is `finishing`: the `given` of that loser. Its next
+   * waits inherit this, or each would count as never awaited, and a loop would keep the scope open for ever.
+   */
+  givenOfLoser: number | undefined;
   /** The scopes whose function has ended, and in which something has happened since the last `advance`. */
   readonly #toCheck = new Set<Scope>();
   readonly #mayLeave = new Set<Scope>();
@@ -150,12 +162,33 @@ export class Scopes {
     return findOutwards(this.current, ({ record }) => record.index === scope) ?? this.current;
   }
 
+  /** Whether the running code is a branch that has awaited a promise from outside past its scope's end. */
+  get isLeftBehind(): boolean {
+    return (
+      findOutwards(this.current, ({ outcome }) => outcome !== undefined && outcome !== 'skipped') !==
+      undefined
+    );
+  }
+
+  /** Whether the running code replays a scope that has thrown, and whose steps may be compensated by now. */
+  get replaysFailure(): boolean {
+    const hasFailed = ({ record: { end } }: Scope): boolean =>
+      end?.outcome === 'error' || end?.outcome === 'cancelled';
+    return findOutwards(this.current, hasFailed) !== undefined;
+  }
+
+  /** Called for each record that the body reaches. */
+  visited({ index }: StepRecord): void {
+    for (let scope = this.current; scope?.record.isInserted; scope = scope.outer)
+      scope.wrapsOldSteps ||= index < scope.record.index;
+  }
+
   /** Makes a scope inside of the current one, and calls `run` in its async context. */
   enter(record: StepRecord, pending: Pending, run: (scope: Scope) => void): void {
     const scope = new Scope(this, record, pending);
     this.open.set(record.index, scope);
     scope.outer?.inner.add(scope);
-    this.#setCleanup(scope, record.isShield === true);
+    this.#setMustFinish(scope, record.isShield === true);
     current.run(scope, run, scope);
   }
 
@@ -174,43 +207,53 @@ export class Scopes {
       if (scope.end !== undefined) this.#toCheck.add(scope);
       if (scope.parked.size > 0) this.changed.add(scope);
     }
+    this.#noteBranch(wait);
   }
 
-  /**
-   * Called when a wait throws a cancellation. Returns whether the wait is only a leftover of a function that
-   * has ended, such as the loser of a race.
-   */
-  noteCancellation(wait: Wait, by: Canceller, error: Error): boolean {
+  /** Called before the branch that awaits `pending` goes on, when `#toCheck` has only scopes around it. */
+  #noteBranch(pending: Pending): void {
+    const hasLostIn = (scope: Scope): boolean =>
+      scope.phase === 'finishing' && hasLostRace(pending, scope.end!.given, scope.pending);
+    this.givenOfLoser = [...this.#toCheck].some(hasLostIn) ? pending.given : undefined;
+  }
+
+  /** Tells the scopes around a wait that it throws a cancellation. Returns the scope `by`, if that is one. */
+  noteCancellation(wait: Wait, by: Canceller, error: Error): Scope | undefined {
     for (let { scope } = wait; scope !== undefined; scope = scope.outer) {
-      if (scope.phase !== 'left') this.#setCleanup(scope, true);
+      if (scope.phase !== 'left') this.#setMustFinish(scope, true);
       if (scope.record.index === by) {
         // Before the phase `closing`, only the deadline cancels.
         scope.hasTimedOut ||= scope.phase === 'running' || scope.phase === 'finishing';
-        return !scope.hasTimedOut;
+        return scope;
       }
       // A later canceller is always further out.
       if (scope.fromOutside?.by !== by) scope.fromOutside = { by, error, isLate: scope.end !== undefined };
     }
-    return false;
+    return undefined;
   }
 
-  #setCleanup(scope: Scope, isCleanup: boolean): void {
-    if (scope.isCleanup === isCleanup) return;
-    scope.isCleanup = isCleanup;
-    const change = isCleanup ? 1 : -1;
-    this.cleanupCount += change;
+  #setMustFinish(scope: Scope, mustFinish: boolean): void {
+    if (scope.mustFinish === mustFinish) return;
+    scope.mustFinish = mustFinish;
+    const change = mustFinish ? 1 : -1;
+    this.mustFinishCount += change;
     for (let { outer } = scope; outer !== undefined; outer = outer.outer) {
-      outer.cleanupCount += change;
+      outer.mustFinishCount += change;
       if (outer.end !== undefined) this.#toCheck.add(outer);
     }
   }
 
   // ---- The end of a scope ----
 
+  /** Called when the body's own function has ended. The run then cancels the open scopes, and awaits them. */
+  bodyEnded(): void {
+    for (const scope of this.open.values()) if (scope.waitCount > 0) this.#setMustFinish(scope, true);
+  }
+
   /** Called when the function of a scope has returned or thrown. */
   functionEnded(scope: Scope, end: End): void {
     scope.end = end;
-    this.#setCleanup(scope, true);
+    this.#setMustFinish(scope, true);
     this.#toCheck.add(scope);
   }
 
@@ -222,7 +265,8 @@ export class Scopes {
     for (const scope of this.#toCheck) {
       const { record, end } = scope;
       // A step that is older than the scope, and comes after it, shows that the run has been here before.
-      const isPassed = record.end?.outcome === 'skipped' || (unvisited?.index ?? Infinity) < record.index;
+      const hasGoneOn = (unvisited?.index ?? Infinity) < record.index;
+      const isPassed = record.end?.outcome === 'skipped' || (hasGoneOn && scope.wrapsOldSteps);
       if (scope.phase === 'running') scope.phase = isPassed ? 'passing' : 'finishing';
       if (scope.phase === 'finishing' && (end!.error !== undefined || !hasUnawaitedWork(scope, scope))) {
         scope.phase = 'closing';
@@ -249,7 +293,8 @@ export class Scopes {
     const failure = isCancellation(error) ? 'cancelled' : 'error';
     scope.outcome = scope.phase === 'passing' ? 'skipped' : error === undefined ? 'value' : failure;
     scope.phase = 'left';
-    this.#setCleanup(scope, false);
+    this.#setMustFinish(scope, false);
+    this.#noteBranch(scope.pending);
     this.open.delete(scope.record.index);
     this.changed.add(scope);
     // A passed scope may still have waits, which the outer scope must find.

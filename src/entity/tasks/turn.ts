@@ -15,7 +15,7 @@ import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
 import { cancellation } from './cancellation.ts';
-import { interrupt } from './cancelled-steps.ts';
+import { cancelRun, interrupt } from './cancelled-steps.ts';
 import type { TaskChanges } from './changes.ts';
 import { NOT_STORED, writesKeepFailing } from './failed-writes.ts';
 import { type Problem, refused, returned } from './results.ts';
@@ -72,7 +72,7 @@ async function play(task: Task): Promise<Verdict> {
   if (task.code === undefined)
     return stuck({ text: `the code has no task "${task.name}". Keep it until its runs have ended` });
   const { body } = task.useSteps(task.code);
-  while (body.canGoOn && body.problem === undefined && !body.hasNewSteps && !body.isOver) {
+  while (body.canGoOn && body.problem === undefined && !body.mustCommit && !body.isOver) {
     body.goOn();
     // The body runs in microtasks, so it has come to rest when none is left.
     await new Promise<void>(clock.afterMicrotasks ?? ((resolve) => clock.setImmediate(resolve)));
@@ -89,7 +89,7 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
   const run = task.run!;
   // A cancelled run must end. If it became stuck, each retry would meet the same problem.
   const withoutOutcome = (problem: Problem): Verdict =>
-    run.cancelPhase === 'none' ? stuck(problem) : { type: 'finish as cancelled', body, problem };
+    run.isCancelled ? { type: 'finish as cancelled', body, problem } : stuck(problem);
   let outcome: RunOutcome;
   try {
     outcome = outcomeOf(task, body.end!);
@@ -118,7 +118,7 @@ const cancelledOutcome = ({ name, owner }: Task): RunOutcome =>
 /** Returns what the run's caller gets. Without a caller, the body may return anything. @throws EncodeError */
 function outcomeOf(task: Task, { error, value }: NonNullable<Body['end']>): RunOutcome {
   if (task.run!.head.caller === undefined) return { outcome: 'value' };
-  const wasCancelled = task.run!.cancelPhase === 'thrown';
+  const wasCancelled = task.run!.isCancelled && task.run!.cancelPhase === 'thrown';
   if (error === undefined) return { ...returned(value), ...(wasCancelled && { wasCancelled }) } as RunOutcome;
   if (error instanceof ReplyError) return refused(error) as RunOutcome;
   // Any error but these two and a cancellation has already made the run stuck.
@@ -139,6 +139,8 @@ function apply(task: Task, verdict: Verdict): void {
   // An update of this turn may have removed the key, which has deleted the run.
   else if (task.steps?.body === verdict.body) {
     logStaleCondition(task.owner, task.run!, verdict.body);
+    // Before the new steps are recorded, so that these count as never attempted.
+    if (verdict.body.mustCloseScopes) cancelRun(task.owner, task.run!, task.steps.attempts, true);
     recordNewSteps(task, verdict.body);
     recordWrapped(task, verdict.body);
     if (verdict.type === 'finish') finish(task, verdict.body, verdict.outcome);
@@ -148,7 +150,7 @@ function apply(task: Task, verdict: Verdict): void {
 
 function recordNewSteps(task: Task, body: Body): void {
   const run = task.run!;
-  for (const { step, result } of body.begun.splice(0)) {
+  for (const { step, result } of body.takeBegun()) {
     // The plan is what the body has asked for. A call records its receiver, which a replay compares.
     const plan = body.waits.get(step.index)?.plan;
     run.addStep(plan?.kind === 'call' ? { ...step, to: plan.to } : step);

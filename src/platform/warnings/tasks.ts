@@ -157,7 +157,8 @@ export const TASK_WARNINGS = {
   /**
    * The timeout of a scope has come, but the scope has no open step to cancel, and goes on waiting. Its
    * function awaits a promise that began outside, as in `scope('book', () => booking)`. Call `step()` and
-   * `call()` inside of the function.
+   * `call()` inside of the function. A scope also waits for its place in a `p-limit` that other scopes fill,
+   * so share a `limiter()` instead.
    */
   SCOPE_AWAITS_OUTER_PROMISE: ['warn', 'process', 'hour'],
   /**
