@@ -135,14 +135,3 @@ describe('two branches that wait for one deposit', () => {
     expect(await deposit(branch)).toEqual([0]);
   });
 });
-
-it('a start that takes a removal back is logged, even if the handler has first changed the state', async () => {
-  using w = await world(() => {}, { nodeOptions: {} });
-  await w.call('set', 'email', 'ada@example.com');
-  await w.run(async (self, task) => {
-    self.state.isClosed = true;
-    await self.remove();
-    task.start();
-  });
-  expect(w.lines).toEqual([expect.stringMatching(/keeps its state.*REMOVAL_TAKEN_BACK/)]);
-});

@@ -57,7 +57,7 @@ type Removal =
   /** The next commit point removes the key. */
   | ({ readonly phase: 'wanted' } & SinceRemoval)
   /** Code at `site` has saved, set an alarm or started a task. The key stays, but its earlier work ends. */
-  | { readonly phase: 'taken back'; readonly shadow: Shadow | undefined; readonly site: Site };
+  | { readonly phase: 'taken back'; readonly site: Site };
 
 const NO_REMOVAL: Removal = { phase: 'none' };
 
@@ -170,8 +170,7 @@ export class Transaction {
   /** Takes back a `remove` since the last commit point. */
   takeBackRemoval(): void {
     this.takeBacks += 1;
-    if (this.#removal.phase === 'wanted')
-      this.#removal = { phase: 'taken back', shadow: this.#removal.shadow, site: here() };
+    if (this.isRemoving) this.#removal = { phase: 'taken back', site: here() };
   }
 
   // ---- Commit and undo ----
@@ -192,9 +191,7 @@ export class Transaction {
     }
     if (this.#removal.phase === 'taken back') {
       const kept = this.#parts.flatMap((part) => part.unremoved?.() ?? []);
-      // A handler that changes the state after the removal has given the key a new one.
-      if (this.existence === 'exists' && isEqual(shadow, this.#removal.shadow ?? before))
-        kept.unshift('its state');
+      if (this.existence === 'exists' && isEqual(shadow, before)) kept.unshift('its state');
       if (kept.length > 0) warnOfKept(this.#owner.life, this.#removal.site, kept);
     } else if (this.#removal.phase === 'wanted') warnOfDiscarded(this.#owner.life, this.#removal, shadow);
     this.#shadow = shadow;
