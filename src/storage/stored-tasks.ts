@@ -91,8 +91,8 @@ export interface StepRecord {
   readonly isShield?: true;
   /**
    * Of a `scope` that cancels the steps inside. `isThrown`: the body has got that cancellation. `isOfRun`:
-   * the cancellation comes from `cancel()`. `keepsResult`: no cancellation from outside reaches the steps any
-   * more.
+   * the cancellation comes from `cancel()`. `keepsResult`: its function has returned, so no outer scope
+   * cancels it.
    */
   readonly cancel?: { readonly isThrown: boolean; readonly isOfRun?: true; readonly keepsResult?: true };
   /** Absent while it is open. */
@@ -104,7 +104,10 @@ export interface StepEnd {
   readonly order: number;
   readonly atMs: number;
   readonly outcome: 'value' | 'error' | 'cancelled' | 'skipped' | 'exhausted';
-  /** The result, the `ReplyParts` of a `ReplyError`, or the index of the scope that has cancelled it. */
+  /**
+   * The result, the `ReplyParts` of a `ReplyError`, or who has cancelled the step: the index of a scope,
+   * `'end'` for the end of the body, or undefined for `cancel()`.
+   */
   readonly value?: unknown;
 }
 
@@ -129,11 +132,10 @@ export interface StoredTask {
   readonly usesUnstored?: true;
   /** The start of the node on which it became stuck. Any other may have new code, and tries again. */
   readonly stuckOn?: string;
-  /**
-   * `asked`: how many steps had begun at `cancel()`. `isThrown`: the body has got the cancellation.
-   * `isAtEnd`: nobody has called `cancel()`, but the body has ended while scopes were open.
-   */
-  readonly cancel?: { readonly asked: number; readonly isThrown: boolean; readonly isAtEnd?: true };
+  /** `asked`: how many steps had begun at `cancel()`. `isThrown`: the body has got the cancellation. */
+  readonly cancel?: { readonly asked: number; readonly isThrown: boolean };
+  /** Set if the body has ended while scopes were open. The run then cancels and awaits all its steps. */
+  readonly isClosing?: true;
   /** The span in which it was started. */
   readonly trace?: string;
   /** The context of its start, as JSON. It needs format 4, and no tool may show it. */

@@ -255,7 +255,10 @@ describe('the timeout of a scope', () => {
         SOON,
       ),
     );
-    expect([story, lines.at(-1)]).toEqual(['stuck', expect.stringContaining('a loop in the scope "s"')]);
+    expect([story, lines.at(-1)]).toEqual([
+      'stuck',
+      expect.stringContaining('a loop has caught its cancellation'),
+    ]);
   });
 
   it('does not wake the key once the scope has ended', async () => {
@@ -308,12 +311,7 @@ describe('the leftovers of a function', () => {
   check('do not turn a late success into an outer timeout', 'ship ok done', (c) =>
     c.tell(c.scope('o', () => ship(c), SOON)),
   );
-  check(
-    'leave cancel() to the next wait',
-    'ship ok failed',
-    (c) => c.tell(ship(c)).then(() => c.work('never')),
-    CANCEL,
-  );
+  check('do not hide cancel()', 'ship TaskCancelledError done', (c) => c.tell(ship(c)), CANCEL);
   check('do not count as steps that were never awaited', 'audit done', (c) =>
     c.scope('s', async () => {
       const poll = async () => {
@@ -337,6 +335,29 @@ describe('the leftovers of a function', () => {
     },
     { crash: 9 * SECOND, logs: ['WAIT_IN_CANCELLED_SCOPE'] },
   );
+  check(
+    'do not turn a punctual success into an outer timeout',
+    'ship undo-other ok done',
+    (c) =>
+      c.tell(
+        c.scope(
+          'o',
+          () => c.scope('r', () => Promise.race([c.work('ship', 4_500), c.child('other', HOUR)])),
+          SOON,
+        ),
+      ),
+    { isCalm: true },
+  );
+  check('keep all steps of a shield that they begin', 'debit credit audit done', (c) =>
+    c.scope('s', async () => {
+      const transfer = () => c.work('debit').then(() => void c.work('credit').catch(() => c.say('cut')));
+      await Promise.race([
+        c.sleep('win', SECOND),
+        c.sleep('lose', 2 * SECOND).then(() => c.scope('t', transfer, SHIELD)),
+      ]);
+      c.work('audit', 9 * SECOND);
+    }),
+  );
 });
 
 describe('the end of the body', () => {
@@ -355,6 +376,32 @@ describe('the end of the body', () => {
   );
   check('lets a scope clean up that has lost a race', 'delete done', (c) =>
     Promise.race([rent(c), c.sleep('win', SECOND)]),
+  );
+  check(
+    'lets such a scope clean up after cancel() too',
+    'delete failed',
+    (c) => c.sleep('z', HOUR).finally(() => Promise.race([rent(c), c.sleep('win', SECOND)])),
+    CANCEL,
+  );
+  check(
+    'runs no fallback of a scope that has lost',
+    'win done',
+    (c) =>
+      Promise.race([
+        c.scope('a', () => c.sleep('x', HOUR)).catch(() => c.work('never')),
+        c.work('win', SECOND),
+      ]),
+    { logs: ['WAIT_IN_CANCELLED_SCOPE'] },
+  );
+  check(
+    'stops a scope whose wait has also ended in an outage',
+    'done',
+    (c) =>
+      Promise.race([
+        c.sleep('deadline', 5 * SECOND),
+        c.scope('s', () => c.sleep('cool', 9 * SECOND).then(() => c.work('never'))),
+      ]),
+    { crash: SECOND, downMs: MINUTE },
   );
 
   it('gives its result if the last update of a scope has removed the key', async () => {

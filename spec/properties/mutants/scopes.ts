@@ -12,12 +12,18 @@ const mutant = (bug: string, file: string, find: string, replace: string, likely
 });
 
 export const SCOPE_MUTANTS: readonly Mutant[] = [
-  mutant('a cancellation passes a shield', 'scope-machine', 'scope.isShield || ', '', 2),
+  mutant(
+    'a cancellation passes a shield',
+    'scope-machine',
+    'if (scope.isShield) return canceller?.index;',
+    '',
+    2,
+  ),
   mutant(
     'a scope is cancelled only once',
     'scope-machine',
-    'if (scope.cancel !== undefined) canceller',
-    'if (scope.cancel?.isThrown === false) canceller',
+    'if (scope.cancel !== undefined &&',
+    'if (scope.cancel?.isThrown === false &&',
     20,
   ),
   mutant(
@@ -112,4 +118,5 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     'if (false) cancelChild(',
     1,
   ),
+  mutant('a run ends before its open scopes', 'body', 'this.scopes.open.size === 0 && ', '', 1),
 ];

@@ -65,6 +65,12 @@ export function programOf(random: SeededRandom, isCancelled: boolean): Part[] {
         part: random.chance(0.15) ? add(inside, race) : part(inside, depth),
       };
     });
+  /** The body of a child may end while one of its scopes is open. */
+  const body = (place: Place, depth: number): Part => {
+    if (random.chance(0.6)) return scope(place, depth, false);
+    const branch = () => scope({ ...place, isSafe: false }, depth, false);
+    return add(place, () => ({ type: pick(random, ['race', 'all']), parts: [branch(), branch()] }));
+  };
   const leaf = (place: Place): Part =>
     add(place, () => {
       const [type, ms] = [
@@ -101,7 +107,7 @@ export function programOf(random: SeededRandom, isCancelled: boolean): Part[] {
         return { type, part: part(place, depth - 1), cleanup: scope(place, depth - 3, true) };
       if (type === 'sequence') return { type, parts: several(place) };
       if (type === 'child')
-        return { type, part: scope({ ...place, timeouts: [], obeysCancel: false }, depth - 2, false) };
+        return { type, part: body({ ...place, timeouts: [], obeysCancel: false }, depth - 2) };
       return {
         type: pick(random, ['all', 'all', 'race', 'any', 'allSettled']),
         parts: several({ ...place, isSafe: false }),

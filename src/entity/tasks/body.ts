@@ -40,7 +40,7 @@ import { currentOrigin } from '../key/origins.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
 import { storable } from '../state/shadow.ts';
-import { Cancelled, cancellation } from './cancellation.ts';
+import { Cancelled, type Cause, cancellation } from './cancellation.ts';
 import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
 import type { AddedOptions, RetryOptions, ScopeOptions, StepOptions, TaskContext } from './interface.ts';
@@ -50,7 +50,6 @@ import { Replay } from './replay.ts';
 import { ResultOrder } from './result-order.ts';
 import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
-import type { Canceller } from './scope-machine.ts';
 import { type Scope, Scopes, Wait } from './scopes.ts';
 import { isStepOf } from './step-keys.ts';
 import { hasAttempts } from './step-machine.ts';
@@ -129,7 +128,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Whether the turn must end, to record `begun`. No turn follows `self.remove()`, so scopes leave first. */
   get mustCommit(): boolean {
     const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.endsTasks;
-    return this.#replay.hasNewSteps && !isLastChance;
+    return (this.#replay.hasNewSteps && !isLastChance) || this.mustClose;
   }
 
   /** The first recorded step that the replay has not reached. Undefined once the body has caught up. */
@@ -156,12 +155,18 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Whether the function has ended, and the run may end too, which aborts its open steps. */
   get isOver(): boolean {
-    return this.end !== undefined && !this.#awaitsScopes && this.#areStepsOver;
+    if (this.end === undefined) return false;
+    // After `self.remove()` (`endsTasks`), the open scopes end anyway.
+    if (this.scopes === undefined || this.#owner.parts.transaction.endsTasks) return this.#areStepsOver;
+    if (this.#run.head.isClosing) return this.waits.size === 0 && !this.canGoOn;
+    return this.scopes.open.size === 0 && this.#areStepsOver;
   }
 
-  /** Whether only scopes keep the run open, and nothing has cancelled them yet. */
-  get mustCloseScopes(): boolean {
-    return this.#awaitsScopes && this.#run.cancelPhase === 'none' && !this.canGoOn && this.#areStepsOver;
+  /** Whether only open scopes keep the run from ending. It must then close, so that they can clean up. */
+  get mustClose(): boolean {
+    const { scopes } = this;
+    if (scopes === undefined || scopes.leaving !== undefined || this.#run.head.isClosing) return false;
+    return !this.isOver && this.#areStepsOver;
   }
 
   /**
@@ -185,10 +190,6 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (end.error !== undefined) return true;
     for (const wait of this.#withAttempts.values()) if (!hasLostRace(wait, end.given)) return false;
     return true;
-  }
-
-  get #awaitsScopes(): boolean {
-    return (this.scopes?.mustFinishCount ?? 0) > 0 && !this.#owner.parts.transaction.endsTasks;
   }
 
   // ---- A turn ----
@@ -226,8 +227,6 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       // Outside of a turn, only a foreign promise can have let the function go on.
       if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT);
       this.end = { ...how, given: this.#order.given };
-      // A run is cancelled only once, so nothing would end the scopes that have begun since.
-      if (!this.cancelled.isThrown) this.scopes?.bodyEnded();
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
     // The sends of the body's updates continue the trace of its start.
@@ -265,12 +264,11 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   #giveCancellation(step: StepRecord, wait: Wait): void {
-    const by = (step.end!.value ?? 'run') as Canceller;
-    const isByCommand = by === 'run' && this.#run.isCancelled;
-    const error = isByCommand ? this.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
+    const by = (step.end!.value ?? 'run') as Cause;
+    const error = by === 'run' ? this.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
     const canceller = this.scopes?.noteCancellation(wait, by, error);
     // A leftover of a function that has ended, such as the loser of a race, is no error of the body.
-    if (!isByCommand && !canceller?.hasTimedOut) wait.reject(error);
+    if (by !== 'run' && !canceller?.hasTimedOut) wait.reject(error);
     else {
       this.#noteError(step);
       this.#reject(step, wait, error);
@@ -338,8 +336,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Ends a turn, and checks the place at which the body has come to rest. */
   rest(): void {
     this.#updates.endTurn();
-    const isWaiting = this.end === undefined || this.#awaitsScopes;
-    if (isWaiting && this.waits.size === 0 && !this.canGoOn) this.#fail(FOREIGN_AWAIT);
+    if (this.end === undefined && this.waits.size === 0 && !this.canGoOn) this.#fail(FOREIGN_AWAIT);
     if (!this.isOver) return;
     this.#replay.checkEnd();
     if (this.problem === undefined && this.end?.error === undefined) this.#checkMissedErrors();
@@ -351,8 +348,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (missed === undefined) this.#phase = 'done';
     // A cancelled run must end, and each replay of a stuck one would meet the same error. So the run ends
     // with the cancellation that the body has not got. `given` matters only for an end without an error.
-    else if (this.#run.isCancelled && this.#run.cancelPhase === 'requested')
-      this.end = { error: cancellation(this.#run), given: 0 };
+    else if (this.#run.cancelPhase === 'requested') this.end = { error: cancellation(this.#run), given: 0 };
     else this.#fail(missed.text, missed.step, missed.cause);
   }
 
@@ -455,7 +451,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const record = this.#visit('scope', name, { oldRuns: 'run' }, ms, isShield);
     if (record === undefined) return never();
     this.scopes ??= new Scopes();
-    const pending = new Pending(this.scopes.givenOfLoser ?? record.given, this.scopes.current?.pending);
+    const pending = new Pending(record.given, this.scopes.current?.pending);
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
@@ -485,7 +481,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
-    const wait = new Wait(this.scopes?.givenOfLoser ?? step.given, this.scopes?.ownerOf(step), plan);
+    const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan);
     this.waits.set(step.index, wait);
     this.scopes?.addWait(wait);
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);

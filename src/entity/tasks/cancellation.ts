@@ -27,7 +27,11 @@ Object.defineProperty(TaskCancelledError, Symbol.hasInstance, {
 export const isCancellation = (error: unknown): error is TaskCancelledError =>
   hasInstance.call(TaskCancelledError, error);
 
-export function cancellation({ head, steps }: Run, by: Canceller = 'run'): TaskCancelledError {
+/** Why a wait throws. For a closing run that is `end`, so here `run` always means `cancel()`. */
+export type Cause = Canceller | 'end';
+
+export function cancellation({ head, steps }: Run, by: Cause = 'run'): TaskCancelledError {
+  if (by === 'end') return new TaskCancelledError(`the body of the task "${head.name}" has ended`);
   const scope = by === 'run' ? '' : `the scope "${labelOf(steps[by]!)}" of `;
   return new TaskCancelledError(`${scope}the task "${head.name}" was cancelled`);
 }
@@ -36,10 +40,6 @@ export function cancellation({ head, steps }: Run, by: Canceller = 'run'): TaskC
 export class Cancelled {
   #first: StepRecord | undefined;
   #isRecognized = false;
-
-  get isThrown(): boolean {
-    return this.#first !== undefined;
-  }
 
   /** The first step that has thrown the cancellation, unless the body has recognized the error. */
   get hiddenAt(): StepRecord | undefined {

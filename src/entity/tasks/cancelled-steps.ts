@@ -1,7 +1,8 @@
 /**
  * Brings cancellations to the steps of one run. The *canceller* is a scope that has timed out or whose
- * function has ended, or the run itself after `cancel()`. `scope-machine.ts` says which steps it reaches.
- * The *body* is the user's function, and a *wait* is a step for which the body has a pending promise.
+ * function has ended, or the run itself, after `cancel()` or when it closes at the end of its body.
+ * `scope-machine.ts` says which steps it reaches. The *body* is the user's function, and a *wait* is a step
+ * for which the body has a pending promise.
  *
  * 1. `interrupt` aborts the signals of running steps, and asks the receivers of calls to cancel.
  * 2. The steps whose outcome is unknown go on until it is known, and their successes count. All other steps
@@ -9,7 +10,8 @@
  * 3. When all waits inside of the canceller are parked, they end as `cancelled`, and so throw in the body.
  *    A running step, a child, a wait in a shield and a result that the body has not got yet all delay that.
  *
- * A scope stays cancelled, so each later wait inside goes through 2 and 3 too. The run does not.
+ * A scope stays cancelled, so each later wait inside goes through 2 and 3 too. So does a closing run.
+ * `cancel()` throws only once.
  *
  * Parking is not stored: each process parks the steps again. Call all of this only during a commit.
  */
@@ -17,17 +19,19 @@ import { strict as assert } from 'node:assert';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { Attempts } from './attempts.ts';
 import type { Body } from './body.ts';
-import { cancellation } from './cancellation.ts';
+import { type Cause, cancellation } from './cancellation.ts';
 import { cancelChild } from './children.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
-import { type Canceller, cancellerOf, isCancelled, scopePhaseOf } from './scope-machine.ts';
+import { type Canceller, cancellerOf, scopePhaseOf } from './scope-machine.ts';
 import { findOutwards, type Scope } from './scopes.ts';
 import { awaitsChild, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
 
 /** A loop that catches each cancellation would never end. One process stops it after this many rounds. */
 const MAX_THROWS = 10_000;
+
+const USE_SHIELD = 'If that is a cleanup, put it into scope(name, fn, { shield: true })';
 
 /**
  * Tells open steps that they are cancelled.
@@ -53,9 +57,8 @@ export function interrupt(
   }
 }
 
-/** Cancels all steps of a run outside of its shields. @param isAtEnd - set if its body has ended */
-export function cancelRun(owner: TaskOwner, run: Run, attempts: Attempts | undefined, isAtEnd?: true): void {
-  run.changeHead({ type: 'cancel', steps: run.steps.length, ...(isAtEnd && { isAtEnd }) });
+/** Interrupts all steps outside of shields, for a run that is cancelled or closing. */
+export function interruptRun(owner: TaskOwner, run: Run, attempts: Attempts | undefined): void {
   const reached = run.openSteps().filter((step) => cancellerOf(run, step) === 'run');
   interrupt(owner, run, attempts, reached);
 }
@@ -63,7 +66,7 @@ export function cancelRun(owner: TaskOwner, run: Run, attempts: Attempts | undef
 /** Whether a cancellation must wait for this step: it awaits a child, or its function may have begun. */
 export function hasUnknownOutcome(run: Run, step: StepRecord, by: Canceller): boolean {
   // `asked` is how many steps had begun at `cancel()`. A later one may look interrupted, but has never run.
-  const isLater = by === 'run' && step.index >= run.head.cancel!.asked;
+  const isLater = by === 'run' && run.cancelPhase === 'requested' && step.index >= run.head.cancel!.asked;
   return awaitsChild(step) || (mayBeInterrupted(step) && !isLater);
 }
 
@@ -79,7 +82,8 @@ export class CancelledSteps {
   readonly #sets = new Map<number, Set<number>>();
   /** The scopes in which all waits may be parked by now. */
   readonly #toCheck = new Set<Scope>();
-  readonly #throws = new WeakMap<Scope, number>();
+  /** How often this process has ended the steps of each such set. */
+  readonly #throws = new WeakMap<Set<number>, number>();
 
   constructor(task: RunningTask, owner: TaskOwner, run: Run, body: Body, attempts: Attempts) {
     this.#task = task;
@@ -108,9 +112,9 @@ export class CancelledSteps {
 
   /** Cancels the leftovers of a scope whose function has ended, unless that has happened before. */
   #close(scope: Scope, record: StepRecord): void {
-    if (scopePhaseOf(record) !== 'open') return;
-    const keepsResult = isCancelled(this.#run, record) && scope.error() === undefined;
-    this.#cancel(record.index, keepsResult ? 'keep result' : 'cancel');
+    if (record.cancel?.isThrown || record.cancel?.keepsResult || record.end !== undefined) return;
+    if (scope.error() === undefined) this.#cancel(record.index, 'keep result');
+    else if (record.cancel === undefined) this.#cancel(record.index, 'cancel');
   }
 
   /** Cancels a scope whose deadline has come. Returns the steps that this reaches. */
@@ -163,7 +167,9 @@ export class CancelledSteps {
       if (this.#body.problem !== undefined) return;
     }
     this.#toCheck.clear();
-    if (size > 0 && size === waits.size) this.#throwInRun();
+    if (size === 0 || size < waits.size) return;
+    if (this.#run.cancelPhase === 'requested') this.#throwInRun();
+    else this.#throwAtEnd();
   }
 
   #throwInRun(): void {
@@ -173,34 +179,54 @@ export class CancelledSteps {
       if (!scope.isShield && cancellerOf(run, scope) === 'run')
         run.changeScope(index, { type: 'throw for run' });
     }
-    this.#end(this.#parkedForRun, 'run');
     run.changeHead({ type: 'throw cancellation' });
+    this.#end(this.#parkedForRun, 'run');
+    // This cancellation does not last, so `#throwAtEnd` must not take the next waits for late ones.
+    this.#throws.delete(this.#parkedForRun);
   }
 
-  #throwInScope(scope: Scope): void {
-    const run = this.#run;
-    const record = run.steps[scope.record.index]!;
-    const first = run.steps[scope.parked.values().next().value!]!;
-    const throws = (this.#throws.get(scope) ?? 0) + 1;
+  #throwAtEnd(): void {
+    if (this.#throws.has(this.#parkedForRun))
+      this.#logSkipped(this.#parkedForRun, `its body has ended. ${USE_SHIELD}`);
+    this.#end(this.#parkedForRun, 'end');
+  }
+
+  #throwInScope({ record: { index }, parked }: Scope): void {
+    const record = this.#run.steps[index]!;
+    const [phase, scope] = [scopePhaseOf(record), `the scope "${labelOf(record)}"`];
+    if (phase === 'cancelling') this.#run.changeScope(index, { type: 'throw' });
+    else if (phase === 'cancelled') this.#logSkipped(parked, `${scope} is cancelled. ${USE_SHIELD}`);
+    else
+      this.#logSkipped(
+        parked,
+        `${scope} has ended. Await promises from outside before the scope, and not inside`,
+      );
+    this.#end(parked, record.cancel!.isOfRun ? 'run' : index);
+  }
+
+  #firstOf(parked: Set<number>): StepRecord {
+    return this.#run.steps[parked.values().next().value!]!;
+  }
+
+  #logSkipped(parked: Set<number>, why: string): void {
+    const step = this.#firstOf(parked);
+    warnOfRun(
+      this.#owner,
+      this.#run,
+      'WAIT_IN_CANCELLED_SCOPE',
+      `skips "${labelOf(step)}", because ${why}`,
+      step,
+    );
+  }
+
+  #end(parked: Set<number>, by: Cause): void {
+    const throws = (this.#throws.get(parked) ?? 0) + 1;
+    this.#throws.set(parked, throws);
     if (throws > MAX_THROWS) {
-      const text = `a loop in the scope "${labelOf(record)}" has caught its cancellation ${MAX_THROWS} times. Rethrow each TaskCancelledError`;
-      this.#task.markStuck({ text, step: labelOf(first) });
+      const text = `a loop has caught its cancellation ${MAX_THROWS} times. Rethrow each TaskCancelledError`;
+      this.#task.markStuck({ text, step: labelOf(this.#firstOf(parked)) });
       return;
     }
-    this.#throws.set(scope, throws);
-    if (scopePhaseOf(record) === 'cancelling') run.changeScope(record.index, { type: 'throw' });
-    else {
-      const why =
-        record.end === undefined
-          ? 'is cancelled. If that is a cleanup, put it into scope(name, fn, { shield: true })'
-          : 'has ended. Await promises from outside before the scope, and not inside';
-      const text = `skips "${labelOf(first)}", because the scope "${labelOf(record)}" ${why}`;
-      warnOfRun(this.#owner, run, 'WAIT_IN_CANCELLED_SCOPE', text, first);
-    }
-    this.#end(scope.parked, record.cancel!.isOfRun ? 'run' : record.index);
-  }
-
-  #end(parked: Set<number>, by: Canceller): void {
     for (const index of [...parked].sort((one, other) => one - other)) {
       this.#sets.delete(index);
       this.#task.endStep(index, { outcome: 'cancelled', ...(by !== 'run' && { value: by }) });

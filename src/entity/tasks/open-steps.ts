@@ -94,7 +94,8 @@ export class OpenSteps {
     const [run, { body, attempts }] = [this.#run, this];
     this.#lookAtSteps();
     if (this.#isClosed) return;
-    const hasWork = body.canGoOn || attempts.areUnderWay;
+    // A run that closes without a wait still needs its last turn.
+    const hasWork = body.canGoOn || (run.head.isClosing && body.isOver) || attempts.areUnderWay;
     run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
   }
 

@@ -28,6 +28,8 @@ export class Pending {
   readonly given: number;
   /** The call of `scope()` around this call. */
   readonly outer: Pending | undefined;
+  /** The scopes in which the branch that makes this call had already lost a race. */
+  lostIn: readonly Pending[] | undefined;
   resolve!: (value: unknown) => void;
   #reject!: (error: unknown) => void;
 
@@ -58,5 +60,5 @@ export class Pending {
 export function hasLostRace(pending: Pending, given: number, returned?: Pending): boolean {
   for (let { outer } = pending; outer !== undefined && outer !== returned; outer = outer.outer)
     if (!outer.promise.isAwaited) return false;
-  return pending.promise.isAwaited && pending.given < given;
+  return pending.promise.isAwaited && (pending.given < given || pending.lostIn?.includes(returned!) === true);
 }

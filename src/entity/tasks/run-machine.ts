@@ -21,8 +21,8 @@
  * | requested | The run waits for its running steps, its children and its shields, and begins no other attempt. |
  * | thrown | The body has got `TaskCancelledError`, and may begin new steps to compensate. |
  *
- * A run also cancels itself, with `isAtEnd`, if its body ends while scopes are open. That lets the scopes
- * clean up, and does not change the run's outcome.
+ * If the body ends while scopes are open, the run is *closing*. Like a scope, it then cancels all steps
+ * outside of shields, including later ones, and awaits them. That does not change the run's outcome.
  */
 import { strict as assert } from 'node:assert';
 import type { QueuedRun } from '../../storage/stored-sends.ts';
@@ -65,8 +65,10 @@ export type RunEvent =
     }
   | { readonly type: 'resume' }
   /** `steps`: how many steps have begun so far. The head has that number as `cancel.asked`. */
-  | { readonly type: 'cancel'; readonly steps: number; readonly isAtEnd?: true }
+  | { readonly type: 'cancel'; readonly steps: number }
   | { readonly type: 'throw cancellation' }
+  /** The body has ended while scopes are open. */
+  | { readonly type: 'close' }
   | ({ readonly type: 'finish'; readonly nowMs: number } & RunEnd)
   /** This many runs are now queued behind this one. */
   | { readonly type: 'queue'; readonly length: number }
@@ -88,6 +90,7 @@ export const RUN_EVENTS: Readonly<Record<RunEvent['type'], readonly RunStatus[]>
   resume: ['stuck'],
   cancel: OPEN,
   'throw cancellation': ACTIVE,
+  close: ACTIVE,
   finish: OPEN,
   queue: OPEN,
   'use format': OPEN,
@@ -133,12 +136,12 @@ export function nextHead(head: Head, event: RunEvent): Head {
       return changed(head, { ...NOT_STUCK, status: 'running', wakeMs: head.startedMs });
     case 'cancel':
       assert(cancelPhaseOf(head) === 'none', 'a run is cancelled only once');
-      return changed(head, {
-        cancel: { asked: event.steps, isThrown: false, ...(event.isAtEnd && { isAtEnd: true }) },
-      });
+      return changed(head, { cancel: { asked: event.steps, isThrown: false } });
     case 'throw cancellation':
       assert(cancelPhaseOf(head) === 'requested', 'the body gets a requested cancellation only once');
       return changed(head, { cancel: { ...head.cancel!, isThrown: true } });
+    case 'close':
+      return changed(head, { isClosing: true });
     case 'finish': {
       const { name, run, startedMs } = head;
       const { nowMs: stoppedMs, error, step } = event;

@@ -55,7 +55,7 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   if (error === undefined) logDone(owner, run, body);
   else if (error instanceof ReplyError || error instanceof StepFailedError)
     logFailed(owner, run, error, body.thrownBy);
-  else if (body.scopes !== undefined && !run.isCancelled) logEscaped(owner, run, error);
+  else if (body.scopes !== undefined && run.cancelPhase === 'none') logEscaped(owner, run, error);
   else logCancelled(owner, run, body);
   logOpenCall(owner, run);
   logOpenChild(owner, run);

@@ -104,11 +104,6 @@ export class Run {
     return cancelPhaseOf(this.#head);
   }
 
-  /** Whether somebody has cancelled the run. That the run closes its scopes at its end does not count. */
-  get isCancelled(): boolean {
-    return this.#head.cancel !== undefined && !this.#head.cancel.isAtEnd;
-  }
-
   /** Returns the record of the `count`-th step with this `numberedName`, counted from 1. */
   find(name: string, count: number): StepRecord | undefined {
     return this.steps[this.#named.get(name)?.[count - 1] ?? -1];

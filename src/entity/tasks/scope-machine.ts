@@ -28,11 +28,11 @@ export function scopePhaseOf({ end, cancel }: StepRecord): ScopePhase {
 }
 
 export type ScopeEvent =
-  /** The deadline has come, or the function has ended while steps inside are open. */
+  /** The deadline has come, or the function has thrown while steps inside are open. */
   | { readonly type: 'cancel' }
   /**
-   * The function has returned while a cancellation from outside waited for its steps. That success counts, so
-   * the scope itself cancels the leftovers, and the other cancellation goes to the next wait outside.
+   * The function has returned. That success counts, even if an outer scope times out before the leftovers
+   * have ended.
    */
   | { readonly type: 'keep result' }
   /** The waits inside get this scope's cancellation. */
@@ -48,7 +48,7 @@ const NOT_ENDED: readonly ScopePhase[] = ['open', 'cancelling', 'cancelled'];
 /** The phases in which each event may come. */
 const SCOPE_EVENTS: Readonly<Record<ScopeEvent['type'], readonly ScopePhase[]>> = {
   cancel: ['open'],
-  'keep result': ['open'],
+  'keep result': ['open', 'cancelling'],
   throw: ['cancelling'],
   'throw for run': NOT_ENDED,
   wrap: NOT_ENDED,
@@ -90,20 +90,20 @@ interface Tree {
   readonly steps: readonly StepRecord[];
 }
 
-/** Who cancels a step: the index of a scope, or the run after its `cancel()`. */
+/** Who cancels a step: the index of a scope, or the run, after `cancel()` or while it is closing. */
 export type Canceller = number | 'run';
 
 export const scopeAround = ({ steps }: Tree, { scope }: StepRecord): StepRecord | undefined =>
   scope === undefined ? undefined : steps[scope];
 
-/** Returns whose cancellation reaches a step. Of several, the outermost one counts. */
+/** Returns whose cancellation reaches a step. Of several, the outermost one counts, but see `keep result`. */
 export function cancellerOf(run: Tree, step: StepRecord): Canceller | undefined {
-  let canceller: Canceller | undefined;
+  let canceller: StepRecord | undefined;
   for (let scope = scopeAround(run, step); scope !== undefined; scope = scopeAround(run, scope)) {
-    if (scope.cancel !== undefined) canceller = scope.index;
-    if (scope.isShield || scope.cancel?.keepsResult) return canceller;
+    if (scope.cancel !== undefined && !canceller?.cancel?.keepsResult) canceller = scope;
+    if (scope.isShield) return canceller?.index;
   }
-  return cancelPhaseOf(run.head) === 'requested' ? 'run' : canceller;
+  return cancelPhaseOf(run.head) === 'requested' || run.head.isClosing ? 'run' : canceller?.index;
 }
 
 export const isCancelled = (run: Tree, step: StepRecord): boolean => cancellerOf(run, step) !== undefined;

@@ -18,10 +18,9 @@
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { ReplyError } from '../../errors.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tasks.ts';
-import { isCancellation } from './cancellation.ts';
+import { type Cause, isCancellation } from './cancellation.ts';
 import type { Plan } from './definition.ts';
 import { hasLostRace, Pending } from './pending.ts';
-import type { Canceller } from './scope-machine.ts';
 import { hasAttempts } from './step-machine.ts';
 import { endingErrorOf } from './unawaited.ts';
 
@@ -62,7 +61,7 @@ export class Scope {
   /** How many waits are inside, at any depth. */
   waitCount = 0;
   /**
-   * Whether the scopes around this one, and the run, may end only after it. A shield must finish from its
+   * Whether the scopes around this one may end only after it. A shield must finish from its
    * start. Any other scope must once it is on its way out, because its cleanup may follow.
    */
   mustFinish = false;
@@ -75,7 +74,7 @@ export class Scope {
   /** Whether this scope's own deadline has cancelled a wait. */
   hasTimedOut = false;
   /** A cancellation from outside that a wait inside has thrown. `isLate`: after the end of the function. */
-  fromOutside: { readonly by: Canceller; readonly error: Error; readonly isLate: boolean } | undefined;
+  fromOutside: { readonly by: Cause; readonly error: Error; readonly isLate: boolean } | undefined;
 
   constructor(tree: Scopes, record: StepRecord, pending: Pending) {
     this.tree = tree;
@@ -128,13 +127,11 @@ export class Scopes {
   readonly open = new Map<number, Scope>();
   /** The scopes whose phase has changed, or whose parked steps may be ready. Each commit empties this set. */
   readonly changed = new Set<Scope>();
-  /** How many scopes must finish. */
-  mustFinishCount = 0;
   /**
-   * Set while the loser of a race goes on in a scope that is `finishing`: the `given` of that loser. Its next
+   * The scopes that are `finishing`, and in which the running branch has lost a race. That branch's next
    * waits inherit this, or each would count as never awaited, and a loop would keep the scope open for ever.
    */
-  givenOfLoser: number | undefined;
+  #lostIn: readonly Pending[] | undefined;
   /** The scopes whose function has ended, and in which something has happened since the last `advance`. */
   readonly #toCheck = new Set<Scope>();
   readonly #mayLeave = new Set<Scope>();
@@ -174,7 +171,9 @@ export class Scopes {
   get replaysFailure(): boolean {
     const hasFailed = ({ record: { end } }: Scope): boolean =>
       end?.outcome === 'error' || end?.outcome === 'cancelled';
-    return findOutwards(this.current, hasFailed) !== undefined;
+    // A shield inside of that scope is the compensation, to which a deploy may add steps.
+    const scope = findOutwards(this.current, (one) => hasFailed(one) || one.record.isShield === true);
+    return scope !== undefined && hasFailed(scope);
   }
 
   /** Called for each record that the body reaches. */
@@ -186,6 +185,7 @@ export class Scopes {
   /** Makes a scope inside of the current one, and calls `run` in its async context. */
   enter(record: StepRecord, pending: Pending, run: (scope: Scope) => void): void {
     const scope = new Scope(this, record, pending);
+    pending.lostIn = this.#lostIn;
     this.open.set(record.index, scope);
     scope.outer?.inner.add(scope);
     this.#setMustFinish(scope, record.isShield === true);
@@ -195,6 +195,7 @@ export class Scopes {
   // ---- Waits ----
 
   addWait(wait: Wait): void {
+    wait.lostIn = this.#lostIn;
     if (hasAttempts(wait.plan.kind)) wait.scope?.withAttempts.add(wait);
     for (let { scope } = wait; scope !== undefined; scope = scope.outer) scope.waitCount += 1;
   }
@@ -214,11 +215,11 @@ export class Scopes {
   #noteBranch(pending: Pending): void {
     const hasLostIn = (scope: Scope): boolean =>
       scope.phase === 'finishing' && hasLostRace(pending, scope.end!.given, scope.pending);
-    this.givenOfLoser = [...this.#toCheck].some(hasLostIn) ? pending.given : undefined;
+    this.#lostIn = [...this.#toCheck].filter(hasLostIn).map((scope) => scope.pending);
   }
 
   /** Tells the scopes around a wait that it throws a cancellation. Returns the scope `by`, if that is one. */
-  noteCancellation(wait: Wait, by: Canceller, error: Error): Scope | undefined {
+  noteCancellation(wait: Wait, by: Cause, error: Error): Scope | undefined {
     for (let { scope } = wait; scope !== undefined; scope = scope.outer) {
       if (scope.phase !== 'left') this.#setMustFinish(scope, true);
       if (scope.record.index === by) {
@@ -236,7 +237,6 @@ export class Scopes {
     if (scope.mustFinish === mustFinish) return;
     scope.mustFinish = mustFinish;
     const change = mustFinish ? 1 : -1;
-    this.mustFinishCount += change;
     for (let { outer } = scope; outer !== undefined; outer = outer.outer) {
       outer.mustFinishCount += change;
       if (outer.end !== undefined) this.#toCheck.add(outer);
@@ -244,11 +244,6 @@ export class Scopes {
   }
 
   // ---- The end of a scope ----
-
-  /** Called when the body's own function has ended. The run then cancels the open scopes, and awaits them. */
-  bodyEnded(): void {
-    for (const scope of this.open.values()) if (scope.waitCount > 0) this.#setMustFinish(scope, true);
-  }
 
   /** Called when the function of a scope has returned or thrown. */
   functionEnded(scope: Scope, end: End): void {

@@ -91,7 +91,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
  */
 function wouldOutliveCancellation(task: Task): boolean {
   const { run, steps, code, queued } = task;
-  if (steps === undefined || !run!.isCancelled) return false;
+  if (steps === undefined || run!.cancelPhase === 'none') return false;
   const { handlers } = task.owner.parts;
   const origin = handlers.running?.step ?? currentOrigin();
   const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, origin);

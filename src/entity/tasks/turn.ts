@@ -15,7 +15,7 @@ import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
 import { cancellation } from './cancellation.ts';
-import { cancelRun, interrupt } from './cancelled-steps.ts';
+import { interrupt, interruptRun } from './cancelled-steps.ts';
 import type { TaskChanges } from './changes.ts';
 import { NOT_STORED, writesKeepFailing } from './failed-writes.ts';
 import { type Problem, refused, returned } from './results.ts';
@@ -89,7 +89,7 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
   const run = task.run!;
   // A cancelled run must end. If it became stuck, each retry would meet the same problem.
   const withoutOutcome = (problem: Problem): Verdict =>
-    run.isCancelled ? { type: 'finish as cancelled', body, problem } : stuck(problem);
+    run.cancelPhase === 'none' ? stuck(problem) : { type: 'finish as cancelled', body, problem };
   let outcome: RunOutcome;
   try {
     outcome = outcomeOf(task, body.end!);
@@ -118,7 +118,7 @@ const cancelledOutcome = ({ name, owner }: Task): RunOutcome =>
 /** Returns what the run's caller gets. Without a caller, the body may return anything. @throws EncodeError */
 function outcomeOf(task: Task, { error, value }: NonNullable<Body['end']>): RunOutcome {
   if (task.run!.head.caller === undefined) return { outcome: 'value' };
-  const wasCancelled = task.run!.isCancelled && task.run!.cancelPhase === 'thrown';
+  const wasCancelled = task.run!.cancelPhase === 'thrown';
   if (error === undefined) return { ...returned(value), ...(wasCancelled && { wasCancelled }) } as RunOutcome;
   if (error instanceof ReplyError) return refused(error) as RunOutcome;
   // Any error but these two and a cancellation has already made the run stuck.
@@ -139,10 +139,9 @@ function apply(task: Task, verdict: Verdict): void {
   // An update of this turn may have removed the key, which has deleted the run.
   else if (task.steps?.body === verdict.body) {
     logStaleCondition(task.owner, task.run!, verdict.body);
-    // Before the new steps are recorded, so that these count as never attempted.
-    if (verdict.body.mustCloseScopes) cancelRun(task.owner, task.run!, task.steps.attempts, true);
     recordNewSteps(task, verdict.body);
     recordWrapped(task, verdict.body);
+    if (verdict.type === 'continue' && verdict.body.mustClose) close(task);
     if (verdict.type === 'finish') finish(task, verdict.body, verdict.outcome);
     if (verdict.type === 'finish as cancelled') finishAsCancelled(task, verdict.problem);
   }
@@ -180,6 +179,11 @@ function recordWrapped(task: Task, body: Body): void {
       steps.filter((step) => isCancelled(run, step)),
     );
   }
+}
+
+function close({ run, owner, steps }: Task): void {
+  run!.changeHead({ type: 'close' });
+  interruptRun(owner, run!, steps!.attempts);
 }
 
 function finish(task: Task, body: Body, outcome: RunOutcome): void {

@@ -149,9 +149,10 @@ export const TASK_WARNINGS = {
   // ---- Scopes ----
 
   /**
-   * A step or a wait has begun in a scope that was cancelled or had ended, so it has thrown a
-   * `TaskCancelledError` without running. Put cleanup into a scope with `shield: true`. In a loop with a
-   * `catch`, rethrow the cancellation. Jobs that waited in a queue such as `p-limit` are rightly skipped.
+   * A step or a wait has begun in a scope that was cancelled or had ended, or after the end of a body with
+   * open scopes, so it has thrown a `TaskCancelledError` without running. Put cleanup into a scope with
+   * `shield: true`. In a loop with a `catch`, rethrow the cancellation. Jobs that waited in a queue such as
+   * `p-limit` are rightly skipped.
    */
   WAIT_IN_CANCELLED_SCOPE: ['warn', 'process', 'hour'],
   /**
