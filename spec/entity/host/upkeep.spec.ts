@@ -51,3 +51,32 @@ it('many keys are checked less often, unless memory is short, and still stop', a
   await cluster.advance(5 * SECOND);
   expect(entities.running('room')).toEqual([]);
 });
+
+it('one of many keys keeps its idle time after the end of its stream', { tags: 'slow' }, async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const Room = entity('room', { idleTimeout: MINUTE }, () => ({
+    enter: () => {},
+    async *news() {
+      for (;;) yield 'news';
+    },
+  }));
+  const node = await cluster.start('a@a.sim', { entities: [Room] });
+  await cluster.advance(5 * SECOND);
+  const rooms = Array.from({ length: 5_000 }, (_, at) => node.client(Room(`${at}`)));
+  await cluster.run(Promise.all(rooms.map((room) => room.enter())));
+  const streams = await cluster.run(Promise.all(rooms.slice(0, 5).map((room) => room.news())));
+  await cluster.advance(20 * SECOND);
+  // One stream ends in each second between two checks.
+  for (const stream of streams) {
+    void stream[Symbol.asyncIterator]().return!();
+    await cluster.advance(SECOND);
+  }
+  await cluster.advance(53 * SECOND);
+  const running = () => runtimeOf(node).entities.running('room');
+  for (const at of streams.keys()) {
+    expect(running()).toContain(`${at}`);
+    await cluster.advance(SECOND);
+  }
+  await cluster.advance(5 * SECOND);
+  expect(running()).toEqual([]);
+});

@@ -3,7 +3,7 @@
  * OS process evicts before that (`key-budget.ts`).
  *
  * A *walk* looks at all processes. Up to 1,000 keys, one begins each second. With more keys, walks are rarer,
- * so a key stops up to 10 s late, and at most a tenth of its `idleTimeout`.
+ * so a key stops up to 10 s late, and at most a tenth of its `idleTimeout`. After a stream, that can double.
  */
 import type { Clock } from '../../platform/clock.ts';
 import { isBusy, type ProcessSystem } from '../../process/index.ts';
@@ -22,6 +22,7 @@ const MORE_HEAP = 'Give the OS process more heap (node --max-old-space-size), or
 const megabytes = (bytes: number): string => `${Math.round(bytes / 2 ** 20)} MiB`;
 
 interface Entity extends Pick<KeyHost, 'definition' | 'storage' | 'pacer'> {
+  readonly keys: { readonly machines: ReadonlyMap<string, unknown> };
   keyProcesses(): Iterable<KeyProcess>;
   keyProcessOf(key: string): KeyProcess | undefined;
 }
@@ -48,7 +49,10 @@ export class IdleStops {
     if (idleTimeout === Number.POSITIVE_INFINITY || this.#walk !== undefined) return;
     // Only a walk gives the budget back the keys that it has passed over.
     if (nowMs < this.#nextWalkMs && !this.budget.isExceeded) return;
-    this.#walk = this.#stop(nowMs, idleTimeout);
+    const keys = this.#entity.keys.machines.size;
+    const { msPerKey, longestMs, longestShare } = PERIOD;
+    this.#nextWalkMs = nowMs + Math.min(keys * msPerKey, longestMs, idleTimeout * longestShare);
+    this.#walk = this.#stop(nowMs - idleTimeout);
     this.#entity.pacer.walk('stops', 'message', this.#walk);
   }
 
@@ -59,24 +63,22 @@ export class IdleStops {
   }
 
   /** Yields before each stop, so that the pacer can spread them. It gets true if a start makes the stop. */
-  *#stop(startMs: number, idleTimeout: number): Generator<void, void, boolean | undefined> {
+  *#stop(usedUntilMs: number): Generator<void, void, boolean | undefined> {
     const entity = this.#entity;
     const isIdle = (one: KeyProcess): boolean => {
-      if (one.process.extras?.streams?.size) one.usedMs = this.#clock.nowMs();
-      else if (one.usedMs <= startMs - idleTimeout) return this.#mayStop(one);
+      // No walk sees when a stream ends, so the key counts as used until the last tick before the next walk.
+      if (one.process.extras?.streams?.size)
+        one.usedMs = Math.max(this.#clock.nowMs(), this.#nextWalkMs - BEAT_MS);
+      else if (one.usedMs <= usedUntilMs) return this.#mayStop(one);
       return false;
     };
-    let keys = 0;
     for (const one of entity.keyProcesses()) {
-      keys += 1;
       // The budget has passed it over, and the reason has ended without a message.
       if (one.isEvictable && one.older === undefined && this.#mayEvict(one)) this.budget.used(one);
       if (!isIdle(one)) continue;
       const isUrgent = yield;
       if (entity.keyProcessOf(one.key) === one && isIdle(one)) one.stopIdle(isUrgent ? 'urgent' : 'paced');
     }
-    const { msPerKey, longestMs, longestShare } = PERIOD;
-    this.#nextWalkMs = startMs + Math.min(keys * msPerKey, longestMs, idleTimeout * longestShare);
     this.#walk = undefined;
   }
 
