@@ -53,7 +53,7 @@ const BACKENDS: [string, object, () => StorageOf | Promise<StorageOf>][] = [
   ['postgres()', needs('PostgreSQL'), inPostgres],
 ];
 
-const jobOf = ({ entity }: Release, name = 'job') =>
+const jobOf = ({ entity, entityAt }: Release, name = 'job') =>
   entity(name, { state: {} }, (self, key) => {
     const task = self.task(
       'main',
@@ -72,6 +72,10 @@ const jobOf = ({ entity }: Release, name = 'job') =>
     return {
       start: (hasScope = false) => task.start(hasScope),
       status: () => task.status,
+      remove() {
+        self.outbox(entityAt<{ note(): void }>('unhosted', key)).note();
+        void self.remove();
+      },
       setRow: () => self.table<string>('notes').set('a', 'kept'),
       row: () => self.table<string>('notes').get('a'),
       runs: async () => (await task.runs()).map(({ status }) => status),
@@ -159,6 +163,16 @@ it('a copy of a key keeps format 7, and its run goes on there with the same idem
   const { job } = await start(latest);
   await expect.poll(() => job('1').status(), SOON).toBe('done');
   expectOneKeyForEach(2);
+});
+
+it('a removal ends format 7, although the key still has a send', async () => {
+  const { node, job } = await start(latest, NAMED);
+  await job('1').start(true);
+  await attempted('1 first');
+  await job('1').remove();
+  await node.stop();
+  const { state } = await storageOf(latest).open('job/1');
+  expect(state).toMatchObject({ [MARK]: 'absent 6', tasks: [{ isOutbox: true, format: 6 }] });
 });
 
 describe('with release 0.2.0', needsCommit(RELEASE), () => {

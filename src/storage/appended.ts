@@ -27,8 +27,8 @@ export const SCOPES_FORMAT = 7;
 /** The newest format that this release reads. */
 export const NEWEST_FORMAT = SCOPES_FORMAT;
 
-/** The marks of a key that does not exist. With a number, the key has an outbox in that format. */
-export const ABSENT_MARKS = ['absent', 'absent 6', 'absent 7'] as const;
+/** The marks of a key that does not exist. With the second, it has an outbox, which 0.1.0 must not lose. */
+export const ABSENT_MARKS = ['absent', 'absent 6'] as const;
 const MARKS = [
   APPENDED_FORMAT,
   CONTEXT_FORMAT,

@@ -97,9 +97,11 @@ export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope
   deleted?.length ? { deleted } : {};
 
 function formatOf({ tasks, tables, feeds, isAbsent }: Lists): Appended[typeof MARK] {
-  if (tasks?.some(({ format }) => format === SCOPES_FORMAT)) return isAbsent ? 'absent 7' : SCOPES_FORMAT;
-  if (tasks?.some(({ format }) => format !== undefined)) return isAbsent ? 'absent 6' : COMPOSED_FORMAT;
-  if (isAbsent) return 'absent';
+  const isComposed = tasks?.some(({ format }) => format !== undefined) === true;
+  // Only runs need format 7, and a removal deletes them.
+  if (isAbsent) return isComposed ? 'absent 6' : 'absent';
+  if (tasks?.some(({ format }) => format === SCOPES_FORMAT)) return SCOPES_FORMAT;
+  if (isComposed) return COMPOSED_FORMAT;
   if (tables !== undefined || feeds.some(({ paged }) => paged !== undefined)) return ROWS_FORMAT;
   return tasks?.some(({ context }) => context !== undefined) ? CONTEXT_FORMAT : APPENDED_FORMAT;
 }
