@@ -40,6 +40,8 @@ const BODIES = {
   exhausted: ({ scope, step }) =>
     scope('room', () => step('room', fail, { retries: 0 }), { timeout: 12 * HOUR }),
   buggy: ({ scope, step }) => scope('book', () => step('room', () => {}).then(fail), { timeout: 12 * HOUR }),
+  closing: ({ scope, sleep, until }) =>
+    Promise.race([scope('undo', () => until('back', () => false), { shield: true }), sleep('first', 1)]),
   ended: async ({ scope, step, until }) => {
     await scope('book', () => step('room', refuse)).catch(() => {});
     await scope('book', () => until('offer', () => false), { timeout: 1 }).catch(() => {});

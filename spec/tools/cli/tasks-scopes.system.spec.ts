@@ -35,6 +35,7 @@ it('the list names the scopes around each step, and only a timeout that will rea
     'trip/buggy | plan | stuck | book | the scope "book" has thrown: down',
     'trip/exhausted | plan | stuck | room in room | 1 | scope timeout in 12 h | down',
     expect.stringContaining('| room | 1 | asks hotel/ritz whether the call has committed |'),
+    'trip/closing | plan | waiting | back in undo',
     'trip/ended | plan | waiting | end',
     'trip/late | plan | waiting | back in trip > undo',
     'trip/nested | plan | waiting | rest in trip > book | wake-up in 2.1 d, scope timeout in 12 h',
@@ -73,4 +74,15 @@ it('`show` says how scopes have ended, also in the history', async () => {
   expect(await scopes()).toEqual(ended);
   await tasks('cancel', 'trip/ended', '--force');
   expect(await scopes()).toEqual(ended);
+});
+
+it('a run whose body has ended before its scopes does not count as cancelled', async () => {
+  await expect
+    .poll(() => stepsOf('trip/closing'), SOON)
+    .toContainEqual(expect.stringContaining('first | done'));
+  expect((await list()).find(({ key }) => key === 'closing')).toMatchObject({ isCancelled: false });
+  const { err } = await run(['tasks', 'cancel', shop.name, 'trip/closing']);
+  expect(`${err}`).toContain(
+    'its body has ended, and only its scopes are still open. To end it now, add --force',
+  );
 });
