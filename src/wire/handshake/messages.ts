@@ -24,6 +24,10 @@ export interface Extension {
   readonly nonce: Uint8Array;
 }
 
+/**
+ * With the two bits of the role, the byte is full. For another capability, raise `EXTENSION_VERSION`, and add
+ * bytes after the nonce. All releases accept a higher version, and ignore unknown bits and further bytes.
+ */
 export const Capability = {
   MSGPACK: 1,
   /** The control messages CALL and REPLY. */
