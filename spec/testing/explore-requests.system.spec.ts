@@ -173,6 +173,14 @@ it.each<[string, number, (context) => unknown]>([
     ({ step, sleep }) => sleep('a', 1).then(() => step('now', Date.now, THROW)),
   ],
   [
+    'a scope whose timeout comes before its retry',
+    1,
+    ({ scope, step }) =>
+      scope('soon', () => step('a', () => mail.send()), { timeout: 100 }).catch(({ code }) =>
+        assert.equal(code, 'ScopeTimeout'),
+      ),
+  ],
+  [
     'a short timeout behind parallel steps',
     2,
     async ({ step }) => {
