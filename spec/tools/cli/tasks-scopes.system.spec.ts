@@ -81,8 +81,4 @@ it('a run whose body has ended before its scopes does not count as cancelled', a
     .poll(() => stepsOf('trip/closing'), SOON)
     .toContainEqual(expect.stringContaining('first | done'));
   expect((await list()).find(({ key }) => key === 'closing')).toMatchObject({ isCancelled: false });
-  const { err } = await run(['tasks', 'cancel', shop.name, 'trip/closing']);
-  expect(`${err}`).toContain(
-    'its body has ended, and only its scopes are still open. To end it now, add --force',
-  );
 });

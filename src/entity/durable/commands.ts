@@ -44,14 +44,7 @@ export function commandTask(
         const status = current()?.status ?? 'idle';
         // The command has ended the run, and `status` is that of a later one.
         const isNextRun = status !== 'idle' && runOfTask()?.run !== runBefore;
-        const isAtEnd = runOfTask()?.cancel?.isAtEnd;
-        resolve({
-          isApplied,
-          status,
-          ...(isLate && { isLate }),
-          ...(isNextRun && { isNextRun }),
-          ...(isAtEnd && { isAtEnd }),
-        });
+        resolve({ isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) });
       };
       // The gate calls `answer` when this handler's changes are durable.
       parts.gate.hold({ send: answer });

@@ -29,8 +29,6 @@ export interface TaskCommanded {
   readonly isLate?: true;
   /** Set if the run has ended, and `status` is that of a later one. */
   readonly isNextRun?: true;
-  /** Set if the body has ended, and the run only waits for its scopes. */
-  readonly isAtEnd?: true;
 }
 
 export interface KeyState {

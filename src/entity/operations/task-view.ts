@@ -321,7 +321,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     key,
     task: task.name,
     status: task.status,
-    isCancelled: task.cancel !== undefined && !task.cancel.isAtEnd,
+    isCancelled: task.cancel !== undefined,
     startedAt: task.startedMs,
     stoppedAt: task.stoppedMs,
     step: step === undefined ? task.step : labelOf(step),

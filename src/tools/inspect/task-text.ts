@@ -86,7 +86,7 @@ export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string 
 export function outcomeText(
   task: string,
   command: TaskCommand,
-  { isApplied, status, isAlarm, isOutbox, isLate, isNextRun, isAtEnd }: TaskCommanded,
+  { isApplied, status, isAlarm, isOutbox, isLate, isNextRun }: TaskCommanded,
 ): string {
   if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
   if (isOutbox && isApplied) return command === 'retry' ? 'was retried' : 'has dropped its first send';
@@ -100,7 +100,7 @@ export function outcomeText(
     return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run has begun, and' : 'status'} is ${status}`;
   if (status === 'idle') return 'was never started';
   if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;
-  if (command === 'retry') return `is ${status}, and has no failed step to retry`;
-  if (isAtEnd) return 'was not cancelled: its body has ended, and only its scopes are still open';
-  return `was cancelled already, and is ${status}`;
+  return command === 'retry'
+    ? `is ${status}, and has no failed step to retry`
+    : `was cancelled already, and is ${status}`;
 }
