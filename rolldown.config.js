@@ -76,6 +76,7 @@ const program = {
           'web/index',
           'browser/index',
           'react/index',
+          'lint/index',
           'serve/elixir',
           'serve/vite',
         ]) {
@@ -201,6 +202,7 @@ const types = {
     'web/index': 'dist/types/web/index.d.ts',
     'browser/index': 'dist/types/browser/index.d.ts',
     'react/index': 'dist/types/react/index.d.ts',
+    'lint/index': 'dist/types/lint/index.d.ts',
     'serve/elixir': 'dist/types/serve/elixir.d.ts',
     'serve/vite': 'dist/types/serve/vite.d.ts',
   },
@@ -225,6 +227,14 @@ const helpers = ['elixir', 'vite'].map((name) => ({
   experimental,
   output: { file: `dist/serve/${name}.js`, comments: { jsdoc: false } },
 }));
+
+/** `beamish/lint`, which shares no code with the other entries. */
+export const lint = {
+  input: 'src/lint/index.ts',
+  platform: 'node',
+  experimental,
+  output: { file: 'dist/lint/index.js', comments: false },
+};
 
 /** `beamish/browser`: one file, which a page can load without a bundler. */
 export const browser = {
@@ -271,4 +281,4 @@ export const dashboard = {
   output: { dir: 'dist', minify: true, comments: false },
 };
 
-export default [program, serve, portMapper, browser, react, dashboard, ...helpers, types];
+export default [program, serve, portMapper, browser, react, lint, dashboard, ...helpers, types];

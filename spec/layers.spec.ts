@@ -48,6 +48,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['simulation', 'tools/cli', 'serve', 'beamish-epmd.ts'],
   ['testing/pglite'],
   ['testing', 'tools'],
+  ['lint'],
 ];
 
 /** Folders that may import only these folders and files, and not all lower layers. */
@@ -55,6 +56,7 @@ const ONLY: Readonly<Record<string, readonly string[]>> = {
   // From `process`, only types.
   browser: ['inbox.ts', 'process'],
   react: ['browser'],
+  lint: [],
   'platform/node': ['copies.ts', 'plain-text.ts', 'errors.ts', 'checks.ts', 'platform'],
   'tools/cli': [
     'plain-text.ts',

@@ -17,6 +17,8 @@ const { exports } = JSON.parse(read('package.json'));
 
 /** The entry points of the package, and their sources: `dist/index.js` is made from `src/index.ts`. */
 const entries = Object.entries(exports)
+  // The plugin has a written page, lint.md.
+  .filter(([path]) => path !== './lint')
   .filter(([, entry]) => typeof entry === 'object')
   .map(([path, entry]) => [
     path.replace('.', 'beamish'),
