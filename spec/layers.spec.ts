@@ -155,6 +155,7 @@ const OUTSIDE_FILES = [
   'storage/sqlite/sharing.ts',
   'storage/sqlite/transactions.ts',
   'storage/sqlite/write-ahead-log.ts',
+  'simulation/cluster-options.ts',
   'simulation/fault-targets.ts',
   'simulation/first-files.ts',
   'simulation/program.ts',
@@ -165,6 +166,7 @@ const OUTSIDE_FILES = [
   'testing/explore/index.ts',
   'testing/explore/processes.ts',
   'testing/explore/progress.ts',
+  'testing/shapes/file.ts',
 ];
 
 /** Modules of Node.js that a folder may use although it is not in `OUTSIDE`. */

@@ -390,6 +390,13 @@ export interface NodeOptions {
    */
   readonly encodeLocal?: boolean;
   /**
+   * Whether likely mistakes in entities fail their handler or make their task stuck, such as an HTTP request
+   * outside of a step. Restarts then do not count as crash loops. Use this in development and in tests: the
+   * node warns under `NODE_ENV=production`.
+   * @default the environment variable `BEAMISH_STRICT` (`1`, `true`, `0` or `false`), else false
+   */
+  readonly strict?: boolean;
+  /**
    * How large messages and queues may be, and how many connections others may open. Past a limit, the node
    * refuses or delays what is too much, and goes on.
    */

@@ -117,6 +117,7 @@ const OPTIONS = {
   binaries: { default: 'text', check: oneOf('text', 'bytes') },
   payload: { default: 'msgpack', check: oneOf('msgpack', 'etf') },
   encodeLocal: { default: false, check: checkBoolean },
+  strict: { check: (_, given, { env }) => resolveStrict(given, env.host.variable('BEAMISH_STRICT')) },
   limits: { default: DEFAULT_LIMITS, check: checkLimits },
   watchdog: { check: optional(checkWatchdog) },
   admin: { check: optional(checkAdmin) },
@@ -487,6 +488,16 @@ function checkStopOnSignals(
 export function resolveDrain(path: string, options: StopOptions): number {
   const { drain = 0 } = checkOptions(path, options, ['drain']);
   return checkNumber(`${path}.drain`, drain, 0, MAX_TIMEOUT_MS);
+}
+
+/** @param variable - the value of `BEAMISH_STRICT` */
+export function resolveStrict(given: boolean | undefined, variable = ''): boolean {
+  if (given !== undefined) return checkBoolean('strict', given);
+  // On Windows, `set BEAMISH_STRICT=1 && node` leaves a space in the value.
+  const text = variable.trim().toLowerCase();
+  if (text === '1' || text === 'true') return true;
+  if (text === '' || text === '0' || text === 'false') return false;
+  throw wrongOption('BEAMISH_STRICT', '1, true, 0 or false', show(variable));
 }
 
 function checkAsyncContext(option: string, given: boolean | undefined, { env }: Start): boolean {

@@ -190,6 +190,11 @@ export class Runtime {
     } = this.options;
     const env = this.env;
     if (cookie.warning !== undefined) this.logger.report('COOKIE_EXTRA_CHARACTERS', cookie.warning);
+    if (this.options.strict && env.host.variable('NODE_ENV') === 'production')
+      this.logger.report(
+        'STRICT_IN_PRODUCTION',
+        'strict is on under NODE_ENV=production, so calls are slower, warnings fail them, and nothing stops a crash loop. Remove the option strict or the variable BEAMISH_STRICT',
+      );
     if (tls === 'cookie') this.#cookieTls = await CookieTls.create(this.cookies, env.streams);
     const settings: ConnectionSettings & { name: string; creation: number } = {
       name: this.name,
@@ -356,6 +361,7 @@ export class Runtime {
       watch: this.#watch,
       tracing: this.#tracing,
       aroundCall: this.options.aroundCall,
+      isStrict: this.options.strict,
       whenCollected: env.whenCollected,
       encodeLocal: this.options.encodeLocal
         ? copier(payload === 'etf' ? new EtfPayload({ binaries }) : new MsgpackPayload())

@@ -82,7 +82,7 @@ export const TOPICS = [
     title: 'Fault injection API',
     about: 'Exploring faults, generating test data and checking histories with `beamish/testing`.',
     guide: 'testing/fault-injection.md',
-    paths: /^testing\/(explore|plan|check|arbitrary|linearizable)/,
+    paths: /^testing\/(explore|plan|check|arbitrary|linearizable|shapes)/,
     first: ['explore'],
   },
   {

@@ -211,6 +211,8 @@ export interface CallListener {
   /** Code that is no handler has changed an entity with `state`. */
   strayed(text: string): void;
   task?(event: TaskEvent): void;
+  /** A run has recorded a new step or scope, or the end of a step. `record` is a `StepRecord`. */
+  recorded?(entity: string, task: string, record: object): void;
   /** Returns an error if a call that has begun must fail with it, and not be sent. */
   refuses?(call: PendingCall): Error | undefined;
   /**

@@ -76,6 +76,8 @@ export interface ProcessSystemOptions {
   /** Continues traces in the handlers of calls. */
   readonly tracing?: Tracing | undefined;
   readonly aroundCall?: AroundCall | undefined;
+  /** The node's option `strict`. */
+  readonly isStrict?: boolean;
   /** Ends the streams that the program has dropped unread. */
   readonly whenCollected?: WhenCollected | undefined;
   /** Copies each message between two processes of this node. Without it, they share the objects. */
@@ -108,6 +110,7 @@ export class ProcessSystem {
   readonly tracing: Tracing | undefined;
   readonly encodeLocal: ((value: unknown) => unknown) | undefined;
   readonly aroundCall: AroundCall | undefined;
+  readonly isStrict: boolean;
   readonly whenCollected: WhenCollected | undefined;
   readonly scheduler: Scheduler;
   readonly refs: RefSource;
@@ -177,6 +180,7 @@ export class ProcessSystem {
     this.encodeLocal = copy && ((value) => withOwnReplies(value, copy(value)));
     this.tracing = options.tracing;
     this.aroundCall = options.aroundCall;
+    this.isStrict = options.isStrict === true;
     this.whenCollected = options.whenCollected;
     this.scheduler = new Scheduler(options.clock);
     this.handovers = new NameHandovers(options.clock);

@@ -1,3 +1,4 @@
+import { resolveStrict } from '../resolve-options.ts';
 import { NETWORK_OPTIONS, type SimNetworkOptions } from './network.ts';
 
 /**
@@ -10,6 +11,12 @@ export interface SimClusterOptions extends SimNetworkOptions {
    * fails if it sends a value that cannot be encoded, such as a function. @default true
    */
   readonly encodeLocal?: boolean;
+  /**
+   * The default of the option `strict` for all nodes, including those that programs start. In a simulation, a
+   * task is then also stuck if its body reads the clock or randomness.
+   * @default the test's environment variable `BEAMISH_STRICT`, else false
+   */
+  readonly strict?: boolean;
   /**
    * What happens when simulated code uses clocks, timers, randomness, files or the network of Node.js.
    * `'virtual'`: these belong to the simulated node whose code runs, and the running `advance`, `run` or
@@ -52,8 +59,12 @@ export const CLUSTER_OPTIONS = [
   'record',
   'replay',
   'skipIdle',
+  'strict',
   ...NETWORK_OPTIONS,
 ];
+
+export const isStrict = (given: boolean | undefined): boolean =>
+  resolveStrict(given, process.env.BEAMISH_STRICT);
 
 /** Options of `SimCluster.crash`. */
 export interface CrashOptions {

@@ -7,7 +7,7 @@ import { OptionsError } from '../errors.ts';
 import { type Node, runtimeOf } from '../node.ts';
 import { hostOf } from '../node-name.ts';
 import type { ServiceRecord } from '../platform/index.ts';
-import { CLUSTER_OPTIONS, type CrashOptions, type SimClusterOptions } from './cluster-options.ts';
+import { CLUSTER_OPTIONS, type CrashOptions, isStrict, type SimClusterOptions } from './cluster-options.ts';
 import { ConvergenceError } from './convergence-error.ts';
 import { watchEscapes } from './escapes.ts';
 import { FaultTargets } from './fault-targets.ts';
@@ -93,11 +93,13 @@ export class SimCluster {
       record = true,
       replay,
       skipIdle = true,
+      strict,
       ...network
     } = checkOptions('', options, CLUSTER_OPTIONS);
     checkOneOf('escapes', escapes, ['virtual', 'error', 'record', 'ignore']);
     const seed = replayedSeed() ?? network.seed;
     this.network = new SimNetwork(seed === undefined ? network : { ...network, seed });
+    if (isStrict(strict)) this.network.nodeVariables.set('BEAMISH_STRICT', 'true');
     this.faultTargets = new FaultTargets(this.#members, this.network);
     this.replay = replay ?? replayCommand(this.seed, callersFile());
     showIfItFails(this.replay);

@@ -71,6 +71,8 @@ export class SimNetwork {
   readonly timeline: Timeline;
   /** What the programs do, in the timeline. @internal */
   readonly story: Story;
+  /** Defaults for the environment variables that nodes read. @internal */
+  readonly nodeVariables = new Map<string, string>();
   readonly #defaults: LinkSettings;
   readonly #links = new Map<string, Link>();
   readonly #machines: Machine[] = [];

@@ -92,7 +92,7 @@ export function simEnv(network: SimNetwork, nodeName: string, options: SimEnvOpt
     resolver: simResolver(network, owner),
     host: {
       hostname: () => machine.name.split('.')[0]!,
-      variable: (name) => variables[name],
+      variable: (name) => variables[name] ?? network.nodeVariables.get(name),
       cookie: () => cookie,
       interfaces: () => machine.interfaces(),
       // All simulated processes share one heap. Fixed numbers keep the simulation deterministic.

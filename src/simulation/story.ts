@@ -75,6 +75,8 @@ export interface EntityWatcher {
 
 export class Story implements CallListener {
   watcher: EntityWatcher | undefined;
+  /** Set by `checkShapes`. */
+  recorded?: NonNullable<CallListener['recorded']>;
   readonly #running: () => string;
   readonly #timeline: Timeline;
   readonly #lives = new WeakMap<ProcessSystem, { readonly isAlive: boolean }>();

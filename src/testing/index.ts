@@ -12,6 +12,7 @@
  *   steps.
  * - `explore` tests ordinary programs with random faults under many seeds, on all cores, and tasks with a
  *   crash before and after each write. `remote` makes a fake service for it.
+ * - `checkShapes` fails if stored states or open runs would no longer fit the code.
  * - `pglite` is a PostgreSQL server for a simulated machine.
  * - `linearizable` checks the answers that concurrent clients got.
  * - `storageCases` tests a storage backend of your own.
@@ -85,4 +86,5 @@ export {
   shrinkPlan,
 } from './plan.ts';
 export { remote } from './remote.ts';
+export { checkShapes } from './shapes/index.ts';
 export { type StorageCase, storageCases } from './storage-cases.ts';

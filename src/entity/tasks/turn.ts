@@ -158,6 +158,7 @@ function recordNewSteps(task: Task, body: Body): void {
     logTimestamp(task.owner, run, step);
     if (step.kind === 'scope') task.useFormat(SCOPES_FORMAT);
     else task.tell('began', step.name);
+    task.tellRecord(step.index);
     // An update or a skipped step has its result already.
     if (result !== undefined) task.endStep(step.index, result);
   }

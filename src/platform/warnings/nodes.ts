@@ -168,6 +168,12 @@ export const NODE_WARNINGS = {
    */
   SOURCE_MAP_TOO_LARGE: ['warn', 'node', 'always'],
   /**
+   * The node has started with `strict` under `NODE_ENV=production`. A strict node is slower, fails handlers
+   * and tasks where another node only warns, and does not stop crash loops. Set the option `strict` and the
+   * variable `BEAMISH_STRICT` only in development and in tests.
+   */
+  STRICT_IN_PRODUCTION: ['warn', 'node', 'always'],
+  /**
    * The plugin in `beamish/vite` could not offer your sources to Elixir through Vite's development server.
    * Fix the error that the line shows, check that the plugin can write to its output folder, and restart
    * Vite. This line goes to Vite's log.

@@ -62,6 +62,11 @@ export interface ExploreOptions {
   /** Whether a stuck task counts as ended. Otherwise it fails the run. @default false */
   readonly allowStuck?: boolean;
   /**
+   * Whether the nodes are strict, so that likely mistakes fail the run, such as `Date.now()` in a task's
+   * body. @default the environment variable `BEAMISH_STRICT`, else false
+   */
+  readonly strict?: boolean;
+  /**
    * Number of processes that work at the same time. Large ones are replaced, because Node.js never frees an
    * ES module. With 1, all runs happen in the test's own process, until half of its heap limit is in use.
    * @default the number of cores
@@ -82,13 +87,15 @@ const KNOWN: readonly (keyof ExploreOptions)[] = [
   'crashPoints',
   'search',
   'allowStuck',
+  'strict',
   'processes',
   'cluster',
   'report',
 ];
-const FOR_PROGRAMS = { seeds: 1_000, withinMs: 600_000 };
+export const FOR_PROGRAMS = { seeds: 1_000, withinMs: 600_000 };
 /** The time is enough for a task that waits a month. */
-const FOR_ENTITIES = { seeds: 20, withinMs: 40 * 86_400_000 };
+export const FOR_ENTITIES = { seeds: 20, withinMs: 40 * 86_400_000 };
+export const RECOVER_MS = 30_000;
 /** Each run with such a number is done twice, to see whether it is the same. */
 const TWICE_EVERY = 50;
 /** Other processes start only if the runs would take longer than this, in real time. */
@@ -212,8 +219,8 @@ async function search(
   file: string | undefined,
 ): Promise<Explored> {
   const naming = nameCall();
-  const { seeds = defaults.seeds, processes = allCores(), crashPoints, report } = options;
-  const { recoverMs = 30_000, withinMs = defaults.withinMs, cluster = {}, allowStuck = false } = options;
+  const { seeds = defaults.seeds, processes = allCores(), crashPoints, report, strict } = options;
+  const { recoverMs = RECOVER_MS, withinMs = defaults.withinMs, cluster = {}, allowStuck = false } = options;
   checkInteger('seeds', seeds, 1, 1_000_000);
   checkInteger('processes', processes, 1, 1_000);
   if (crashPoints !== undefined) checkBoolean('crashPoints', crashPoints);
@@ -221,7 +228,7 @@ async function search(
   const script: Script = {
     world,
     file,
-    cluster,
+    cluster: strict === undefined ? cluster : { ...cluster, strict: checkBoolean('strict', strict) },
     withinMs: checkMs('withinMs', withinMs),
     recoverMs: checkMs('recoverMs', recoverMs),
     allowStuck: checkBoolean('allowStuck', allowStuck),

@@ -160,6 +160,8 @@ export class DeathWatch {
 
   /** Returns those of the stored marks that count as deaths. */
   deathsAmong(marks: readonly string[]): string[] {
+    // In development, each saved file and each Ctrl+C ends the OS process.
+    if (this.system.isStrict) return [];
     // `causesAllCrashes`: in a simulation in which only the test ends OS processes, no work is to blame.
     if (marks.length === 0 || this.system.calls.pending.listener?.causesAllCrashes) return [];
     const alive = [this.mark, ...this.#livePeers()];
