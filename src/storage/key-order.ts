@@ -13,6 +13,7 @@
  * No encoded key is the start of another. Databases have these bytes, so they never change.
  */
 import { show, wrongOption } from '../checks.ts';
+import { isDate } from '../term/built-ins.ts';
 
 /** One value of the order: null, booleans, numbers, bigints, dates, and then strings by code point. */
 export type KeyPart = null | boolean | number | bigint | Date | string;
@@ -80,8 +81,7 @@ export function encodePart(value: unknown): Ordered | undefined {
   if (typeof value === 'boolean') return `0${value ? TRUE : FALSE}`;
   if (typeof value === 'number') return Number.isNaN(value) ? undefined : encodeFloat(NUMBER, value);
   if (typeof value === 'bigint') return encodeBigint(value);
-  if (value instanceof Date)
-    return Number.isNaN(value.getTime()) ? undefined : encodeFloat(DATE, value.getTime());
+  if (isDate(value)) return Number.isNaN(value.getTime()) ? undefined : encodeFloat(DATE, value.getTime());
   if (typeof value !== 'string' || !value.isWellFormed()) return undefined;
   return Buffer.from(`\x07${escaped(value)}\0`).toString('hex');
 }
@@ -100,7 +100,7 @@ export function encodeKey(option: string, key: unknown, table?: string): Ordered
     const one = encodePart(part);
     if (one === undefined) {
       const flaw = typeof part === 'string' ? ', which has half of a surrogate pair' : '';
-      const got = part instanceof Date ? 'an invalid Date' : show(part) + flaw;
+      const got = isDate(part) ? 'an invalid Date' : show(part) + flaw;
       throw wrongOption(option, EXPECTED, (isArray ? `an array with ${got}` : got) + where);
     }
     encoded.push(one);

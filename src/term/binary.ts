@@ -1,6 +1,7 @@
 import { isUtf8 } from 'node:buffer';
 import { recognise } from '../copies.ts';
 import { DecodeError, EncodeError } from '../errors.ts';
+import { isUint8Array } from './built-ins.ts';
 import { INSPECT, inspectTerm, PRINT } from './print.ts';
 
 /** An Erlang bit string whose length is not a whole number of bytes. */
@@ -54,7 +55,7 @@ recognise(BitString, 'BitString');
  */
 export function text(value: unknown): string {
   if (typeof value === 'string') return value;
-  if (value instanceof Uint8Array) {
+  if (isUint8Array(value)) {
     if (!isUtf8(value)) throw new DecodeError('expected text, got bytes that are not UTF-8', 0);
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('utf8');
   }
@@ -81,7 +82,7 @@ export function text(value: unknown): string {
  *   binaries
  */
 export function bytes(value: unknown): Uint8Array {
-  if (value instanceof Uint8Array) return value;
+  if (isUint8Array(value)) return value;
   if (typeof value !== 'string') throw new DecodeError(`expected a binary, got ${inspectTerm(value)}`, 0);
   if (!value.isWellFormed())
     throw new EncodeError('a string with half of a surrogate pair cannot be encoded as UTF-8');

@@ -9,6 +9,7 @@ import { EncodeError } from '../errors.ts';
 import { Atom } from './atom.ts';
 import { AtomMap, setOwn } from './atom-map.ts';
 import { text } from './binary.ts';
+import { isArrayBuffer, isMap, isUint8Array } from './built-ins.ts';
 import { MAX_TERM_DEPTH } from './etf/tags.ts';
 import { Float } from './float.ts';
 import { inspectTerm } from './print.ts';
@@ -30,7 +31,7 @@ export function fromTerm(value: unknown): unknown {
     if (value.__struct__ instanceof Atom) return structToJson(value, value.__struct__.name, fromTerm);
     return fromEntries(value);
   }
-  if (value instanceof Map) {
+  if (isMap(value)) {
     const object = {};
     for (const [key, content] of value) setOwn(object, keyText(key), fromTerm(content));
     return object;
@@ -38,7 +39,7 @@ export function fromTerm(value: unknown): unknown {
   if (value instanceof Tuple) return value.elements.map(fromTerm);
   if (value instanceof Float) return value.value;
   // With `binaries: 'bytes'`, text arrives as bytes.
-  if (value instanceof Uint8Array) return isUtf8(value) ? text(value) : value;
+  if (isUint8Array(value)) return isUtf8(value) ? text(value) : value;
   return Object.getPrototypeOf(value) === Object.prototype ? fromEntries(value) : value;
 }
 
@@ -96,8 +97,8 @@ interface Parents {
 }
 
 function convertObject(key: string, value: object, above: Parents | undefined): unknown {
-  if (value instanceof Uint8Array) return value;
-  if (value instanceof ArrayBuffer) return new Uint8Array(value);
+  if (isUint8Array(value)) return value;
+  if (isArrayBuffer(value)) return new Uint8Array(value);
   if ('toJSON' in value && typeof value.toJSON === 'function') {
     const replaced: unknown = value.toJSON(key);
     if (replaced !== value) return convert(key, replaced, above);

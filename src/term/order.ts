@@ -10,6 +10,7 @@ import { isPlain } from '../checks.ts';
 import { Atom, atom } from './atom.ts';
 import { AtomMap } from './atom-map.ts';
 import { BitString } from './binary.ts';
+import { isMap, isUint8Array } from './built-ins.ts';
 import { Float } from './float.ts';
 import { ExternalFun, OpaqueFun } from './fun.ts';
 import { Pid, Port, Ref } from './identifiers.ts';
@@ -83,9 +84,9 @@ function rank(value: unknown): number {
   if (value instanceof Tuple) return TUPLE;
   if (value instanceof Pid) return PID;
   if (value instanceof Ref) return REFERENCE;
-  if (value instanceof Uint8Array || value instanceof BitString) return BIT_STRING;
+  if (isUint8Array(value) || value instanceof BitString) return BIT_STRING;
   if (value instanceof Float) return NUMBER;
-  if (value instanceof Map || value instanceof AtomMap) return MAP;
+  if (isMap(value) || value instanceof AtomMap) return MAP;
   if (value instanceof ImproperList) return LIST;
   if (value instanceof ExternalFun || value instanceof OpaqueFun) return FUN;
   if (value instanceof Port) return PORT;
@@ -245,7 +246,7 @@ type Pair = readonly [unknown, unknown];
 
 /** @internal */
 export function pairsOf(map: object): Pair[] {
-  if (map instanceof Map) return [...map];
+  if (isMap(map)) return [...map];
   if (map instanceof AtomMap) return Object.entries(map).map(([key, value]): Pair => [atom(key), value]);
   return Object.entries(map);
 }

@@ -3,6 +3,7 @@
  * classes of this folder implement `PRINT` to print themselves, so that this file need not import them.
  */
 import { isPlain } from '../checks.ts';
+import { isMap, isUint8Array } from './built-ins.ts';
 
 export const PRINT: unique symbol = Symbol.for('beamish.print') as never;
 
@@ -148,8 +149,8 @@ function printObject(value: object, depth: number, printing: Printing): string {
   if (PRINT in value) return (value as Printable)[PRINT](print);
   if (Array.isArray(value))
     return printing.plain ? `[${printAll(value, print)}]` : printList(value, print, printing);
-  if (value instanceof Uint8Array) return printBytes(value, printing);
-  if (value instanceof Map) return printPairs(value, print);
+  if (isUint8Array(value)) return printBytes(value, printing);
+  if (isMap(value)) return printPairs(value, print);
   if (isPlain(value)) return printPairs(entriesOf(value), print);
   return `#JS<${Object.getPrototypeOf(value).constructor?.name ?? 'object'}>`;
 }

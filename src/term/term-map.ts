@@ -3,6 +3,7 @@ import { isPlain } from '../checks.ts';
 import { Atom } from './atom.ts';
 import { AtomMap } from './atom-map.ts';
 import { BitString } from './binary.ts';
+import { isMap, isUint8Array } from './built-ins.ts';
 import { Float } from './float.ts';
 import { ExternalFun, OpaqueFun } from './fun.ts';
 import { Pid, Port, Ref } from './identifiers.ts';
@@ -100,7 +101,7 @@ function simpleKey(key: unknown): unknown {
     case 'object':
       if (key === null || key instanceof Pid) return key;
       if (key instanceof Atom) return atomKey(key);
-      if (key instanceof Uint8Array && isUtf8(key))
+      if (isUint8Array(key) && isUtf8(key))
         return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('utf8');
       return NOT_SIMPLE;
     default:
@@ -144,7 +145,7 @@ function textOf(term: unknown): string {
   if (term instanceof Tuple) return ['{', ...term.elements.map(textOf), '}'].join('');
   if (Array.isArray(term) || term instanceof ImproperList) return `[${elementsOf(term)}`;
   if (term instanceof Ref) return sized('r', term.key);
-  if (term instanceof Uint8Array) return sized('b', Buffer.from(term).toString('latin1'));
+  if (isUint8Array(term)) return sized('b', Buffer.from(term).toString('latin1'));
   if (term instanceof BitString) return sized(`b${term.bits}.`, Buffer.from(term.bytes).toString('latin1'));
   if (typeof term === 'number') return floatText(term);
   if (term instanceof Float) return floatText(term.value);
@@ -152,7 +153,7 @@ function textOf(term: unknown): string {
   if (term instanceof OpaqueFun)
     return `f${textOf(term.module)}${term.oldIndex}.${term.oldUniq}[${elementsOf(term.free)}`;
   if (term instanceof Port) return `p${term.id}.${term.creation}${sized('.', term.node)}`;
-  if (term instanceof Map || term instanceof AtomMap || isPlain(term)) {
+  if (isMap(term) || term instanceof AtomMap || isPlain(term)) {
     const pairs = pairsOf(term).map(([key, value]) => textOf(key) + textOf(value));
     return `m${pairs.sort().join('')}}`;
   }

@@ -2,6 +2,7 @@
 import { isPlain } from '../checks.ts';
 import { Atom } from './atom.ts';
 import { AtomMap } from './atom-map.ts';
+import { isDate, isMap, isSet } from './built-ins.ts';
 import { cut, entriesOf, PRINT } from './print.ts';
 import { Tuple } from './tuple.ts';
 
@@ -72,10 +73,10 @@ function printObject(value: object, depth: number, room: Room): string {
   if (Array.isArray(value)) return `[${joined(value, inner)}]`;
   if (value instanceof AtomMap) return braced(joined(entriesOf(value), field));
   if (PRINT in value) return (value as Printable)[PRINT](inner);
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? 'Invalid Date' : value.toISOString();
-  if (value instanceof Map)
+  if (isDate(value)) return Number.isNaN(value.getTime()) ? 'Invalid Date' : value.toISOString();
+  if (isMap(value))
     return `Map ${braced(joined(value, ([key, content]) => `${inner(key)} => ${inner(content)}`))}`;
-  if (value instanceof Set) return `Set ${braced(joined(value, inner))}`;
+  if (isSet(value)) return `Set ${braced(joined(value, inner))}`;
   const name = Object.getPrototypeOf(value)?.constructor?.name ?? 'Object';
   if (ArrayBuffer.isView(value) && Symbol.iterator in value)
     return `${name} [${joined(value as unknown as Iterable<unknown>, inner)}]`;

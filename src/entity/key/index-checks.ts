@@ -2,6 +2,7 @@
 import { checkInteger, checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import type { Logger } from '../../platform/logger.ts';
+import { isDate } from '../../term/built-ins.ts';
 import type { Definition } from './definition.ts';
 import { COMPARABLE, encodeValue, fieldsOf, type Order, textOf, type Where } from './indexed-fields.ts';
 
@@ -101,8 +102,7 @@ export function checkOrderedQuery(definition: Definition, query: OrderedQuery): 
 /** A default of null says nothing about the type. */
 function hasTypeOf(usual: unknown, value: unknown): boolean {
   if (usual === null || usual === undefined) return true;
-  if (!Array.isArray(usual))
-    return usual instanceof Date ? value instanceof Date : typeof value === typeof usual;
+  if (!Array.isArray(usual)) return isDate(usual) ? isDate(value) : typeof value === typeof usual;
   return Array.isArray(value) && value.every((part, at) => hasTypeOf(usual[at], part));
 }
 

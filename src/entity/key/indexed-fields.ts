@@ -26,6 +26,7 @@ import {
   taskTerm,
   termOf,
 } from '../../storage/term-index.ts';
+import { isDate } from '../../term/built-ins.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Definition } from './definition.ts';
 import { upgraded, withDefaults } from './upgrade.ts';
@@ -38,7 +39,7 @@ const ORDERED = `${COMPARABLE}, or an array of these: at most 1 KB, without NaN 
 /** Two values are equal if their texts are. Undefined for a value that cannot be compared. */
 export function textOf(value: unknown): string | undefined {
   if (value === null || value === undefined) return 'null';
-  if (value instanceof Date) return Number.isNaN(value.getTime()) ? undefined : `date ${value.getTime()}`;
+  if (isDate(value)) return Number.isNaN(value.getTime()) ? undefined : `date ${value.getTime()}`;
   const type = typeof value;
   const isComparable = type === 'string' || type === 'number' || type === 'bigint' || type === 'boolean';
   return isComparable && !Number.isNaN(value) ? `${type} ${value}` : undefined;

@@ -13,6 +13,7 @@ import {
 import type { FindReceipt, Lookahead, Receipt } from '../../storage/appended.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
 import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
+import { isMap } from '../../term/built-ins.ts';
 import { kindOf } from '../../term/copy.ts';
 import { storable } from './shadow.ts';
 
@@ -21,7 +22,7 @@ const codec = new StateCodec();
 function sorted(value: unknown): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (Array.isArray(value)) return value.map(sorted);
-  if (value instanceof Map) return new Map(Array.from(value, ([key, one]) => [key, sorted(one)]));
+  if (isMap(value)) return new Map(Array.from(value, ([key, one]) => [key, sorted(one)]));
   if (kindOf(value) !== 'record') return value;
   const entries = Object.entries(value).sort(([one], [other]) => (one < other ? -1 : 1));
   // A browser leaves out the fields that are undefined.

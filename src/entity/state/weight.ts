@@ -1,5 +1,6 @@
 /** Estimates the heap that a key with `state` takes, for the budget of its OS process. */
 import { isPlain } from '../../checks.ts';
+import { isMap, isSet } from '../../term/built-ins.ts';
 
 /**
  * Measured on Node.js 24, in bytes: an idle counter, and what alarms, tasks, a run and an outbox add to it.
@@ -18,7 +19,7 @@ export function weightOf(value: unknown): number {
   if (typeof value === 'string') return 16 + value.length;
   if (typeof value !== 'object' || value === null) return 0;
   let bytes = OBJECT_BYTES;
-  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
+  if (Array.isArray(value) || isSet(value) || isMap(value))
     for (const one of value) bytes += SLOT_BYTES + weightOf(one);
   else if (isPlain(value))
     for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object]);
@@ -31,8 +32,7 @@ export function bytesOf(value: unknown): number {
   if (typeof value === 'string') return 2 + value.length;
   if (typeof value !== 'object' || value === null) return 4;
   let bytes = 2;
-  if (Array.isArray(value) || value instanceof Set || value instanceof Map)
-    for (const one of value) bytes += bytesOf(one);
+  if (Array.isArray(value) || isSet(value) || isMap(value)) for (const one of value) bytes += bytesOf(one);
   else if (isPlain(value))
     for (const key in value) bytes += bytesOf(key) + bytesOf(value[key as keyof object]);
   else bytes += (value as Partial<ArrayBuffer>).byteLength ?? 10;

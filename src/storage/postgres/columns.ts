@@ -1,6 +1,7 @@
 /** How keys and states appear in the columns that people read: `entity`, `key` and `state`. */
 import { hash } from 'node:crypto';
 import { isPlain } from '../../checks.ts';
+import { isDate, isMap, isSet, isUint8Array } from '../../term/built-ins.ts';
 import { Atom, AtomMap, Float, inspectTerm, Tuple } from '../../term/index.ts';
 import { open } from '../envelope.ts';
 
@@ -71,14 +72,14 @@ function jsonOf(value: unknown, depth: number): string {
 }
 
 function plainOf(value: object): unknown {
-  if (value instanceof Date) return value.toJSON();
+  if (isDate(value)) return value.toJSON();
   if (value instanceof Atom) return value.name;
   if (value instanceof Float) return value.value;
   if (value instanceof Tuple) return value.elements;
-  if (value instanceof Set) return [...value];
-  if (value instanceof Map)
+  if (isSet(value)) return [...value];
+  if (isMap(value))
     return [...value.keys()].every((key) => typeof key === 'string') ? Object.fromEntries(value) : [...value];
-  if (value instanceof Uint8Array)
+  if (isUint8Array(value))
     return Buffer.from(value.buffer, value.byteOffset, value.length).toString('base64');
   return inspectTerm(value);
 }

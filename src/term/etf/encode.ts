@@ -9,6 +9,7 @@ import { EncodeError } from '../../errors.ts';
 import { Atom, atom, FALSE, NIL, TRUE, UNDEFINED } from '../atom.ts';
 import { AtomMap } from '../atom-map.ts';
 import { BitString } from '../binary.ts';
+import { isMap, isUint8Array } from '../built-ins.ts';
 import { ByteWriter } from '../bytes/writer.ts';
 import { EncodedTerm } from '../encoded-term.ts';
 import { Float } from '../float.ts';
@@ -131,8 +132,8 @@ function writeObject(w: ByteWriter, value: object, depth: number, indexes: AtomI
 
 /** Writes rarer classes, subclasses such as `Buffer`, and instances from another copy of this package. */
 function writeOther(w: ByteWriter, value: object, depth: number, indexes: AtomIndexes | undefined): void {
-  if (value instanceof Uint8Array) writeBinary(w, value);
-  else if (value instanceof Map) writeMap(w, value, depth, indexes);
+  if (isUint8Array(value)) writeBinary(w, value);
+  else if (isMap(value)) writeMap(w, value, depth, indexes);
   else if (value instanceof Float) writeFloat(w, value.value);
   else if (value instanceof Port) writePort(w, value, indexes);
   else if (value instanceof BitString) writeBitString(w, value);

@@ -6,6 +6,7 @@ import { isPlain } from '../../checks.ts';
 import { BeamishError, EncodeError, messageOf } from '../../errors.ts';
 import { MAX_ATOM_CHARACTERS } from '../atom.ts';
 import { AtomMap } from '../atom-map.ts';
+import { isArrayBuffer, isDate, isMap, isSet, isUint8Array } from '../built-ins.ts';
 import { EncodedTerm } from '../encoded-term.ts';
 import { Pid, Port, Ref } from '../identifiers.ts';
 import { ImproperList } from '../list.ts';
@@ -126,7 +127,7 @@ function walkInside(value: object, path: string, on: Walk): EncodeError | undefi
   if (value instanceof Tuple) return walkElements(value.elements, path, on);
   if (value instanceof ImproperList)
     return walkElements(value.elements, path, on) ?? walk(value.tail, `${path}.tail`, on);
-  if (value instanceof Map) {
+  if (isMap(value)) {
     let index = 0;
     for (const [key, inner] of value) {
       const label = typeof key === 'string' || typeof key === 'number' ? JSON.stringify(key) : `key ${index}`;
@@ -183,13 +184,13 @@ function isTooNew(value: object): boolean {
 
 /** Returns undefined if the value has an Erlang term. */
 function adviseOn(value: object): string | undefined {
-  if (PRINT in value || value instanceof Uint8Array || value instanceof EncodedTerm) return undefined;
-  if (value instanceof Date) return 'a Date has no Erlang term; send getTime() or toISOString() of it';
-  if (value instanceof Set) return 'a Set has no Erlang term; send the array [...set]';
+  if (PRINT in value || isUint8Array(value) || value instanceof EncodedTerm) return undefined;
+  if (isDate(value)) return 'a Date has no Erlang term; send getTime() or toISOString() of it';
+  if (isSet(value)) return 'a Set has no Erlang term; send the array [...set]';
   if (value instanceof Error) return 'an Error has no Erlang term; send its message, or a tuple';
   if (value instanceof RegExp) return 'a RegExp has no Erlang term; send its source';
   if (value instanceof Promise) return 'a Promise cannot be sent; await it first';
-  if (value instanceof ArrayBuffer) return 'an ArrayBuffer has no Erlang term; send new Uint8Array(buffer)';
+  if (isArrayBuffer(value)) return 'an ArrayBuffer has no Erlang term; send new Uint8Array(buffer)';
   if (ArrayBuffer.isView(value))
     return `a ${value.constructor.name} has no Erlang term; send Array.from() of it, or its bytes as a Uint8Array`;
   if (value instanceof Number || value instanceof String || value instanceof Boolean)

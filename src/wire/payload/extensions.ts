@@ -1,9 +1,11 @@
+import { types } from 'node:util';
 import { ExtData } from '@msgpack/msgpack';
 import { isPlain } from '../../checks.ts';
 import { DecodeError, EncodeError, isError } from '../../errors.ts';
 import { Atom } from '../../term/atom.ts';
 import { AtomMap } from '../../term/atom-map.ts';
 import { BitString } from '../../term/binary.ts';
+import { isArrayBuffer, isDate, isMap, isPlainDate, isSet, isUint8Array } from '../../term/built-ins.ts';
 import { EncodedTerm } from '../../term/encoded-term.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
 import { Float } from '../../term/float.ts';
@@ -38,29 +40,34 @@ const TYPED_ARRAYS: readonly (Float64ArrayConstructor | DataViewConstructor | Ar
  * its own.
  */
 function isExtended(value: object): boolean {
+  if (isDate(value)) return !isPlainDate(value);
   let builtIn = 2;
   if (Buffer.isBuffer(value)) builtIn = 4;
-  else if (ArrayBuffer.isView(value)) builtIn = value instanceof DataView ? 2 : 3;
-  else if (!Array.isArray(value) && !EXTENDABLE.some((type) => value instanceof type)) return false;
+  else if (ArrayBuffer.isView(value)) builtIn = types.isDataView(value) ? 2 : 3;
+  else if (!Array.isArray(value) && !EXTENDABLE.some((is) => is(value))) return false;
   let count = 0;
   for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) count++;
   return count > builtIn;
 }
 
-const EXTENDABLE = [Map, Set, Date, ArrayBuffer] as const;
+const EXTENDABLE = [isMap, isSet, isArrayBuffer] as const;
 
 /** With this description, `explained` finds the part of a value that cannot be sent. */
 export const PACKED_FORMAT: RicherFormat = {
   isExtended,
   inside(value) {
     // An error can always be sent, because `errorParts` leaves out the parts that cannot be sent.
-    if (value instanceof Date || isTypedArray(value) || isError(value)) return [];
-    if (value instanceof Set) return [...value].map((member, i) => [`.member(${i})`, member] as const);
+    if (isDate(value) || typedArrayKind(value) >= 0 || isError(value)) return [];
+    if (isSet(value)) return [...value].map((member, i) => [`.member(${i})`, member] as const);
     return undefined;
   },
 };
 
-const isTypedArray = (value: object): boolean => TYPED_ARRAYS.some((type) => value instanceof type);
+/** Returns -1 for other values. The name of a class is the same in each realm. */
+function typedArrayKind(value: object): number {
+  if (!ArrayBuffer.isView(value) && !isArrayBuffer(value)) return -1;
+  return TYPED_ARRAYS.findIndex(({ name }) => name === Reflect.get(value, Symbol.toStringTag));
+}
 
 export type WriteNested = (values: readonly unknown[]) => Uint8Array;
 
@@ -99,21 +106,21 @@ export function toExtension(value: unknown, write: WriteNested): ExtData | undef
   if (value instanceof ErrorReason) return new ExtData(EXTENSION.ERROR_REASON, write([value.error]));
   if (value instanceof Tuple) return new ExtData(EXTENSION.TUPLE, write(value.elements));
   if (value instanceof AtomMap) return new ExtData(EXTENSION.ATOM_MAP, write(Object.entries(value).flat()));
-  if (value instanceof Map) {
+  if (isMap(value)) {
     // The program may have replaced the map's iterator. The new `Map` accepts only pairs from it.
     const pairs = [...new Map(value)];
     return new ExtData(EXTENSION.MAP, write(pairs.flat()));
   }
-  if (value instanceof Set) return new ExtData(EXTENSION.SET, write([...value]));
-  if (value instanceof Date) return float64(EXTENSION.DATE, value.getTime());
+  if (isSet(value)) return new ExtData(EXTENSION.SET, write([...value]));
+  if (isDate(value)) return float64(EXTENSION.DATE, value.getTime());
   if (value instanceof ImproperList) {
     // The constructor checks the elements again, because the program may have changed them.
     const { elements, tail } = new ImproperList(value.elements, value.tail);
     return new ExtData(EXTENSION.IMPROPER_LIST, write([...elements, tail]));
   }
   if (Buffer.isBuffer(value)) return new ExtData(EXTENSION.BUFFER, value);
-  if (value instanceof Uint8Array) return undefined;
-  const kind = TYPED_ARRAYS.findIndex((type) => value instanceof type);
+  if (isUint8Array(value)) return undefined;
+  const kind = typedArrayKind(value);
   if (kind >= 0) {
     const content = ArrayBuffer.isView(value)
       ? new Uint8Array(value.buffer, value.byteOffset, value.byteLength)

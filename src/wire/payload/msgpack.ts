@@ -1,5 +1,6 @@
 import { Encoder, ExtData, type ExtensionCodecType } from '@msgpack/msgpack';
 import { DecodeError, EncodeError, isError } from '../../errors.ts';
+import { isUint8Array } from '../../term/built-ins.ts';
 import { type ByteWriter, explained, MAX_TERM_DEPTH, TermDecoder } from '../../term/index.ts';
 import { errorParts, type Preparer } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
@@ -87,7 +88,7 @@ class Preparation implements Preparer {
     if (isError(value)) return this.#error(value);
     const extension = toExtension(value, (parts) => this.#encoder.encode(this.#all(value as object, parts)));
     if (extension !== undefined) return extension;
-    if (value instanceof Uint8Array) return value;
+    if (isUint8Array(value)) return value;
     if (Array.isArray(value)) return this.#all(value, value);
     return this.#within(value as object, () => {
       const copy: Record<string, unknown> = {};
