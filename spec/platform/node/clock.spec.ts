@@ -21,3 +21,26 @@ describe('a very long timer', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 });
+
+describe('under fake timers', () => {
+  afterEach(() => {
+    vi.useRealTimers();
+  });
+
+  it('work that waits for no time goes on', async () => {
+    vi.useFakeTimers({ toFake: ['setImmediate', 'queueMicrotask'] });
+    await new Promise<void>(clock.setImmediate);
+    await new Promise<void>(clock.afterMicrotasks!);
+    expect(vi.getTimerCount()).toBe(0);
+  });
+
+  it('a real timer can be cleared', async () => {
+    const fired = vi.fn();
+    const timer = clock.setTimeout(fired, 1);
+    const later = new Promise<void>((resolve) => clock.setTimeout(resolve, 1));
+    vi.useFakeTimers({ shouldClearNativeTimers: false });
+    clock.clearTimeout(timer);
+    await later;
+    expect(fired).not.toHaveBeenCalled();
+  });
+});

@@ -4,8 +4,10 @@
  */
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { availableParallelism } from 'node:os';
+import { setImmediate } from 'node:timers';
 import type { TLSSocket } from 'node:tls';
 import { ConnectionError } from '../../errors.ts';
+import { queueMicrotask } from '../microtasks.ts';
 import type {
   Listener,
   Stream,
