@@ -456,3 +456,16 @@ describe('after a hot reload', () => {
     expect(closed()).toEqual([false, false]);
   });
 });
+
+it('calls with retry get different keys without a global crypto, as in React Native', async () => {
+  vi.stubGlobal('crypto', undefined);
+  try {
+    const room = start().room('a', { retry: true });
+    for (const text of ['a', 'b']) void failure(room.say(text));
+    hello(last());
+    const [one, other] = last().calls.map((call) => call[8]);
+    expect([typeof one, typeof other, one === other]).toEqual(['string', 'string', false]);
+  } finally {
+    vi.unstubAllGlobals();
+  }
+});

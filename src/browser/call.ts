@@ -84,8 +84,14 @@ const LONGEST_REPEAT_MS = 86_400_000;
  */
 const MARGIN_MS = 60_000;
 
-/** `randomUUID` is missing on pages without HTTPS. */
-const newKey = (): string => crypto.getRandomValues(new Uint32Array(4)).join();
+/**
+ * `randomUUID` is missing on pages without HTTPS, and React Native has no `crypto` at all. The time keeps two
+ * clients apart whose `Math.random` has the same seed.
+ */
+const newKey = (): string =>
+  (
+    globalThis.crypto?.getRandomValues?.(new Uint32Array(4)) ?? [Date.now(), Math.random(), Math.random()]
+  ).join();
 
 export class Call implements Queued {
   readonly answer: Promise<unknown>;
