@@ -150,6 +150,7 @@ export type {
   RegisterOptions,
   Resolve,
   ResolverFunction,
+  WaitOptions,
 } from './process/global-registry.ts';
 export type { GroupEvent, GroupListener, GroupMonitor, Groups, Scope } from './process/groups.ts';
 export type {
@@ -223,3 +224,36 @@ export {
   text,
   tuple,
 } from './term/index.ts';
+
+// Inferred types: a project with `declaration: true` needs their names. The reference does not list them as
+// exports.
+
+export type { SelfNode } from './discovery/strategy.ts';
+export type { Definition } from './entity/key/definition.ts';
+export type { FailingAlarm } from './entity/key/failing-alarms.ts';
+export type { FeedEntry } from './entity/key/feed-interface.ts';
+export type { LimiterKey } from './entity/tasks/interface.ts';
+export type { DatagramHandlers, DatagramOptions, DatagramSocket, RemoteInfo } from './platform/datagrams.ts';
+export type { Telemetry } from './platform/events.ts';
+export type { HostMemory, NetworkInterface, ServiceRecord } from './platform/index.ts';
+export type { Logger } from './platform/logger.ts';
+export type {
+  Caller,
+  Listener,
+  StreamConnectOptions,
+  StreamHandlers,
+  StreamListenOptions,
+} from './platform/streams.ts';
+export type {
+  AnyActor,
+  AnyDestination,
+  AnyPid,
+  ArgsOf,
+  At,
+  Global,
+  MethodArgs,
+  MethodName,
+  MethodResult,
+  MethodsOf,
+} from './process/index.ts';
+export type { KeyPart } from './storage/key-order.ts';

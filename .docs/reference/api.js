@@ -141,11 +141,15 @@ function topicOf({ name, declarations: [node] }) {
   return TOPICS.find(({ names, first }) => names?.test(name) || first?.includes(name)) ?? best;
 }
 
+/** An entry point may end with types that only the compiler needs. */
+const isListed = ({ declarations: [node] }) =>
+  !node.getSourceFile().text.slice(0, node.pos).includes('// Inferred types:');
+
 /** All exports of the package, and the types that they mention, by symbol. */
 const items = new Map();
 for (const [entry, source] of entries) {
   const module = checker.getSymbolAtLocation(program.getSourceFile(source));
-  for (const symbol of checker.getExportsOfModule(module).map(resolve)) {
+  for (const symbol of checker.getExportsOfModule(module).filter(isListed).map(resolve)) {
     const { name, declarations } = symbol;
     const topic = topicOf(symbol);
     if (topic === undefined)

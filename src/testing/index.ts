@@ -88,3 +88,11 @@ export {
 export { remote } from './remote.ts';
 export { checkShapes } from './shapes/index.ts';
 export { type StorageCase, storageCases } from './storage-cases.ts';
+
+// Inferred types: as in `../index.ts`.
+
+export type { CrashOptions } from '../simulation/cluster-options.ts';
+export type { Dial, Link } from '../simulation/links.ts';
+export type { Machine } from '../simulation/machine.ts';
+export type { SimProcess } from '../simulation/process.ts';
+export type { SimLog } from '../simulation/sim-log.ts';
