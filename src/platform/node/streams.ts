@@ -280,7 +280,8 @@ export class TcpStream implements Stream {
   }
 
   waitBusily(ms: number): void {
-    if (ms > 0 && MAY_WAIT_BUSILY) this.#busyWait = new BusyWait(ms, nowMs, setImmediate);
+    // Under fake timers the time stands still, so the real `setImmediate` would spin for ever.
+    if (ms > 0 && MAY_WAIT_BUSILY) this.#busyWait = new BusyWait(ms, nowMs, globalThis.setImmediate);
   }
 
   /** Handles bytes in `READ_BUFFER`, which the next read overwrites. */
