@@ -124,7 +124,9 @@ const program = {
           test: (id) =>
             isAbsolute(id) &&
             !OF_SIMULATOR.some((name) => pathOf(id).includes(`node_modules/${name}/`)) &&
-            !/^src\/(browser|serve|simulation|storage\/postgres|testing|tools|web)\//.test(pathOf(id)),
+            !/^src\/(browser|entity\/strict|serve|simulation|storage\/postgres|testing|tools|web)\//.test(
+              pathOf(id),
+            ),
         },
       ],
     },

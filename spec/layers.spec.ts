@@ -42,7 +42,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['react', 'web'],
   ['tools/inspect'],
   ['tools/doctor'],
-  ['tools/admin'],
+  ['tools/admin', 'entity/strict'],
   ['simulation/functions'],
   ['simulation/loader'],
   ['simulation', 'tools/cli', 'serve', 'beamish-epmd.ts'],
@@ -87,7 +87,7 @@ const USERS_OF_NODE_JS = [
 ];
 
 /** `node.ts` loads these with `import()`, and only if an option asks for them. */
-const ON_DEMAND = ['tools/admin'];
+const ON_DEMAND = ['entity/strict', 'tools/admin'];
 
 /** These imports of a higher layer are allowed. */
 const ALLOWED = [

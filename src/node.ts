@@ -8,6 +8,7 @@ import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
 import { shared } from './copies.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
 import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './entity/key/definition.ts';
+import { hasStrictChecks } from './entity/key/strict-hooks.ts';
 import type { EntitiesSnapshot, EntityPlace } from './entity/operations/entity-view.ts';
 import { VERSION } from './erlang/tools/applications.ts';
 import { BeamishError, ConnectionError, OptionsError } from './errors.ts';
@@ -161,6 +162,7 @@ export async function startNode(options: NodeOptions = {}): Promise<Node> {
 }
 
 async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {
+  if (options.strict && !hasStrictChecks()) (await import('./entity/strict/index.ts')).installStrictChecks();
   const node = new Node(options, env);
   await node[START]();
   env.started?.(node);

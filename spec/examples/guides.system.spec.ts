@@ -65,6 +65,6 @@ describeNetns('a program in the documentation', () => {
 
   // Many programs mostly wait, and each has its own network.
   it.concurrent.each(standalone(programs).filter(runsHere))('runs as printed: $name', (block) =>
-    expectToRun(join(user, 'printed'), block),
+    expectToRun(join(user, 'printed'), block, { BEAMISH_STRICT: '1' }),
   );
 });

@@ -82,13 +82,17 @@ export async function compile(
 }
 
 /** Runs a compiled block, which must exit with 0 and print its output. It gets its own network, because all blocks use the default ports. */
-export async function expectToRun(folder: string, { file, output }: Block): Promise<void> {
+export async function expectToRun(
+  folder: string,
+  { file, output }: Block,
+  variables: Record<string, string> = {},
+): Promise<void> {
   const path = join(folder, file.replace(/tsx?$/, 'js'));
   const inNetwork = ['--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
   const [unshare, ...args] = [...UNSHARE, ...inNetwork, process.execPath, path];
   const { stdout } = await promisify(execFile)(unshare, args, {
     cwd: dirname(path),
-    env: { PATH: process.env.PATH, HOME: folder },
+    env: { PATH: process.env.PATH, HOME: folder, ...variables },
   }).catch((error) => {
     // `node:test` reports its failures on stdout.
     throw new Error(`${error.message}${error.stdout}`);

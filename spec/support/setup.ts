@@ -1,6 +1,6 @@
 /** Runs before each spec file: seeds fast-check, and gives the report what a failed test has printed. */
 import fc from 'fast-check';
-import { afterAll, beforeEach } from 'vitest';
+import { afterAll, beforeEach, expect } from 'vitest';
 import { takeOutput, watchOutput } from './output.ts';
 import { SEED } from './seeds.ts';
 
@@ -8,6 +8,11 @@ fc.configureGlobal({ seed: SEED });
 watchOutput();
 if (['quick', 'system'].includes(process.env.BEAMISH_SUITE!))
   (await import('./clean-process.ts')).cleanProcess();
+
+// The examples and the manual's code must pass as strict programs. Other tests make mistakes on purpose.
+if (/spec[\\/](examples[\\/]|elixir[\\/].*guide)/.test(expect.getState().testPath!))
+  process.env.BEAMISH_STRICT = '1';
+else delete process.env.BEAMISH_STRICT;
 
 /** What was written outside of the tests, for hooks that fail. */
 let outside = '';

@@ -38,6 +38,7 @@ import {
 } from './key/definition.ts';
 import { checkIndex } from './key/index-checks.ts';
 import type { EntitySelf } from './key/self.ts';
+import { here } from './key/warnings.ts';
 import { anyGetterIn } from './state/audit.ts';
 import { capture } from './state/shadow.ts';
 
@@ -352,6 +353,7 @@ function define(
     options: { ...options, state: copyOf(state), idleTimeout: idle, ...(index && { index: copyOf(index) }) },
     usesJson,
     getter: anyGetterIn(capture(state, undefined, 'state')),
+    site: here(),
   };
 }
 

@@ -1,5 +1,6 @@
 /** The clock of a simulation, which jumps from one timer to the next. */
 import * as xstate from 'xstate';
+import { installStrictChecks } from '../entity/strict/index.ts';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import { provideXState } from '../platform/xstate.ts';
 import { outside } from './functions/guest.ts';
@@ -7,6 +8,7 @@ import { RealWork } from './functions/time/real-work.ts';
 import { first, pop, push, type Timer } from './timer-heap.ts';
 
 provideXState(xstate);
+installStrictChecks();
 
 /** Wall clock at the start of every simulation: 1 January 2024, UTC. */
 export const EPOCH_MS = 1_704_067_200_000;

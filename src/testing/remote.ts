@@ -1,5 +1,6 @@
 /** Fake services that outlive the crash of their caller. */
 import { show, wrongOption } from '../checks.ts';
+import { noteRequest } from '../entity/strict/index.ts';
 import { currentGuest, type Guest, within, withoutProgram } from '../simulation/functions/guest.ts';
 import { errorText, methodText, valueText } from '../simulation/story.ts';
 
@@ -54,6 +55,7 @@ const lost = (what: string): Error =>
   Object.assign(new Error(`explore has lost ${what}`), { code: 'ECONNRESET' });
 
 function call(caller: Guest, method: string, args: unknown[], act: () => Promise<unknown>): Promise<unknown> {
+  noteRequest(`a request to ${method}()`);
   const service = withoutProgram(caller);
   const after = ({ env }: Guest, fn: () => void): void =>
     void env.clock.setTimeout(fn, 1 + (caller.random.u32() % MAX_LATENCY_MS));

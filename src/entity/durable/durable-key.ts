@@ -37,6 +37,7 @@ import type { Feed, FeedOptions } from '../key/feed-interface.ts';
 import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
 import type { Life, StateOwner } from '../key/life.ts';
 import { WAKE } from '../key/own-messages.ts';
+import { strictChecksOf } from '../key/strict-hooks.ts';
 import { Outbox } from '../outbox/index.ts';
 import { Access } from '../state/access/index.ts';
 import { AlarmChanges } from '../state/alarm-changes.ts';
@@ -221,7 +222,12 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   ring(name: string): unknown {
     const { alarms, alarmChanges, transaction, gate } = this;
     if (!alarms.begin(name)) return undefined;
-    return this.handlers.run(() => alarms.callHandler(name), {
+    const { process } = this.life;
+    const callHandler = (): unknown => {
+      strictChecksOf(process.system)?.beforeHandler(process);
+      return alarms.callHandler(name);
+    };
+    return this.handlers.run(callHandler, {
       returned: () => {
         alarmChanges.done(name);
         transaction.commit();

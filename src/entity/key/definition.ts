@@ -190,6 +190,8 @@ export interface Definition {
   readonly usesJson: boolean;
   /** The name of a getter that the option `state` had, for a warning. */
   readonly getter?: string | undefined;
+  /** The stack of the call that has defined the entity, for the errors of `strict`. */
+  readonly site?: Error;
 }
 
 export const DEFINITION: unique symbol = Symbol.for('beamish.entity') as never;

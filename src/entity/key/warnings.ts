@@ -1,18 +1,19 @@
 /** Warnings about the user's code in an entity, which name its line. */
 import type { About, WarningCode } from '../../platform/logger.ts';
 import type { Life } from './life.ts';
+import { strictChecksOf } from './strict-hooks.ts';
 
 /** A stack that was taken inside a member of `self`. Node.js formats it only when it is read. */
 export type Site = Error;
 
 export const here = (): Site => new Error();
 
-const FRAME = /^\s*at (?:.*? \()?(.+):(\d+):(\d+)\)?$/;
+export const FRAME = /^\s*at (?:.*? \()?(.+):(\d+):(\d+)\)?$/;
 /** A longer line is minified code, in which only the column tells places apart. */
 const MAX_COLUMN = 200;
 
 /** Returns the first place of a stack that is not ours. In a bundle that is unknown, so it returns all. */
-function placeOf({ stack = '' }: Site): { readonly text: string; readonly id: string } {
+export function placeOf({ stack = '' }: Site): { readonly text: string; readonly id: string } {
   const frames = stack.split('\n').flatMap((line) => {
     const [, file = 'node:', row, column] = FRAME.exec(line) ?? [];
     return file.startsWith('node:') ? [] : [{ file, row, column }];
@@ -49,13 +50,15 @@ export interface Warning extends Pick<About, 'task' | 'step' | 'per'> {
 }
 
 /** Logs a warning. With a site, its rate applies to each line of code. Returns the text for an error. */
-export function warn({ process, fullKey }: Life, warning: Warning): string {
+export function warn(life: Life, warning: Warning): string {
+  const { process, fullKey } = life;
   const { code, what, cure, rarerCures, site, isFault, task, step, per } = warning;
   const { logger, calls } = process.system;
   const place = site && placeOf(site);
   const line = `${fullKey} ${what}${place === undefined ? '' : `, at ${place.text}`}. ${cure}`;
-  logger.report(code, line, { key: fullKey, task, step, per: place?.id ?? per });
   const text = rarerCures === undefined ? line : `${line}. ${rarerCures}`;
+  strictChecksOf(process.system)?.warns(life, code, text, site !== undefined);
+  logger.report(code, line, { key: fullKey, task, step, per: place?.id ?? per });
   if (isFault) calls.pending.listener?.strayed(text);
   return text;
 }

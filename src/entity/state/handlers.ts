@@ -9,6 +9,7 @@ import { isPromise } from '../../platform/listeners.ts';
 import type { Process } from '../../process/index.ts';
 import { asStorageWait, isOwnExit } from '../../process/index.ts';
 import { Origin } from '../key/origins.ts';
+import { strictChecksOf } from '../key/strict-hooks.ts';
 import type { Gate } from './gate.ts';
 import type { ReceiptMaker, Transaction } from './transaction.ts';
 
@@ -111,6 +112,7 @@ export class Handlers {
     let result: unknown;
     const origin = this.#begin(handler);
     try {
+      if (handler.kind === 'call') strictChecksOf(this.#process.system)?.beforeHandler(this.#process);
       result = origin.run(work);
     } catch (error) {
       return this.#end(handler, false, error);
@@ -171,6 +173,8 @@ export class Handlers {
   #settle(handler: Handler, hasReturned: boolean, outcome: unknown): unknown {
     let error = outcome;
     try {
+      if (hasReturned && handler.kind === 'call')
+        strictChecksOf(this.#process.system)?.handlerReturned(this.#process);
       if (hasReturned) return handler.returned(outcome);
     } catch (thrown) {
       error = thrown;

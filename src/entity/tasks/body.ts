@@ -37,6 +37,7 @@ import { type ReplyParts, replyFrom } from '../../process/index.ts';
 import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { copyOf } from '../../term/copy.ts';
 import { currentOrigin } from '../key/origins.ts';
+import { type BodyChecks, strictChecksOf } from '../key/strict-hooks.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
 import { storable } from '../state/shadow.ts';
@@ -97,6 +98,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #replay: Replay;
   readonly #updates: Updates;
   readonly #unawaited = new UnawaitedSteps();
+  readonly #strict: BodyChecks | undefined;
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
 
@@ -108,6 +110,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.#order = new ResultOrder(run);
     this.#replay = new Replay(run, owner.parts, this.#order, (text, step) => this.#fail(text, step));
     this.#updates = new Updates(owner, run.head.name, (text, step, cause) => this.#fail(text, step, cause));
+    this.#strict = strictChecksOf(owner.system)?.watchBody(this, owner.parts.life, (text, step) =>
+      this.#fail(text, step),
+    );
   }
 
   // ---- Where the body stands ----
@@ -138,7 +143,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** The first `sleep`, `until` or `scope` whose promise the body has not used. */
   get unawaited(): StepRecord | undefined {
-    return this.#unawaited.firstWait;
+    return this.#unawaited.waits[0];
   }
 
   get isUpdating(): boolean {
@@ -149,7 +154,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return this.#phase === 'new' || this.scopes?.leaving !== undefined || this.#order.hasNext(this.unvisited);
   }
 
-  get #isInTurn(): boolean {
+  get isInTurn(): boolean {
     return this.#updates.isInTurn;
   }
 
@@ -225,7 +230,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const args = copyOf(this.#run.head.args);
     const end = (how: Omit<End, 'given'>): void => {
       // Outside of a turn, only a foreign promise can have let the function go on.
-      if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT);
+      if (!this.isInTurn) this.#fail(FOREIGN_AWAIT);
       this.end = { ...how, given: this.#order.given };
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
@@ -339,6 +344,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (this.end === undefined && this.waits.size === 0 && !this.canGoOn) this.#fail(FOREIGN_AWAIT);
     if (!this.isOver) return;
     this.#replay.checkEnd();
+    if (this.end?.error === undefined && this.#run.cancelPhase === 'none')
+      this.#strict?.returned(this.#unawaited.waits);
     if (this.problem === undefined && this.end?.error === undefined) this.#checkMissedErrors();
   }
 
@@ -470,7 +477,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
         return this.#fail(`the scope "${label}" has thrown`, label, error);
       end = { error };
     }
-    if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT);
+    if (!this.isInTurn) this.#fail(FOREIGN_AWAIT);
     this.scopes!.functionEnded(scope, { ...end, given: this.#order.given });
   }
 
@@ -502,7 +509,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     }
     // The body has a problem. In a turn, an error stops the body. Between turns the caller may be a timer,
     // whose error would end the program.
-    if (this.#isInTurn) throw new Error(this.problem!.text);
+    if (this.isInTurn) throw new Error(this.problem!.text);
     return undefined;
   };
 
@@ -530,7 +537,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       );
     else if (!this.isCurrent)
       this.#fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
-    else if (!this.#isInTurn) this.#fail(FOREIGN_AWAIT, name);
+    else if (!this.isInTurn) this.#fail(FOREIGN_AWAIT, name);
     if (this.problem !== undefined) return undefined;
     const { scopes } = this;
     const isTooLate = oldRuns === 'run' && hasAttempts(kind) && scopes?.replaysFailure;
@@ -543,6 +550,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       isShield,
     });
     scopes?.visited(step);
+    this.#strict?.visits(step, step.index >= this.#run.steps.length);
     return this.problem === undefined ? step : undefined;
   }
 }

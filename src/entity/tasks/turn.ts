@@ -11,6 +11,7 @@
 import { ReplyError, StepFailedError } from '../../errors.ts';
 import { methodError, partsOfReply } from '../../process/index.ts';
 import { COMPOSED_FORMAT, SCOPES_FORMAT } from '../../storage/appended.ts';
+import { strictChecksOf } from '../key/strict-hooks.ts';
 import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
@@ -69,6 +70,8 @@ async function play(task: Task): Promise<Verdict> {
   // First record the results and failures of the steps whose functions have ended since the last turn.
   const problem = task.steps?.attempts.recordOutcomes();
   if (problem !== undefined) return stuck(problem);
+  const mistake = strictChecksOf(task.owner.system)?.takeMistake(task.owner.parts.life.process);
+  if (mistake !== undefined) return stuck({ text: mistake });
   if (task.code === undefined)
     return stuck({ text: `the code has no task "${task.name}". Keep it until its runs have ended` });
   const { body } = task.useSteps(task.code);

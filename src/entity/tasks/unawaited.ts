@@ -39,9 +39,9 @@ export class UnawaitedSteps {
   /** The waits, which the body may await at any time before its end. */
   readonly #waits: Watched[] = [];
 
-  /** The first wait that the body has not awaited. */
-  get firstWait(): StepRecord | undefined {
-    return this.#waits.find(({ promise }) => !promise.isAwaited)?.step;
+  /** The waits that the body has not awaited. */
+  get waits(): StepRecord[] {
+    return this.#waits.filter(({ promise }) => !promise.isAwaited).map(({ step }) => step);
   }
 
   addWait(step: StepRecord, promise: WaitPromise): void {

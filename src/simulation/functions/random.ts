@@ -5,7 +5,7 @@
 import { AsyncResource } from 'node:async_hooks';
 import crypto from 'node:crypto';
 import type { Guest, GuestRandom } from './guest.ts';
-import type { Replacement, Simulated } from './replace.ts';
+import { type Replacement, type Simulated, varying } from './replace.ts';
 
 type Done = (error: null, value: unknown) => void;
 
@@ -49,7 +49,7 @@ const randomUuid: Simulated = ({ guest, real }) => {
   return uuid(guest);
 };
 
-export const RANDOM: readonly Replacement[] = [
+export const RANDOM: readonly Replacement[] = varying([
   { object: Math, name: 'random', label: 'Math.random', simulated: ({ guest }) => guest.random.fraction() },
   { object: globalThis.crypto, name: 'randomUUID', label: 'crypto.randomUUID', simulated: randomUuid },
   {
@@ -106,4 +106,4 @@ export const RANDOM: readonly Replacement[] = [
       return answer(guest, args.at(-1), view);
     },
   },
-];
+]);

@@ -4,6 +4,7 @@
  */
 import { syncBuiltinESMExports } from 'node:module';
 import { promisify } from 'node:util';
+import { noteRead } from '../../entity/strict/index.ts';
 import { isCalledByXState, whereCalled } from './callers.ts';
 import { currentGuest, currentSimulation, type Guest, testWaits } from './guest.ts';
 import { forEveryone, isOwnedNow, OwnGlobals } from './own-globals.ts';
@@ -30,6 +31,8 @@ export interface Replacement {
    */
   readonly label?: string | undefined;
   readonly simulated: Simulated;
+  /** Whether the function reads the clock or randomness, which `strict` forbids in the body of a task. */
+  readonly varies?: boolean;
   /** @default currentGuest */
   readonly findGuest?: () => Guest | undefined;
   /** What `promisify` returns for the function. */
@@ -62,14 +65,18 @@ function putNow(object: object, name: PropertyKey, value: unknown): () => void {
   };
 }
 
+export const varying = (all: readonly Replacement[]): Replacement[] =>
+  all.map((one) => ({ ...one, varies: true }));
+
 export function replace(replacement: Replacement): () => void {
-  const { object, name, label, simulated, promisified, findGuest = currentGuest } = replacement;
+  const { object, name, label, varies, simulated, promisified, findGuest = currentGuest } = replacement;
   const original = (object as Record<string, unknown>)[name];
   if (typeof original !== 'function') return () => {};
   const proxy = new Proxy(original as AnyFunction, {
     apply(target, self, args: readonly unknown[]) {
       const guest = findGuest();
       const real = (given = args): unknown => Reflect.apply(target, self, given as never[]);
+      if (varies && label !== undefined) noteRead(label);
       if (guest !== undefined) return simulated({ guest, self, args, real });
       if (label !== undefined) reportEscape(label);
       return real();

@@ -18,6 +18,7 @@
  */
 import type { AlarmTime } from '../../key/alarms.ts';
 import { currentOrigin } from '../../key/origins.ts';
+import { strictChecksOf } from '../../key/strict-hooks.ts';
 import type { Site } from '../../key/warnings.ts';
 import { warn } from '../../key/warnings.ts';
 import type { Output } from '../gate.ts';
@@ -123,6 +124,8 @@ export class Access implements HandlerWatcher, IndependentParts {
     if (this.owner.handlers.running?.kind === 'setup') this.visits.setupReads();
     this.#hasRead = true;
     this.#visits?.endUnread('goes on');
+    const { process } = this.owner.life;
+    strictChecksOf(process.system)?.usesState(process);
     return this.#rules().state();
   }
 
@@ -187,8 +190,10 @@ export class Access implements HandlerWatcher, IndependentParts {
   // ---- Each run of a handler ----
 
   beforeHandler(): void {
-    const isSimulated = this.owner.life.process.system.calls.pending.listener !== undefined;
-    (isSimulated ? this.visits : this.#visits)?.beforeHandler(isSimulated);
+    const { system } = this.owner.life.process;
+    const isSimulated = system.calls.pending.listener !== undefined;
+    const alwaysCompares = isSimulated || system.isStrict;
+    (alwaysCompares ? this.visits : this.#visits)?.beforeHandler(alwaysCompares);
     this.#hasRead = false;
   }
 

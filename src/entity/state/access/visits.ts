@@ -6,10 +6,10 @@
  * somebody else uses the key, or after a moment. A change in that time is the visitor's.
  *
  * A reference that is kept for longer is noticed by a comparison before the next handler. That is made only
- * where one is likely: after a visit or a failed handler, if the setup has read the state, and in a
- * simulation. Such a change is committed. After a handler that has read the state and failed, it is undone,
- * because `self.state.total += await price()` keeps a reference. If the setup has one too, or another handler
- * has run since, nothing speaks for that.
+ * where one is likely: after a visit or a failed handler, if the setup has read the state, with `strict`, and
+ * in a simulation. Such a change is committed. After a handler that has read the state and failed, it is
+ * undone, because `self.state.total += await price()` keeps a reference. If the setup has one too, or another
+ * handler has run since, nothing speaks for that.
  *
  * While a handler awaits, such a change shares its fate. It is logged if that handler has not used
  * `self.state` until then. Otherwise it looks like the handler's own `self.state.total += await price()`.
@@ -265,9 +265,9 @@ export class Visits {
     return this.#owner.life.process.system.clock.nowMs();
   }
 
-  beforeHandler(isSimulated: boolean): void {
+  beforeHandler(alwaysCompares: boolean): void {
     this.close();
-    if (isSimulated || this.#hasSetupRead || this.#keeper !== undefined || this.#isWatched)
+    if (alwaysCompares || this.#hasSetupRead || this.#keeper !== undefined || this.#isWatched)
       this.#resolveKept();
     this.#keeper = undefined;
   }

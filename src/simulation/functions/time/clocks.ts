@@ -1,6 +1,8 @@
 /** The clocks of Node.js and of the language, which show the time of the simulated machine. */
+
+import { noteRead } from '../../../entity/strict/index.ts';
 import { currentGuest, type Guest } from '../guest.ts';
-import { put, type Replacement, reportEscape, type Simulated } from '../replace.ts';
+import { put, type Replacement, reportEscape, type Simulated, varying } from '../replace.ts';
 import { replaceClass } from './classes.ts';
 
 /** Kept here, because fake timers replace the global objects. */
@@ -34,7 +36,7 @@ const measure: Simulated = ({ guest, args, real }) => {
   return real([name, { ...options, end: uptimeMs(guest) }]);
 };
 
-export const CLOCKS: readonly Replacement[] = [
+export const CLOCKS: readonly Replacement[] = varying([
   { object: Date, name: 'now', label: 'Date.now', simulated: ({ guest }) => wallMs(guest) },
   { object: performance, name: 'now', label: 'performance.now', simulated: ({ guest }) => uptimeMs(guest) },
   { object: performance, name: 'mark', simulated: mark },
@@ -45,7 +47,7 @@ export const CLOCKS: readonly Replacement[] = [
     label: 'process.uptime',
     simulated: ({ guest }) => uptimeMs(guest) / 1_000,
   },
-];
+]);
 
 export function replaceTimeOrigin(): () => void {
   const { timeOrigin } = performance;
@@ -66,6 +68,7 @@ export function replaceHrtime(): () => void {
   function hrtime(since?: [number, number]): [number, number] {
     // This also checks the argument.
     const time = real(since);
+    noteRead('process.hrtime');
     const guest = currentGuest();
     if (guest === undefined) {
       reportEscape('process.hrtime');
@@ -75,6 +78,7 @@ export function replaceHrtime(): () => void {
     return [Number(ns / NS_PER_S), Number(ns % NS_PER_S)];
   }
   const bigint = (): bigint => {
+    noteRead('process.hrtime.bigint');
     const guest = currentGuest();
     return guest === undefined ? realBigint() : nowNs(guest);
   };
@@ -86,6 +90,7 @@ export function replaceDate(): (() => void)[] {
   const original = Date;
   /** The arguments for a date of the present time. */
   const present = (label: string): number[] => {
+    noteRead(label);
     const guest = currentGuest();
     if (guest !== undefined) return [wallMs(guest)];
     reportEscape(label);
@@ -105,6 +110,7 @@ export function replaceIntl(): () => void {
   const format = Object.getOwnPropertyDescriptor(prototype, 'format')!;
   const { formatToParts } = prototype;
   const present = (): number | undefined => {
+    noteRead('Intl.DateTimeFormat without a date');
     const guest = currentGuest();
     return guest && wallMs(guest);
   };
@@ -149,6 +155,7 @@ export function replaceTemporal(): () => void {
   const { Now } = temporal;
   const { instant, timeZoneId } = Now;
   const present = () => {
+    noteRead('Temporal.Now');
     const guest = currentGuest();
     return guest === undefined ? instant.call(Now) : temporal.Instant.fromEpochMilliseconds(wallMs(guest));
   };
