@@ -102,7 +102,8 @@ export class WebApp {
   start(command: string, env: object = {}, cwd = this.folder): Running {
     // The frameworks behave differently in a test, and a user has none of these variables.
     const inherited = Object.entries(process.env).filter(
-      ([name]) => !/^(NODE_ENV|CI|TEST|MODE|DEV|PROD|SSR|BASE_URL|VITEST.*|TSX_.*|BEAMISH_.*)$/.test(name),
+      ([name]) =>
+        !/^(NODE_ENV|CI|TEST|MODE|DEV|PROD|SSR|BASE_URL|VITEST.*|TSX_.*|BEAMISH_(?!STRICT).*)$/.test(name),
     );
     const child = spawn('sh', ['-c', `exec ${command}`], {
       cwd,
