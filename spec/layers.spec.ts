@@ -396,6 +396,8 @@ describe('the layers of src', () => {
         const isOptional = (OPTIONAL[path] ?? OPTIONAL[folder]) === name;
         if (isOptional && Object.hasOwn(manifest.peerDependencies ?? {}, name)) continue;
         if (folder === 'simulation/loader' && BUNDLED.includes(name)) continue;
+        // Only types, which the published declarations do not mention.
+        if (folder === 'lint' && name === 'estree') continue;
         if (!known.includes(name)) wrong.push(`${path} imports ${specifier}`);
         const core = ['@msgpack/msgpack', 'croner', 'tweetnacl', 'xstate'];
         if (!OUTSIDE.includes(folder) && !core.includes(name)) wrong.push(`${path} imports ${specifier}`);

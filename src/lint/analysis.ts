@@ -1,0 +1,37 @@
+import { Bodies } from './bodies.ts';
+import { Flow } from './flow.ts';
+import { bindRoots, MAY_HAVE_ROOTS } from './roots.ts';
+import { Source, type SourceCode } from './source.ts';
+import type { Node } from './syntax.ts';
+import { Values } from './values.ts';
+import { findWrites, type Write } from './writes.ts';
+
+/** All that the rules know about a file. */
+export interface Analysis {
+  readonly source: Source;
+  readonly values: Values;
+  readonly flow: Flow;
+  readonly bodies: Bodies;
+  readonly writes: readonly Write[];
+  readonly stateWrites: readonly Node[];
+}
+
+export type Findings = Iterable<[node: Node, message: string]>;
+
+/** Finds one kind of mistake. A rule is a list of checks. */
+export type Check = (analysis: Analysis) => Findings;
+
+export function analyse(code: SourceCode): Analysis | undefined {
+  if (!MAY_HAVE_ROOTS.test(code.text)) return undefined;
+  const source = new Source(code);
+  const values = new Values(source, (known) => bindRoots(source, known));
+  const flow = new Flow(source, values);
+  const writes = findWrites(source, values);
+  const stateWrites = writes
+    .filter(
+      ({ node, object }) =>
+        object && (values.isState(object) || ('left' in node && values.isState(node.left))),
+    )
+    .map(({ node }) => node);
+  return { source, values, flow, bodies: new Bodies(source, values, flow), writes, stateWrites };
+}

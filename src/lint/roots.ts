@@ -1,0 +1,55 @@
+/** Recognizes entities and tasks by their shape, and helpers for other files by their parameters' types. */
+import { CONTEXT, PROJECT, SELF } from './names.ts';
+import type { Source } from './source.ts';
+import { type Call, isFunction, type Node, nameOf, parentOf, receiverOf } from './syntax.ts';
+import type { Values } from './values.ts';
+
+/** A file without any of these words has no root, so it needs no analysis. */
+export const MAY_HAVE_ROOTS = /\b(entity|singleton|task|TaskContext|StateSelf)\b/;
+export const PRIMITIVES = ['step', 'call', 'update', 'sleep', 'until', 'scope'] as const;
+
+const DEFINERS = ['entity', 'singleton'].flatMap((name) => [name, `beamish.${name}`, `${PROJECT}.${name}`]);
+
+/** Whether a call defines an entity with `state`. Its third argument is then the setup. */
+export const definesEntity = (values: Values, call: Call): boolean =>
+  values.calls(call, ...DEFINERS) && values.mayHave(call.arguments[1], 'state');
+
+interface Annotated {
+  readonly typeAnnotation?: { readonly typeAnnotation: { readonly typeName?: Node } };
+}
+
+/** Whether a parameter is declared with a type that Beamish exports. */
+export function hasType(values: Values, parameter: Node, type: 'TaskContext' | 'StateSelf'): boolean {
+  const names = values.names((parameter as Annotated).typeAnnotation?.typeAnnotation.typeName);
+  return names.includes(type) || names.includes(`beamish.${type}`);
+}
+
+/** Whether a call is `self.task(name, body)`, with a body that takes a primitive from its parameter. */
+function looksLikeTask(source: Source, values: Values, call: Call): boolean {
+  const receiver = receiverOf(call);
+  if (nameOf(call) !== 'task' || !receiver || nameOf(receiver) !== 'self') return false;
+  return values.functions(call.arguments[1]).some(({ params: [context] }) => {
+    if (!context) return false;
+    const uses = context.type === 'ObjectPattern' ? context.properties : source.reads(context).map(parentOf);
+    return uses.some((use) => use && PRIMITIVES.some((name) => name === nameOf(use)));
+  });
+}
+
+/** Whether a call defines a task. Its second argument is then the body. */
+export const definesTask = (source: Source, values: Values, call: Call): boolean =>
+  values.calls(call, `${SELF}.task`) || looksLikeTask(source, values, call);
+
+/** Binds the parameters that receive `self` or the context of a task. */
+export function bindRoots(source: Source, values: Values): void {
+  for (const call of source.calls) {
+    if (definesEntity(values, call))
+      for (const setup of values.functions(call.arguments[2])) values.bind(setup.params[0], [SELF]);
+    if (!definesTask(source, values, call)) continue;
+    values.bind(receiverOf(call), [SELF]);
+    for (const body of values.functions(call.arguments[1])) values.bind(body.params[0], [CONTEXT]);
+  }
+  for (const parameter of source.nodes.filter(isFunction).flatMap((fn) => fn.params)) {
+    if (hasType(values, parameter, 'TaskContext')) values.bind(parameter, [CONTEXT]);
+    if (hasType(values, parameter, 'StateSelf')) values.bind(parameter, [SELF]);
+  }
+}

@@ -1,0 +1,121 @@
+/** The rule `replay`: code that a replay or a retry would repeat, skip or change. */
+import type { Analysis, Check, Findings } from '../analysis.ts';
+import { CONTEXT, SELF } from '../names.ts';
+import {
+  type Call,
+  contains,
+  functionAround,
+  isCall,
+  isDropped,
+  isPromiseMethod,
+  type Node,
+  nameOf,
+  parentOf,
+  receiverOf,
+  rootOf,
+} from '../syntax.ts';
+import { isCollection } from '../writes.ts';
+
+const CLOCK =
+  /^(Date\.now|(perf_hooks\.)?performance\.now|process\.(hrtime|uptime)|Temporal\.Now|luxon\.DateTime\.now)\b/;
+const CLOCK_WITHOUT_ARGUMENTS = /^(Date|dayjs|moment)$/;
+const RANDOM =
+  /^(Math\.random|(crypto\.(webcrypto\.)?)?(random(UUID|Bytes|Int)|getRandomValues)|uuid\.v[1467]|(nanoid\.)?nanoid|(ulid\.)?ulid)$/;
+const REQUEST =
+  /^(fetch|node-fetch|(https?|undici)\.(get|request|fetch)|(axios|got|ky)(\.(get|post|put|patch|delete|request))?)$/;
+const TIMER = /^(timers(\/promises)?\.)?set(Timeout|Interval)$/;
+
+function* varyingValues({ source, values, flow }: Analysis): Findings {
+  const isLog = (node: Node) =>
+    isCall(node) &&
+    /^(log|trace|debug|info|warn|error)$/.test(nameOf(node)) &&
+    !values.calls(node, 'Math.log');
+  for (const call of source.calls) {
+    const is = (pattern: RegExp) => values.names(call.callee).some((name) => pattern.test(name));
+    const isClock = is(CLOCK) || (is(CLOCK_WITHOUT_ARGUMENTS) && call.arguments.length === 0);
+    if (!(isClock || is(RANDOM)) || !flow.isOutside(call, isLog)) continue;
+    const text = source.text(call);
+    if (flow.isIn(call, 'body'))
+      yield [
+        call,
+        `${text} runs in a task's body, and differs in each replay. Write update(name, () => ${text}).`,
+      ];
+    else if (isClock && flow.isIn(call, 'until'))
+      yield [
+        call,
+        'Time alone does not make until() check its condition. Use its option timeout, or sleep().',
+      ];
+  }
+}
+
+function* effects(analysis: Analysis): Findings {
+  const { source, values, flow } = analysis;
+  for (const call of source.calls.filter((one) => flow.isIn(one, 'body'))) {
+    const is = (pattern: RegExp) => values.names(call.callee).some((name) => pattern.test(name));
+    if (is(TIMER))
+      yield [call, 'Each replay of the body starts this timer again. Write await sleep(name, ms).'];
+    else if (values.makers(receiverOf(call), `${SELF}.client`).length > 0)
+      yield [
+        call,
+        'Each replay of the body repeats this call. Write await call(name, Entity(key)).method(…).',
+      ];
+    else if (is(REQUEST) || (isFloating(call) && isForeign(analysis, call)))
+      yield [call, 'Each replay of the body repeats this request. Write await step(name, () => …).'];
+  }
+}
+
+/** Whether the syntax shows a promise that nobody awaits: `void send()` or `send().catch(…)`. */
+function isFloating(call: Call): boolean {
+  const parent = parentOf(call);
+  if (parent?.type === 'UnaryExpression') return isDropped(call);
+  const next = parent?.type === 'MemberExpression' ? parentOf(parent) : undefined;
+  return isCall(next) && isPromiseMethod(next) && (isDropped(next) || isFloating(next));
+}
+
+/** Whether a call goes to code outside of the file, and that code has no way to begin a step. */
+function isForeign({ source, values, flow, bodies }: Analysis, call: Call): boolean {
+  const root = rootOf(call.callee);
+  const declaration = source.declaration(root);
+  if (isPromiseMethod(call) || nameOf(root) === 'console' || values.functions(call.callee).length > 0)
+    return false;
+  if (declaration && flow.isIn(declaration, 'body')) return false;
+  const getsContext = source.nodes.some(
+    (node) => contains(call, node) && values.names(node).some((name) => name.startsWith(CONTEXT)),
+  );
+  return !getsContext && bodies.waitsOf(call).length === 0;
+}
+
+function* stateOutsideUpdate({ source, values, flow, stateWrites }: Analysis): Findings {
+  for (const node of stateWrites)
+    if (flow.isIn(node, 'step'))
+      yield [
+        node,
+        'A step can run twice, so it must not change the state. Return the value, and store it in update().',
+      ];
+  for (const node of source.all('MemberExpression'))
+    if (nameOf(node) === 'state' && values.names(node.object).includes(SELF) && flow.isIn(node, 'body'))
+      yield [node, 'A replay of the body would see another state. Write update(name, (state) => …).'];
+}
+
+function* skippedAssignments({ source, values, flow, bodies, writes }: Analysis): Findings {
+  for (const { node, object, root } of writes) {
+    if (!flow.isIn(node, 'step', 'update', 'until') || values.isState(object)) continue;
+    // An object belongs to the function that makes it, under whatever name it is changed.
+    const [made, ...others] = object ? values.nodes(root) : [];
+    const isShared = made && (isCollection(values, made) || !flow.isIn(made, 'body'));
+    const home = isShared && others.length === 0 ? made : source.declaration(root);
+    if (!home || !flow.isIn(home, 'body') || values.calls(made, `${SELF}.feed`)) continue;
+    const owner = functionAround(home);
+    const recorded = flow
+      .above(node, (outer) => outer === owner)
+      .find((outer) => bodies.is(outer, 'step', 'update', 'until'));
+    // The attempts of one step may share a variable that nothing else reads.
+    if (!recorded || source.reads(root).every((read) => contains(recorded, read))) continue;
+    yield [
+      node,
+      `A replay skips this function, so "${source.text(root)}" stays unchanged. Return the value, and assign it in the body.`,
+    ];
+  }
+}
+
+export const replay: readonly Check[] = [varyingValues, effects, stateOutsideUpdate, skippedAssignments];
