@@ -14,12 +14,19 @@ import { warnings } from './warnings.js';
 const FOLDER = 'docs/reference';
 const MARK = '<!-- Generated from the source by `npm run docs:reference`. Do not edit. -->';
 
-/** The one page of the folder that is not generated. */
-const KNOWN_LIMITS = {
-  file: 'known-limits.md',
-  title: 'Known limits',
-  about: 'Rare situations in which Beamish needs your help, and what to do in each.',
-};
+/** The pages of the folder that are not generated. */
+const WRITTEN = [
+  {
+    file: 'lint.md',
+    title: 'Lint rules',
+    about: 'The rules of `beamish/lint` for ESLint and oxlint, with wrong and right code.',
+  },
+  {
+    file: 'known-limits.md',
+    title: 'Known limits',
+    about: 'Rare situations in which Beamish needs your help, and what to do in each.',
+  },
+];
 
 const APPENDICES = { 'options.md': variables, 'limits.md': fixedLimits };
 
@@ -67,7 +74,7 @@ pages.push({
     '## API',
     list(pages.filter((page) => isApi(page) && !page.isErlang)),
     '## Configuration and operations',
-    list([...pages.filter((page) => !isApi(page)), KNOWN_LIMITS]),
+    list([...pages.filter((page) => !isApi(page)), ...WRITTEN]),
     '## Erlang and Elixir',
     list(pages.filter((page) => page.isErlang)),
   ],
@@ -90,7 +97,7 @@ const texts = new Map(
 
 const pathOf = (file) => join(ROOT, FOLDER, file);
 mkdirSync(pathOf(''), { recursive: true });
-const present = readdirSync(pathOf('')).filter((file) => file !== KNOWN_LIMITS.file);
+const present = readdirSync(pathOf('')).filter((file) => !WRITTEN.some((page) => page.file === file));
 const stale = [...new Set([...texts.keys(), ...present])].filter(
   (file) => !existsSync(pathOf(file)) || read(join(FOLDER, file)) !== texts.get(file),
 );

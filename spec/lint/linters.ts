@@ -3,7 +3,8 @@ import { spawnSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
-import { buildSync, transformSync } from 'esbuild';
+import { ts } from '@ts-morph/common';
+import { buildSync } from 'esbuild';
 import { Linter } from 'eslint';
 import plugin from '../../src/lint/index.ts';
 import { ROOT } from '../support/suites.ts';
@@ -18,11 +19,17 @@ export interface Program {
 export type Lint = (programs: readonly Program[]) => string[][];
 
 const linter = new Linter();
+const KEEP_MODULES = {
+  target: ts.ScriptTarget.ES2022,
+  module: ts.ModuleKind.ESNext,
+  jsx: ts.JsxEmit.React,
+  experimentalDecorators: true,
+};
 
-/** The parser of typescript-eslint does not work with TypeScript 7, so esbuild removes the types first. */
+/** The parser of typescript-eslint does not work with TypeScript 7, so the types are removed first. */
 export const eslint: Lint = (programs) =>
   programs.map(({ code, language }) => {
-    const plain = language === 'js' ? code : transformSync(code, { loader: language }).code;
+    const plain = language === 'js' ? code : ts.transpile(code, KEEP_MODULES, `program.${language}`);
     return linter
       .verify(plain, plugin.configs.recommended)
       .map(({ ruleId, message }) => `${ruleId?.replace('beamish/', '')}: ${message}`);

@@ -63,11 +63,15 @@ export class Bodies {
   /** As `waitsIn`, but includes the waits that began earlier, and whose promises the code uses. */
   waitsOf(region: Node, isBarrier?: Barrier): Call[] {
     const promises = this.#source.nodes
-      .filter((node) => node.type === 'Identifier' && contains(region, node))
+      .filter((node) => node.type === 'Identifier' && contains(region, node) && !this.#holdsResult(node))
       .flatMap((name) => [...this.#values.of(name), ...this.#values.items(name)])
       .filter(isCall)
       .filter((call) => this.#flow.isIn(call, 'body') && !isAwaited(call) && !isReturned(call));
     return [...new Set([region, ...promises])].flatMap((one) => this.waitsIn(one, isBarrier));
+  }
+
+  #holdsResult(name: Node): boolean {
+    return this.#source.initialValue(name)?.type === 'AwaitExpression';
   }
 
   #recoveriesOf(node: Node): Recovery[] {

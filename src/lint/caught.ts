@@ -160,9 +160,7 @@ export class Caught {
   /** Looks into the helper that a node calls, or at the initial value of the variable that it names. */
   #follow<T>(node: Node, look: (code: Node) => T): T | undefined {
     const { source, values } = this.#analysis;
-    const definition = source.variable(node)?.defs[0]?.node;
-    const initial = definition?.type === 'VariableDeclarator' ? definition.init : undefined;
-    const code = isCall(node) ? values.functions(node.callee)[0]?.body : initial;
+    const code = isCall(node) ? values.functions(node.callee)[0]?.body : source.initialValue(node);
     if (!code || this.#entered.has(code)) return undefined;
     this.#entered.add(code);
     const result = look(code);

@@ -100,7 +100,7 @@ export class Flow {
 
   #zoneOfArgument(call: Call, index: number): Entry['zone'] {
     const values = this.#values;
-    if (index === 2 && definesEntity(values, call)) return 'setup';
+    if (index === 2 && definesEntity(this.#source, values, call)) return 'setup';
     if (index === 1 && definesTask(this.#source, values, call)) return 'body';
     if (values.calls(call, `${SELF}.commit`)) return 'commit';
     if (values.calls(call, `${SELF}.onAlarm`, `${SELF}.onMessage`, `${SELF}.onStop`)) return 'handler';

@@ -1,7 +1,7 @@
 /** Recognizes entities and tasks by their shape, and helpers for other files by their parameters' types. */
-import { CONTEXT, PROJECT, SELF } from './names.ts';
+import { CONTEXT, PROJECT, SELF, STATE } from './names.ts';
 import type { Source } from './source.ts';
-import { type Call, isFunction, type Node, nameOf, parentOf, receiverOf } from './syntax.ts';
+import { type Call, contains, isFunction, type Node, nameOf, parentOf, receiverOf } from './syntax.ts';
 import type { Values } from './values.ts';
 
 /** A file without any of these words has no root, so it needs no analysis. */
@@ -11,8 +11,12 @@ export const PRIMITIVES = ['step', 'call', 'update', 'sleep', 'until', 'scope'] 
 const DEFINERS = ['entity', 'singleton'].flatMap((name) => [name, `beamish.${name}`, `${PROJECT}.${name}`]);
 
 /** Whether a call defines an entity with `state`. Its third argument is then the setup. */
-export const definesEntity = (values: Values, call: Call): boolean =>
-  values.calls(call, ...DEFINERS) && values.mayHave(call.arguments[1], 'state');
+export function definesEntity(source: Source, values: Values, call: Call): boolean {
+  if (!values.calls(call, ...DEFINERS) || !values.mayHave(call.arguments[1], 'state')) return false;
+  // The options may come from another file, but only an entity without `state` saves itself.
+  const [setup] = values.functions(call.arguments[2]);
+  return !source.calls.some((one) => contains(setup, one) && nameOf(one) === 'onSave');
+}
 
 interface Annotated {
   readonly typeAnnotation?: { readonly typeAnnotation: { readonly typeName?: Node } };
@@ -39,11 +43,13 @@ function looksLikeTask(source: Source, values: Values, call: Call): boolean {
 export const definesTask = (source: Source, values: Values, call: Call): boolean =>
   values.calls(call, `${SELF}.task`) || looksLikeTask(source, values, call);
 
-/** Binds the parameters that receive `self` or the context of a task. */
+/** Binds the parameters that receive `self`, the state or the context of a task. */
 export function bindRoots(source: Source, values: Values): void {
   for (const call of source.calls) {
-    if (definesEntity(values, call))
+    if (definesEntity(source, values, call))
       for (const setup of values.functions(call.arguments[2])) values.bind(setup.params[0], [SELF]);
+    if (values.calls(call, `${CONTEXT}.update`))
+      for (const change of values.functions(call.arguments[1])) values.bind(change.params[0], [STATE]);
     if (!definesTask(source, values, call)) continue;
     values.bind(receiverOf(call), [SELF]);
     for (const body of values.functions(call.arguments[1])) values.bind(body.params[0], [CONTEXT]);

@@ -57,6 +57,11 @@ export class Source {
     return this.variable(identifier)?.defs[0]?.name;
   }
 
+  initialValue(identifier: Node): Node | undefined {
+    const definition = this.variable(identifier)?.defs[0]?.node;
+    return (definition?.type === 'VariableDeclarator' && definition.init) || undefined;
+  }
+
   /** Returns the places that read the variable of an identifier. */
   reads(identifier: Node): Node[] {
     const references = this.variable(identifier)?.references ?? [];

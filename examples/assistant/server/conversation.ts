@@ -29,6 +29,7 @@ const state: State = { messages: [] };
 export const Conversation = entity('conversation', { state }, (self) => {
   const chunks = self.feed<UIMessageChunk>('chunks', { keep: 20_000 });
   /** What the running attempt has said. A turn that is stopped keeps it. */
+  // eslint-disable-next-line beamish/unstored -- after a restart, the step begins a new draft
   let draft: Part[] = [];
 
   /** The function of a step. It runs beside the handlers, so its chunks need `commit()`. */

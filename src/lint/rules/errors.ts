@@ -32,6 +32,9 @@ function unshieldedCalls({ flow, bodies }: Analysis, { code }: Recovery): Call[]
 
 /** A `catch` that lets cancellations pass, and goes on after other errors, is a fallback and not cleanup. */
 function isCleanup(analysis: Analysis, { kind, code }: Recovery, call: Call): boolean {
+  const { source, bodies } = analysis;
+  const isLast = !source.calls.some((later) => contains(code, later) && precedes(call, later));
+  if (isLast && bodies.is(call, 'sleep', 'until')) return false;
   if (kind === 'finally') return true;
   if (new Caught(analysis, code, 'other').endings(code).every((end) => end === 'throw')) return true;
   const cancellation = new Caught(analysis, code, 'cancellation');

@@ -1,6 +1,6 @@
 /** The rule `replay`: code that a replay or a retry would repeat, skip or change. */
 import type { Analysis, Check, Findings } from '../analysis.ts';
-import { CONTEXT, SELF } from '../names.ts';
+import { CONTEXT, SELF, STATE } from '../names.ts';
 import {
   type Call,
   contains,
@@ -25,7 +25,19 @@ const REQUEST =
   /^(fetch|node-fetch|(https?|undici)\.(get|request|fetch)|(axios|got|ky)(\.(get|post|put|patch|delete|request))?)$/;
 const TIMER = /^(timers(\/promises)?\.)?set(Timeout|Interval)$/;
 
-function* varyingValues({ source, values, flow }: Analysis): Findings {
+/** Whether a node is in the default of a parameter for which bodies always pass an argument. */
+function isUnusedDefault({ source, values, flow }: Analysis, node: Node): boolean {
+  const fn = functionAround(node);
+  const index =
+    fn?.params.findIndex((one) => one.type === 'AssignmentPattern' && contains(one.right, node)) ?? -1;
+  if (!fn || index < 0 || flow.isBody(fn)) return false;
+  return source.calls
+    .filter((call) => values.functions(call.callee).includes(fn) && flow.isIn(call, 'body', 'until'))
+    .every((call) => call.arguments.length > index);
+}
+
+function* varyingValues(analysis: Analysis): Findings {
+  const { source, values, flow } = analysis;
   const isLog = (node: Node) =>
     isCall(node) &&
     /^(log|trace|debug|info|warn|error)$/.test(nameOf(node)) &&
@@ -33,7 +45,7 @@ function* varyingValues({ source, values, flow }: Analysis): Findings {
   for (const call of source.calls) {
     const is = (pattern: RegExp) => values.names(call.callee).some((name) => pattern.test(name));
     const isClock = is(CLOCK) || (is(CLOCK_WITHOUT_ARGUMENTS) && call.arguments.length === 0);
-    if (!(isClock || is(RANDOM)) || !flow.isOutside(call, isLog)) continue;
+    if (!(isClock || is(RANDOM)) || !flow.isOutside(call, isLog) || isUnusedDefault(analysis, call)) continue;
     const text = source.text(call);
     if (flow.isIn(call, 'body'))
       yield [
@@ -67,7 +79,7 @@ function* effects(analysis: Analysis): Findings {
 /** Whether the syntax shows a promise that nobody awaits: `void send()` or `send().catch(…)`. */
 function isFloating(call: Call): boolean {
   const parent = parentOf(call);
-  if (parent?.type === 'UnaryExpression') return isDropped(call);
+  if (parent?.type === 'UnaryExpression') return isDropped(call) && isDropped(parent);
   const next = parent?.type === 'MemberExpression' ? parentOf(parent) : undefined;
   return isCall(next) && isPromiseMethod(next) && (isDropped(next) || isFloating(next));
 }
@@ -99,12 +111,14 @@ function* stateOutsideUpdate({ source, values, flow, stateWrites }: Analysis): F
 
 function* skippedAssignments({ source, values, flow, bodies, writes }: Analysis): Findings {
   for (const { node, object, root } of writes) {
-    if (!flow.isIn(node, 'step', 'update', 'until') || values.isState(object)) continue;
+    if (!flow.isIn(node, 'step', 'update', 'until') || values.of(object).includes(STATE)) continue;
     // An object belongs to the function that makes it, under whatever name it is changed.
     const [made, ...others] = object ? values.nodes(root) : [];
+    // `git.push()` changes no array.
+    if (isCall(node) && !isDropped(node) && !(made && isCollection(values, made))) continue;
     const isShared = made && (isCollection(values, made) || !flow.isIn(made, 'body'));
     const home = isShared && others.length === 0 ? made : source.declaration(root);
-    if (!home || !flow.isIn(home, 'body') || values.calls(made, `${SELF}.feed`)) continue;
+    if (!home || !flow.isIn(home, 'body')) continue;
     const owner = functionAround(home);
     const recorded = flow
       .above(node, (outer) => outer === owner)

@@ -67,15 +67,15 @@ function* changedCopies({ source, values, writes }: Analysis): Findings {
   const isPassedOn = (read: Node) => parentOf(read)?.type !== 'MemberExpression';
   for (const { node, object, root } of writes) {
     if (!object || (isCall(node) && !isDropped(node))) continue;
-    const definition = source.variable(root)?.defs[0]?.node;
     // The caller of a helper, or the owner of an alias, may store the change.
-    const origin =
-      definition?.type === 'VariableDeclarator' ? definition.init : definition ? undefined : root;
+    const origin = source.initialValue(root) ?? root;
     if (!origin || rootOf(origin).type === 'Identifier') continue;
     const reads = source.reads(root).filter((read) => !writes.some((write) => write.root === read));
     const later = reads.filter((read) => mayFollow(node, read, origin));
     if (values.nodes(origin).some(isRow)) {
-      const isStored = source.calls.some((call) => later.some((read) => contains(call, read)));
+      const isStored = source.calls.some(
+        (call) => !contains(call, node) && later.some((read) => contains(call, read)),
+      );
       if (!isStored && later.filter(isPassedOn).length === 0)
         yield [
           node,
