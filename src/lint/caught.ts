@@ -103,7 +103,7 @@ export class Caught {
     }
   }
 
-  /** Whether the `catch` has a condition on the error that this file cannot decide, as in `isFinal(error)`. */
+  /** Whether the `catch` tests the error in a way that this file cannot decide, as in `isFinal(error)`. */
   hasOpaqueTest(): boolean {
     const { source, flow } = this.#analysis;
     const errors = source.all('Identifier').filter((name) => this.#isError(name));

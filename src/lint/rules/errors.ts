@@ -42,8 +42,8 @@ function isCleanup(analysis: Analysis, { kind, code }: Recovery, call: Call): bo
 }
 
 /**
- * Outside of scopes and parallel branches, `cancel()` throws only once. So cleanup there needs no shield if it
- * runs only after a cancellation, or if a cancellation makes it run again.
+ * Outside of scopes and parallel branches, `cancel()` throws only once. So cleanup there needs no shield if
+ * it runs only after a cancellation, or if a cancellation makes it run again.
  */
 function outlastsCancellation(analysis: Analysis, recovery: Recovery, call: Call): boolean {
   const { values, flow, bodies } = analysis;
