@@ -9,7 +9,7 @@
  * gone, so a later `open` can finish what a killed program has begun.
  */
 import { randomBytes } from 'node:crypto';
-import { renameSync, rmdirSync } from 'node:fs';
+import { mkdirSync, renameSync, rmdirSync } from 'node:fs';
 import { access, rename, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import type { SaveDetails } from '../index.ts';
@@ -133,10 +133,10 @@ async function replace(outer: string, made: string): Promise<boolean> {
     folder,
   ];
   const emptied = await foldersIn(outer);
+  const moveAway = await moverOf(outer, old);
   // A program with format 1 would take a missing folder for a new key. So no step comes between moving the
-  // folder away and moving the file there. The slash makes the first step do nothing if another program has
-  // already put a file there.
-  if (!isDoneSync(() => renameSync(`${outer}/`, old), ...MISSING, ...FIXED))
+  // folder away and moving the file there.
+  if (!isDoneSync(moveAway, ...MISSING, ...FIXED))
     for (const folder of emptied) isDoneSync(() => rmdirSync(folder), ...MISSING, ...FULL);
   isDoneSync(() => renameSync(made, outer), 'ENOENT');
   // Files that do not belong to the storage stay in the old folder.
@@ -144,6 +144,18 @@ async function replace(outer: string, made: string): Promise<boolean> {
   if (!(await isDone(access(outer), ...MISSING))) return false;
   await sync(dirname(outer));
   return true;
+}
+
+/** Returns a step that moves a folder. It never moves a file that another program has put there meanwhile. */
+async function moverOf(folder: string, to: string): Promise<() => void> {
+  if (process.platform !== 'win32') return () => renameSync(`${folder}/`, to);
+  // Windows ignores the trailing slash, but neither finds names below a file nor lets `rmdir` remove one.
+  const names = await list(folder);
+  return () => {
+    if (names.length > 0) mkdirSync(to, { recursive: true });
+    for (const name of names) renameSync(join(folder, name), join(to, name));
+    rmdirSync(folder);
+  };
 }
 
 /**

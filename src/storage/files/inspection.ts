@@ -1,6 +1,6 @@
 /** Reads the folder of `files()` without a fence, and deletes files that cannot be read. */
 
-import { access, rm } from 'node:fs/promises';
+import { opendir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { isJournal, valueIn } from '../journal.ts';
 import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
@@ -31,7 +31,8 @@ export function inspectionOfFiles(
   removedKeys: () => Promise<ReadonlySet<string> | undefined>,
 ): Inspection {
   const checkRoot = async (): Promise<void> => {
-    if (!(await isDone(access(join(root, '/')), 'ENOENT', 'ENOTDIR')))
+    const opening = opendir(root).then((folder) => folder.close());
+    if (!(await isDone(opening, 'ENOENT', 'ENOTDIR')))
       throw new MissingStorageError(`there is no folder ${root}. Give the folder of files()`);
     await checkKind(root);
   };
