@@ -2,7 +2,6 @@ import { mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { replayCommand } from '../../src/simulation/replay.ts';
 import { ConvergenceError, converged, mermaid, SimCluster } from '../../src/testing/index.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -65,12 +64,6 @@ describe('a ConvergenceError', () => {
     );
     expect(lines[1]).toMatch(/^ {2}c@c\.sim has not tried to connect to a@a\.sim (again )?after the heal/);
     expect(lines[2]).toMatch(/^ {2}a@a\.sim last lost c@c\.sim at [\d.]+ s: c@c\.sim: net_tick_timeout$/);
-  });
-
-  it('has a command to paste, also for a file with a space or a quote in its name', () => {
-    expect(replayCommand(1, "it's my.test.ts")).toBe(
-      "BEAMISH_SIM_SEED=1 npx vitest run 'it'\\''s my.test.ts'",
-    );
   });
 
   it('shows the option `replay` if it is given', async () => {

@@ -8,6 +8,7 @@ import { dirname, join } from 'node:path';
 import { inspect, stripVTControlCharacters } from 'node:util';
 import type { SerializedError, UserConsoleLog } from 'vitest';
 import type { Reporter, TestCase, TestModule, TestSuite, Vitest } from 'vitest/node';
+import { shellCommand, shellOf } from '../../src/simulation/shell-command.ts';
 
 declare module 'vitest' {
   interface TaskMeta {
@@ -88,9 +89,12 @@ export default class Summary implements Reporter {
     // A test that tries several seeds names the one that has failed.
     const one = /^seed (\d+) failed/.exec(errors[0]!.message)?.[1];
     const runs = one === undefined ? process.env.BEAMISH_RUNS : 1;
-    const variables = `BEAMISH_SEED=${one ?? config.env.BEAMISH_SEED}${runs ? ` BEAMISH_RUNS=${runs}` : ''}`;
-    const filter =
-      task.type === 'module' ? '' : ` -t ${quoted(patternOf(task) + (task.type === 'test' ? '$' : ' '))}`;
+    const variables = {
+      BEAMISH_SEED: `${one ?? config.env.BEAMISH_SEED}`,
+      ...(runs && { BEAMISH_RUNS: `${runs}` }),
+    };
+    const filter = task.type === 'module' ? [] : ['-t', patternOf(task) + (task.type === 'test' ? '$' : ' ')];
+    const words = ['npx', 'vitest', 'run', '--project', suite, module.relativeModuleId, ...filter];
     const output =
       (this.#logs.get(task.id) ?? '') + ((task.type === 'test' ? task : module).meta().output ?? '');
     return [
@@ -98,7 +102,7 @@ export default class Summary implements Reporter {
       ...errors.map(describe),
       ...(output === '' ? [] : ['  Output:', excerpt(output)]),
       `  Repeat it on Node.js ${process.versions.node} with:`,
-      `    ${variables} npx vitest run --project ${suite} ${module.relativeModuleId}${filter}`,
+      `    ${shellCommand(shellOf(process), variables, words)}`,
     ].join('\n');
   }
 }
@@ -175,5 +179,3 @@ function patternOf(task: TestCase | TestSuite): string {
   const title = task.name.replace(/[\\^$.*+?()[\]{}|]/g, '\\$&');
   return task.parent.type === 'module' ? `^${title}` : `${patternOf(task.parent)} ${title}`;
 }
-
-const quoted = (text: string): string => `'${text.replaceAll("'", "'\\''")}'`;

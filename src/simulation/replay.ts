@@ -3,11 +3,13 @@
  * failed tests show.
  */
 import { createRequire } from 'node:module';
+import { sep } from 'node:path';
 import process from 'node:process';
 import { inspect } from 'node:util';
 import { wrongOption } from '../checks.ts';
 import { OWN_MODULE } from '../platform/own-files.ts';
-import { callingPlaces } from './functions/callers.ts';
+import { callingPlaces, isInPackage } from './functions/callers.ts';
+import { jsonForShell, shellCommand, shellOf } from './shell-command.ts';
 
 /** If this environment variable is set, it replaces the seed of every `SimCluster` in the program. */
 const SEED_VARIABLE = 'BEAMISH_SIM_SEED';
@@ -34,15 +36,11 @@ export function replayedFaults(): unknown {
 
 /** Returns the file of the test that has called this package. */
 export function callersFile(): string | undefined {
-  const place = callingPlaces().find((one) => !one.includes('/node_modules/'));
+  const place = callingPlaces().find((one) => !isInPackage(one));
   const path = place?.replace(/:\d+:\d+$/, '');
-  const here = `${process.cwd()}/`;
-  return path?.startsWith(here) ? path.slice(here.length) : path;
+  const here = `${process.cwd()}${sep}`;
+  return path?.startsWith(here) ? path.slice(here.length).replaceAll(sep, '/') : path;
 }
-
-/** For a POSIX shell. */
-const quoted = (word: string): string =>
-  /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", "'\\''")}'`;
 
 /** From Node.js 24 on, its test runner passes all options on, also those with their default value. */
 function givenOptions(): string[] {
@@ -52,19 +50,29 @@ function givenOptions(): string[] {
   return process.execArgv.filter((option) => isKept.test(option) || !isDefault.test(option));
 }
 
+/** Jest needs this option of Node.js for ES modules. */
+const VM_MODULES = '--experimental-vm-modules';
+
 export function replayCommand(seed: number, file: string | undefined, faults?: object): string {
-  const main = process.argv[1] ?? '';
-  const isVitest = process.env.VITEST !== undefined || main.includes('vitest');
+  const shell = shellOf(process);
+  const variables: Record<string, string> = { [SEED_VARIABLE]: String(seed) };
+  if (faults !== undefined) variables[FAULTS_VARIABLE] = jsonForShell(shell, faults);
+  const [, main = '', ...args] = process.argv;
+  // A program that a test has started inherits the variable.
+  if (process.env.JEST_WORKER_ID !== undefined && isInPackage(main)) {
+    if (process.execArgv.includes(VM_MODULES) || process.env.NODE_OPTIONS?.includes(VM_MODULES))
+      variables.NODE_OPTIONS = VM_MODULES;
+    return shellCommand(shell, variables, [
+      'npx',
+      'jest',
+      ...(file === undefined ? [] : ['--runTestsByPath', file]),
+    ]);
+  }
+  if (process.env.VITEST !== undefined || main.includes('vitest'))
+    return shellCommand(shell, variables, ['npx', 'vitest', 'run', file ?? main]);
   // Arguments belong to the main module, which may import the file of the test.
-  const args = process.argv.slice(2);
-  const program =
-    !isVitest && args.length > 0 && !main.includes('/node_modules/') ? [main, ...args] : [file ?? main];
-  const run = isVitest
-    ? `npx vitest run ${quoted(program[0]!)}`
-    : `${process.argv0} ${[...givenOptions(), ...program].map(quoted).join(' ')}`;
-  const rest =
-    faults === undefined ? '' : ` ${FAULTS_VARIABLE}='${JSON.stringify(faults).replaceAll("'", '\\u0027')}'`;
-  return `${SEED_VARIABLE}=${seed}${rest} ${run}`;
+  const program = args.length > 0 && !isInPackage(main) ? [main, ...args] : [file ?? main];
+  return shellCommand(shell, variables, [process.argv0, ...givenOptions(), ...program]);
 }
 
 /** In a variable, because bundlers would look for the package. */

@@ -1,4 +1,5 @@
 /** Finds the line that has called a replaced function. */
+import { normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { OWN_FOLDER } from '../../platform/own-files.ts';
 
@@ -6,6 +7,14 @@ import { OWN_FOLDER } from '../../platform/own-files.ts';
 const FRAMES_TO_CALLER = 10;
 const FRAMES_TO_USER = 50;
 const OWN_PATH = fileURLToPath(OWN_FOLDER);
+/** Under Vitest, paths have forward slashes even on Windows. */
+const OWN_PREFIXES = [...new Set([OWN_FOLDER, OWN_PATH, OWN_PATH.replaceAll('\\', '/')])];
+/** The end of a stack frame: a URL or an absolute path, and then a line and a column. */
+const PLACE = /[ (]((?:file:\/\/|\/|[A-Za-z]:[\\/]|\\\\).*)(:\d+:\d+)\)?$/;
+
+const isOwn = (file: string): boolean => OWN_PREFIXES.some((prefix) => file.startsWith(prefix));
+
+export const isInPackage = (file: string): boolean => /[\\/]node_modules[\\/]/.test(file);
 
 const asSites = (_error: Error, sites: NodeJS.CallSite[]): NodeJS.CallSite[] => sites;
 
@@ -21,15 +30,11 @@ function callingFiles(): string[] {
   Error.stackTraceLimit = stackTraceLimit;
   if (prepareStackTrace === undefined) delete (Error as Partial<ErrorConstructor>).prepareStackTrace;
   else Error.prepareStackTrace = prepareStackTrace;
-  return sites
-    .map((site) => site.getFileName() ?? '')
-    .filter((file) => file !== '' && !file.startsWith(OWN_FOLDER) && !file.startsWith(OWN_PATH));
+  return sites.map((site) => site.getFileName() ?? '').filter((file) => file !== '' && !isOwn(file));
 }
 
 export const isCalledByXState = (): boolean =>
-  callingFiles()
-    .find((file) => !file.startsWith('node:'))
-    ?.includes('/node_modules/xstate/') === true;
+  /[\\/]node_modules[\\/]xstate[\\/]/.test(callingFiles().find((file) => !file.startsWith('node:')) ?? '');
 
 /** The file that has called a replaced function. It may be a file of Node.js. */
 export const callingFile = (): string | undefined => callingFiles()[0];
@@ -40,10 +45,18 @@ export const callingFile = (): string | undefined => callingFiles()[0];
  */
 export function callingPlaces(stack = new Error().stack ?? ''): string[] {
   return stack.split('\n').flatMap((line) => {
-    const place = /[ (]((?:file:\/\/|\/|[A-Za-z]:\\).*:\d+:\d+)\)?$/.exec(line)?.[1];
-    const path = place?.replace(/^file:\/\//, '');
-    return path === undefined || `file://${path}`.startsWith(OWN_FOLDER) ? [] : [path];
+    const [, file, position] = PLACE.exec(line) ?? [];
+    return file === undefined || isOwn(file) ? [] : [`${pathOf(file)}${position}`];
   });
+}
+
+function pathOf(file: string): string {
+  try {
+    return file.startsWith('file:') ? fileURLToPath(file) : normalize(file);
+  } catch {
+    // A source map can name a URL that is not a path on this system.
+    return file;
+  }
 }
 
 /** Its stack is long enough to lead through a library. */
@@ -58,7 +71,7 @@ export function traceHere(): Error {
 /** Returns the nearest place outside of packages, or else the nearest one. */
 export function lineOfUser(trace: Error): string | undefined {
   const places = callingPlaces(trace.stack);
-  return places.find((place) => !/[\\/]node_modules[\\/]/.test(place)) ?? places[0];
+  return places.find((place) => !isInPackage(place)) ?? places[0];
 }
 
 /** Returns undefined if Node.js itself was the caller, for example to load a module. */
@@ -75,7 +88,8 @@ function isRealTimer(lines: readonly string[]): boolean {
   const caller = lines.find(
     (line) =>
       line.includes('node:internal/') ||
-      (line.includes(OWN_PATH) && !line.includes('/simulation/functions/')),
+      (OWN_PREFIXES.some((prefix) => line.includes(prefix)) &&
+        !/[\\/]simulation[\\/]functions[\\/]/.test(line)),
   );
   return caller?.includes('(node:internal/timers:') === true;
 }
