@@ -208,7 +208,7 @@ const types = {
     'serve/elixir': 'dist/types/serve/elixir.d.ts',
     'serve/vite': 'dist/types/serve/vite.d.ts',
   },
-  external: /^[^./]/,
+  external: (id) => !id.startsWith('.') && !isAbsolute(id),
   checks: { bundlerTimings: false },
   plugins: [dts({ dtsInput: true, emitDtsOnly: true }), optionalFastCheck, disposable, typesForRequire],
   output: {

@@ -375,7 +375,7 @@ describe('the layers of src', () => {
     const wide = sources.flatMap(({ path }) =>
       readFileSync(join(SRC, path), 'utf8')
         .replace(/```.*?```/gs, '')
-        .split('\n')
+        .split(/\r?\n/)
         .filter((line) => line.length > 110 && /^\s*(\/\*\*|\* [^|]|\/\/ (?!biome-ignore))/.test(line))
         .map((line) => `${path}: ${line}`),
     );

@@ -2,7 +2,7 @@
  * Programs start about five times faster from a few files than from the many files of `src`. So vitest first bundles the package, and the
  * programs that tests start, into a temporary folder.
  */
-import { mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -63,9 +63,10 @@ export default function setup(project: TestProject): (() => void) | undefined {
   if (!project.isRootProject()) return undefined;
   const folder = mkdtempSync(join(tmpdir(), 'beamish-spec-'));
   mkdirSync(join(ROOT, 'dist'), { recursive: true });
-  // The package finds its files as in this project.
-  for (const name of ['dist', 'examples', 'node_modules', 'package.json'])
-    symlinkSync(join(ROOT, name), join(folder, name));
+  // The package finds its files as in this project. On Windows, only a junction needs no special right.
+  for (const name of ['dist', 'examples', 'node_modules'])
+    symlinkSync(join(ROOT, name), join(folder, name), 'junction');
+  copyFileSync(join(ROOT, 'package.json'), join(folder, 'package.json'));
   const compile = () => {
     buildSync({
       absWorkingDir: ROOT,

@@ -7,7 +7,8 @@ import { join } from 'node:path';
 import type { Plugin } from 'vitest/config';
 import { ROOT } from './suites.ts';
 
-const SOURCE = join(ROOT, 'src/');
+/** Vite names files with forward slashes, even on Windows. */
+const SOURCE = join(ROOT, 'src/').replaceAll('\\', '/');
 
 /** These change their values, so they keep their getters, also where another module exports them again. */
 const VARIABLES = (readdirSync(SOURCE, { recursive: true }) as string[])

@@ -30,7 +30,8 @@ async function stopAll(signal: NodeJS.Signals): Promise<void> {
 
 function endBy(signal: NodeJS.Signals): void {
   // A shell and a container platform report the same exit code for a program that a signal has ended.
-  if (process.pid === 1) process.exit(128 + constants.signals[signal]);
+  // Windows cannot send signals: there, `kill` throws for SIGHUP, which comes when the console closes.
+  if (process.pid === 1 || process.platform === 'win32') process.exit(128 + constants.signals[signal]);
   process.kill(process.pid, signal);
 }
 

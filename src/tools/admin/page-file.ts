@@ -7,7 +7,8 @@ import type { Answer } from './server.ts';
 export async function dashboardPage(): Promise<Answer> {
   let body: string;
   try {
-    body = await readFile(DASHBOARD_FILE, 'utf8');
+    // A browser turns CRLF into LF before it compares the hashes.
+    body = (await readFile(DASHBOARD_FILE, 'utf8')).replaceAll('\r\n', '\n');
   } catch {
     return {
       status: 501,
