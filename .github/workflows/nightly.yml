@@ -22,3 +22,22 @@ jobs:
         with:
           node-version: 20
       - run: .ci/run --all
+
+  # The two commands of README.md.
+  laptops:
+    strategy:
+      fail-fast: false
+      matrix:
+        os: [windows-latest, macos-latest]
+        command: [start, test]
+    runs-on: ${{ matrix.os }}
+    timeout-minutes: 30
+    steps:
+      - uses: actions/checkout@v7
+      - uses: actions/setup-node@v7
+        with:
+          node-version: 22
+      - run: npm ci
+      # After its last step, the demo reads commands.
+      - run: echo /quit | npm ${{ matrix.command }}
+        shell: bash

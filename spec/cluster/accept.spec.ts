@@ -6,9 +6,12 @@ import { gossip, startNode } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { offeredFlags } from '../../src/wire/handshake/flags.ts';
 import * as m from '../../src/wire/handshake/messages.ts';
+import { needsMulticast } from '../support/loopback.ts';
 import { Nodes } from '../support/nodes.ts';
 import { freeUdpPort } from '../support/ports.ts';
 import { RawPeer } from '../support/raw-peer.ts';
+
+const multicast = await needsMulticast();
 
 describe('a node that accepts connections', () => {
   let nodes: Nodes;
@@ -53,7 +56,7 @@ describe('a node that accepts connections', () => {
 
   it.each([undefined, 'cookie'] as const)(
     'logs a single line, of level info, about a node of another cluster, with tls: %s',
-    { tags: 'slow' },
+    { ...multicast, tags: 'slow' },
     async (tls) => {
       const gossiping = {
         ...(tls && { tls }),

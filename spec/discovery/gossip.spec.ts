@@ -7,6 +7,7 @@ import { SimCluster } from '../../src/testing/index.ts';
 import { encodeHeartbeat, plainFormat } from '../../src/wire/gossip/datagram.ts';
 import { sealedFormat } from '../../src/wire/gossip/sealed.ts';
 import { GossipWire } from '../../src/wire/gossip/wire.ts';
+import { needsLoopback, needsMulticast } from '../support/loopback.ts';
 import { freeGossipPort, seeker } from './seeker.ts';
 import { LOOPBACK, world } from './virtual.ts';
 
@@ -16,7 +17,9 @@ const loopback = (port: number, more: GossipOptions = {}): GossipOptions => ({
   ...more,
 });
 
-describe('gossip on the loopback interface', () => {
+const [multicast, broadcasts] = await Promise.all([needsMulticast(), needsLoopback('127.255.255.255')]);
+
+describe('gossip on the loopback interface', multicast, () => {
   it('lets three nodes find each other', async () => {
     const { port } = await freeGossipPort();
     const [a, b, c] = [
@@ -118,7 +121,7 @@ describe('gossip on the loopback interface', () => {
     expect([...sealed.up, ...old.up]).toEqual(['both@127.0.0.1', 'both@127.0.0.1']);
   });
 
-  it('works with broadcast instead of multicast', async () => {
+  it('works with broadcast instead of multicast', broadcasts, async () => {
     const { port } = await freeGossipPort();
     const broadcast = { port, broadcastOnly: true, multicastAddr: '127.255.255.255' };
     const a = await seeker('a@127.0.0.1', broadcast);

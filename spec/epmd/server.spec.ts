@@ -9,7 +9,9 @@ import { Telemetry } from '../../src/platform/events.ts';
 import { Logger } from '../../src/platform/logger.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import type { Stream, Streams } from '../../src/platform/streams.ts';
+import { needsLoopback } from '../support/loopback.ts';
 
+const secondAddress = await needsLoopback('127.0.0.2');
 const env = platformEnv();
 const LOOPBACK = '127.0.0.1';
 const stops: (() => Promise<unknown>)[] = [];
@@ -55,7 +57,7 @@ const fromOutside: Streams = {
 const node = (name: string) => ({ name, port: 9100, hidden: false });
 
 describe('the embedded port mapper on real sockets', () => {
-  it('knows the same names at all addresses where it listens', async () => {
+  it('knows the same names at all addresses where it listens', secondAddress, async () => {
     const { server, client } = await serverWith({ addresses: [LOOPBACK, '127.0.0.2'] });
     await client.register(node('one'));
     expect(await client.lookup('one', '127.0.0.2')).toMatchObject({ port: 9100 });

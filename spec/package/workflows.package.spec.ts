@@ -11,6 +11,14 @@ describe('the scripts of CI', needsConda, () => {
   });
 
   it('shellcheck finds nothing in the scripts', async () => {
-    expect((await run('shellcheck', ['.ci/run', 'spec/support/chromium.sh'], ROOT)).stdout).toBe('');
+    expect(
+      (
+        await run(
+          'shellcheck',
+          ['.ci/run', 'spec/support/chromium.sh', 'spec/support/narrow-loopback.sh'],
+          ROOT,
+        )
+      ).stdout,
+    ).toBe('');
   });
 });

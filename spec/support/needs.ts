@@ -1,6 +1,6 @@
 /**
  * What the tests outside of `quick` need besides Node.js. If it is missing, they are skipped, and the end of the run says how to get it.
- * With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, they fail instead. `.ci/run` installs all packages of `NEEDS`.
+ * With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, they fail instead. `.ci/run --all` installs all packages of `NEEDS`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -8,8 +8,9 @@ import { join, resolve } from 'node:path';
 import type { TestOptions } from 'vitest';
 import { otpAvailable } from './beam-node.ts';
 import { eiFolder, jinterfaceJar } from './other-implementations.ts';
+import { skipBecause } from './skip.ts';
 
-const requiresAll = process.env.BEAMISH_REQUIRE_ALL === '1';
+export { skipBecause };
 
 export const isInstalled = (command: string) => () =>
   spawnSync('sh', ['-c', `command -v ${command}`]).status === 0;
@@ -30,6 +31,7 @@ const NEEDS = {
   dnsmasq: { packages: 'dnsmasq-base', isMet: isInstalled('dnsmasq') },
   nftables: { packages: 'nftables', isMet: isInstalled('nft') },
   iproute2: { packages: 'iproute2', isMet: isInstalled('ip') },
+  Wine: { packages: 'wine wine64', isMet: isInstalled('wine'), isOnlyForAll: true },
 } as const;
 
 type Need = keyof typeof NEEDS;
@@ -50,11 +52,6 @@ export function needs(...needs: readonly Need[]): TestOptions {
     : skipBecause(`this machine has no ${missing} (apt-get install ${NEEDS[missing].packages})`);
 }
 
-export function skipBecause(reason: string): TestOptions {
-  if (requiresAll) throw new Error(`BEAMISH_REQUIRE_ALL=1 forbids to skip tests, but ${reason}`);
-  return { skip: true, meta: { skippedBecause: reason } };
-}
-
 /** Begins a command that runs as root. */
 export const AS_ROOT = process.getuid?.() === 0 ? [] : ['sudo', '-n', 'env', `PATH=${process.env.PATH}`];
 
@@ -65,8 +62,11 @@ export function needsRoot(): TestOptions {
     : skipBecause('this user is not root, and sudo asks for a password');
 }
 
-export const missingPackages = (): readonly string[] =>
-  Object.values(NEEDS).flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
+/** @param isForAll - adds what only `.ci/run --all` needs */
+export const missingPackages = (isForAll: boolean): readonly string[] =>
+  Object.values(NEEDS)
+    .filter((need) => isForAll || !('isOnlyForAll' in need))
+    .flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
 
 const hasPostgres = (folder: string): boolean =>
   existsSync(join(folder, 'initdb')) && existsSync(join(folder, 'postgres'));

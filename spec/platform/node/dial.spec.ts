@@ -5,6 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { lookups } from '../../../src/platform/node/lookups.ts';
 import { streams } from '../../../src/platform/node/streams.ts';
+import { needsLoopback } from '../../support/loopback.ts';
 import { keepErrorsOf } from '../../support/output.ts';
 import { Recorded } from '../../support/platform/streams-suite.ts';
 
@@ -15,8 +16,10 @@ server.listen({ host: '127.0.0.2', port: 0, backlog: 1 }, () => console.log(serv
 
 afterEach(() => void vi.restoreAllMocks());
 
-// Only Linux has several loopback addresses.
-describe.skipIf(process.platform !== 'linux')('a host with two addresses', () => {
+// The tests rely on how Linux treats a full queue of connections.
+const addresses = process.platform === 'linux' ? await needsLoopback('127.0.0.2') : { skip: true };
+
+describe('a host with two addresses', addresses, () => {
   it('is reached at the slow address if the other address refuses the connection', {
     tags: 'slow',
   }, async () => {

@@ -2,6 +2,9 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { ConnectionError } from '../../../src/errors.ts';
 import type { DatagramSocket, RemoteInfo } from '../../../src/platform/index.ts';
 import { datagrams } from '../../../src/platform/node/udp.ts';
+import { needsMulticast } from '../../support/loopback.ts';
+
+const multicast = await needsMulticast();
 
 async function listener(options: { port?: number; host?: string; family?: 'IPv4' | 'IPv6' } = {}) {
   const heard: { text: string; from: RemoteInfo }[] = [];
@@ -55,7 +58,7 @@ describe('a UDP socket', () => {
     expect(a.socket.host).toBe('127.0.0.1');
   });
 
-  it('shares its port, and each socket on this port receives multicast', async () => {
+  it('shares its port, and each socket on this port receives multicast', multicast, async () => {
     const a = await listener();
     const b = await listener({ port: a.socket.port });
     for (const { socket } of [a, b]) {
