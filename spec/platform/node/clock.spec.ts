@@ -34,6 +34,19 @@ describe('under fake timers', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
+  it('the time never goes back, and a timer outlives the fake clock', async () => {
+    const times = [clock.nowMs()];
+    vi.useFakeTimers();
+    const fired = new Promise<void>((resolve) => clock.setTimeout(resolve, 3_600_001));
+    times.push(clock.nowMs());
+    vi.advanceTimersByTime(3_600_000);
+    times.push(clock.nowMs());
+    vi.useRealTimers();
+    times.push(clock.nowMs());
+    expect(times).toEqual(times.toSorted((one, other) => one - other));
+    await fired;
+  });
+
   it('a real timer can be cleared', async () => {
     const fired = vi.fn();
     const timer = clock.setTimeout(fired, 1);

@@ -2,6 +2,8 @@
  * The real clock. Under a test's fake timers, delays follow the fake time, but work that waits for no time
  * goes on. Fake timers replace the globals, and leave the named imports of `node:timers` alone.
  */
+
+import { AsyncResource } from 'node:async_hooks';
 import { clearTimeout as clearRealTimeout, setImmediate, setTimeout as setRealTimeout } from 'node:timers';
 import type { Clock, TimerHandle } from '../clock.ts';
 import { queueMicrotask } from '../microtasks.ts';
@@ -9,12 +11,49 @@ import { queueMicrotask } from '../microtasks.ts';
 /** Node.js fires timers with a longer delay at once. */
 const MAX_TIMER_MS = 2 ** 31 - 1;
 
-/** Only the `clearTimeout` of its own time can cancel a timer, and a test may swap the globals meanwhile. */
+/** The globals as last seen. A test may turn fake timers on and off while a node runs. */
+const seen = { performance, setTimeout, offsetMs: 0 };
+const replacedTimers = new Set<ReplacedTimer>();
+
+function nowMs(): number {
+  if (setTimeout !== seen.setTimeout || performance !== seen.performance) followGlobals();
+  return seen.performance.now() + seen.offsetMs;
+}
+
+/**
+ * Keeps the time from jumping, and saves the timers that would be lost with a fake clock. Otherwise a node
+ * would believe that it was paused, and hold calls until a heartbeat that never comes.
+ */
+function followGlobals(): void {
+  if (performance !== seen.performance) seen.offsetMs -= performance.now() - seen.performance.now();
+  Object.assign(seen, { performance, setTimeout });
+  for (const timer of [...replacedTimers]) timer.move();
+}
+
+/** A timer of a replaced `setTimeout`. It moves along when the global changes again. */
 class ReplacedTimer {
-  readonly clear: () => void;
+  readonly #fn: () => void;
+  readonly #deadlineMs: number;
+  #handle: NodeJS.Timeout;
 
   constructor(fn: () => void, delayMs: number) {
-    this.clear = clearTimeout.bind(undefined, setTimeout(fn, delayMs));
+    this.#fn = AsyncResource.bind(() => {
+      if (replacedTimers.delete(this)) fn();
+    });
+    this.#deadlineMs = nowMs() + delayMs;
+    this.#handle = setTimeout(this.#fn, delayMs);
+    replacedTimers.add(this);
+  }
+
+  clear(): void {
+    if (setTimeout !== seen.setTimeout) followGlobals();
+    if (replacedTimers.delete(this)) clearTimeout(this.#handle);
+  }
+
+  move(): void {
+    // The matching `clearTimeout` is gone. Whichever timer fires second does nothing.
+    this.#handle?.unref?.();
+    this.#handle = setTimeout(this.#fn, Math.max(0, this.#deadlineMs - nowMs()));
   }
 }
 
@@ -25,7 +64,7 @@ class LongTimer {
 
   constructor(fn: () => void, delayMs: number) {
     this.#fn = fn;
-    this.#deadlineMs = performance.now() + delayMs;
+    this.#deadlineMs = nowMs() + delayMs;
     this.#arm();
   }
 
@@ -34,7 +73,7 @@ class LongTimer {
   }
 
   #arm(): void {
-    const leftMs = this.#deadlineMs - performance.now();
+    const leftMs = this.#deadlineMs - nowMs();
     this.#step =
       leftMs > MAX_TIMER_MS
         ? clock.setTimeout(() => this.#arm(), MAX_TIMER_MS)
@@ -51,7 +90,7 @@ function nextTick(fn: () => void): void {
 /** The program does not end before all timers have fired or been cleared. */
 export const clock: Clock = {
   wallMs: () => Date.now(),
-  nowMs: () => performance.now(),
+  nowMs,
   setTimeout: (fn: () => void, delayMs: number): TimerHandle => {
     if (delayMs > MAX_TIMER_MS) return new LongTimer(fn, delayMs);
     return setTimeout === setRealTimeout ? setTimeout(fn, delayMs) : new ReplacedTimer(fn, delayMs);
