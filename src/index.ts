@@ -228,6 +228,7 @@ export {
 // Inferred types: a project with `declaration: true` needs their names. The reference does not list them as
 // exports.
 
+export type { StatechartLogic } from './actor/index.ts';
 export type { SelfNode } from './discovery/strategy.ts';
 export type { Definition } from './entity/key/definition.ts';
 export type { FailingAlarm } from './entity/key/failing-alarms.ts';
@@ -255,5 +256,6 @@ export type {
   MethodName,
   MethodResult,
   MethodsOf,
+  SpawnRest,
 } from './process/index.ts';
 export type { KeyPart } from './storage/key-order.ts';

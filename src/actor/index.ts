@@ -23,6 +23,7 @@ export type { ChildOptions, ChildSpec, Restart } from './child.ts';
 export { child } from './child.ts';
 export type { StatechartArgs, StatechartMethods, StatechartOptions } from './statechart.ts';
 export { statechart } from './statechart.ts';
+export type { StatechartLogic } from './statechart-logic.ts';
 export type { StatechartSnapshot } from './statechart-snapshot.ts';
 export type { SupervisorOptions } from './supervision.ts';
 export type { ChildInfo, SupervisorMethods } from './supervisor.ts';

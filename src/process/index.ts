@@ -137,6 +137,7 @@ export {
   tooManyArguments,
 } from './pending-calls.ts';
 export { type Behaviour, BUSY, ENDING, Process, READY, runningProcess } from './process.ts';
+export type { SpawnRest } from './program.ts';
 export {
   DECODE_ERROR,
   DRAINING,
