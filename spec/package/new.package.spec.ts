@@ -17,6 +17,7 @@ import { basename, join } from 'node:path';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
+import lint from '../../src/lint/index.ts';
 import { launchBrowser, paleTexts } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { keepErrorsOf } from '../support/output.ts';
@@ -112,8 +113,8 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
   });
 
   /** Runs `npm start`. Where `sh` is Bash, as on macOS, the app is npm's child, and gets its signals. */
-  function spawnApp(more = {}, cwd = app) {
-    const npm = spawn('npm', ['start', '--script-shell=bash'], {
+  function spawnApp(more = {}, cwd = app, command = ['start']) {
+    const npm = spawn('npm', ['--script-shell=bash', ...command], {
       cwd,
       env: { ...env, ...more },
       detached: true,
@@ -130,8 +131,8 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     return { ended, prints, output: () => output, pressCtrlC: () => process.kill(-npm.pid!, 'SIGINT') };
   }
 
-  async function start(more = {}, cwd = app) {
-    const copy = spawnApp(more, cwd);
+  async function start(more = {}, cwd = app, command?: string[]) {
+    const copy = spawnApp(more, cwd, command);
     const [, url, pid] = await copy.prints(/Open (\S+) \(process (\d+)\)/);
     const live = connect(`${url}/live`, { WebSocket, retry: true, timeout: 300_000 });
     onTestFinished(() => live.close());
@@ -142,16 +143,151 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     for await (const orders of guest.orders()) if (orders.at(-1)?.status === 'shipped') return orders;
   }
 
-  it('passes its checks', async () => {
-    await run('npm', ['run', 'check'], app);
+  /** Changes a file until the test ends. */
+  function edit(name: string, from: string | RegExp, to: string): void {
+    const file = join(app, name);
+    const code = readFileSync(file, 'utf8');
+    expect(code).toMatch(from);
+    onTestFinished(() => writeFileSync(file, code));
+    writeFileSync(file, code.replace(from, to));
+  }
+
+  it('passes its checks, which leave its shapes as they are', async () => {
+    const shapes = () =>
+      ['shipped', 'cancelled'].map((name) => readFileSync(join(app, `src/${name}.shapes.json`), 'utf8'));
+    const before = shapes();
+    expect((await run('npm', ['run', 'check'], app)).stdout).not.toContain('beamish(');
     await run('npm', ['test'], app);
+    expect(shapes()).toEqual(before);
+  });
+
+  it('has the recommended lint rules, and fails its check if a body reads the clock', async () => {
+    expect(JSON.parse(readFileSync(join(app, '.oxlintrc.json'), 'utf8')).rules).toEqual(
+      lint.configs.recommended.rules,
+    );
+    edit('src/customer.ts', '{index}', '{Date.now()}');
+    await expect(run('npm', ['run', 'check'], app)).rejects.toThrow('beamish(replay)');
+  });
+
+  it('fails its test if a step is renamed', async () => {
+    edit('src/customer.ts', "step('cancel'", "step('refund'");
+    await expect(run('npm', ['test', '--', '--test-name-pattern=still fit'], app)).rejects.toThrow(
+      'would no longer fit',
+    );
+  });
+
+  it('has a provider that refuses the requests of a cancelled purchase, and no others', async () => {
+    const program = `const { fakeProvider: provider } = await import('./src/provider.ts');
+      await provider.cancel({ id: 'ada/10', item: 'tea' }, 'key');
+      for (const id of ['ada/10', 'ada/1'])
+        for (const action of ['charge', 'ship'])
+          await provider[action]({ id, item: 'tea' }, action + id).catch((error) => console.log(error.name));`;
+    const { stdout } = await run(
+      process.execPath,
+      ['--import=tsx', '--input-type=module', '-e', program],
+      app,
+    );
+    expect(stdout.match(/\w+ed|ReplyError/g)).toEqual([
+      'cancelled',
+      'ReplyError',
+      'ReplyError',
+      'charged',
+      'shipped',
+    ]);
+  });
+
+  describe('with the tools of the manual', () => {
+    const manual = (page: string) => readFileSync(new URL(`../../docs/${page}.md`, import.meta.url), 'utf8');
+    const development = manual('getting-started/development');
+    const write = (name: string, text: string) => writeFileSync(join(app, name), text);
+
+    beforeAll(async () => {
+      await npmInstall(app, '--no-save', 'jest', '@swc/jest', '@swc/core', 'vitest@4', 'nodemon', 'pino');
+      const [, name, config] = /^\/\/ (jest\.config\.\w+)\n([^`]+)/m.exec(manual('testing/actors'));
+      write(name, config);
+      cpSync(new URL('../support/tooling/cases.js', import.meta.url), join(app, 'cases.js'));
+    }, 600_000);
+
+    it.each(
+      [/^npm run dev/m, /^node --watch.*/m, /^npx nodemon.*/m].map((line) => line.exec(development)[0]),
+    )('finishes a step that ten saves have interrupted under `%s`', async (command) => {
+      const endless = '(console.log("charging 0"), new Promise(() => {}))';
+      edit('src/provider.ts', "record('charged', purchase, key)", endless);
+      // So a restart that drains never ends, or the watcher says that it kills the app.
+      edit('src/main.ts', '10_000', '3_600_000');
+      const dev = await start({ PORT: String(await freePort()) }, app, [
+        'exec',
+        '-c',
+        command.replace('npx ', ''),
+      ]);
+      expect((await fetch((await dev.prints(/Dashboard: (\S+)/))[1])).status).toBe(200);
+      await dev.guest.order('tea');
+      for (let save = 0; save < 10; save++) {
+        await dev.prints(new RegExp(`charging ${save}`));
+        edit('src/provider.ts', `charging ${save}`, `charging ${save + 1}`);
+      }
+      await dev.prints(/charging 10/);
+      edit('src/provider.ts', 'new Promise(() => {})', "record('charged', purchase, key)");
+      await dev.prints(/has shipped/);
+      expect(readFileSync(join(app, 'data/provider.log'), 'utf8').match(/^\w+/gm)).toEqual([
+        'charged',
+        'shipped',
+      ]);
+      expect(dev.output()).not.toMatch(/stuck|killing|Cannot listen/i);
+    });
+
+    it('gives pino the error of a step, with its key and its stack', async () => {
+      const [, setup] = /```js\n(import pino[^`]+)const node/.exec(development);
+      edit('src/main.ts', 'const node = await startNode({', `${setup}$& log,`);
+      edit('src/provider.ts', "record('charged', purchase, key)", "Promise.reject(new TypeError('no card'))");
+      const copy = await start();
+      await copy.guest.order('tea');
+      expect(JSON.parse((await copy.prints(/^\{.*"err".*\n/m))[0])).toMatchObject({
+        code: expect.any(String),
+        key: 'customer/guest',
+        task: 'fulfil',
+        step: expect.stringContaining('charge'),
+        err: { type: 'TypeError', stack: expect.stringContaining('provider.ts') },
+      });
+    });
+
+    it('passes its tests in Jest', async () => {
+      edit('src/customer.test.ts', /.*'node:test';/, '');
+      expect((await run('npx', ['jest', '--testTimeout=600000', 'customer'], app)).stderr).toContain(
+        '3 passed',
+      );
+    });
+
+    it.each([
+      ['jest', 'cases(globalThis, jest)'],
+      ['vitest', "const vitest = await import('vitest'); cases(vitest, vitest.vi)"],
+    ])(
+      'hangs no call under the fake timers of %s, even if they begin before the import',
+      async (runner, code) => {
+        write('timers.test.js', `import { cases } from './cases.js'; ${code}`);
+        write(
+          'fake.js',
+          `${runner === 'jest' ? 'jest' : "import { vi } from 'vitest'; vi"}.useFakeTimers();`,
+        );
+        write('timers-first.test.js', `import './fake.js'; import './timers.test.js';`);
+        const { stdout, stderr } = await run(
+          'npx',
+          [runner, 'timers', '--watch=false', '--testTimeout=60000'],
+          app,
+        );
+        expect(stdout + stderr).toContain('44 passed');
+      },
+    );
+
+    it('can export what Beamish returns with `declaration: true`', async () => {
+      onTestFinished(() => rmSync(join(app, 'src/exports.ts')));
+      cpSync(new URL('../support/tooling/exports.ts', import.meta.url), join(app, 'src/exports.ts'));
+      await run('npx', ['tsc', '--declaration'], app);
+    });
   });
 
   it.each(['charge', 'ship'])('fails its test if the step %s has no idempotency key', async (step) => {
-    const file = join(app, 'src/customer.ts');
-    const code = readFileSync(file, 'utf8');
-    onTestFinished(() => writeFileSync(file, code));
-    writeFileSync(file, code.replace(`${step}(purchase, idempotencyKey)`, `${step}(purchase)`));
+    edit('src/customer.ts', `${step}(purchase, idempotencyKey)`, `${step}(purchase)`);
     await expect(run('npm', ['test'], app)).rejects.toThrow(
       new RegExp(`'${step} tea',[\\s#+]+'${step} tea'`),
     );

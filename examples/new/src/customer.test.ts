@@ -1,7 +1,7 @@
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { type Node, ReplyError } from 'beamish';
-import { explore, remote } from 'beamish/testing';
+import { checkShapes, explore, remote } from 'beamish/testing';
 import { customerWith } from './customer.ts';
 import type { Purchase } from './provider.ts';
 
@@ -22,12 +22,21 @@ function scenario(item: string, expected: string[]) {
   };
 }
 
+const shipped = () => scenario('tea', ['charge tea', 'ship tea']);
+const cancelled = () => scenario('unicorn', ['charge unicorn', 'cancel unicorn']);
+
 // `explore` repeats the scenario in a simulated cluster. It crashes a node at each commit, and loses each
 // answer of the provider. Each seed adds a run with random faults, such as network partitions.
 test('an order is charged once and shipped once, despite crashes', async () => {
-  await explore(() => scenario('tea', ['charge tea', 'ship tea']), { seeds: 3 });
+  await explore(shipped, { seeds: 3, strict: true });
 });
 
 test('an order that cannot be shipped is cancelled once, despite crashes', async () => {
-  await explore(() => scenario('unicorn', ['charge unicorn', 'cancel unicorn']), { seeds: 3 });
+  await explore(cancelled, { seeds: 3, strict: true });
+});
+
+// Commit these files. The test then fails if you rename a step or a field of the state, for example.
+test('stored states and open runs still fit the code', async () => {
+  await checkShapes('src/shipped.shapes.json', shipped);
+  await checkShapes('src/cancelled.shapes.json', cancelled);
 });

@@ -11,6 +11,7 @@ import { customerWith } from './customer.ts';
 import { fakeProvider } from './provider.ts';
 
 if (existsSync('.env')) process.loadEnvFile();
+const isDev = process.argv.includes('--dev');
 const port = process.env.PORT || '3000';
 const host = process.env.LISTEN_HOST || '127.0.0.1';
 
@@ -40,11 +41,13 @@ const node = await startNode({
   compatibleWith: '0.3',
   // Nodes on one folder find each other without discovery.
   ...(db && { discovery: db.discovery() }),
+  // `strict` turns mistakes that would show only after a restart into errors. `admin` serves the dashboard.
+  ...(isDev && { strict: true, admin: { write: true } }),
 });
 // A graceful shutdown hands the keys to the other nodes. `stopOnSignals` would exit at a second signal, and
-// npm may repeat a Ctrl+C.
+// npm may repeat a Ctrl+C. In development, a restart waits for no step: the step runs again.
 for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'])
-  process.on(signal, () => node.stop({ drain: 10_000 }).then(() => process.exit()));
+  process.on(signal, () => node.stop({ drain: isDev ? 0 : 10_000 }).then(() => process.exit()));
 for (const other of node.nodes()) console.log(`Connected to ${other}`);
 node.on('nodeup', (other, { hidden }) => hidden || console.log(`Connected to ${other}`));
 
@@ -58,4 +61,5 @@ serve(node, server, {
   allow: (user, _actor, key) => key === user.id,
   limits: { callsPerSecond: 20 },
 });
+if (isDev) console.log(`Dashboard: ${node.adminUrl}`);
 console.log(`Open http://${host}:${(server.address() as AddressInfo).port} (process ${process.pid})`);

@@ -1,4 +1,4 @@
-import { appendFile, mkdir, readFile } from 'node:fs/promises';
+import { appendFileSync, mkdirSync, readFileSync } from 'node:fs';
 import { ReplyError } from 'beamish';
 
 export interface Purchase {
@@ -25,11 +25,15 @@ export const fakeProvider: Provider = {
   cancel: (purchase, key) => record('cancelled', purchase, key),
 };
 
-async function record(action: string, { item }: Purchase, key: string): Promise<void> {
-  await mkdir('data', { recursive: true });
-  const seen = await readFile('data/provider.log', { encoding: 'utf8', flag: 'a+' });
+/** Awaits nothing, so that no other request of this process comes between the checks and the write. */
+async function record(action: string, { id, item }: Purchase, key: string): Promise<void> {
+  mkdirSync('data', { recursive: true });
+  const seen = readFileSync('data/provider.log', { encoding: 'utf8', flag: 'a+' });
   const line = `${action} ${JSON.stringify(item)}`;
   if (seen.includes(` ${key}\n`)) return console.log(`The provider has already ${line}`);
-  await appendFile('data/provider.log', `${line} ${key}\n`);
+  const order = `${JSON.stringify(item)} for ${JSON.stringify(id)}`;
+  if (action !== 'cancelled' && seen.includes(`cancelled ${order} `))
+    throw new ReplyError(`the purchase ${id} is cancelled`);
+  appendFileSync('data/provider.log', `${action} ${order} ${key}\n`);
   console.log(`The provider has ${line}`);
 }

@@ -53,16 +53,20 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
   });
   expect((await readdir('my-app', { recursive: true })).sort()).toEqual([
     '.gitignore',
+    '.oxlintrc.json',
     'AGENTS.md',
     'README.md',
     COPY,
     'package.json',
+    'run-tests.js',
     'src',
+    'src/cancelled.shapes.json',
     'src/customer.test.ts',
     'src/customer.ts',
     'src/main.ts',
     'src/page.html',
     'src/provider.ts',
+    'src/shipped.shapes.json',
     'tsconfig.json',
   ]);
   expect(await readFile('my-app/README.md', 'utf8')).toMatch(/^# my-app\n/);

@@ -13,13 +13,17 @@ import { UsageError } from './errors.ts';
 const PACKAGE = fileURLToPath(PACKAGE_FOLDER);
 const TEMPLATE = join(PACKAGE, 'examples/new');
 const COPIED = [
+  '.oxlintrc.json',
   'AGENTS.md',
+  'run-tests.js',
   'tsconfig.json',
   'src/main.ts',
   'src/page.html',
   'src/provider.ts',
   'src/customer.ts',
   'src/customer.test.ts',
+  'src/shipped.shapes.json',
+  'src/cancelled.shapes.json',
 ];
 const IGNORED = ['node_modules', '/data', '/backups', '.env', '.env.*', '!.env.example'];
 
@@ -84,6 +88,7 @@ export const newProject: Command = {
     io.out(`  ${enter}${manager} install && ${manager} start`);
     io.out('');
     io.out(`It serves a page until Ctrl+C. Then run its tests: ${manager} test`);
+    io.out(`To restart it at each save, with a dashboard: ${manager} run dev`);
     io.out(
       io.variable('DATABASE_URL')
         ? 'DATABASE_URL is set, so the project creates the schema "beamish" in that database, and keeps its states there.'
