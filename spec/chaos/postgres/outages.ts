@@ -42,13 +42,7 @@ const OUTAGES = {
   'lost-machine': lostMachine,
   login: (scene) =>
     withoutPool(scene, 'without a login', (during) => scene.faults.refuseLogins([scene.host], during)),
-  pool(scene) {
-    const host = pick(scene.random, scene.nodes.withPool);
-    if (host === undefined) return say('no pool is exhausted, because no node has one');
-    return withoutPool({ ...scene, host }, 'with an exhausted pool', (during) =>
-      scene.faults.exhaustPool(host, during),
-    );
-  },
+  pool: exhaustedPool,
   'read-only-node': (scene) =>
     withoutPool(scene, 'with read-only connections', (during) =>
       scene.faults.makeConnectionsReadOnly(scene.host, during),
@@ -139,6 +133,24 @@ async function lostMachine({ nodes, load, faults, report, host }: Scene): Promis
     report.result(`after a lost machine, the first call of a single node ${outcome}`, error === undefined);
   });
   await nodes.start(last);
+}
+
+/** While the app holds all connections of its `Pool`, the node saves through spare ones, and keeps its keys. */
+async function exhaustedPool({ nodes, load, faults, probes, random, report }: Scene): Promise<void> {
+  const host = pick(random, nodes.withPool);
+  if (host === undefined) return say('no pool is exhausted, because no node has one');
+  const before = await probes.rest();
+  await faults.exhaustPool(host, async () => {
+    await sleep(LONG_MS);
+    const writes = await Promise.all(PROBES.map((key) => load.write(host, key, { timeout: LIMIT_MS })));
+    const failed = writes.filter(({ error }) => error !== undefined).length;
+    const moved = writes.filter(({ owner }, at) => owner !== undefined && owner !== before[at]).length;
+    const isReady = await nodes.isReady(host);
+    report.result(
+      `host ${host} with an exhausted pool: ${failed} of ${writes.length} writes fail, ${moved} keys move, and the host is ${isReady ? '' : 'not '}ready`,
+      failed + moved === 0 && isReady,
+    );
+  });
 }
 
 /** One node can neither load nor save, while it renews its lease. */
