@@ -197,7 +197,8 @@ export interface NodeOptions {
    * Without this option and without `BEAMISH_COOKIE`, the cookie comes from the file `~/.erlang.cookie`,
    * which is created if it does not exist. If the project's `package.json` has
    * `"beamish": { "cluster": "shop-1f9a" }`, as `beamish new` writes it, this file and this name give the
-   * project a cookie of its own. So several projects on one machine stay apart.
+   * project a cookie of its own. So several projects on one machine stay apart. If the file cannot be
+   * created, a node without `discovery` gets a random cookie, which no other program knows.
    *
    * To rotate the cookie, give a list of up to four. The node accepts each of them. When it connects, it
    * tries them in this order. See also `node.setCookie()`.

@@ -277,13 +277,17 @@ function checkUndefinedName(option: string, given: string | undefined, namedBy: 
   throw wrongOption(option, `"undefined@host" with a ${kind} host, as ${namedBy} has`, show(given));
 }
 
-function checkOwnCookie(option: string, given: NodeOptions['cookie'], { env }: Start) {
+function checkOwnCookie(option: string, given: NodeOptions['cookie'], { env, options }: Start) {
+  // A node that does not listen, such as that of a command, can only be meant to connect or to host entities.
+  const isClient =
+    (options.listen === false || options.namedBy !== undefined) && options.entities === undefined;
+  const isLone = !isClient && Object.keys(checkDiscovery('discovery', options.discovery)).length === 0;
   /** Whether the cookie file was created just now, so that no other machine has this cookie. */
   let isNew = false;
   const fromFile = (): string =>
     env.host.cookie(() => {
       isNew = true;
-    });
+    }, isLone);
   const variable = env.host.variable('BEAMISH_COOKIE');
   const all = checkOwnCookies(option, given ?? variable ?? fromFile());
   const source = variable === undefined ? 'the cookie file' : 'BEAMISH_COOKIE';

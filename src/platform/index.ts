@@ -140,9 +140,11 @@ export interface Host {
    * follows from it if the project has a cluster of its own. Creates the file with mode 0400 if it does not
    * exist.
    * @param created - called if the file was created
+   * @param isLone - whether the node looks for no cluster. Then a random cookie replaces a file that cannot
+   *   be created
    * @throws OptionsError if the file cannot be read or created
    */
-  cookie(created?: () => void): string;
+  cookie(created?: () => void, isLone?: boolean): string;
   /**
    * Returns the addresses of the network interfaces that are up, loopback included.
    * @throws ConnectionError if the system cannot list them, because no file descriptor is free, or in some

@@ -31,14 +31,40 @@ export function accountCookie(variable: (name: string) => string | undefined, cr
   return cookie;
 }
 
+/** All lone nodes of this program share it, so that a test can connect them. */
+let temporaryCookie: string | undefined;
+
+/**
+ * Like `accountCookie`, for a node that looks for no cluster. If the account can have no cookie file, as in a
+ * read-only container, the cookie is random.
+ */
+export function loneCookie(variable: (name: string) => string | undefined, created?: () => void): string {
+  try {
+    return accountCookie(variable, created);
+  } catch (error) {
+    if (cookiePaths(variable).some(existsSync)) throw error;
+    temporaryCookie ??= randomCookie();
+    return temporaryCookie;
+  }
+}
+
 export function existingCookie(variable: (name: string) => string | undefined): string | undefined {
-  const home = homeDirectory(variable);
-  const configuration = configurationDirectory(variable, home);
-  for (const directory of [home, configuration && join(configuration, 'erlang')]) {
-    const cookie = directory && readCookie(join(directory, '.erlang.cookie'));
+  for (const path of cookiePaths(variable)) {
+    const cookie = readCookie(path);
     if (cookie) return cookie;
   }
   return undefined;
+}
+
+function cookiePaths(variable: (name: string) => string | undefined): string[] {
+  const home = homeDirectory(variable);
+  const configuration = configurationDirectory(variable, home);
+  const directories = [home, configuration && join(configuration, 'erlang')];
+  return directories.flatMap((directory) => (directory ? [join(directory, '.erlang.cookie')] : []));
+}
+
+function randomCookie(): string {
+  return String.fromCharCode(...Array.from({ length: COOKIE_LETTERS }, () => LETTER_A + randomInt(26)));
 }
 
 function homeDirectory(variable: (name: string) => string | undefined): string | undefined {
@@ -83,8 +109,7 @@ function checkedCookie(path: string, content: string): string {
 
 /** If two nodes start together, the file that was created first stays. */
 function createCookie(path: string): void {
-  const letters = Array.from({ length: COOKIE_LETTERS }, () => LETTER_A + randomInt(26));
-  const cookie = String.fromCharCode(...letters);
+  const cookie = randomCookie();
   const draft = `${path}.${process.pid}.${randomInt(2 ** 32)}`;
   try {
     writeFileSync(draft, cookie, { mode: 0o400, flag: 'wx' });

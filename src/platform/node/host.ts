@@ -9,7 +9,7 @@ import { clearInterval, setInterval } from 'node:timers';
 import { getSystemErrorName } from 'node:util';
 import { ConnectionError } from '../../errors.ts';
 import type { Host, NetworkInterface } from '../index.ts';
-import { accountCookie } from './cookie-file.ts';
+import { accountCookie, loneCookie } from './cookie-file.ts';
 import { heap } from './heap.ts';
 import { print } from './output.ts';
 import { projectCookie } from './project-cluster.ts';
@@ -23,7 +23,8 @@ const LOOP_RESOLUTION_MS = 100;
 export const host: Host = {
   hostname: () => hostname().split('.', 1)[0] ?? '',
   variable: (name) => process.env[name],
-  cookie: (created) => projectCookie(accountCookie((name) => process.env[name], created)),
+  cookie: (created, isLone) =>
+    projectCookie((isLone ? loneCookie : accountCookie)((name) => process.env[name], created)),
   get hasErlang() {
     const folders = (process.env.PATH ?? '').split(delimiter);
     return folders.some((folder) => existsSync(join(folder, 'epmd')) || existsSync(join(folder, 'epmd.exe')));
