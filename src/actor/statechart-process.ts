@@ -26,6 +26,7 @@ import type {
   SnapshotFrom,
 } from 'xstate';
 import { FencedError } from '../errors.ts';
+import { queueMicrotask } from '../platform/microtasks.ts';
 import type { XState } from '../platform/xstate.ts';
 import { type AnyDestination, NORMAL, type Process } from '../process/index.ts';
 import type { Keeper } from '../process/types.ts';

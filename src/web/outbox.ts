@@ -8,6 +8,7 @@
 import type { WebSocket } from 'ws';
 import { PIECE, PIECE_HEAD } from '../browser/protocol.ts';
 import type { Clock } from '../platform/clock.ts';
+import { queueMicrotask } from '../platform/microtasks.ts';
 import { Mailbox } from '../process/index.ts';
 import type { Frame } from './frame.ts';
 

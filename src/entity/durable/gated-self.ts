@@ -16,6 +16,7 @@
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { messageOf } from '../../errors.ts';
 import { iterable } from '../../inbox.ts';
+import { queueMicrotask } from '../../platform/microtasks.ts';
 import { currentScope } from '../../platform/scope.ts';
 import {
   type AnyDestination,

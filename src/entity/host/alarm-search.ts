@@ -3,6 +3,7 @@
  * and when the host gets shards.
  */
 import { messageOf } from '../../errors.ts';
+import { queueMicrotask } from '../../platform/microtasks.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { Storage } from '../../storage/index.ts';
 

@@ -5,6 +5,7 @@
  */
 
 import { ExitError, messageOf } from '../../errors.ts';
+import { queueMicrotask } from '../../platform/microtasks.ts';
 import { isMissingMethod } from '../../process/call-errors.ts';
 import { isUnsendable, type ProcessSystem } from '../../process/index.ts';
 import { type Envelope, ONLY_IF_STORED } from '../../storage/envelope.ts';

@@ -2,6 +2,7 @@ import { ActorSelf } from '../../actor/actor-self.ts';
 import type { ActorBehaviour } from '../../actor/behaviour.ts';
 import { checkMs, checkOptions, show, wrongOption } from '../../checks.ts';
 import type { Process } from '../../process/index.ts';
+import { isDate } from '../../term/built-ins.ts';
 import type { AlarmTime } from './alarms.ts';
 import { checkSchedule, type Schedule } from './cron.ts';
 import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './definition.ts';
@@ -217,7 +218,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
       this.#warnOfTimestamp(delayMs);
       return this.#process.system.clock.wallMs() + delayMs;
     }
-    if ((at instanceof Date || typeof at === 'number') && Number.isFinite(Number(at))) {
+    if ((isDate(at) || typeof at === 'number') && Number.isFinite(Number(at))) {
       this.#warnOf1970(Number(at));
       return Number(at);
     }

@@ -27,6 +27,7 @@
 import { LimitError } from '../../errors.ts';
 import { activeContext, contextFrom, contextText, inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
+import { queueMicrotask } from '../../platform/microtasks.ts';
 import { atMost } from '../../platform/wait.ts';
 import { addressOf, type Caller, type ProcessSystem } from '../../process/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';

@@ -1,5 +1,6 @@
 /** The origins of the code that Beamish runs beside the handlers of a key. */
 import { isPromise } from '../../platform/listeners.ts';
+import { queueMicrotask } from '../../platform/microtasks.ts';
 import { Origin } from '../key/origins.ts';
 import { capture, copyFrom, isSame, type Shadow } from './shadow.ts';
 

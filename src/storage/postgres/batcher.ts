@@ -6,6 +6,8 @@
  * locked waits here and not in the server, so it holds no connection. All of this counts towards the time
  * limit of a request.
  */
+
+import { setImmediate } from 'node:timers';
 import type { Database } from './database.ts';
 import { CANCELED, Failure, isFull, isOfNewConnections, LOCKED, READ_ONLY } from './failure.ts';
 import type { Health } from './health.ts';

@@ -1,3 +1,4 @@
+import { setImmediate } from 'node:timers';
 /**
  * Decides when the waiting steps run. A commit blocks the event loop, and a call needs two turns from its
  * socket to its save. So a commit in the next turn splits the callers into two groups that wait for each

@@ -1,4 +1,6 @@
 /** Reads the events and receipts of one key by page, for `reader.ts`. */
+
+import { setImmediate } from 'node:timers';
 import { messageOf } from '../../errors.ts';
 import type { Head, Receipt, StoredEvent } from '../appended.ts';
 import { DamagedError, ENTRIES_PER_PAGE, type ListReads, PAGE_BYTES, SMALL_LISTS_BYTES } from '../reader.ts';

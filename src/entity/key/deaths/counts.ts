@@ -15,6 +15,7 @@
  * trial* is one at `LAST_RANK`.
  */
 import type { TimerHandle } from '../../../platform/clock.ts';
+import { queueMicrotask } from '../../../platform/microtasks.ts';
 import type { StoredDeaths } from '../../../storage/envelope.ts';
 import { CLEARED_MS, FATAL_DEATHS, LAST_RANK, rankOf, SOME_NODE } from './rules.ts';
 import type { Blame, Candidate, DeathWatch } from './watch.ts';

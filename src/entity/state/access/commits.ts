@@ -7,6 +7,7 @@
  * it.
  */
 import { isPromise } from '../../../platform/listeners.ts';
+import { queueMicrotask } from '../../../platform/microtasks.ts';
 import { currentScope } from '../../../platform/scope.ts';
 import { copyOf } from '../../../term/copy.ts';
 import { Due } from '../../key/own-messages.ts';

@@ -15,6 +15,7 @@
  * `self.state` until then. Otherwise it looks like the handler's own `self.state.total += await price()`.
  */
 import { messageOf } from '../../../errors.ts';
+import { queueMicrotask } from '../../../platform/microtasks.ts';
 import { undoneReason } from '../../../process/index.ts';
 import { currentOrigin, type Origin } from '../../key/origins.ts';
 import { here, type Site, warn } from '../../key/warnings.ts';
