@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
+import { runInThisContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import {
   entity,
@@ -148,6 +149,11 @@ describe('a body in a strict simulation', () => {
       (c) => c.step(`${c.update('a', Date.now)}`, Math.random),
     ],
     ['make a date from a number', 'no error', () => new Date(5)],
+    [
+      'format a stack with source maps',
+      'no error',
+      () => runInThisContext('Math.random()', '/shop/node_modules/source-map/lib/quick-sort.js'),
+    ],
     ['log', 'no error', () => console.log('a body logs')],
     [
       'race a sleep',

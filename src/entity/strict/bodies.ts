@@ -18,6 +18,8 @@ const HTTP_CHANNELS = ['undici:request:create', 'http.client.request.created', '
 
 /** The timestamp of a log line does not reach the body. */
 const LOGGER = /^node:internal\/console|[\\/]node_modules[\\/](?:pino|winston|bunyan|consola|debug)[\\/]/;
+/** Jest 29 formats stacks with this package, whose quicksort picks random pivots. */
+const SOURCE_MAPS = /[\\/]node_modules[\\/]source-map(?:-js)?[\\/]/;
 
 const bodies = new WeakMap<Origin, StrictBody>();
 let isWatching = false;
@@ -52,7 +54,8 @@ export function noteRead(name: string): void {
   const site = deepSite();
   const places = foreignPlaces(site);
   // Node.js reads the clock for its own purposes, for example in `fetch`.
-  if (places[0]?.startsWith('node:') || places.some((place) => LOGGER.test(place))) return;
+  if (places[0]?.startsWith('node:')) return;
+  if (places.some((place) => LOGGER.test(place) || SOURCE_MAPS.test(place))) return;
   body.refuse(
     `uses ${name}`,
     site,
