@@ -4,6 +4,11 @@ import { inMethod } from './mistakes.ts';
 const inCatch = (code: string): string =>
   inBody(`try { await step('a', f); } catch (e) { ${code} } await step('z', f);`);
 
+/** Twenty helpers that all call each other. */
+const RECURSIVE = Array.from({ length: 20 }, (_, index) => `log${index}(e)`)
+  .map((head, _, all) => `function ${head} { if (more()) { ${all.join(';')} } }`)
+  .join('\n');
+
 /** Programs that resemble a mistake. */
 export const CORRECT: readonly string[] = [
   inBody('console.log(Date.now()); return new Date(5);'),
@@ -49,6 +54,12 @@ export const CORRECT: readonly string[] = [
   ),
   inCatch("if (e?.code === 'TaskCancelledError') throw e; await sleep('b', 1);"),
   inCatch("if (e instanceof ReplyError && e.code === 'NO') await step('b', f); else throw e;"),
+  ...['e', "typeof e === 'object' && e !== null", "e instanceof Error && 'code' in e"].map((guard) =>
+    inCatch(`if (${guard} && e.code === 'TaskCancelledError') throw e; await step('b', f);`),
+  ),
+  inCatch("switch (e.code) { case 'TaskCancelledError': throw e; default: await step('b', f); }"),
+  inCatch("switch (e.code) { case 'TaskCancelledError': case 'NO': throw e; } await step('b', f);"),
+  `${RECURSIVE} ${inCatch('log0(e); throw e;')}`,
   inCatch("const { code } = e; if (code !== 'NO') throw e; await step('b', f);"),
   inCatch("if (!['A', 'B'].includes(e.code)) throw e; await step('b', f);"),
   inCatch("switch (e.code) { case 'NO': await step('b', f); break; default: throw e; }"),

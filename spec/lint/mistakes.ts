@@ -145,6 +145,7 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
     'throw error',
     [
       inBody("await step('a', f).catch(() => null);"),
+      inBody("try { await step('a', f); } catch (e) { switch (e.code) { case 'FATAL': throw e; } }"),
       inBody("for (const n of all) try { await step('a', f); } catch (e) { if (n === 3) throw e; }"),
       inBody("try { await step('a', f); } catch (e) { if (e.code === 'FATAL') throw e; }"),
       inBody(

@@ -1,6 +1,6 @@
 import { Bodies } from './bodies.ts';
 import { Flow } from './flow.ts';
-import { bindRoots, MAY_HAVE_ROOTS } from './roots.ts';
+import { bindRoots, mayHaveRoots, ROOT_WORDS } from './roots.ts';
 import { Source, type SourceCode } from './source.ts';
 import type { Node } from './syntax.ts';
 import { Values } from './values.ts';
@@ -21,9 +21,11 @@ export type Findings = Iterable<[node: Node, message: string]>;
 /** Finds one kind of mistake. A rule is a list of checks. */
 export type Check = (analysis: Analysis) => Findings;
 
+/** Skips files without roots, because the analysis of a large bundle takes many seconds. */
 export function analyse(code: SourceCode): Analysis | undefined {
-  if (!MAY_HAVE_ROOTS.test(code.text)) return undefined;
+  if (!ROOT_WORDS.test(code.text)) return undefined;
   const source = new Source(code);
+  if (!mayHaveRoots(source)) return undefined;
   const values = new Values(source, (known) => bindRoots(source, known));
   const flow = new Flow(source, values);
   const writes = findWrites(source, values);

@@ -19,6 +19,8 @@ type Ending = 'throw' | 'return' | 'jump' | 'next';
 
 /** A cancellation is an instance of these classes too. */
 const SUPERCLASSES = ['Error', 'BeamishError'];
+/** A cancellation has these fields. */
+const FIELDS = ['code', 'name', 'message'];
 
 /** Whether a node is the class or the code of a cancellation. */
 export function namesCancellation({ values }: Analysis, node: Node): boolean {
@@ -38,8 +40,8 @@ export class Caught {
   readonly #analysis: Analysis;
   readonly #code: Node;
   readonly #kind: Kind;
-  /** The helpers that are being followed, so that recursion ends. */
-  readonly #entered = new Set<Node>();
+  readonly #endingsOfHelpers = new Map<Node, Ending[] | undefined>();
+  readonly #valuesOfHelpers = new Map<Node, boolean | undefined>();
 
   /** @param code - the block of the `catch` */
   constructor(analysis: Analysis, code: Node, kind: Kind) {
@@ -82,9 +84,7 @@ export class Caught {
       case 'BlockStatement':
         return this.#sequence(node.body);
       case 'SwitchStatement': {
-        const cases = node.cases.filter((one) => one.consequent.length > 0 && this.#enters(one));
-        const endings = cases.flatMap(({ consequent }) => this.#sequence(consequent));
-        if (node.cases.every(({ test }) => test)) endings.push('next');
+        const endings = this.#startsOf(node).flatMap((start) => this.#fallThrough(node.cases.slice(start)));
         return endings.map((end) => (end === 'jump' ? 'next' : end));
       }
       case 'IfStatement':
@@ -95,8 +95,8 @@ export class Caught {
       }
       case 'CallExpression': {
         if (this.#analysis.values.calls(node, 'Promise.reject')) return ['throw'];
-        const endings = this.#follow(node, (body) => this.endings(body)) ?? ['next'];
-        return endings.map((end) => (end === 'throw' ? end : 'next'));
+        const endings = this.#follow(node, this.#endingsOfHelpers, (body) => this.#sequence([body]));
+        return endings?.map((end) => (end === 'throw' ? end : 'next')) ?? ['next'];
       }
       default:
         return ['next'];
@@ -114,9 +114,25 @@ export class Caught {
       .some(({ test }) => flow.runsIn(test, this.#code) && asks(test) && this.#holds(test) === undefined);
   }
 
+  /** Returns the indexes of the cases at which a `switch` may begin. `cases.length` stands for no case. */
+  #startsOf({ discriminant, cases }: SwitchStatement): number[] {
+    const matches = cases.map(({ test }) => !!test && this.#matches(discriminant, test));
+    if (matches.includes(true)) return [matches.indexOf(true)];
+    const possible = [...matches.keys()].filter((index) => matches[index] !== false);
+    const fallback = cases.findIndex(({ test }) => !test);
+    return [...possible, fallback < 0 ? cases.length : fallback];
+  }
+
   #enters(branch: SwitchCase): boolean {
-    const { discriminant } = parentOf(branch) as SwitchStatement;
-    return !branch.test || this.#matches(discriminant, branch.test) !== false;
+    const statement = parentOf(branch) as SwitchStatement;
+    const index = statement.cases.indexOf(branch);
+    return this.#startsOf(statement).some(
+      (start) => start <= index && this.#fallThrough(statement.cases.slice(start, index)).includes('next'),
+    );
+  }
+
+  #fallThrough(cases: readonly SwitchCase[]): Ending[] {
+    return this.#sequence(cases.flatMap(({ consequent }) => consequent));
   }
 
   #sequence(statements: readonly (Node | null | undefined)[]): Ending[] {
@@ -135,11 +151,14 @@ export class Caught {
       if (sides.includes(decisive)) return decisive;
       return sides.includes(undefined) ? undefined : !decisive;
     }
+    if (test.type === 'Identifier' && this.#isError(test)) return true;
     if (test.type === 'BinaryExpression') {
+      if (test.operator === 'in' && this.#kind === 'cancellation' && this.#isError(test.right))
+        return FIELDS.includes(nameOf(test.left));
       const matches = this.#matches(test.left, test.right) ?? this.#matches(test.right, test.left);
       return test.operator.startsWith('!') ? not(matches) : matches;
     }
-    return this.#follow(test, (body) => {
+    return this.#follow(test, this.#valuesOfHelpers, (body) => {
       const [first] = body.type === 'BlockStatement' ? body.body : [];
       return this.#holds((first?.type === 'ReturnStatement' && first.argument) || body);
     });
@@ -147,6 +166,8 @@ export class Caught {
 
   /** Whether the error, or one of its fields, has a class or a value. */
   #matches(subject: Node, expected: Node): boolean | undefined {
+    if (subject.type === 'UnaryExpression' && subject.operator === 'typeof')
+      return this.#isError(subject.argument) ? nameOf(expected) === 'object' : undefined;
     if (!this.#isError(rootOf(subject)) && nameOf(subject) !== 'code') return undefined;
     if (namesCancellation(this.#analysis, expected)) return this.#kind === 'cancellation';
     if (this.#kind === 'other') return undefined;
@@ -158,14 +179,16 @@ export class Caught {
   }
 
   /** Looks into the helper that a node calls, or at the initial value of the variable that it names. */
-  #follow<T>(node: Node, look: (code: Node) => T): T | undefined {
+  #follow<T>(node: Node, known: Map<Node, T | undefined>, look: (code: Node) => T): T | undefined {
     const { source, values } = this.#analysis;
     const code = isCall(node) ? values.functions(node.callee)[0]?.body : source.initialValue(node);
-    if (!code || this.#entered.has(code)) return undefined;
-    this.#entered.add(code);
-    const result = look(code);
-    this.#entered.delete(code);
-    return result;
+    if (!code) return undefined;
+    if (!known.has(code)) {
+      // A recursive call finds this entry, and so ends.
+      known.set(code, undefined);
+      known.set(code, look(code));
+    }
+    return known.get(code);
   }
 }
 

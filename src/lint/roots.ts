@@ -4,11 +4,27 @@ import type { Source } from './source.ts';
 import { type Call, contains, isFunction, type Node, nameOf, parentOf, receiverOf } from './syntax.ts';
 import type { Values } from './values.ts';
 
-/** A file without any of these words has no root, so it needs no analysis. */
-export const MAY_HAVE_ROOTS = /\b(entity|singleton|task|TaskContext|StateSelf)\b/;
+/** A file without any of these words has no root. */
+export const ROOT_WORDS = /\b(entity|singleton|task|TaskContext|StateSelf)\b/;
 export const PRIMITIVES = ['step', 'call', 'update', 'sleep', 'until', 'scope'] as const;
 
 const DEFINERS = ['entity', 'singleton'].flatMap((name) => [name, `beamish.${name}`, `${PROJECT}.${name}`]);
+
+function isSelfTask(call: Call): boolean {
+  const receiver = receiverOf(call);
+  return nameOf(call) === 'task' && !!receiver && nameOf(receiver) === 'self';
+}
+
+/** Unlike `ROOT_WORDS`, this ignores comments, strings, local variables and the tasks of other libraries. */
+export function mayHaveRoots(source: Source): boolean {
+  const isLocal = (node: Node) => /^(Variable|Parameter)$/.test(source.variable(node)?.defs[0]?.type ?? '');
+  const namesExport = (node: Node) =>
+    nameOf(node) !== 'task' && ROOT_WORDS.test(nameOf(node)) && !isLocal(node);
+  return (
+    source.calls.some(isSelfTask) ||
+    source.all('Identifier', 'MemberExpression', 'Property').some(namesExport)
+  );
+}
 
 /** Whether a call defines an entity with `state`. Its third argument is then the setup. */
 export function definesEntity(source: Source, values: Values, call: Call): boolean {
@@ -30,8 +46,7 @@ export function hasType(values: Values, parameter: Node, type: 'TaskContext' | '
 
 /** Whether a call is `self.task(name, body)`, with a body that takes a primitive from its parameter. */
 function looksLikeTask(source: Source, values: Values, call: Call): boolean {
-  const receiver = receiverOf(call);
-  if (nameOf(call) !== 'task' || !receiver || nameOf(receiver) !== 'self') return false;
+  if (!isSelfTask(call)) return false;
   return values.functions(call.arguments[1]).some(({ params: [context] }) => {
     if (!context) return false;
     const uses = context.type === 'ObjectPattern' ? context.properties : source.reads(context).map(parentOf);

@@ -69,14 +69,14 @@ function* changedCopies({ source, values, writes }: Analysis): Findings {
     if (!object || (isCall(node) && !isDropped(node))) continue;
     // The caller of a helper, or the owner of an alias, may store the change.
     const origin = source.initialValue(root) ?? root;
-    if (!origin || rootOf(origin).type === 'Identifier') continue;
+    if (rootOf(origin).type === 'Identifier') continue;
     const reads = source.reads(root).filter((read) => !writes.some((write) => write.root === read));
     const later = reads.filter((read) => mayFollow(node, read, origin));
     if (values.nodes(origin).some(isRow)) {
       const isStored = source.calls.some(
         (call) => !contains(call, node) && later.some((read) => contains(call, read)),
       );
-      if (!isStored && later.filter(isPassedOn).length === 0)
+      if (!isStored && !later.some(isPassedOn))
         yield [
           node,
           "A row from get() is a copy, so this change is not stored. Pass the row to the table's set() afterwards.",
