@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { beforeEach, describe, expect, it } from 'vitest';
-import { entity, memory, startNode, type TaskContext } from '../../src/index.ts';
+import { type AnyEntity, entity, memory, startNode, type TaskContext } from '../../src/index.ts';
 import { checkShapes } from '../../src/testing/index.ts';
 import { breaks, type EntityShapes, updated } from '../../src/testing/shapes/changes.ts';
 import { addValue } from '../../src/testing/shapes/shape.ts';
@@ -86,7 +86,11 @@ describe('checkShapes', () => {
   const read = (): string => readFileSync(file, 'utf8');
   const Unused = entity('unused', { state: { a: 0 } }, () => ({}));
 
-  function check(body: (context: TaskContext<object>) => Promise<unknown>, others = [Unused], options = {}) {
+  function check(
+    body: (context: TaskContext<object>) => Promise<unknown>,
+    others: AnyEntity[] = [Unused],
+    options = {},
+  ) {
     const Order = entity('order', { state: {} }, (self) => {
       const job = self.task('job', body);
       return { start: () => job.start() };
@@ -116,6 +120,21 @@ describe('checkShapes', () => {
     writeFileSync(file, JSON.stringify({ order: { ...JSON.parse(text).order, steps: {} } }));
     await next();
     expect(read()).toContain('"result.price": "number"');
+  });
+
+  it('a higher version accepts a new state, and the file keeps that version', async () => {
+    const state = { b: 0 };
+    const Next = entity('unused', { state, version: 2, upgrade: () => state }, () => ({}));
+    await check(async () => {});
+    await check(async () => {}, [Next]);
+    await expect(check(async () => {})).rejects.toThrow('from 2 down to 1');
+  });
+
+  it('the file keeps the type of a result that is null in one check', async () => {
+    const returning = (value: unknown) => check(({ step }) => step('quote', () => value));
+    await returning(40);
+    await returning(null);
+    await expect(returning('40')).rejects.toThrow('result was number');
   });
 
   it('a file without news keeps its format, and a damaged one is refused', async () => {
