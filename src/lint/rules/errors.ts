@@ -107,7 +107,7 @@ function* swallowedCancellations(analysis: Analysis): Findings {
     )
       yield [
         code,
-        "This catch swallows a cancellation, so the run goes on. Begin it with: if (error.code === 'TaskCancelledError') throw error.",
+        "This catch swallows a cancellation, so the run goes on. After its cleanup, if it has any, write: if (error.code === 'TaskCancelledError') throw error.",
       ];
   }
   for (const call of source.calls) {

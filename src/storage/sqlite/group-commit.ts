@@ -1,9 +1,9 @@
-import { setImmediate } from 'node:timers';
 /**
  * Decides when the waiting steps run. A commit blocks the event loop, and a call needs two turns from its
  * socket to its save. So a commit in the next turn splits the callers into two groups that wait for each
  * other's sync. It comes later while more steps arrive, but waits no longer than the last commit has taken.
  */
+import { setImmediate } from 'node:timers';
 export class GroupCommit {
   readonly #count: () => number;
   readonly #commit: () => void;
