@@ -36,6 +36,8 @@ test('an order that cannot be shipped is cancelled once, despite crashes', async
 });
 
 // Commit these files. The test then fails if you rename a step or a field of the state, for example.
+// The test knows only the default state, so it misses a change inside of `Order`, which needs a `version`
+// too.
 test('stored states and open runs still fit the code', async () => {
   await checkShapes('src/shipped.shapes.json', shipped);
   await checkShapes('src/cancelled.shapes.json', cancelled);

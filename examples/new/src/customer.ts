@@ -1,7 +1,7 @@
 import { entity } from 'beamish';
 import type { Provider } from './provider.ts';
 
-interface Order {
+export interface Order {
   item: string;
   status: 'queued' | 'paid' | 'shipped' | 'cancelled';
 }

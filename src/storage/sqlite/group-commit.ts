@@ -4,6 +4,7 @@
  * other's sync. It comes later while more steps arrive, but waits no longer than the last commit has taken.
  */
 import { setImmediate } from 'node:timers';
+
 export class GroupCommit {
   readonly #count: () => number;
   readonly #commit: () => void;
