@@ -461,7 +461,7 @@ it('calls with retry get different keys without a global crypto, as in React Nat
   vi.stubGlobal('crypto', undefined);
   try {
     const room = start().room('a', { retry: true });
-    for (const text of ['a', 'b']) void failure(room.say(text));
+    for (const text of ['a', 'b']) room.say(text).catch(() => {});
     hello(last());
     const [one, other] = last().calls.map((call) => call[8]);
     expect([typeof one, typeof other, one === other]).toEqual(['string', 'string', false]);
