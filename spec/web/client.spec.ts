@@ -462,8 +462,8 @@ it('calls with retry get different keys without a global crypto, as in React Nat
   try {
     const room = start().room('a', { retry: true });
     for (const text of ['a', 'b']) room.say(text).catch(() => {});
-    hello(last());
-    const [one, other] = last().calls.map((call) => call[8]);
+    last().hello(NEW);
+    const [one, other] = last().calls.map((call) => call[8][0]);
     expect([typeof one, typeof other, one === other]).toEqual(['string', 'string', false]);
   } finally {
     vi.unstubAllGlobals();
