@@ -39,6 +39,12 @@ const LOAD_PG = `try {
 }
 `;
 
+/** Only `beamish/lint` has a default export, which tools must see without running the file. */
+const REQUIRE_LINT = `Object.defineProperty(exports, '__esModule', { value: true });
+exports.default = require('./index.js').default;
+Object.assign(exports, exports.default);
+`;
+
 /** Only `beamish/testing` contains these packages. */
 const OF_SIMULATOR = ['acorn', 'cjs-module-lexer', 'get-tsconfig', 'resolve-pkg-maps'];
 
@@ -76,13 +82,13 @@ const program = {
           'web/index',
           'browser/index',
           'react/index',
-          'lint/index',
           'serve/elixir',
           'serve/vite',
         ]) {
           const source = `module.exports = require('./${name.split('/').at(-1)}.js');\n`;
           this.emitFile({ type: 'asset', fileName: `${name}.cjs`, source });
         }
+        this.emitFile({ type: 'asset', fileName: 'lint/index.cjs', source: REQUIRE_LINT });
       },
     },
     {

@@ -104,6 +104,8 @@ describe('the package', () => {
         "dist/shared/pg.cjs",
         "dist/shared/rolldown-runtime.js",
         "dist/shared/runtime.js",
+        "dist/shared/strict.js",
+        "dist/shared/strict2.js",
         "dist/shared/tree.js",
         "dist/shared/types.d.cts",
         "dist/testing/index.cjs",

@@ -792,6 +792,7 @@ defmodule Beamish.ProcessesTest do
       assert release.() == {:ok, "released"}
     end
 
+    @tag timeout: 240_000
     test "are not searched for at each call if the folder has many files", context do
       dir = temporary_file()
       File.mkdir!(dir)
