@@ -117,7 +117,10 @@ export function backupCases(kind: Kind, rounds: number): void {
     const { top, saved } = await prepared(kind);
     const [empty, backup] = [join(top, 'empty'), join(top, 'next')];
     const backend = kind === 'files' ? files : local;
-    await (await startHost(empty, backend)).stop();
+    const node = await startHost(empty, backend);
+    // The node makes its storage in the background, with its first search for alarms.
+    await expect.poll(() => fs.existsSync(join(empty, 'keys'))).toBe(true);
+    await node.stop();
     await states(backend(empty)).backup(backup);
     await saved.restore(backup);
     expect(await saved.list()).toEqual([]);
