@@ -73,6 +73,7 @@ it('the assistant works in development and in a production build', needs('Chromi
   await app.run('npm install --no-audit --no-fund --prefer-offline');
   expect(await app.run('npm run build')).not.toMatch(/warn/i);
   await app.run('npx tsc');
+  await app.run('npm test');
 
   const ports = { PORT: await freePort(), LIVE_PORT: await freePort(), ERL_EPMD_PORT: await freePort() };
   const origin = `http://localhost:${ports.PORT}`;
@@ -156,7 +157,7 @@ it('the assistant works in development and in a production build', needs('Chromi
   await ask(first, 'Write two mails.');
   await model.asked();
   model.mail('One', 'Two');
-  await button(second, 'Deny').click();
+  await button(second, 'Deny').first().click();
   await first.getByText('Mail denied').waitFor();
   await button(first, 'Allow').waitFor();
   for await (const chunk of conversation.answer()) {
@@ -181,7 +182,7 @@ it('the assistant works in development and in a production build', needs('Chromi
   expect(await button(first, 'Allow').count()).toBe(0);
   expect(mails()).toEqual([expect.stringContaining('Two')]);
   await ask(first, 'Thanks.');
-  expect(JSON.stringify((await model.asked()).body)).not.toContain('Three');
+  expect(JSON.stringify((await model.asked()).body)).toMatch(/Three.*denied.*Thanks/);
 
   // Markdown is rendered, and runs or loads nothing.
   model.say(
@@ -233,8 +234,8 @@ it('the assistant works in development and in a production build', needs('Chromi
   expect((await model.asked()).body).toEqual(body);
   await servers.at(-1)!.end('SIGTERM');
 
-  // In development, React mounts twice. Without variables, the stand-in answers.
-  const dev = app.start('npm run dev', ports);
+  // In development, React mounts twice. Without a model's variables, the stand-in answers.
+  const dev = app.start('npm run dev', { ...ports, BEAMISH_STRICT: '1' });
   await answers(origin);
   const page = await open(browser, origin, { viewport: { width: 640, height: 480 } });
   await button(page, 'Mail the team that we ship on Friday.').click();

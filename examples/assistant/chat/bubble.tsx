@@ -2,8 +2,9 @@
 import { memo } from 'react';
 import Markdown, { type Components } from 'react-markdown';
 import remarkGfm from 'remark-gfm';
-import type { Message, Part } from '../server/model.ts';
+import type { Message } from '../server/conversation.ts';
 
+type Part = Message['parts'][number];
 type Decide = (id: string, approved: boolean) => void;
 
 // react-markdown shows HTML as text, and empties addresses such as `javascript:`.
@@ -30,7 +31,7 @@ const STATES: Record<string, string> = {
   'approval-requested': 'Send this mail?',
   'output-available': 'Mail sent',
   'output-denied': 'Mail denied',
-  'output-error': 'The model has written an invalid mail',
+  'output-error': 'The mail has failed',
 };
 
 function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDecide?: Decide }) {
@@ -45,6 +46,7 @@ function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDe
           <dd>{part.input.text}</dd>
         </dl>
       )}
+      {part.state === 'output-error' && <p>{part.errorText}</p>}
       {part.state === 'approval-requested' && onDecide && (
         <div>
           <button type="button" className="primary" onClick={() => onDecide(part.approval.id, true)}>
@@ -61,7 +63,7 @@ function Mail({ part, onDecide }: { part: Part & { type: 'tool-sendMail' }; onDe
 
 export function Bubble({ message, onDecide }: { message: Message; onDecide: Decide }) {
   const { role, parts, metadata } = message;
-  // A turn that is stopped can leave a request for approval unanswered.
+  // A reply that is cut short can leave a request for approval unanswered.
   const decide = metadata?.outcome === undefined ? onDecide : undefined;
   // Parts have no ids, and keep their places.
   const show = (part: Part, index: number) => {

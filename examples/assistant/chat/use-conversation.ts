@@ -2,16 +2,42 @@
 import { useChat } from '@ai-sdk/react';
 import { connect } from 'beamish/browser';
 import { useLatest, useStatus } from 'beamish/react';
-import { useEffect, useEffectEvent, useMemo } from 'react';
-import type { Message } from '../server/model.ts';
+import { useEffect, useEffectEvent, useMemo, useState } from 'react';
+import type { Message } from '../server/conversation.ts';
 import type { actors } from '../server/node.ts';
 import { entityTransport } from './transport.ts';
+
+/** Returns the saved messages. When their number grows, it loads the new ones. */
+function useSaved(live: ReturnType<typeof connect<typeof actors>>, id: string, isConnected: boolean) {
+  const { value: count, error } = useLatest(() => live.conversation(id).count(), [live, id]);
+  const [saved, setSaved] = useState<Message[]>();
+  const [problem, setProblem] = useState<Error>();
+  useEffect(() => {
+    if (count === undefined || !isConnected || (saved !== undefined && saved.length >= count)) return;
+    let isCurrent = true;
+    const load = async (messages: Message[]) => {
+      for await (const message of live.conversation(id, { retry: true }).messages(messages.length)) {
+        if (!isCurrent) return;
+        messages.push(message);
+      }
+      if (!isCurrent) return;
+      setSaved(messages);
+      setProblem(undefined);
+    };
+    load([...(saved ?? [])]).catch((error) => isCurrent && setProblem(error));
+    return () => {
+      isCurrent = false;
+    };
+  }, [live, id, count, saved, isConnected]);
+  return { saved, error: error ?? problem };
+}
 
 /** @param onRefused - gets the text of a question that the server has not taken */
 export function useConversation(url: string, id: string, onRefused: (text: string, error: Error) => void) {
   const live = useMemo(() => connect<typeof actors>(url), [url]);
   const conversation = live.conversation(id, { retry: true });
-  const { value: saved, error } = useLatest(() => live.conversation(id).messages(), [live, id]);
+  const isConnected = useStatus(live) === 'open';
+  const { saved, error } = useSaved(live, id, isConnected);
   const chat = useChat<Message>({
     id,
     transport: entityTransport(conversation),
@@ -52,7 +78,7 @@ export function useConversation(url: string, id: string, onRefused: (text: strin
     isEmpty: saved?.length === 0 && chat.messages.length === 0,
     isLoaded: saved !== undefined,
     isBusy: isReading || saved?.at(-1)?.role === 'user',
-    isConnected: useStatus(live) === 'open',
+    isConnected,
     error: error ?? chat.error,
   };
 }

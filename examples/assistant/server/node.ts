@@ -4,8 +4,12 @@ import { createServer } from 'node:http';
 import { appNode, local } from 'beamish';
 import { serve } from 'beamish/web';
 import { z } from 'zod';
-import { Conversation } from './conversation.ts';
+import { conversationWith } from './conversation.ts';
+import { model } from './model.ts';
 import { isId, LIVE_PORT, ORIGIN } from './settings.ts';
+import { tools } from './tools.ts';
+
+const Conversation = conversationWith(model, tools);
 
 export const actors = {
   conversation: {
@@ -14,7 +18,8 @@ export const actors = {
       ask: [z.custom<string>(isId, 'A question needs a new id.'), z.string('Write a question.')],
       decide: [z.string(), z.boolean()],
       stop: [],
-      messages: [],
+      count: [],
+      messages: [z.int().nonnegative()],
       answer: [],
     },
   },
@@ -32,7 +37,7 @@ export const getNode = appNode(
       authorize: ({ headers, socket }) => headers.origin === ORIGIN && socket.remoteAddress,
       allow: (_user, _actor, key) => isId(key),
       origins: [ORIGIN],
-      limits: { callsPerSecond: 10 },
+      limits: { callsPerSecond: 20 },
     });
     return () => server.close();
   },

@@ -1,5 +1,6 @@
 /** Stands in for a model, so that the example needs no account. For the word "mail", it calls the tool. */
-import { generateId, type LanguageModel, simulateReadableStream } from 'ai';
+import { generateId, simulateReadableStream } from 'ai';
+import type { Model } from './agent.ts';
 
 const ANSWER = `I am a stand-in for a model, and I answer slowly so that you can **try to interrupt me**.
 
@@ -48,7 +49,7 @@ const FINISH = {
   },
 } as const;
 
-export const standIn: LanguageModel = {
+export const standIn: Model = {
   specificationVersion: 'v4',
   provider: 'example',
   modelId: 'stand-in',

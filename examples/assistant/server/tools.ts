@@ -1,21 +1,18 @@
-/** What the model may do if the user allows it. The tools have no `execute`, because the task runs them. */
-import { type InferUITools, tool } from 'ai';
+/** What the model may do. Each call of `execute` is a step of the turn. */
+import { type ToolExecutionOptions, tool } from 'ai';
+import type { StepContext } from 'beamish';
 import { z } from 'zod';
 
 export const tools = {
   sendMail: tool({
     description: 'Sends an email.',
     inputSchema: z.object({ to: z.string(), text: z.string() }),
-    outputSchema: z.string(),
+    // The example only prints the mail. A real tool gives `idempotencyKey` to its mail service, because a step
+    // runs again after an error, or if the node is killed before the result is stored.
+    execute: async (mail, { context }: ToolExecutionOptions<Pick<StepContext, 'idempotencyKey'>>) => {
+      console.log(`mail ${context.idempotencyKey}: ${JSON.stringify(mail)}`);
+      return 'The mail is sent.';
+    },
   }),
 };
-export type Tools = InferUITools<typeof tools>;
-
-/**
- * The example only prints the mail. A real tool gives `idempotencyKey` to its mail service, because a step runs
- * again if the node is killed before the result is stored.
- */
-export function sendMail(mail: Tools['sendMail']['input'], idempotencyKey: string): string {
-  console.log(`mail ${idempotencyKey}: ${JSON.stringify(mail)}`);
-  return 'The mail is sent.';
-}
+export type Tools = typeof tools;
