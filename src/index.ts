@@ -53,7 +53,7 @@ export type {
 export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/key/feed-interface.ts';
 export type { Presence } from './entity/key/presence.ts';
 export type { EntitySelf } from './entity/key/self.ts';
-export { type Limiter, type LimiterOptions, limiter } from './entity/limiter.ts';
+export { type Limiter, type LimiterMethods, type LimiterOptions, limiter } from './entity/limiter.ts';
 export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/operations/entity-view.ts';
 export type { EntityMove } from './entity/operations/host.ts';
 export type { CopyOptions, CopyReport } from './entity/operations/states/copy.ts';
@@ -233,6 +233,7 @@ export type { SelfNode } from './discovery/strategy.ts';
 export type { Definition } from './entity/key/definition.ts';
 export type { FailingAlarm } from './entity/key/failing-alarms.ts';
 export type { FeedEntry } from './entity/key/feed-interface.ts';
+export type { ListedTask, TaskQuery } from './entity/operations/task-rows.ts';
 export type { LimiterKey } from './entity/tasks/interface.ts';
 export type { DatagramHandlers, DatagramOptions, DatagramSocket, RemoteInfo } from './platform/datagrams.ts';
 export type { Telemetry } from './platform/events.ts';

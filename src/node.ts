@@ -7,9 +7,18 @@ import { show, wrongOption } from './checks.ts';
 import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
 import { shared } from './copies.ts';
 import type { JoinedOptions } from './discovery/joined.ts';
-import type { AnyEntity, KeyQuery, OrderByOf, StateQuery, StateRow } from './entity/key/definition.ts';
+import {
+  type AnyEntity,
+  definitionOf,
+  type KeyQuery,
+  type OrderByOf,
+  type StateQuery,
+  type StateRow,
+} from './entity/key/definition.ts';
 import { hasStrictChecks } from './entity/key/strict-hooks.ts';
+import { ClusterTasks } from './entity/operations/cluster-tasks.ts';
 import type { EntitiesSnapshot, EntityPlace } from './entity/operations/entity-view.ts';
+import { type ListedTask, listTasks, type TaskQuery } from './entity/operations/task-rows.ts';
 import { VERSION } from './erlang/tools/applications.ts';
 import { BeamishError, ConnectionError, OptionsError } from './errors.ts';
 import { iterable } from './inbox.ts';
@@ -168,6 +177,9 @@ async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {
   env.started?.(node);
   return node;
 }
+
+/** How long `node.tasks()` waits for each answer of a host. A page may have to read many stored keys. */
+const TASKS_TIMEOUT_MS = 30_000;
 
 const START = Symbol('start');
 
@@ -815,6 +827,36 @@ export class Node {
     options?: StateQuery<NoInfer<E>, Field>,
   ): Promise<readonly StateRow<E>[]> {
     return this.#runtime.entities.search.entityStates(entity, options as never) as never;
+  }
+
+  /**
+   * Returns a page of the tasks of an entity in the whole cluster, as `beamish tasks` lists them: the stuck
+   * ones first, and otherwise by key. Each row can retry, cancel or rerun its run. The list starts no key,
+   * and works on each node that is connected to a host of the entity.
+   *
+   * @throws OptionsError if an option is wrong
+   * @throws Error if no connected node hosts the entity with `state`, or its storage cannot be read
+   * @example
+   * ```ts
+   * import { entity, memory, ReplyError, startNode } from 'beamish';
+   *
+   * const Mail = entity('mail', { state: {} }, (self) => {
+   *   const refuse = (to: string) => Promise.reject(new ReplyError(`${to} is full`, { code: 'Full' }));
+   *   const send = self.task('send', ({ step }, to: string) => step('send', () => refuse(to)), { keepInput: true });
+   *   return { send: (to: string) => send.run(to) };
+   * });
+   * const node = await startNode({ entities: [Mail], storage: memory() });
+   * await node.client(Mail('1')).send('ada@example.com').catch(() => {});
+   * for (const row of await node.tasks(Mail, { status: 'failed' }))
+   *   console.log(row.key, row.code, await row.rerun()); // 1 Full true
+   * await node.stop();
+   * ```
+   */
+  async tasks(entity: AnyEntity, options: TaskQuery = {}): Promise<ListedTask[]> {
+    const connect = () => ClusterTasks.at({ node: this, timeoutMs: TASKS_TIMEOUT_MS }, this.name);
+    const { name } = definitionOf(entity) ?? {};
+    if (name === undefined) throw wrongOption('entity', 'the result of entity()', show(entity));
+    return await listTasks(connect, name, options);
   }
 
   // ---- stop

@@ -41,7 +41,7 @@ export const FAMILIES: readonly Family[] = [
     classes: ['Node'],
     groups: {
       Calls: 'client call cast',
-      Queries: 'entityKeys entityStates locate',
+      Queries: 'entityKeys entityStates tasks locate',
       'Live data': 'publish subscribe watch',
       Lifecycle: 'joined stop [Symbol.asyncDispose]',
       'Actors and pools': 'spawn pool',

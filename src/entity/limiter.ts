@@ -1,5 +1,6 @@
 /** `limiter()`. `limiters/index.ts` tells how it works. */
 import { checkInteger, checkOptions, wrongOption } from '../checks.ts';
+import type { EntityAddress } from '../process/index.ts';
 import { entity } from './entity.ts';
 import type { AnyEntity, EntityOptions } from './key/definition.ts';
 import { AS_LIMITER, LIMITER_STATE } from './limiters/limiter.ts';
@@ -13,9 +14,24 @@ export interface LimiterOptions {
   readonly rate?: { readonly count: number; readonly per: number } | undefined;
 }
 
+/** The methods of one key of a limiter, as in `node.client(Model('acme')).pause()`. */
+export interface LimiterMethods {
+  /**
+   * Lets no further attempts begin until `resume()`. Running attempts finish. Steps go on queueing, and their
+   * wait uses no attempt. The pause is stored, so it outlasts restarts. A step whose permit was granted in
+   * the last three seconds may still begin.
+   *
+   * @throws ReplyError with the code `OlderHost` while a node with Beamish 0.2.0 hosts the limiter. Such a
+   *   node cannot load a paused key
+   */
+  pause(): void;
+  /** Ends the pause, if there is one. */
+  resume(): void;
+}
+
 /** A limiter. Call it with a key to get the option `limiter` of a step: `Model('acme')`. */
 export interface Limiter extends AnyEntity {
-  (key: string): LimiterKey;
+  (key: string): LimiterKey & EntityAddress<LimiterMethods>;
   /** Returns the same limiter with options of an entity, such as its own `storage`. */
   with(options: Pick<EntityOptions, 'storage' | 'idleTimeout' | 'onPartition' | 'members'>): Limiter;
 }
@@ -51,7 +67,7 @@ export interface Limiter extends AnyEntity {
  * A deploy may change the numbers. `cancel()` of a task ends its wait for a permit. Only a step whose attempt
  * was interrupted still gets its turn, because its outcome is unknown.
  *
- * A key that has no waiters, permits or counted starts is removed from the storage.
+ * A key that has no waiters, permits, counted starts or pause is removed from the storage.
  *
  * The log names a limiter that no node hosts, and the holders of one whose `concurrency` has let nothing
  * begin for ten minutes. If a limiter loses its storage, waiting steps ask again after an hour, and whenever

@@ -48,6 +48,12 @@ export interface NodeView {
     queued(entity: string, keys: string[]): unknown;
     timelines(entity: string, key: string, limit: number): Promise<unknown>;
     command(entity: string, key: string, task: string, command: Command, run?: string): Promise<unknown>;
+    rerun(
+      entity: string,
+      key: string,
+      task: string,
+      rerun: { run: string | undefined; isForced: boolean },
+    ): Promise<unknown>;
     counts(): Promise<unknown>;
   };
   /** See `KeyView`. */
@@ -134,6 +140,11 @@ function taskFunctions(view: NodeView) {
           oneOf(COMMANDS, command),
           run === undefined ? run : text(run),
         ),
+    rerunTask: (entity: unknown, key: unknown, task: unknown, isForced: unknown, run?: unknown) =>
+      view.tasks().rerun(text(entity), text(key), text(task), {
+        run: run === undefined ? run : text(run),
+        isForced: isForced === true,
+      }),
     taskCounts: () => view.tasks().counts(),
   };
 }

@@ -8,7 +8,8 @@
  * It does not know the mark, and so refuses the key for its `version`. Journals, files and rows keep their
  * layout, so it still lists and serves the other keys. Format 5 adds tables in the same way (`rows.ts`), and
  * format 6 what tasks need to compose (`stored-sends.ts`). A key has format 7 while one of its tasks asks for
- * it, for example a run with scopes (`stored-tasks.ts`). 0.2.0 refuses such a key.
+ * it, for example a run with scopes (`stored-tasks.ts`), or while it is a paused limiter. 0.2.0 refuses such
+ * a key.
  */
 
 import type { Opened, SaveDetails, Storage } from './index.ts';
@@ -83,6 +84,8 @@ export interface Head {
   readonly tasks?: readonly StoredTask[];
   readonly tables?: readonly TableHead[];
   readonly kept?: readonly KeptEntry[];
+  /** The format that the state itself needs. Only a paused limiter has one. */
+  readonly format?: number;
   /** When the last receipt expires, or 0. */
   readonly receiptsUntilMs: number;
   /** The time of the write. Storages delete the receipts that have expired by then. */

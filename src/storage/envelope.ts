@@ -50,7 +50,16 @@ export type StoredDeaths = readonly (readonly [id: string, marks: readonly strin
 export interface Lists
   extends Pick<
     Appended,
-    'feeds' | 'events' | 'receipts' | 'receiptsUntilMs' | 'savedMs' | 'tasks' | 'tables' | 'rows' | 'kept'
+    | 'feeds'
+    | 'events'
+    | 'receipts'
+    | 'receiptsUntilMs'
+    | 'savedMs'
+    | 'tasks'
+    | 'tables'
+    | 'rows'
+    | 'kept'
+    | 'format'
   > {
   /** Whether the key does not exist, and has only receipts or an outbox. */
   readonly isAbsent?: boolean;
@@ -96,11 +105,11 @@ export const deathsIn = ({
 export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope, 'deleted'> =>
   deleted?.length ? { deleted } : {};
 
-function formatOf({ tasks, tables, feeds, isAbsent }: Lists): Appended[typeof MARK] {
-  const isComposed = tasks?.some(({ format }) => format !== undefined) === true;
-  // Only runs need format 7, and a removal deletes them.
+function formatOf({ tasks, tables, feeds, isAbsent, format }: Lists): Appended[typeof MARK] {
+  const isComposed = tasks?.some((task) => task.format !== undefined) === true;
+  // Only runs and states need format 7, and a removal deletes them.
   if (isAbsent) return isComposed ? 'absent 6' : 'absent';
-  if (tasks?.some(({ format }) => format === SCOPES_FORMAT)) return SCOPES_FORMAT;
+  if (format === SCOPES_FORMAT || tasks?.some((task) => task.format === SCOPES_FORMAT)) return SCOPES_FORMAT;
   if (isComposed) return COMPOSED_FORMAT;
   if (tables !== undefined || feeds.some(({ paged }) => paged !== undefined)) return ROWS_FORMAT;
   return tasks?.some(({ context }) => context !== undefined) ? CONTEXT_FORMAT : APPENDED_FORMAT;
@@ -146,6 +155,7 @@ export function open(stored: unknown): Envelope | undefined {
     tables,
     rows,
     kept,
+    format,
   } = stored as Appended & SavedAlarms;
   const lists = {
     feeds,
@@ -158,6 +168,7 @@ export function open(stored: unknown): Envelope | undefined {
     ...(tables && { tables }),
     ...(rows && { rows }),
     ...(kept && { kept }),
+    ...(format && { format }),
   };
   const head = stored as Appended & Envelope;
   return { state, version: stateVersion, ...alarmsIn(head), ...deathsIn(head), ...deletedIn(head), lists };

@@ -109,6 +109,8 @@ export interface StepEnd {
    * `'end'` for the end of the body, or undefined for `cancel()`.
    */
   readonly value?: unknown;
+  /** The first frames of a `ReplyError` that the function of a `step` has thrown. */
+  readonly stack?: string;
 }
 
 /** The last run of a task. One that has ended has no arguments and no steps. */
@@ -122,8 +124,16 @@ export interface StoredTask {
   readonly stoppedMs?: number;
   /** When the key needs a process for it. For a stuck run, that is the timeout of a scope. */
   readonly wakeMs?: number;
+  /**
+   * Set while a `waiting` run has a step that waits for a slot of `perNode`. `wakeMs` is then in the past.
+   */
+  readonly awaitsSlot?: true;
   /** Why it is stuck, or has failed. */
   readonly error?: string;
+  /** The `code` of the error with which it has failed. */
+  readonly code?: string;
+  /** Set if it has failed, and the history has its input. */
+  readonly hasInput?: true;
   /** The label of the step at which it is stuck, or has failed. */
   readonly step?: string;
   /** Set if it is stuck because that step has no attempts left. */
@@ -168,8 +178,25 @@ export type PastStep = readonly [
   to?: string,
 ];
 
+/** The steps, calls and updates of a run that have succeeded: the labels of the first ones, and how many. */
+export interface Succeeded {
+  readonly steps: readonly string[];
+  readonly count: number;
+}
+
+/** What the option `keepInput` keeps of a failed run. Release 0.2.0 keeps it too, and ignores it. */
+export interface KeptInput extends Pick<StoredTask, 'args' | 'context'> {
+  /** Absent if nothing has succeeded. */
+  readonly succeeded?: Succeeded;
+}
+
 /** A run in the history of its task. */
-export interface EndedRun extends Pick<StoredTask, 'run' | 'startedMs' | 'error' | 'step'> {
+export interface EndedRun extends Pick<StoredTask, 'run' | 'startedMs' | 'error' | 'code' | 'step'> {
+  /** The first frames of the error, one in each line. */
+  readonly stack?: string;
+  readonly input?: KeptInput;
+  /** The id of the run that has repeated this one. */
+  readonly rerunAs?: string;
   readonly stoppedMs: number;
   readonly stepCount: number;
   /** The last ones. */

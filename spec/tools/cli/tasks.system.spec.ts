@@ -1,7 +1,7 @@
 import { once } from 'node:events';
 import { beforeEach, describe, expect, it } from 'vitest';
+import type { RetryReport, TaskPage, Timeline } from '../../../src/entity/operations/cluster-tasks.ts';
 import { entity, memory, type Node, type Storage } from '../../../src/index.ts';
-import type { RetryReport, TaskPage, Timeline } from '../../../src/tools/inspect/tasks.ts';
 import { EarlierRelease, needsCommit } from '../../support/releases/earlier.ts';
 import { HOSTILE, SOON, shopOf } from '../task-cases.ts';
 import { json, nodes, run, setUp, shop } from './run-command.ts';

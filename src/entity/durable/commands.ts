@@ -1,18 +1,15 @@
 /**
- * Runs a command of `beamish tasks` or the dashboard as a handler of its key. The command names a task, or an
- * entry such as `outbox:account/ada`, under which the tools list the outbox's failed messages to one
- * receiver. A command is not a call, so no client can send one.
+ * Runs a command of `beamish tasks`, the dashboard or `node.tasks()` as a handler of its key. The command
+ * names a task, or an entry such as `outbox:account/ada`, under which the tools list the outbox's failed
+ * messages to one receiver. A command is not a call, so no client can send one.
  */
 import { Tuple } from '../../term/tuple.ts';
-import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
 import type { Outbox } from '../outbox/index.ts';
 import type { OwnParts } from './own-methods.ts';
 
 /**
- * Resolves when the command's change is durable. Resolves with undefined if the process has left for lack of
- * work before it saw the command, so that the caller can try the next process.
- * Rejects if the process ends in any other way before that. The change may be stored then, or not.
  * @param parts - the key. Unlike `outbox`, a read of `usedOutbox` does not create an outbox
  * @param id - the only run or send to change. System messages have the id '', and undefined means any
  */
@@ -22,9 +19,38 @@ export function commandTask(
   command: TaskCommand,
   id?: string,
 ): Promise<TaskCommanded | undefined> {
-  const { process } = parts.life;
   const runOfTask = () => parts.tasks?.named(name)?.run?.head;
   const current = () => parts.usedOutbox?.stored().find((entry) => entry.name === name) ?? runOfTask();
+  return runCommand(parts, () => {
+    const runBefore = runOfTask()?.run;
+    const isApplied =
+      parts.tasks?.command(name, command, id) || parts.usedOutbox?.command(name, command, id) || false;
+    // The run or send that the operator saw is gone, or is no longer the current one.
+    const isLate = !isApplied && id !== undefined && id !== current()?.run;
+    return () => {
+      const status = current()?.status ?? 'idle';
+      // The command has ended the run, and `status` is that of a later one.
+      const isNextRun = status !== 'idle' && runOfTask()?.run !== runBefore;
+      return { isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) };
+    };
+  });
+}
+
+export function rerunTask(parts: OwnParts, name: string, rerun: Rerun): Promise<RerunOutcome | undefined> {
+  return runCommand(parts, () => {
+    const outcome = parts.tasks?.rerun(name, rerun) ?? { outcome: 'no task' };
+    return () => outcome;
+  });
+}
+
+/**
+ * Resolves when the command's change is durable. Resolves with undefined if the process has left for lack of
+ * work before it saw the command, so that the caller can try the next process.
+ * Rejects if the process ends in any other way before that. The change may be stored then, or not.
+ * @param change - the handler. It returns a function that gives the answer after the write
+ */
+function runCommand<T>(parts: OwnParts, change: () => () => T): Promise<T | undefined> {
+  const { process } = parts.life;
   return new Promise((resolve, reject) => {
     let isSeen = false;
     const stopListening = process.system.whenEnded(process, (reason) => {
@@ -34,20 +60,13 @@ export function commandTask(
     });
     const handle = (): void => {
       isSeen = true;
-      const runBefore = runOfTask()?.run;
-      const isApplied =
-        parts.tasks?.command(name, command, id) || parts.usedOutbox?.command(name, command, id) || false;
-      // The run or send that the operator saw is gone, or is no longer the current one.
-      const isLate = !isApplied && id !== undefined && id !== current()?.run;
-      const answer = (): void => {
+      const answer = change();
+      // The gate calls `send` when this handler's changes are durable.
+      const send = (): void => {
         stopListening();
-        const status = current()?.status ?? 'idle';
-        // The command has ended the run, and `status` is that of a later one.
-        const isNextRun = status !== 'idle' && runOfTask()?.run !== runBefore;
-        resolve({ isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) });
+        resolve(answer());
       };
-      // The gate calls `answer` when this handler's changes are durable.
-      parts.gate.hold({ send: answer });
+      parts.gate.hold({ send });
     };
     // `Due` is a message that runs a function in its turn in the mailbox.
     process.post(new Due(() => parts.handlers.run(handle)));

@@ -27,14 +27,14 @@ import { type Envelope, isStaged, ONLY_IF_STORED } from '../../storage/envelope.
 import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import type { Leave } from '../key/key-machine.ts';
-import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { type Life, mayHaveRival, type StateOwner } from '../key/life.ts';
 import type { Origin } from '../key/origins.ts';
 import { Due, isOwn, WAKE } from '../key/own-messages.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { pauseBeforeRepeats } from '../state/pause.ts';
 import type { Tasks } from '../tasks/index.ts';
-import { commandTask } from './commands.ts';
+import { commandTask, rerunTask } from './commands.ts';
 import { DurableKey } from './durable-key.ts';
 import { openState } from './envelopes.ts';
 import { isOwnCall } from './own-methods.ts';
@@ -169,6 +169,10 @@ export class CommittedState implements KeyState {
     return commandTask(this.#key, task, command, run);
   }
 
+  rerunTask(task: string, rerun: Rerun): Promise<RerunOutcome | undefined> {
+    return rerunTask(this.#key, task, rerun);
+  }
+
   // ---- For the host ----
 
   get alarms(): KeyAlarms {
@@ -295,7 +299,9 @@ export class CommittedState implements KeyState {
     key.handlers.close();
     for (const part of key.working) part.close();
     const isStuck = isWritten && key.working.some((part) => part.isStuck);
-    key.owner.alarms.set(this.life.key, this.#nextStartMs(isWritten), isStuck);
+    // A key in the queue for a slot is overdue in the storage, but only its turn or its other work starts it.
+    if (isWritten && key.tasks?.isQueuedForSlots) key.owner.alarms.set(this.life.key, this.nextAlarmMs, true);
+    else key.owner.alarms.set(this.life.key, this.#nextStartMs(isWritten), isStuck);
     if (!isWritten) await pauseBeforeRepeats(this.life);
     // Both envelopes that this may hand over need the whole value, not only the last changes.
     const isWhole = true;

@@ -55,6 +55,7 @@ import { tableIn } from '../state/table.ts';
 import { Transaction, type TransactionOwner } from '../state/transaction.ts';
 import { Callers } from '../tasks/callers.ts';
 import { Tasks } from '../tasks/index.ts';
+import type { StoredParts } from './envelopes.ts';
 import { KeyStore } from './key-store.ts';
 import { LostUpdates } from './lost-updates.ts';
 import { SYSTEM_MESSAGES } from './own-methods.ts';
@@ -79,9 +80,12 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   tasks: Tasks | undefined;
   /** The readers of `self.latest()`. */
   views: Views | undefined;
-  /** A limiter sets these two: to keep its process from being idle, and to set its alarm anew. */
+  /**
+   * A limiter sets these three: to keep its process from being idle, to set its alarm anew, and for a pause.
+   */
   staysWhile: (() => boolean) | undefined;
   onClockJump: (() => void) | undefined;
+  formatOfState: StoredParts['formatOfState'];
   /** Unlike the getters such as `feeds` and `outbox`, a read of these six fields makes no part. */
   usedFeeds: Feeds | undefined;
   usedReceipts: Receipts | undefined;

@@ -37,6 +37,8 @@ export interface StoredParts extends KeyParts {
   readonly usedKept: KeptLists | undefined;
   /** The tasks and the outbox, as far as they exist. */
   readonly working: readonly WorkingPart[];
+  /** Returns the storage format that a state needs, if that is above the format of its lists. */
+  readonly formatOfState: ((state: never) => number | undefined) | undefined;
 }
 
 /**
@@ -96,8 +98,10 @@ export function envelopeOf(key: StoredParts, isWhole: boolean): Envelope | undef
   };
   // A key without lists keeps the plain format, which all releases read. A new list needs a test here, and
   // in `isGone` if it outlives a removal. Kept lists need none: their task or outbox has a work record.
-  if (receiptsUntilMs === 0 && !key.usedFeeds?.hasEvents && !hasWorkRecords && rows?.tables === undefined)
-    return envelope;
+  const format = key.formatOfState?.(state as never);
+  const hasLists =
+    receiptsUntilMs > 0 || key.usedFeeds?.hasEvents || hasWorkRecords || rows?.tables !== undefined;
+  if (!hasLists && format === undefined) return envelope;
   const feeds = key.usedFeeds?.stored(isWhole) ?? { feeds: [], events: [] };
-  return { ...envelope, lists: { ...lists, ...feeds, ...others } };
+  return { ...envelope, lists: { ...lists, ...feeds, ...others, ...(format && { format }) } };
 }

@@ -15,7 +15,10 @@ const FORMATS = { '0.2': COMPOSED_FORMAT, '0.3': SCOPES_FORMAT } as const;
 export type Release = keyof typeof FORMATS;
 
 interface OlderHost {
-  entities: 'unknown' | 'asked' | readonly string[];
+  /** Undefined until the host has answered. */
+  entities?: readonly string[];
+  /** The question that is on its way. */
+  asking?: Promise<void> | undefined;
 }
 
 export class Compatibility {
@@ -30,16 +33,23 @@ export class Compatibility {
 
   allows(entity: string, format: number): boolean {
     if (format > this.#allowedFormat) return false;
-    if (format < SCOPES_FORMAT) return true;
-    for (const { entities } of this.#olderHosts.values())
-      if (typeof entities === 'string' || entities.includes(entity)) return false;
-    return true;
+    return format < SCOPES_FORMAT || this.#findOlderHost(entity) === undefined;
+  }
+
+  /** For a feature that needs format 7 whatever the option says. Asks the older hosts first. */
+  async olderHostOf(entity: string): Promise<string | undefined> {
+    await Promise.all(Array.from(this.#olderHosts, ([node, host]) => this.#ask(node, host)));
+    return this.#findOlderHost(entity);
+  }
+
+  #findOlderHost(entity: string): string | undefined {
+    for (const [node, { entities }] of this.#olderHosts) if (entities?.includes(entity) ?? true) return node;
+    return undefined;
   }
 
   /** Records a connected node that may be a host, and runs 0.2.0 or an earlier release. */
   addOlderHost(node: string): void {
-    if (this.#allowedFormat < SCOPES_FORMAT) return;
-    this.#olderHosts.set(node, { entities: 'unknown' });
+    this.#olderHosts.set(node, {});
     this.tick();
   }
 
@@ -48,14 +58,22 @@ export class Compatibility {
     this.#olderHosts.delete(node);
   }
 
-  /** Asks the older hosts that have not answered. */
+  /** Asks the older hosts that have not answered, if the option makes their answers matter. */
   tick(): void {
-    for (const [node, host] of this.#olderHosts) if (host.entities === 'unknown') void this.#ask(node, host);
+    if (this.#allowedFormat < SCOPES_FORMAT) return;
+    for (const [node, host] of this.#olderHosts) void this.#ask(node, host);
   }
 
-  async #ask(node: string, host: OlderHost): Promise<void> {
-    host.entities = 'asked';
-    const answer = await this.#peers.call(node, 'snapshot', []).catch(() => undefined);
-    host.entities = answer === undefined ? 'unknown' : Object.keys((answer as EntitiesSnapshot).hosted);
+  #ask(node: string, host: OlderHost): Promise<void> | undefined {
+    if (host.entities !== undefined) return undefined;
+    host.asking ??= this.#peers.call(node, 'snapshot', []).then(
+      (answer) => {
+        host.entities = Object.keys((answer as EntitiesSnapshot).hosted);
+      },
+      () => {
+        host.asking = undefined;
+      },
+    );
+    return host.asking;
   }
 }

@@ -17,7 +17,7 @@ import { AlarmStarts } from '../key/alarm-starts.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
 import type { Definition } from '../key/definition.ts';
 import type { KeyAction, KeyEvent, Leave } from '../key/key-machine.ts';
-import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { Keys } from '../key/keys.ts';
 import { NewerKeys } from '../key/newer-keys.ts';
 import type { Lane, Pacer } from '../key/pacer.ts';
@@ -35,6 +35,7 @@ import { type KeyHost, KeyProcess } from './key-process.ts';
 import type { Leases } from './leases.ts';
 import { LongHandlers } from './long-handlers.ts';
 import { whyNoLease } from './pauses.ts';
+import { Slots } from './slots.ts';
 import type { Need, StartQueue } from './start-queue.ts';
 import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
 import { HostedSteps, type StepLinks } from './steps.ts';
@@ -94,6 +95,8 @@ export class HostedEntity implements KeyHost {
   whyBarred: string | undefined;
   readonly holds: Holds = new Holds(this);
   readonly steps: HostedSteps;
+  /** By the name of the task. */
+  readonly #slots = new Map<string, Slots>();
   readonly idleStops: IdleStops;
   /** The keys that wait in the pacer for their turn at the storage. */
   readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
@@ -193,6 +196,10 @@ export class HostedEntity implements KeyHost {
 
   mayUseFormat(format: number): boolean {
     return this.#links.compatibility.allows(this.name, format);
+  }
+
+  olderHost(): Promise<string | undefined> {
+    return this.#links.compatibility.olderHostOf(this.name);
   }
 
   /** Runs all keys with this code from now on. It must have the same storage. */
@@ -303,10 +310,36 @@ export class HostedEntity implements KeyHost {
       if (process !== undefined) yield process.behaviour as KeyProcess;
   }
 
+  /** Yields the keys for whose tasks a caller waits. */
+  *#awaitedKeys(): Generator<string> {
+    for (const { key, state } of this.keyProcesses())
+      if ((state.tasks?.waiter ?? 'nobody') !== 'nobody') yield key;
+  }
+
   get isAnyKeyAwaited(): boolean {
-    for (const { state } of this.keyProcesses())
-      if ((state.tasks?.waiter ?? 'nobody') !== 'nobody') return true;
-    return false;
+    return !this.#awaitedKeys().next().done;
+  }
+
+  slotsOf(task: string): Slots {
+    const slots =
+      this.#slots.get(task) ??
+      new Slots({
+        nowMs: () => this.#links.system.clock.nowMs(),
+        awaitedInDrain: () => (this.steps.isDraining ? this.#awaitedKeys() : undefined),
+        wake: (key) => this.#wakeForSlot(key),
+        hasProcess: (key) => this.processOf(key) !== undefined,
+      });
+    this.#slots.set(task, slots);
+    return slots;
+  }
+
+  #wakeForSlot(key: string): boolean {
+    const keyProcess = this.keyProcessOf(key);
+    if (keyProcess === undefined) return this.owns(key) && this.start(key, ONLY_IF_STORED) !== undefined;
+    // The process may be about to end, and then the next one must take the slot.
+    if (keyProcess.isLeaving) this.alarms.set(key, this.#links.system.clock.wallMs());
+    keyProcess.state.tasks?.wake();
+    return true;
   }
 
   /** A key that has not begun waits in the start queue, so its senders get the progress of that queue. */
@@ -382,8 +415,20 @@ export class HostedEntity implements KeyHost {
     return this.processOf(key);
   }
 
-  /** Starts the key, and resolves when the change is durable. */
   async commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+    const result = await this.#command(key, (state) => state.commandTask!(task, command, run));
+    return result ?? { isApplied: false, status: 'idle' };
+  }
+
+  async rerunTask(key: string, task: string, rerun: Rerun): Promise<RerunOutcome> {
+    return (await this.#command(key, (state) => state.rerunTask!(task, rerun))) ?? { outcome: 'no task' };
+  }
+
+  /**
+   * Starts the key, and resolves when the change is durable. Resolves with undefined if the key is not
+   * stored.
+   */
+  async #command<T>(key: string, send: (state: KeyState) => Promise<T | undefined>): Promise<T | undefined> {
     const starts = this.hasState && this.owns(key) && this.receiver(key) === undefined;
     if (starts) this.start(key, ONLY_IF_STORED);
     const state = this.keyProcessOf(key)?.state;
@@ -393,10 +438,8 @@ export class HostedEntity implements KeyHost {
         : 'has no option state, so it has no tasks';
       throw new Error(`${fullKey(this.name, key)} ${why}`);
     }
-    const result = await state.commandTask(task, command, run);
-    if (result !== undefined) return result;
     // A new process misses its first message only if nothing is stored. An older process was already leaving.
-    return starts ? { isApplied: false, status: 'idle' } : await this.commandTask(key, task, command, run);
+    return (await send(state)) ?? (starts ? undefined : await this.#command(key, send));
   }
 
   /** Like `commandTask`, for a stuck alarm. */
@@ -495,6 +538,7 @@ export class HostedEntity implements KeyHost {
     this.#startSingleton();
     this.pacer.tick(nowMs);
     this.alarms.tick();
+    for (const slots of this.#slots.values()) slots.tick(nowMs);
     this.#swap.tick(nowMs);
     this.longHandlers.tick(nowMs);
     this.newerKeys.tick(nowMs);
@@ -515,7 +559,8 @@ export class HostedEntity implements KeyHost {
     if (giving.size > 0 || this.leases?.problem !== undefined || this.keys.waitingCount > 0) return 0;
     if (this.#swap.isUnderWay) return 0;
     if (owned.size > 0 && (nowMs >= this.leaseMs || (isSingleton && !this.processOf('')))) return 0;
-    const limitMs = Math.min(this.alarms.idleMs, this.longHandlers.idleMs(nowMs));
+    const ofSlots = Array.from(this.#slots.values(), ({ idleMs }) => idleMs);
+    const limitMs = Math.min(this.alarms.idleMs, this.longHandlers.idleMs(nowMs), ...ofSlots);
     return this.idleStops.untilNextMs(nowMs, limitMs);
   }
 

@@ -70,7 +70,7 @@ export class HostedSteps implements StepHost {
     this.#phase = 'out of time';
   }
 
-  get #isDraining(): boolean {
+  get isDraining(): boolean {
     return this.#phase !== 'running';
   }
 
@@ -95,7 +95,7 @@ export class HostedSteps implements StepHost {
 
   /** Lists only the shards that a move concerns, because a report that stays the same is cheaper to send. */
   toReport(): StepsReport {
-    if (this.#isDraining) return { busy: [...this.busyShards()], pausing: [] };
+    if (this.isDraining) return { busy: [...this.busyShards()], pausing: [] };
     const [nowMs, pauses] = [this.#links.clock.nowMs(), this.#pauses];
     for (const [shard, sinceMs] of pauses)
       if (nowMs - sinceMs >= PAUSE_PERIOD_MS || !this.#holdings.has(shard)) pauses.delete(shard);
@@ -133,7 +133,7 @@ export class HostedSteps implements StepHost {
   #isPaused(shard: number): boolean {
     const sinceMs = this.#pauses.get(shard);
     return (
-      this.#isDraining ||
+      this.isDraining ||
       (sinceMs !== undefined && this.#links.clock.nowMs() - sinceMs < PAUSE_MS - 2 * CHECK_MS)
     );
   }
@@ -160,7 +160,7 @@ export class HostedSteps implements StepHost {
     const links = this.#links;
     // If the only host stops, no other step could use a permit, and the limiter would offer it to each
     // waiter.
-    const keepsPermits = this.#isDraining && !links.hasOtherHosts() && !links.isAnyKeyAwaited();
+    const keepsPermits = this.isDraining && !links.hasOtherHosts() && !links.isAnyKeyAwaited();
     const nowMs = links.clock.nowMs();
     let hasChance = false;
     for (const key of this.#paused) {

@@ -40,7 +40,10 @@ export interface StuckAlarm {
 export class AlarmStarts {
   /** The next alarm of keys that have run here, in milliseconds since 1970. Some may have moved since. */
   readonly times = new Map<string, number>();
-  /** Keys without a process whose alarm in the storage stands for a task or an alarm that is stuck here. */
+  /**
+   * Keys without a process that the search must not start. Their alarm in the storage stands for a task or an
+   * alarm that is stuck here, or for a step in this host's queue of `perNode`.
+   */
   readonly stuck = new Set<string>();
   /**
    * By key. A new host learns of one when it starts its key: at once if the alarm is overdue in the storage.

@@ -8,7 +8,7 @@ import type { FencedError } from '../../errors.ts';
 import type { Behaviour, Progress } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
 import type { StateCodec } from '../../storage/state-codec.ts';
-import type { RunStatus } from '../../storage/stored-tasks.ts';
+import type { RunStatus, Succeeded } from '../../storage/stored-tasks.ts';
 import type { KeyDeaths } from './deaths/key-deaths.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Leave } from './key-machine.ts';
@@ -29,6 +29,28 @@ export interface TaskCommanded {
   readonly isLate?: true;
   /** Set if the run has ended, and `status` is that of a later one. */
   readonly isNextRun?: true;
+}
+
+/** Asks for a new run with the input of a failed one. */
+export interface Rerun {
+  /** The id of the failed run. Undefined means the task's last run. */
+  readonly run: string | undefined;
+  /** Whether the new run may repeat steps that had succeeded. */
+  readonly isForced: boolean;
+}
+
+export interface RerunOutcome {
+  /** `busy`: the task has an open run, and its option `overlap` skips a start, or its queue is full. */
+  readonly outcome:
+    | 'started'
+    | 'no task'
+    | 'not failed'
+    | 'no input'
+    | 'rerun before'
+    | 'busy'
+    | 'needs force';
+  /** Set with `needs force`. */
+  readonly succeeded?: Succeeded;
 }
 
 export interface KeyState {
@@ -66,7 +88,7 @@ export interface KeyState {
   /** Whether the end of the process would cancel work. */
   readonly isWorking: boolean;
   /** Undefined unless the key has tasks. */
-  readonly tasks?: { readonly waiter: Waiter; readonly delaysDrain: boolean } | undefined;
+  readonly tasks?: { readonly waiter: Waiter; readonly delaysDrain: boolean; wake(): void } | undefined;
   /** For senders that wait. See `../outbox/backpressure.ts`. */
   readonly progress?: Progress | undefined;
   /** Whether answers wait for a write. `flush` sends them. */
@@ -95,6 +117,8 @@ export interface KeyState {
    * @param run - the only run or send that it may change
    */
   commandTask?(task: string, command: TaskCommand, run?: string): Promise<TaskCommanded | undefined>;
+  /** Resolves as `commandTask` does. */
+  rerunTask?(task: string, rerun: Rerun): Promise<RerunOutcome | undefined>;
 
   // ---- The end ----
 

@@ -6,7 +6,7 @@ import type { DeathWatch } from './deaths/watch.ts';
 import type { AnyEntity, Definition, KeyQuery, StateQuery, StateRow } from './definition.ts';
 import type { Leave } from './key-machine.ts';
 import type { Pacer } from './pacer.ts';
-import type { StepHost } from './steps.ts';
+import type { StepHost, TaskSlots } from './steps.ts';
 
 /** Without a lease from its arbiter, a host cannot know whether another process has overtaken this one. */
 export interface Lease {
@@ -36,6 +36,8 @@ export interface StateOwner {
    * it, and each connected host of the entity reads it. The answer can change, so store it with the work.
    */
   mayUseFormat(format: number): boolean;
+  /** Resolves with a connected node that runs 0.2.0 or an earlier release, and may host the entity. */
+  olderHost(): Promise<string | undefined>;
   /** Knows the next alarm of each key, and starts a process at that time if none runs. */
   readonly alarms: AlarmStarts;
   readonly pacer: Pacer;
@@ -43,6 +45,8 @@ export interface StateOwner {
   readonly starts: { writes(entity: string, write: Promise<void>, weight: number): void };
   readonly deathWatch: DeathWatch;
   readonly steps: StepHost;
+  /** For a task with the option `perNode`. */
+  slotsOf(task: string): TaskSlots;
   readonly search: {
     entityKeys(entity: AnyEntity, query: KeyQuery | undefined): Promise<readonly string[]>;
     entityStates(entity: AnyEntity, query: StateQuery | undefined): Promise<readonly StateRow[]>;

@@ -32,6 +32,30 @@ export interface RunningStep {
   readonly hasTimeout: boolean;
 }
 
+/** The right of one step's function to run, under the option `perNode`. */
+export interface Slot {
+  release(): void;
+  /** Called if the attempt is over before its function. The host calls `warn` if that lasts for a minute. */
+  overstay(warn: () => void): void;
+}
+
+/**
+ * The slots of one task on this host, and the queue of the keys that wait for one. See `../host/slots.ts`.
+ */
+export interface TaskSlots {
+  limit: number;
+  /** How many slots the key could take now. */
+  roomFor(key: string): number;
+  /** Returns undefined if there is no room. A key that gets a slot has used up its place in the queue. */
+  take(key: string): Slot | undefined;
+  /** Gives the key a place, unless it has one. The host wakes or starts the key when there is room. */
+  wait(key: string, goesFirst: boolean): void;
+  /** Called if no step of the key waits. */
+  leave(key: string): void;
+  /** Whether the host will start the key for a slot, so that nothing else needs to. */
+  isQueued(key: string): boolean;
+}
+
 export interface StepHost {
   /** A shard with such a step does not move, and a drain waits for the step. */
   readonly running: Set<RunningStep>;

@@ -17,7 +17,10 @@
  * **A step cannot use its permit**, because its key is about to move. The step releases the permit, asks
  * again later, and gets its old place in the queue back.
  *
- * **Nothing is left to remember.** A key without waiters, permits and counted starts removes itself.
+ * **A pause** stops the grants. A holder that has not begun learns of the pause at its next renewal, and
+ * gives its permit back. A paused key has format 7, because release 0.2.0 would go on granting.
+ *
+ * **Nothing is left to remember.** A key without waiters, permits, counted starts or a pause removes itself.
  *
  * **The limiter restarts.** Renewals are not stored, so a new process gives each permit its full time again.
  *

@@ -20,13 +20,16 @@
  *
  * `#nowMs()` is the wall clock, for all that is stored. `#clock.nowMs()` is monotonic, for renewals.
  */
+import { ReplyError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { Logger } from '../../platform/logger.ts';
 import type { ProcessSystem } from '../../process/index.ts';
+import { SCOPES_FORMAT } from '../../storage/appended.ts';
+import type { StateOwner } from '../key/life.ts';
 import { Due } from '../key/own-messages.ts';
 import type { Outbox, SendingParts } from '../outbox/index.ts';
 import type { Table } from '../state/table.ts';
-import { ASK, GRANTED, type Holder, permitIdOf, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
+import { ASK, GRANTED, type Holder, PAUSED, permitIdOf, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
 
 export interface Limits {
   readonly concurrency: number;
@@ -39,6 +42,8 @@ export interface Limits {
  */
 export const LIMITER_STATE = { next: 0, waiting: 0, movedMs: 0 };
 
+type LimiterState = typeof LIMITER_STATE & { isPaused?: true };
+
 /**
  * The method of `self` that makes a key a limiter. The symbol is registered, because `limiter()` may come
  * from another copy of this package.
@@ -47,7 +52,7 @@ export const AS_LIMITER: unique symbol = Symbol.for('beamish.asLimiter') as neve
 
 /** What a limiter uses of its `self`. */
 export interface LimiterSelf {
-  readonly state: typeof LIMITER_STATE;
+  readonly state: LimiterState;
   readonly signal: AbortSignal;
   table<Value, Key extends string | number>(name: string): Table<Value, Key>;
   alarm(at: Date, name: string): Promise<void>;
@@ -60,11 +65,15 @@ export interface LimiterParts extends SendingParts {
   staysWhile: (() => boolean) | undefined;
   /** Called when the wall clock has jumped. */
   onClockJump: (() => void) | undefined;
+  /** Returns the storage format that a state needs, if that is above the format of its lists. */
+  formatOfState: ((state: never) => number | undefined) | undefined;
 }
 
-/** What the metrics show of one key. */
+/** What the metrics and the tools show of one key. */
 export interface LimiterLoad {
   readonly name: string;
+  readonly key: string;
+  readonly isPaused: boolean;
   readonly permits: number;
   readonly waiters: number;
   readonly longestWaitMs: number;
@@ -85,8 +94,8 @@ const GRANTS_PER_COMMIT = 1_000;
 /** The log warns if waiters have seen no grant for this long. Its text says "ten minutes". */
 const STANDSTILL_MS = 600_000;
 /**
- * A limiter with waiters wakes this often, so that the metrics count them, even after a failover. An unused
- * key also stays for this long before it is removed.
+ * A limiter with waiters or a pause wakes this often, so that the tools show it, even after a failover. An
+ * unused key also stays for this long before it is removed.
  */
 const AWAKE_MS = 60_000;
 /** How many holders the warning of a standstill names. */
@@ -101,7 +110,9 @@ class Limiter {
   readonly #self: LimiterSelf;
   readonly #limits: Limits;
   readonly #name: string;
+  readonly #key: string;
   readonly #address: string;
+  readonly #host: StateOwner;
   readonly #outbox: Outbox;
   readonly #logger: Logger;
   readonly #clock: Clock;
@@ -118,8 +129,9 @@ class Limiter {
   #unbegun = 0;
   /** A cache of the first rows of `#queue`, without gaps. `advance` fills it when it is empty. */
   #front: { readonly key: number; readonly value: Waiter }[] = [];
-  /** A copy of `self.state.waiting`, for the metrics, which run outside of handlers. */
+  /** Copies of these fields of the state, for the metrics, which run outside of handlers. */
   #waiting = 0;
+  #isPaused = false;
   /** The time of the alarm that this process has set. */
   #alarmMs = Number.POSITIVE_INFINITY;
 
@@ -127,7 +139,9 @@ class Limiter {
     this.#self = self;
     this.#limits = limits;
     this.#name = parts.life.definition.name;
+    this.#key = parts.key;
     this.#address = parts.fullKey;
+    this.#host = parts.owner;
     this.#outbox = parts.outbox;
     this.#logger = parts.life.process.system.logger;
     this.#clock = parts.life.process.system.clock;
@@ -148,6 +162,7 @@ class Limiter {
     for (const { key, value } of all.sort((one, other) => timeOf(one) - timeOf(other)))
       if (typeof value === 'number') this.#counting.set(key, value);
       else this.#hold(key, value);
+    if (this.#self.state.isPaused) this.#host.usesFormat(SCOPES_FORMAT);
     // A deploy may have raised the limits.
     await this.advance();
   }
@@ -155,7 +170,8 @@ class Limiter {
   get load(): LimiterLoad {
     const sinceMs = this.#front[0]?.value.sinceMs;
     const longestWaitMs = sinceMs === undefined ? 0 : Math.max(0, this.#nowMs() - sinceMs);
-    return { name: this.#name, permits: this.#held.size, waiters: this.#waiting, longestWaitMs };
+    const [name, key, isPaused] = [this.#name, this.#key, this.#isPaused];
+    return { name, key, isPaused, permits: this.#held.size, waiters: this.#waiting, longestWaitMs };
   }
 
   // ---- The methods ----
@@ -194,13 +210,14 @@ class Limiter {
   }
 
   /** Returns whether the permit is still held. A renewal writes no row, but a start may move the alarm. */
-  renew(permitId: string, hasBegun: boolean): boolean {
+  renew(permitId: string, hasBegun: boolean): boolean | typeof PAUSED {
     const held = this.#held.get(permitId);
     if (held === undefined) return false;
     // Moves the permit to the end of the map.
     this.#held.delete(permitId);
     this.#held.set(permitId, Object.assign(held, { heardMs: this.#clock.nowMs() }));
-    if (!hasBegun || held.hasBegun) return true;
+    if (held.hasBegun) return true;
+    if (!hasBegun) return this.#self.state.isPaused ? PAUSED : true;
     this.#markBegun(permitId);
     this.#setAlarm();
     return true;
@@ -216,12 +233,36 @@ class Limiter {
     await this.advance();
   }
 
+  /** Unlike the other methods, this one may throw, because it has changed nothing by then. */
+  async pause(): Promise<void> {
+    const { state } = this.#self;
+    if (state.isPaused) return;
+    const older = await this.#host.olderHost();
+    if (older !== undefined)
+      throw new ReplyError(
+        `${this.#address} cannot be paused, because ${older} hosts ${this.#name} with Beamish 0.2.0 or earlier, which knows no pause. Update that node first`,
+        { code: 'OlderHost' },
+      );
+    this.#host.usesFormat(SCOPES_FORMAT);
+    state.isPaused = true;
+    await this.advance();
+  }
+
+  async resume(): Promise<void> {
+    const { state } = this.#self;
+    if (!state.isPaused) return;
+    delete state.isPaused;
+    // The time of the pause is no standstill.
+    state.movedMs = this.#nowMs();
+    await this.advance();
+  }
+
   /** Handles the alarm. Removes the key if it has nothing to remember. */
   async rang(): Promise<void> {
     this.#alarmMs = Number.POSITIVE_INFINITY;
     this.#expire();
-    const { waiting, movedMs } = this.#self.state;
-    const isUnused = waiting + this.#held.size + this.#counting.size === 0;
+    const { waiting, movedMs, isPaused } = this.#self.state;
+    const isUnused = waiting + this.#held.size + this.#counting.size === 0 && !isPaused;
     // `Math.abs`, because the wall clock may have been set back.
     if (isUnused && Math.abs(this.#nowMs() - movedMs) >= AWAKE_MS) void this.#self.remove();
     else await this.advance();
@@ -230,7 +271,7 @@ class Limiter {
   // ---- Permits ----
 
   get #hasRoom(): boolean {
-    return this.#held.size < this.#limits.concurrency && !this.#isAtRate;
+    return this.#held.size < this.#limits.concurrency && !this.#isAtRate && !this.#self.state.isPaused;
   }
 
   /** How long a start counts against the rate. The clock drops fractions, so this adds a millisecond. */
@@ -324,7 +365,7 @@ class Limiter {
       this.#unqueue(key, permitIdOf(value.holder));
       this.#grant(value.holder, key);
     }
-    this.#waiting = state.waiting;
+    [this.#waiting, this.#isPaused] = [state.waiting, state.isPaused === true];
     this.#setAlarm();
     if (state.waiting > 0 && this.#nowMs() - state.movedMs >= STANDSTILL_MS) this.#logStandstill();
   }
@@ -334,11 +375,12 @@ class Limiter {
    * a waiter, `advance` has more to grant, or the key can be removed. An earlier alarm stays.
    */
   #setAlarm(): void {
-    const { waiting, movedMs } = this.#self.state;
+    const { waiting, movedMs, isPaused } = this.#self.state;
     // The key has had no request. A late renewal or release may have started its process after a removal, and
     // an alarm would store the key again.
-    if (movedMs === 0) return;
-    const atMs = waiting + this.#held.size > 0 ? this.#nextChangeMs(waiting > 0) : this.#removalMs;
+    if (movedMs === 0 && !isPaused) return;
+    const isInUse = waiting + this.#held.size > 0 || isPaused;
+    const atMs = isInUse ? this.#nextChangeMs(waiting > 0) : this.#removalMs;
     if (atMs >= this.#alarmMs) return;
     this.#alarmMs = atMs;
     void this.#self.alarm(new Date(atMs), 'limiter');
@@ -365,9 +407,11 @@ class Limiter {
     this.#logger.report('LIMITER_WAITER_UNKNOWN', line, { key: this.#address });
   }
 
-  /** Logs only if the concurrency limit is the cause, because a long wait for a rate is ordinary. */
+  /**
+   * Logs only if the concurrency limit is the cause, because a long wait for a rate or a pause is ordinary.
+   */
   #logStandstill(): void {
-    if (this.#held.size < this.#limits.concurrency) return;
+    if (this.#held.size < this.#limits.concurrency || this.#isPaused) return;
     const holders = [...this.#held.values()].map(({ holder }) => holder);
     const named = holders.slice(0, NAMED_HOLDERS).map(nameOf);
     const more = holders.length > NAMED_HOLDERS ? `, and ${holders.length - NAMED_HOLDERS} more` : '';
@@ -387,6 +431,7 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
   const limiter = new Limiter(self, parts, limits);
   // The process must stay, because each new one would give the permit of a dead holder its full time again.
   parts.staysWhile = () => limiter.load.permits > 0;
+  parts.formatOfState = ({ isPaused }: LimiterState) => isPaused && SCOPES_FORMAT;
   const { system } = parts.life.process;
   const all = running.get(system) ?? new Set();
   running.set(system, all.add(limiter));
@@ -402,5 +447,7 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
       limiter.ask(holder, isRepeat, mayBeDuplicate),
     [RENEW]: (permitId: string, hasBegun: boolean) => limiter.renew(permitId, hasBegun),
     [RELEASE]: (permitId: string, mayHaveBegun: boolean) => limiter.release(permitId, mayHaveBegun),
+    pause: () => limiter.pause(),
+    resume: () => limiter.resume(),
   };
 }

@@ -16,7 +16,7 @@ import { inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
 import { addressOf, type Caller, type ProcessSystem } from '../../process/index.ts';
 import { callerOn } from '../outbox/delivery.ts';
-import { type Grant, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
+import { type Grant, PAUSED, RELEASE, RENEW, RETURNS_MS } from './protocol.ts';
 
 /** The holder gives up after this long without a renewal, well before the limiter does (`RETURNS_MS`). */
 const LOST_MS = 20_000;
@@ -175,9 +175,11 @@ export class Permit {
 
   #renew(): void {
     const sentMs = this.#system.clock.nowMs();
-    const answered = (isHeld: unknown): void => {
-      if (isHeld === true) [this.#isConfirmed, this.#sinceMs] = [true, Math.max(this.#sinceMs, sentMs)];
-      else this.#lose('has taken the permit back');
+    const answered = (answer: unknown): void => {
+      // The attempt may have begun while the renewal was on its way.
+      const isHeld = answer === true || (answer === PAUSED && this.#phase !== 'granted');
+      if (isHeld) [this.#isConfirmed, this.#sinceMs] = [true, Math.max(this.#sinceMs, sentMs)];
+      else this.#lose(answer === PAUSED ? 'is paused' : 'has taken the permit back');
       const begin = this.#onConfirmed;
       this.#onConfirmed = undefined;
       if (begin !== undefined) this.whenHeld(begin);

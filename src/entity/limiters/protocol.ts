@@ -13,10 +13,12 @@ import { OWN_METHOD } from '../../process/index.ts';
  */
 export const ASK = `${OWN_METHOD}ask`;
 /**
- * To the limiter: `(permitId, hasBegun)`. The answer says whether the permit is still held. A rate counts
- * starts, so this message and the next tell whether the attempt has begun.
+ * To the limiter: `(permitId, hasBegun)`. The answer says whether the permit is still held, or is
+ * `PAUSED`. A rate counts starts, so this message and the next tell whether the attempt has begun.
  */
 export const RENEW = `${OWN_METHOD}renew`;
+/** The permit is still held, but its attempt must not begin any more. */
+export const PAUSED = 'paused';
 /** To the limiter: `(permitId, mayHaveBegun)`. This also withdraws a request. */
 export const RELEASE = `${OWN_METHOD}release`;
 /** To the step's key: `(holder, grant, mayBeDuplicate)`. */

@@ -4,7 +4,7 @@ import type { ProcessSystem, Progress } from '../../process/index.ts';
 import type { CopyKeeper } from '../../storage/copies/keeper.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { AlarmStarts } from '../key/alarm-starts.ts';
-import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import type { NewerKeys } from '../key/newer-keys.ts';
 import type { PeekedEntity } from '../key/peeks.ts';
 import type { Holdings } from '../placement/holdings.ts';
@@ -51,6 +51,7 @@ export interface EntityOfHost extends PeekedEntity {
   keyProcessOf(key: string): KeyOfHost | undefined;
   keyProcesses(): Iterable<KeyOfHost>;
   commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded>;
+  rerunTask(key: string, task: string, rerun: Rerun): Promise<RerunOutcome>;
   commandAlarm(key: string, name: string, command: TaskCommand): Promise<TaskCommanded>;
 }
 

@@ -19,12 +19,13 @@ import {
   type StepKind,
   type StepRecord,
   type StoredTask,
+  type Succeeded,
   type Unstored,
 } from '../../storage/stored-tasks.ts';
 import { cut } from '../../term/print.ts';
 import { valueText } from '../../term/value-text.ts';
 import { taskIn, taskOfAlarm, whyStuck } from '../key/deaths/work.ts';
-import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { hasAttempts, phaseOf } from '../tasks/step-machine.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { Host } from './host.ts';
@@ -60,6 +61,8 @@ export interface TaskRow {
   /** Empty for a singleton. */
   readonly key: string;
   readonly task: string;
+  /** The id of the run, or of a send. Empty for system messages, and absent for alarms and from 0.2.0. */
+  readonly run?: string;
   readonly status: RunStatus;
   readonly isCancelled: boolean;
   readonly startedAt: number;
@@ -71,6 +74,12 @@ export interface TaskRow {
   /** How many attempts of the step have failed. */
   readonly attempts: number;
   readonly error: string | undefined;
+  /** Of the error with which the run has failed. */
+  readonly code?: string;
+  /** Set if the run has failed, and its input is kept for a rerun. */
+  readonly hasInput?: true;
+  /** Set if a step waits for a slot of the option `perNode`. */
+  readonly awaitsSlot?: true;
   /** The next attempt of the step, the end of the sleep, or the timeout of the condition. */
   readonly dueAt: number | undefined;
   /** Set if it is no task, but a stuck alarm. */
@@ -120,9 +129,17 @@ export interface StepRow
 
 /** Its steps have no results and no errors. */
 export interface RunRow
-  extends Pick<Timeline, 'run' | 'startedAt' | 'step' | 'error' | 'stepCount' | 'steps'> {
+  extends Pick<Timeline, 'run' | 'startedAt' | 'step' | 'error' | 'code' | 'stepCount' | 'steps'> {
   readonly status: 'done' | 'failed';
   readonly stoppedAt: number;
+  /** The first frames of the error, one in each line. */
+  readonly stack?: string;
+  /** The beginning of the arguments that the option `keepInput` has kept, in the syntax of JavaScript. */
+  readonly args?: string;
+  /** Set with `args` if a rerun needs force. */
+  readonly succeeded?: Succeeded;
+  /** The id of the run that has repeated this one. */
+  readonly rerunAs?: string;
   /** The key whose run has waited for this one. */
   readonly parent?: string;
 }
@@ -257,6 +274,18 @@ export class TaskView {
     };
   }
 
+  /** Returns undefined if this node does not own the key. */
+  async rerun(
+    entity: string,
+    keyText: string,
+    task: string,
+    rerun: Rerun,
+  ): Promise<RerunOutcome | undefined> {
+    const [key, hosted] = [unescaped(keyText), this.#hosted.get(entity)];
+    if (!hosted?.owns(key)) return undefined;
+    return hosted.hasState ? await hosted.rerunTask(key, task, rerun) : { outcome: 'no task' };
+  }
+
   /**
    * Counts the tasks, sends and stuck alarms in this node's shards. An entity whose storage fails is left
    * out.
@@ -291,7 +320,7 @@ async function detailsOf(
   value: Value,
   task: StoredTask,
   limit: number,
-): Promise<Omit<Timeline, keyof TaskRow>> {
+): Promise<Omit<Timeline, Exclude<keyof TaskRow, 'run'>>> {
   const { count, steps } = await latestSteps(value, task, limit);
   const characters = Math.min(VALUE_CHARACTERS, Math.ceil(TIMELINE_CHARACTERS / steps.length));
   const history = feedIn(value, historyOf(task.name));
@@ -320,6 +349,7 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     entity,
     key,
     task: task.name,
+    run: task.run,
     status: task.status,
     isCancelled: task.cancel !== undefined,
     startedAt: task.startedMs,
@@ -329,6 +359,9 @@ function rowOf(entity: string, key: string, task: StoredTask): TaskRow {
     attempts: step?.failures ?? 0,
     error: isOfStep ? step?.error : task.error,
     dueAt: isActive && !step?.asksMs ? step?.dueMs : undefined,
+    ...(task.code && { code: task.code }),
+    ...(task.hasInput && { hasInput: true }),
+    ...(task.awaitsSlot && task.status === 'waiting' && { awaitsSlot: true }),
     ...(task.isOutbox && { isOutbox: true }),
     ...(task.queued ? { queued: task.queued } : {}),
     ...receiverOf(step ?? {}),
@@ -398,6 +431,7 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
   const [kind, { index, beganMs, dueMs, failures = 0, thrown, end }] = [kindOf(step), step];
   const status = end === undefined ? openStatus(task, step) : endStatus(kind, end);
   const hasResult = status === 'done' && (hasAttempts(kind) || kind === 'update') && end!.value !== undefined;
+  const stack = end?.stack ?? thrown?.stack;
   const hasOwnError = end?.outcome === 'error' && kind !== 'scope';
   const error = hasOwnError ? (end!.value as { readonly message: string }).message : step.error;
   return {
@@ -411,7 +445,7 @@ function stepRowOf(task: StoredTask, step: StepRecord, characters: number): Step
     error: error && cut(error, ERROR_CHARACTERS),
     dueAt: status === 'waiting' && !step.asksMs ? dueMs : undefined,
     result: hasResult ? resultText(step, characters) : undefined,
-    ...(thrown?.stack && { stack: thrown.stack }),
+    ...(stack && { stack }),
     ...receiverOf(step),
     ...limiterOf(step),
     ...(step.scope !== undefined && { scope: step.scope + 1 }),
@@ -433,7 +467,7 @@ const PAST_STATUSES = {
 } as const;
 
 function runRowOf(
-  { run, startedMs, stoppedMs, step, error, stepCount, past, parent }: EndedRun,
+  { run, startedMs, stoppedMs, step, error, code, stack, input, rerunAs, stepCount, past, parent }: EndedRun,
   limit: number,
 ): RunRow {
   const steps = past.slice(-limit).map(
@@ -453,7 +487,15 @@ function runRowOf(
   );
   const status = error === undefined ? 'done' : 'failed';
   const times = { startedAt: startedMs, stoppedAt: stoppedMs };
-  return { run, status, ...times, step, error, stepCount, steps, ...(parent && { parent: escaped(parent) }) };
+  return {
+    ...{ run, status, ...times, step, error, stepCount, steps },
+    ...(code && { code }),
+    ...(stack && { stack }),
+    ...(input && { args: valueText(input.args, VALUE_CHARACTERS) }),
+    ...(input?.succeeded && { succeeded: input.succeeded }),
+    ...(rerunAs && { rerunAs }),
+    ...(parent && { parent: escaped(parent) }),
+  };
 }
 
 function openStatus(task: StoredTask, step: StepRecord): StepRow['status'] {

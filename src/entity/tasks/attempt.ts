@@ -14,11 +14,12 @@ import { type CallContext, inContext } from '../../platform/call-context.ts';
 import type { TimerHandle } from '../../platform/clock.ts';
 import { isolated } from '../../platform/scope.ts';
 import type { Process, ProcessSystem } from '../../process/index.ts';
-import type { RunningStep } from '../key/steps.ts';
+import type { RunningStep, Slot } from '../key/steps.ts';
 import { AttemptScope, type Watched } from './attempt-scope.ts';
 import type { AttemptPlan } from './definition.ts';
 import type { StepContext } from './interface.ts';
 import { type Failure, type Result, refused, returned, Undelivered } from './results.ts';
+import { framesOf } from './thrown.ts';
 import { checkResponse, resultOfStep, whyUnstorable } from './unstored.ts';
 
 /** The log names a function that still runs this long after its cancellation. */
@@ -43,6 +44,8 @@ export class Attempt {
   isFirst = false;
   /** Set by `attempts.ts` for a `step()`: its entry among the running steps of this node. */
   hosted: RunningStep | undefined;
+  /** Set by `attempts.ts` under the option `perNode`. It is released when the function ends. */
+  slot: Slot | undefined;
   readonly #system: ProcessSystem;
   readonly #ended: () => void;
   readonly #controller = new AbortController();
@@ -108,16 +111,21 @@ export class Attempt {
   }
 
   #onReturn(value: unknown): void {
+    this.slot?.release();
     // A step succeeds even if its value cannot be stored, and `resultOfStep` notes that. A call then fails.
     if (this.plan.kind === 'step') this.#end(resultOfStep(value));
     else this.#endWithAnswer(() => returned(value));
   }
 
   #onThrow(error: unknown): void {
+    this.slot?.release();
     // The scope warns if middleware has refused a call for lack of a context. It sees calls of processes by
     // itself, but not those of a worker pool.
     this.#scope.failed(error, 'a call');
-    if (error instanceof ReplyError) this.#endWithAnswer(() => refused(error));
+    if (error instanceof ReplyError) {
+      const stack = this.plan.kind === 'step' ? framesOf(error) : undefined;
+      this.#endWithAnswer(() => ({ ...refused(error), ...(stack && { stack }) }));
+    }
     // The delivery of a `call()` has failed, and has chosen the kind of that failure.
     else if (error instanceof Undelivered) this.#end({ error: error.cause, kind: error.kind });
     else this.#end({ error, kind: 'transient' });

@@ -3,7 +3,7 @@
  * step's function, or one delivery of a `call()`. `open-steps.ts` says when a step is due. An attempt goes
  * through these calls:
  *
- * 1. `prepare`, during a commit, records that the step is `running`. It asks the crash counts (`deaths`) for
+ * 1. `#prepare`, during a commit, records that the step is `running`. It asks the crash counts (`deaths`) for
  *    admission, because a step that has crashed the OS process before must wait, or may not run at all.
  * 2. `launch`, after that commit, lets the function begin as soon as the commit is durable.
  * 3. The function ends beside the handlers. Its attempt notes the outcome, and asks for a *turn*: a handler
@@ -25,6 +25,7 @@
 import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { whyStuck } from '../key/deaths/work.ts';
+import type { Slot } from '../key/steps.ts';
 import { mayBeCommitted, short, sinceAfter, textOf } from '../outbox/retry.ts';
 import { Attempt } from './attempt.ts';
 import { cancellation } from './cancellation.ts';
@@ -40,8 +41,9 @@ import type { Run } from './run.ts';
 import { logAborted, warnOfRun } from './run-warnings.ts';
 import { cancellerOf, isCancelled } from './scope-machine.ts';
 import { stepKeyOf } from './step-keys.ts';
-import { mayHaveChild, phaseOf } from './step-machine.ts';
+import { mayBeInterrupted, mayHaveChild, phaseOf } from './step-machine.ts';
 import { StepPermits } from './step-permits.ts';
+import { StepSlots } from './step-slots.ts';
 import { thrownOf } from './thrown.ts';
 
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
@@ -53,10 +55,12 @@ export class Attempts {
   permits: StepPermits | undefined;
   /** The steps that are due but may not begin: the key is about to move, or too many calls are open. */
   readonly held: HeldSteps;
+  /** Undefined unless the task has the option `perNode`. */
+  readonly slots: StepSlots | undefined;
   readonly #task: RunningTask;
   readonly #owner: TaskOwner;
   readonly #run: Run;
-  /** From `prepare` until the outcome is recorded, by the index of the step. */
+  /** From `#prepare` until the outcome is recorded, by the index of the step. */
   readonly #open = new Map<number, Attempt>();
   /** The indexes of the attempts that wait for `launch`. Some may have been dropped since. */
   readonly #prepared: number[] = [];
@@ -65,6 +69,7 @@ export class Attempts {
 
   constructor(task: RunningTask, owner: TaskOwner, run: Run) {
     this.held = new HeldSteps(owner, run);
+    this.slots = task.slots && new StepSlots(task.slots, owner.parts.key, run);
     this.#task = task;
     this.#owner = owner;
     this.#run = run;
@@ -78,9 +83,13 @@ export class Attempts {
     return this.#ended.size > 0;
   }
 
-  /** Whether the run needs its process, because attempts are open or wait to begin. */
+  /**
+   * Whether the run needs its process: attempts are open or held, or a step with a permit waits for a slot.
+   */
   get areUnderWay(): boolean {
-    return this.#open.size > 0 || this.held.isAny;
+    return (
+      this.#open.size > 0 || this.held.isAny || (this.slots?.isAny === true && this.permits?.isAny === true)
+    );
   }
 
   usePermits(): StepPermits {
@@ -95,11 +104,25 @@ export class Attempts {
 
   /** Lets the held steps that may begin now come up again in `open-steps.ts`. */
   releaseHeld(): void {
+    this.slots?.release();
     if (!this.held.isAny) return;
     const { isPauseOver } = this.held;
     // A step may have ended during its pause, and nothing else would return its permit.
     if (isPauseOver) this.returnPermits();
     this.held.release(isPauseOver);
+  }
+
+  /** Called for a cancelled step, which needs no attempt. */
+  forgetWaiting(index: number): void {
+    this.held.forgetCall(index);
+    if (this.slots?.forget(index)) this.permits?.drop(index);
+  }
+
+  /**
+   * Whether a step that is due keeps its permit without an attempt. The host ends a pause or a slot's wait.
+   */
+  keepsPermit(index: number): boolean {
+    return this.held.paused.has(index) || this.slots?.first.has(index) === true;
   }
 
   /** Opens an attempt. A call counts against the run's limit, and the host lists a step as running. */
@@ -121,17 +144,40 @@ export class Attempts {
     this.#open.delete(index);
     this.#ended.delete(index);
     this.permits?.drop(index);
+    if (attempt?.slot !== undefined) this.#leaveSlot(index, attempt, attempt.slot);
+  }
+
+  /** An attempt that has begun releases its slot itself, when its function ends. */
+  #leaveSlot(index: number, { hasBegun }: Attempt, slot: Slot): void {
+    const [run, step] = [this.#run, this.#run.steps[index]!];
+    const warn = (): void => {
+      const text = `still runs the function of "${labelOf(step)}" a minute after that attempt was aborted, and so keeps a slot of perNode. Pass on the step's signal`;
+      warnOfRun(this.#owner, run, 'STEP_KEEPS_SLOT', text, step);
+    };
+    if (hasBegun) slot.overstay(warn);
+    else slot.release();
   }
 
   // ---- The start ----
 
+  /** Prepares an attempt for a step that is due, or lets the step wait for a slot. Only during a commit. */
+  prepareOrQueue(index: number, plan: AttemptPlan): void {
+    if (this.slots === undefined || plan.kind === 'call') {
+      this.#prepare(index, plan, undefined);
+      return;
+    }
+    const step = this.#run.steps[index]!;
+    const wasInterrupted = mayBeInterrupted(step) && !this.held.isNew(step);
+    const slot = this.slots.take(index, wasInterrupted || this.permits?.of(index) !== undefined);
+    if (slot === undefined) this.held.postponeIfNew(step);
+    else this.#prepare(index, plan, slot);
+  }
+
   /**
-   * Prepares an attempt for a step that is due. Call this only during a commit.
-   *
    * This can make the run stuck. The new attempt then needs no cleanup here, because `markStuck` calls
    * `dropAll`, which takes it out of `#open` with all others.
    */
-  prepare(index: number, plan: AttemptPlan): void {
+  #prepare(index: number, plan: AttemptPlan, slot: Slot | undefined): void {
     const [run, { parts, wake }] = [this.#run, this.#owner];
     const step = run.steps[index]!;
     // `changeStep` replaces the record, so `step` remains the step as it was before this attempt.
@@ -140,6 +186,7 @@ export class Attempts {
       this.#ended.add(index);
       wake();
     });
+    attempt.slot = slot;
     this.#add(step, attempt);
     if (plan.kind === 'call') {
       // The recorded receiver may have committed the call, so new code must not send it to another one.

@@ -29,7 +29,7 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
       const outcome = cancelled(
         `the task "${task.name}" of ${task.owner.parts.fullKey} was cancelled: ${error}`,
       );
-      changes.add(task, () => task.finish(outcome, { error, step: head.step }));
+      changes.add(task, () => task.finish(outcome, { error, code: 'TaskCancelledError', step: head.step }));
       return true;
     }
   }

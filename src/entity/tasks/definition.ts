@@ -6,6 +6,7 @@ import {
   checkMs,
   checkOneOf,
   checkOptions,
+  wrongOption,
 } from '../../checks.ts';
 import type { Message } from '../outbox/delivery.ts';
 import { DEFAULT_POLICY, type RetryPolicy } from '../outbox/retry.ts';
@@ -31,6 +32,8 @@ export interface TaskCode {
   readonly keepsContext: boolean;
   readonly overlap: NonNullable<TaskOptions['overlap']>;
   readonly keep: number;
+  readonly keepInput: boolean;
+  readonly perNode: number | undefined;
 }
 
 /**
@@ -77,11 +80,18 @@ export function retryOf(options: RetryOptions, defaults: Retry): Retry {
 
 /** @throws OptionsError */
 export function codeOf(body: TaskCode['body'], options: TaskOptions): TaskCode {
-  checkOptions('', options, [...RETRY_OPTIONS, 'context', 'overlap', 'keep']);
+  checkOptions('', options, [...RETRY_OPTIONS, 'context', 'overlap', 'keep', 'keepInput', 'perNode']);
+  const keepInput = checkBoolean('keepInput', options.keepInput ?? false);
+  if (keepInput && options.keep === 0)
+    throw wrongOption('keep', 'at least 1, because keepInput keeps the input in the history of runs', '0');
+  const { perNode = Number.POSITIVE_INFINITY } = options;
+  const hasLimit = perNode !== Number.POSITIVE_INFINITY;
   return {
     retry: retryOf(options, DEFAULT_RETRY),
     overlap: checkOneOf('overlap', options.overlap ?? 'skip', ['skip', 'queue', 'replace']),
     keep: checkInteger('keep', options.keep ?? DEFAULT_KEEP, 0, MAX_KEEP),
+    keepInput,
+    perNode: hasLimit ? checkInteger('perNode', perNode, 1, Number.MAX_SAFE_INTEGER) : undefined,
     keepsContext: checkBoolean('context', options.context ?? false),
     body: checkFunction('body', body),
   };

@@ -63,16 +63,25 @@ export class HeldSteps {
 
   /** Returns whether a step that is due must wait. Call this only during a commit. */
   holds(step: StepRecord): boolean {
-    const { index, kind, permits } = step;
+    const { index, kind } = step;
     if (kind === 'call' && this.#room <= 0) this.#behindWindow.add(index);
     else if (this.#owner.mayBeginSteps()) return false;
     else this.paused.add(index);
-    // A new step is `running` from the start. A cancellation would take it for an interrupted one, and run
-    // it. So it is postponed. Once it has asked for `permits`, its record already shows whether it has run.
-    const isNew = kind === 'step' && index >= this.#firstNew && permits === undefined;
-    if (isNew && phaseOf(step) === 'running')
-      this.#run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
+    this.postponeIfNew(step);
     return true;
+  }
+
+  /**
+   * A new step is `running` from the start. A cancellation would take it for an interrupted one, and run it.
+   */
+  postponeIfNew(step: StepRecord): void {
+    if (this.isNew(step) && phaseOf(step) === 'running')
+      this.#run.changeStep(step.index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
+  }
+
+  /** Once a step has asked for `permits`, its record shows by itself whether it has run. */
+  isNew({ index, kind, permits }: StepRecord): boolean {
+    return kind === 'step' && index >= this.#firstNew && permits === undefined;
   }
 
   /** Called for a cancelled step, which needs no attempt. */

@@ -1,8 +1,15 @@
 /**
- * The last ended runs of a task, without arguments and results. They are the events of a *feed*, a stored
- * list of the key that keeps only its latest entries.
+ * The last ended runs of a task, without their results. They are the events of a *feed*, a stored list of the
+ * key that keeps only its latest entries. Only a failed run with the option `keepInput` has its arguments.
  */
-import { type EndedRun, historyOf, kindOf, labelOf, type PastStep } from '../../storage/stored-tasks.ts';
+import {
+  type EndedRun,
+  historyOf,
+  type KeptInput,
+  kindOf,
+  labelOf,
+  type PastStep,
+} from '../../storage/stored-tasks.ts';
 import type { Feeds } from '../state/feeds.ts';
 import type { PastRun } from './interface.ts';
 import type { Run } from './run.ts';
@@ -11,18 +18,25 @@ import { hasAttempts } from './step-machine.ts';
 
 /** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
+/** A kept input names this many of the steps that have succeeded. */
+const NAMED_STEPS = 20;
 
 /**
  * Adds a run to the history. Call this only during a commit.
  * @param finished - the run's status and times after its end
  * @param keep - how many runs the history keeps
+ * @param stack - of the error with which the run has failed
  */
-export function remember(feeds: Feeds, { head, steps }: Run, finished: Head, keep: number): void {
-  const { name, run, startedMs, error, step: thrownBy } = finished;
+export function remember(feeds: Feeds, record: Run, finished: Head, keep: number, stack?: string): void {
+  const { head, steps } = record;
+  const { name, run, startedMs, error, code, hasInput, step: thrownBy } = finished;
   const end = {
     stoppedMs: finished.stoppedMs!,
     ...(error !== undefined && { error }),
     ...(thrownBy && { step: thrownBy }),
+    ...(code && { code }),
+    ...(stack && { stack }),
+    ...(hasInput && { input: inputOf(record) }),
   };
   const past = steps.slice(-KEPT_STEPS).map((step): PastStep => {
     const [kind, { beganMs, failures = 0, end: stepEnd }] = [kindOf(step), step];
@@ -31,8 +45,8 @@ export function remember(feeds: Feeds, { head, steps }: Run, finished: Head, kee
     const attempts = hasAttempts(kind) ? failures + Number(hasLast) : 0;
     const outcome = kind === 'until' && stepEnd?.value === false ? 'timeout' : (stepEnd?.outcome ?? 'open');
     const times = [beganMs, stepEnd?.atMs ?? end.stoppedMs] as const;
-    const record = [labelOf(step), kind, ...times, attempts, outcome] as const;
-    return step.to === undefined ? record : [...record, step.to];
+    const fields = [labelOf(step), kind, ...times, attempts, outcome] as const;
+    return step.to === undefined ? fields : [...fields, step.to];
   });
   const parent = head.caller?.parent && { parent: head.caller.parent.address };
   const ended: EndedRun = { run, startedMs, ...end, stepCount: steps.length, past, ...parent };
@@ -40,9 +54,30 @@ export function remember(feeds: Feeds, { head, steps }: Run, finished: Head, kee
   else feeds.append(historyOf(name), ended, keep);
 }
 
+function inputOf({ head: { args, context }, steps }: Run): KeptInput {
+  // A step with `unstored` has succeeded before, and is open again because its result was not stored.
+  const done = steps.filter(
+    ({ kind, end, unstored }) =>
+      (hasAttempts(kind) || kind === 'update') && (end?.outcome === 'value' || unstored !== undefined),
+  );
+  const succeeded = { steps: done.slice(0, NAMED_STEPS).map(labelOf), count: done.length };
+  return { args, ...(context && { context }), ...(done.length > 0 && { succeeded }) };
+}
+
+/** The oldest run comes first. Do not change the runs. */
+export const endedRuns = (feeds: Feeds, task: string): EndedRun[] =>
+  feeds.eventsOf(historyOf(task)) as EndedRun[];
+
+/** A feed cannot change an event, so this writes the history anew. Call this only during a commit. */
+export function markRerun(feeds: Feeds, task: string, run: string, rerunAs: string): void {
+  const runs = endedRuns(feeds, task);
+  feeds.clear(historyOf(task));
+  for (const one of runs) feeds.append(historyOf(task), one.run === run ? { ...one, rerunAs } : one);
+}
+
 /** For `task.runs()`. */
 export function pastRuns(feeds: Feeds, task: string, keep: number): PastRun[] {
-  const runs = keep === 0 ? [] : (feeds.eventsOf(historyOf(task)).slice(-keep) as EndedRun[]);
+  const runs = keep === 0 ? [] : endedRuns(feeds, task).slice(-keep);
   return runs.map(({ run, startedMs, stoppedMs, error, past }) => ({
     id: run,
     status: error === undefined ? 'done' : 'failed',

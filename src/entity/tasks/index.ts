@@ -28,12 +28,14 @@
  *
  * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`). A `call()` is a step that
  * its receiver commits once. If the receiver's method returns a run, that run is a child (`children.ts`,
- * `child-messages.ts`). Ended runs go to the history (`history.ts`).
+ * `child-messages.ts`). Ended runs go to the history (`history.ts`), from which an operator can start a
+ * failed one anew (`rerun.ts`).
  *
  * **A scope** (`scopes.ts`, `scope-machine.ts`) owns the steps that begin in its function. At its timeout or
  * its end, it cancels them in the same way as `cancel()` does for the whole run (`cancelled-steps.ts`).
  *
- * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`).
+ * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`). With
+ * the option `perNode`, it then waits for a slot of its node (`step-slots.ts`).
  *
  * **The context** of a start is stored with the run, if the task has that option. The body and each attempt
  * run in exactly that context, never in that of the handler which has woken them.

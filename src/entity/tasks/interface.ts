@@ -60,12 +60,28 @@ export interface TaskOptions extends RetryOptions {
   /** How many ended runs stay for `runs()` and the tools, from 0 to 1,000. @default 10 */
   readonly keep?: number | undefined;
   /**
+   * Whether the history keeps the arguments of a failed run, so that the tools can show them and `rerun` it.
+   * With the option `context`, it also keeps the run's context, which no tool shows. Both stay until `keep`
+   * later runs have ended, or until `self.remove()`. `keep` must not be 0. @default false
+   */
+  readonly keepInput?: boolean | undefined;
+  /**
+   * How many functions of `step()` this task may run at a time on each node, over all keys of the entity.
+   * Further steps wait in the order of their arrival, and keys take turns. The wait uses no attempt, no
+   * `timeout` and no process.
+   *
+   * A function holds its slot until it ends, even after its timeout. Calls, sleeps and pauses between retries
+   * hold none. Nor does a step that waits for a limiter: with its permit, that step takes the next slot.
+   * @default no limit
+   */
+  readonly perNode?: number | undefined;
+  /**
    * Whether a run keeps the context in which `start()` was called. Its steps, updates and calls
    * then have it on every node. Otherwise they have none, and the log says so if middleware refuses their
    * calls. A deploy that changes this affects only new runs.
    *
-   * The context is stored unencrypted until the run ends, and the tools do not show it. Until then, a node
-   * with Beamish 0.1.0 cannot load the key. @default false
+   * The context is stored unencrypted until the run ends (but see `keepInput`), and the tools do not show it.
+   * Until then, a node with Beamish 0.1.0 cannot load the key. @default false
    */
   readonly context?: boolean | undefined;
 }
@@ -353,7 +369,7 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
   /**
    * - `idle`: it was never started.
    * - `running`: a step runs, or is about to.
-   * - `waiting`: for a time, a condition or a retry.
+   * - `waiting`: for a time, a condition, a retry, a limiter, or a slot of `perNode`.
    * - `stuck`: it resumes after `beamish tasks retry`, or with new code.
    * - `done`: the body has returned.
    * - `failed`: the body has thrown a `ReplyError`, a `TaskCancelledError` or a `StepFailedError`.

@@ -6,7 +6,8 @@
  * them. A *child* is a run that a `call()` has started. A *stuck* run waits for an operator or for new code.
  *
  * A step that is due may have to wait for a *permit* of its limiter. Or it is *held*: its run has too many
- * open calls, or the host has *paused* the key's steps because the key is about to move.
+ * open calls, or the host has *paused* the key's steps because the key is about to move. Last, it may have to
+ * wait for a *slot*, if its task has the option `perNode`.
  *
  * Usually the *agenda* names the few steps that need a look, and forgets each one that it hands out. A step
  * that goes on waiting for a time, a condition or a permit must be given back with `keep`. Any other step
@@ -79,8 +80,9 @@ export class OpenSteps {
 
   /** Whether an attempt has ended, a time has come, or a held step may begin. */
   get hasNews(): boolean {
-    const { hasOutcomes, held } = this.attempts;
-    return hasOutcomes || (this.dueMs ?? Infinity) <= this.#owner.parts.nowMs || held.canRelease;
+    const { hasOutcomes, held, slots } = this.attempts;
+    const isDue = (this.dueMs ?? Infinity) <= this.#owner.parts.nowMs;
+    return hasOutcomes || isDue || held.canRelease || slots?.canRelease === true;
   }
 
   close(reason: () => Error): void {
@@ -96,7 +98,9 @@ export class OpenSteps {
     if (this.#isClosed) return;
     // A run that closes without a wait still needs its last turn.
     const hasWork = body.canGoOn || (run.head.isClosing && body.isOver) || attempts.areUnderWay;
-    run.changeHead(hasWork ? { type: 'run' } : { type: 'wait', wakeMs: this.dueMs });
+    if (hasWork) run.changeHead({ type: 'run' });
+    else
+      run.changeHead(attempts.slots?.isAny ? { type: 'await slot' } : { type: 'wait', wakeMs: this.dueMs });
   }
 
   #useCancelled(): CancelledSteps {
@@ -119,7 +123,7 @@ export class OpenSteps {
     this.#throwCancellations();
     if (this.#isClosed) return;
     // Only now is it known which of the new permits have got an attempt.
-    this.attempts.permits?.dropUnused(this.attempts.held.paused);
+    this.attempts.permits?.dropUnused((index) => this.attempts.keepsPermit(index));
     // When the body has caught up, the agenda must learn of all open steps again.
     if (isBehind) for (const index of [...run.open, ...run.openScopes]) run.touched.add(index);
     // `asksMs` is when the run next asks whether its children exist. `askChildren` clears it if none is left.
@@ -168,7 +172,7 @@ export class OpenSteps {
     const usesLimiter = limiter !== undefined || isQueued;
     const mayBegin = !usesLimiter || this.attempts.usePermits().admit(step, limiter);
     // `admit` may have replaced the step's record, so `step` is out of date from here on.
-    if (mayBegin) this.attempts.prepare(step.index, plan);
+    if (mayBegin) this.attempts.prepareOrQueue(step.index, plan);
     else this.#agenda.keep(this.#run.steps[step.index]!);
   }
 

@@ -8,7 +8,7 @@ import type { LostWrites } from '../key/alarm-starts.ts';
 import type { DeathCounts } from '../key/deaths/counts.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
 import type { Work } from '../key/deaths/work.ts';
-import type { KeyWithSteps } from '../key/steps.ts';
+import type { KeyWithSteps, TaskSlots } from '../key/steps.ts';
 import type { Permit } from '../limiters/index.ts';
 import type { SendingParts } from '../outbox/index.ts';
 import type { Callers } from './callers.ts';
@@ -52,6 +52,8 @@ export interface TaskOwner extends KeyWithSteps {
 export interface RunningTask {
   readonly name: string;
   readonly code: TaskCode | undefined;
+  /** Undefined unless the code has the option `perNode`. */
+  readonly slots: TaskSlots | undefined;
   /**
    * The failed writes that have ended earlier processes of this key. `steps` is how many steps the run had
    * when this process loaded it. Only those can have caused the failures.

@@ -6,7 +6,7 @@
  * | Phase | The run | What comes next |
  * |---|---|---|
  * | running | has an attempt under way, or a result for its body. The key needs a process at once | `waiting`, `stuck`, `done`, `failed` |
- * | waiting | needs no process before `wakeMs`, a message or a change of the state | `running`, `stuck`, `done`, `failed` |
+ * | waiting | needs no process before `wakeMs`, a message, a change of the state, or a free slot of `perNode` | `running`, `stuck`, `done`, `failed` |
  * | stuck | keeps its steps, and waits for an operator, for new code, or for a scope's timeout at `wakeMs` | `running`; `failed` by force |
  * | done, failed | has ended. Only its times and its error stay | |
  *
@@ -41,7 +41,10 @@ export const isActive = ({ status }: Head): boolean => status === 'running' || s
 /** How a run has ended. A run with an error has failed. `step` is the label of the step that threw it. */
 export interface RunEnd {
   readonly error?: string | undefined;
+  readonly code?: string | undefined;
   readonly step?: string | undefined;
+  /** Set if the history keeps the input of the failed run. */
+  readonly hasInput?: true | undefined;
 }
 
 export type RunEvent =
@@ -49,6 +52,8 @@ export type RunEvent =
   | { readonly type: 'run' }
   /** Without `wakeMs`, only a message or a change of the state ends the wait. */
   | { readonly type: 'wait'; readonly wakeMs: number | undefined }
+  /** A step waits for a slot. Only this host knows of that, so the run stays due for any other. */
+  | { readonly type: 'await slot' }
   | {
       readonly type: 'get stuck';
       readonly nowMs: number;
@@ -86,6 +91,7 @@ const OPEN: readonly RunStatus[] = [...ACTIVE, 'stuck'];
 export const RUN_EVENTS: Readonly<Record<RunEvent['type'], readonly RunStatus[]>> = {
   run: ACTIVE,
   wait: ACTIVE,
+  'await slot': ACTIVE,
   'get stuck': ACTIVE,
   resume: ['stuck'],
   cancel: OPEN,
@@ -116,9 +122,11 @@ export function nextHead(head: Head, event: RunEvent): Head {
   switch (event.type) {
     case 'run':
       // Any past time wakes the key. A constant one spares the storage an update of its index.
-      return changed(head, { status: 'running', wakeMs: head.startedMs });
+      return changed(head, { status: 'running', wakeMs: head.startedMs, awaitsSlot: undefined });
     case 'wait':
-      return changed(head, { status: 'waiting', wakeMs: event.wakeMs });
+      return changed(head, { status: 'waiting', wakeMs: event.wakeMs, awaitsSlot: undefined });
+    case 'await slot':
+      return changed(head, { status: 'waiting', wakeMs: head.startedMs, awaitsSlot: true });
     case 'get stuck': {
       const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted, usesUnstored, wakeMs } = event;
       return changed(head, {
@@ -130,6 +138,7 @@ export function nextHead(head: Head, event: RunEvent): Head {
         step,
         isExhausted,
         usesUnstored,
+        awaitsSlot: undefined,
       });
     }
     case 'resume':
@@ -144,11 +153,11 @@ export function nextHead(head: Head, event: RunEvent): Head {
       return changed(head, { isClosing: true });
     case 'finish': {
       const { name, run, startedMs } = head;
-      const { nowMs: stoppedMs, error, step } = event;
+      const { nowMs: stoppedMs, error, code, step, hasInput } = event;
       const status = error === undefined ? 'done' : 'failed';
       // An ended run keeps no other field of the old head. An empty label is not stored.
       const ended: Head = { name, run, status, startedMs, args: [] };
-      return changed(ended, { stoppedMs, error, step: step || undefined });
+      return changed(ended, { stoppedMs, error, code, step: step || undefined, hasInput });
     }
     case 'queue':
       return changed(head, { queued: event.length || undefined });

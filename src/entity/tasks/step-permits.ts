@@ -59,6 +59,10 @@ export class StepPermits {
     return [...this.#held.values()];
   }
 
+  get isAny(): boolean {
+    return this.#held.size > 0;
+  }
+
   get hasArrivals(): boolean {
     return this.#arrived.size > 0;
   }
@@ -121,7 +125,9 @@ export class StepPermits {
           task: holder.task,
           step: holder.label,
         });
-      attempt?.revoke(reason);
+      if (attempt !== undefined) attempt.revoke(reason);
+      // The step waits for a slot, and asks the limiter again when its turn has come.
+      else if (this.#held.get(holder.index) === permit) this.drop(holder.index);
     };
     // The permit's timers must not inherit the async context of the running handler.
     const permit: Permit = parts.life.process.ownScope.run(
@@ -156,11 +162,11 @@ export class StepPermits {
 
   /**
    * Drops the new permits for which this commit point has prepared no attempt.
-   * @param paused - the steps that wait for their key's move. The host decides when their permits go back
+   * @param isKept - whether a step keeps its permit all the same
    */
-  dropUnused(paused: ReadonlySet<number>): void {
+  dropUnused(isKept: (index: number) => boolean): void {
     for (const index of this.#arrived.keys())
-      if (!this.#attempts.has(index) && !paused.has(index)) this.drop(index);
+      if (!this.#attempts.has(index) && !isKept(index)) this.drop(index);
   }
 
   dropAll(): void {

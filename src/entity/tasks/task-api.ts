@@ -13,7 +13,7 @@
  */
 import { ExitError, LimitError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
-import { QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
+import { type ProcessSystem, QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
 import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
 import { currentOrigin } from '../key/origins.ts';
 import { traceOf } from '../outbox/delivery.ts';
@@ -27,7 +27,9 @@ import { TWO_METHODS, warnIfBlocked, warnIfLost, warnOfAwaitedRun } from './star
 import { isStepOf } from './step-keys.ts';
 import type { Task } from './task.ts';
 
-const MAX_QUEUED = 10_000;
+export const MAX_QUEUED = 10_000;
+
+export const newRunId = ({ random }: ProcessSystem): string => Buffer.from(random.bytes(16)).toString('hex');
 
 type Status = Pick<TaskApi, 'status' | 'error'>;
 /** What a run takes from the code that starts it. */
@@ -154,7 +156,7 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
 function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodCall): StartedRun | undefined {
   const { system, parts } = task.owner;
   const queued = queuedAfterStart(task, changes);
-  const run = Buffer.from(system.random.bytes(16)).toString('hex');
+  const run = newRunId(system);
   const [caller, started] = call?.startsRun(task.name, run) ?? [];
   if (caller !== undefined && wouldDeadlock(task, changes, caller)) {
     // `startsRun` has noted this run, but a method that catches the error need not return it.

@@ -1,12 +1,16 @@
 /**
- * What the record of a step keeps of the error of its last attempt, and the error that a body gets from that.
+ * What is stored of an error: of a step's last attempt, and of a failed run. Also the error that a body gets
+ * from a step's record.
  */
-import { isError, messageOf, nameOf, StepFailedError, stackOf } from '../../errors.ts';
+import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from '../../errors.ts';
 import { labelOf, type StepRecord, type Thrown } from '../../storage/stored-tasks.ts';
 import { cut } from '../../term/print.ts';
 import { short, textOf } from '../outbox/retry.ts';
+import { isCancellation } from './cancellation.ts';
 import type { AttemptPlan } from './definition.ts';
 import { exhaustionOf } from './results.ts';
+import type { Run } from './run.ts';
+import type { RunEnd } from './run-machine.ts';
 
 const FRAMES = 5;
 const LINE_CHARACTERS = 200;
@@ -20,18 +24,53 @@ function codeOf(error: Error): Thrown['code'] {
   return typeof code === 'string' ? line(code) : typeof code === 'number' ? code : undefined;
 }
 
+/** Returns the first frames of an error's stack, one in each line. Undefined if it has none. */
+export function framesOf(error: Error): string | undefined {
+  const lines = stackOf(error).split('\n');
+  return (
+    lines
+      .filter((one) => FRAME.test(one))
+      .slice(0, FRAMES)
+      .map(line)
+      .join('\n') || undefined
+  );
+}
+
 /** Returns what is stored of an error beside its text. The stack of a call's error has only our own code. */
 export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefined {
   if (!isError(error)) return undefined;
-  const lines = kind === 'step' ? stackOf(error).split('\n') : [];
-  const frames = lines.filter((one) => FRAME.test(one)).slice(0, FRAMES);
+  const stack = kind === 'step' ? framesOf(error) : undefined;
   const [message, code] = [short(messageOf(error)), codeOf(error)];
   return {
     name: line(nameOf(error)),
     ...(code !== undefined && { code }),
     ...(message !== textOf(error) && { message }),
-    ...(frames.length > 0 && { stack: frames.map(line).join('\n') }),
+    ...(stack && { stack }),
   };
+}
+
+/**
+ * Returns what is stored of the error with which a body has ended.
+ * @param label - of the last step that has thrown into the body
+ */
+export function failureOf(
+  { steps }: Run,
+  error: Error,
+  label: string | undefined,
+): RunEnd & { readonly stack: string | undefined } {
+  const message = messageOf(error);
+  const isSource = (step: StepRecord): boolean =>
+    labelOf(step) === label &&
+    step.end?.outcome === 'error' &&
+    (step.end.value as Error)?.message === message;
+  const source = steps.findLast(isSource);
+  const code = isCancellation(error) ? 'TaskCancelledError' : codeOf(error);
+  // We make the errors of steps anew from their records, and cancellations and timeouts have no user's
+  // frames.
+  const isOfBody = source === undefined && error instanceof ReplyError && code !== 'ScopeTimeout';
+  const own = error instanceof StepFailedError ? (error.cause as Error) : isOfBody ? error : undefined;
+  const stack = isError(own) ? framesOf(own) : source?.end?.stack;
+  return { error: short(message), code: code?.toString(), step: label, stack };
 }
 
 /** Returns what a step with `onExhausted: 'throw'` throws. Each replay must get the same from the record. */

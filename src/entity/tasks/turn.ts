@@ -12,7 +12,6 @@ import { ReplyError, StepFailedError } from '../../errors.ts';
 import { methodError, partsOfReply } from '../../process/index.ts';
 import { COMPOSED_FORMAT, SCOPES_FORMAT } from '../../storage/appended.ts';
 import { strictChecksOf } from '../key/strict-hooks.ts';
-import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { cancelled, type RunOutcome } from './callers.ts';
 import { cancellation } from './cancellation.ts';
@@ -23,6 +22,7 @@ import { type Problem, refused, returned } from './results.ts';
 import { logEnd, logLostResult, logStaleCondition, logTimestamp } from './run-warnings.ts';
 import { isCancelled } from './scope-machine.ts';
 import type { Task } from './task.ts';
+import { failureOf } from './thrown.ts';
 
 /** What the commit point of a turn must do. */
 type Verdict =
@@ -193,10 +193,10 @@ function close({ run, owner, steps }: Task): void {
 function finish(task: Task, body: Body, outcome: RunOutcome): void {
   const { error } = body.end!;
   logEnd(task.owner, task.run!, body);
-  task.finish(outcome, error && { error: short(error.message), step: body.thrownBy });
+  task.finish(outcome, error && failureOf(task.run!, error, body.thrownBy));
 }
 
 function finishAsCancelled(task: Task, problem: Problem): void {
   logLostResult(task.owner, task.run!, problem);
-  task.finish(cancelledOutcome(task), { error: cancellation(task.run!).message });
+  task.finish(cancelledOutcome(task), failureOf(task.run!, cancellation(task.run!), undefined));
 }

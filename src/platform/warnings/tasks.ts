@@ -185,6 +185,12 @@ export const TASK_WARNINGS = {
    */
   STEP_IGNORES_CANCELLATION: ['warn', 'process', 'minute'],
   /**
+   * The function of a step still runs a minute after its timeout, or after the end of its run. It keeps one
+   * of the slots of the option `perNode` until it ends, so such functions can stop the task on this node.
+   * Pass the step's `signal` to each request. A restart of the node frees the slots.
+   */
+  STEP_KEEPS_SLOT: ['warn', 'process', 'minute'],
+  /**
    * A cancelled run must first repeat an interrupted step, whose outcome is unknown, and that step waits for
    * a permit of a limiter. The cancellation goes on after that attempt. To end the run at once, without
    * compensation, use `beamish tasks cancel --force`.

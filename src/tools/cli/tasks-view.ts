@@ -1,4 +1,12 @@
 /** The lines that `beamish tasks` prints without `--json`. */
+
+import type {
+  ListedStatus,
+  RetryReport,
+  RunRow,
+  TaskPage,
+  Timeline,
+} from '../../entity/operations/cluster-tasks.ts';
 import {
   addressText,
   durationText,
@@ -8,8 +16,7 @@ import {
   statusText,
   stepStatusText,
   tookText,
-} from '../inspect/task-text.ts';
-import type { ListedStatus, RetryReport, RunRow, TaskPage, Timeline } from '../inspect/tasks.ts';
+} from '../../entity/operations/task-text.ts';
 import type { Io } from './command.ts';
 import { boldTable, columns, printable } from './output.ts';
 

@@ -1,6 +1,5 @@
-/** `beamish tasks`: reads its command line. `../inspect/tasks.ts` asks the cluster. */
-import { Inspector } from '../inspect/index.ts';
-import { addressText, hasEnded, isOtherSends, outcomeText } from '../inspect/task-text.ts';
+/** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
+
 import {
   ClusterTasks,
   cursorOf,
@@ -8,7 +7,9 @@ import {
   STATUSES,
   type TaskId,
   UNFINISHED,
-} from '../inspect/tasks.ts';
+} from '../../entity/operations/cluster-tasks.ts';
+import { addressText, hasEnded, isOtherSends, outcomeText } from '../../entity/operations/task-text.ts';
+import { Inspector } from '../inspect/index.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';

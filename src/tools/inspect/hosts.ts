@@ -1,8 +1,8 @@
-/** Asks the hosts of an entity. Any Beamish node says who they are, also a node of an older release. */
-import { type EntitiesSnapshot, type NodeAnswer, noHost } from '../../entity/operations/entity-view.ts';
-import { CallTimeoutError } from '../../errors.ts';
+/** Asks the hosts of an entity about its stored keys and indexes. */
+import { askAny, askHost, checkKey, snapshotsAt } from '../../entity/operations/ask-hosts.ts';
+import { noHost } from '../../entity/operations/entity-view.ts';
 import { addressOf } from '../../process/index.ts';
-import { type Inspector, isUndefined } from './index.ts';
+import type { Inspector } from './index.ts';
 
 export type {
   Entry,
@@ -13,48 +13,6 @@ export type {
   ListId,
   StoredKey,
 } from '../../entity/operations/key-view/index.ts';
-
-export const snapshotsAt = (
-  { node, timeoutMs: timeout }: Inspector,
-  peer: string,
-): Promise<NodeAnswer<EntitiesSnapshot>[]> => node.rpc(peer, 'beamish', 'entities', [], { timeout });
-
-export function checkKey(entity: string, key: string, isSingleton: boolean): void {
-  if (isSingleton && key !== '') throw new Error(`${entity} is a singleton, so leave out /${key}`);
-  if (!isSingleton && key === '') throw new Error(`${entity} has keys. Name one, such as ${entity}/42`);
-}
-
-/** @param feature - what a release lacks that does not know `fn` */
-export async function askHost<T>(
-  { node, timeoutMs }: Inspector,
-  host: string,
-  fn: string,
-  args: readonly unknown[],
-  feature: string,
-): Promise<T> {
-  try {
-    return await node.rpc<T>(host, 'beamish', fn, args, { timeout: timeoutMs });
-  } catch (cause) {
-    if (isUndefined(cause))
-      throw new Error(`${host} runs a version of Beamish without ${feature}. Update it`);
-    if (!(cause instanceof CallTimeoutError)) throw cause;
-    throw new Error(`${host} has not answered within ${timeoutMs} ms`, { cause });
-  }
-}
-
-/** Asks one host after the other. A slow storage is not asked twice. */
-export async function askAny<T>(hosts: readonly string[], ask: (host: string) => Promise<T>): Promise<T> {
-  let failure: unknown;
-  for (const host of hosts) {
-    try {
-      return await ask(host);
-    } catch (error) {
-      failure ??= error;
-      if ((error as Error).cause instanceof CallTimeoutError) break;
-    }
-  }
-  throw failure;
-}
 
 /** A question for `KeyView`, about an entity or the address of a key: `order/42`, or a singleton's name. */
 export type Question = readonly [

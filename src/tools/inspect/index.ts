@@ -4,12 +4,13 @@
  * objects.
  */
 import type { ChartState } from '../../actor/statechart-states.ts';
-import { ExitError, messageOf } from '../../errors.ts';
+import { isUndefined } from '../../entity/operations/ask-hosts.ts';
+import { messageOf } from '../../errors.ts';
 import type { Node } from '../../node.ts';
 import type { PoolNumbers } from '../../pool/index.ts';
 import type { MeasuredMethods } from '../../process/index.ts';
 import type { Pid } from '../../term/identifiers.ts';
-import { Tuple } from '../../term/tuple.ts';
+import type { Tuple } from '../../term/tuple.ts';
 import { Evaluator, QUESTIONS } from './erlang.ts';
 import { withoutBrackets } from './pid-text.ts';
 
@@ -322,11 +323,4 @@ export class Inspector {
 function exists<T>(found: T | undefined, peer: string, text: string): T {
   if (found !== undefined) return found;
   throw new Error(`${peer} has no process ${text}. To list its processes, run: beamish ps ${peer} --all`);
-}
-
-/** Whether a call has failed because the node does not have the function. */
-export function isUndefined(error: unknown): boolean {
-  if (!(error instanceof ExitError)) return false;
-  const { reason } = error;
-  return String(reason instanceof Tuple ? reason.at(0) : reason) === 'undef';
 }

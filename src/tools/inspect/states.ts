@@ -1,11 +1,12 @@
 /** What `beamish states` needs beside the public API: JSON for states, and the answers of hosts. */
 import { ENTITIES } from '../../entity/host/protocol.ts';
+import { snapshotsAt } from '../../entity/operations/ask-hosts.ts';
 import type { Node } from '../../node.ts';
 import { at } from '../../process/index.ts';
 import { onlyReadable } from '../../storage/abilities.ts';
 import { COPIES_ARE_READ_ONLY, copiesReader } from '../../storage/copies/reader.ts';
 import type { Storage } from '../../storage/index.ts';
-import { askStored, snapshotsAt } from './hosts.ts';
+import { askStored } from './hosts.ts';
 import { Inspector } from './index.ts';
 
 export { keyCountsIn, keysIn, statesIn } from '../../entity/operations/states/index.ts';

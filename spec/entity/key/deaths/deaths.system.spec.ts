@@ -1,7 +1,7 @@
 /** Steps and alarms that end real OS processes, and what the command line and an earlier release make of them. */
 import { cpSync } from 'node:fs';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import type { TaskPage } from '../../../../src/tools/inspect/tasks.ts';
+import type { TaskPage } from '../../../../src/entity/operations/cluster-tasks.ts';
 import { compiled } from '../../../support/compiled.ts';
 import { needs } from '../../../support/needs.ts';
 import { PostgresServer } from '../../../support/postgres.ts';

@@ -5,7 +5,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
-import type { TaskPage } from '../../../../src/tools/inspect/tasks.ts';
+import type { TaskPage } from '../../../../src/entity/operations/cluster-tasks.ts';
 import { compiled } from '../../../support/compiled.ts';
 import { json, nodes, run } from '../../../tools/cli/run-command.ts';
 import type { Plan } from './program.ts';

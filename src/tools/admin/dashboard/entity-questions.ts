@@ -1,17 +1,12 @@
 import { checkOneOf } from '../../../checks.ts';
+import { snapshotsAt } from '../../../entity/operations/ask-hosts.ts';
+import { ClusterTasks } from '../../../entity/operations/cluster-tasks.ts';
 import type { KeysPage } from '../../../entity/operations/entity-view.ts';
 import type { EntityPlace } from '../../../index.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { addressOf } from '../../inspect/actions.ts';
-import {
-  askStored,
-  type EntryPage,
-  type Question,
-  type StoredKey,
-  snapshotsAt,
-} from '../../inspect/hosts.ts';
+import { askStored, type EntryPage, type Question, type StoredKey } from '../../inspect/hosts.ts';
 import type { Inspector } from '../../inspect/index.ts';
-import { ClusterTasks } from '../../inspect/tasks.ts';
 import { entityList, problemOf } from './lists.ts';
 import type { EntityList, FoundKey, FoundKeys, KeyDetails, KeyList } from './messages.ts';
 

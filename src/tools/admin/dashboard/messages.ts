@@ -1,5 +1,14 @@
 /** What the server sends to the page of the dashboard. Both use these types. */
 
+import type {
+  RetryReport,
+  StepRow,
+  TaskCounts,
+  TaskId,
+  TaskPage,
+  TaskRow,
+  Timeline,
+} from '../../../entity/operations/cluster-tasks.ts';
 import type { EntitiesSnapshot, EntityMove, EntityNumbers } from '../../../index.ts';
 import type { NodeFinding } from '../../doctor/index.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
@@ -15,15 +24,6 @@ import type {
   PoolRow,
   ProcessDetails,
 } from '../../inspect/index.ts';
-import type {
-  RetryReport,
-  StepRow,
-  TaskCounts,
-  TaskId,
-  TaskPage,
-  TaskRow,
-  Timeline,
-} from '../../inspect/tasks.ts';
 import type { NodeCondition } from './recorded-run.ts';
 
 export interface NodeState {

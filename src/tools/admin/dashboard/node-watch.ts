@@ -1,5 +1,6 @@
 /** Asks one node again and again. A node that does not answer delays no other node. */
 import { ENTITIES } from '../../../entity/host/protocol.ts';
+import type { TaskCounts } from '../../../entity/operations/cluster-tasks.ts';
 import type { EntitiesSnapshot } from '../../../entity/operations/entity-view.ts';
 import { CallTimeoutError, messageOf } from '../../../errors.ts';
 import type { Clock } from '../../../platform/clock.ts';
@@ -8,7 +9,6 @@ import { At } from '../../../process/index.ts';
 import { atom } from '../../../term/atom.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector, LinkRow, LogLine, Summary } from '../../inspect/index.ts';
-import type { TaskCounts } from '../../inspect/tasks.ts';
 import type { ErlangPast } from './erlang-past.ts';
 import type { PastNode } from './past.ts';
 

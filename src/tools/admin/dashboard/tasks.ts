@@ -1,10 +1,15 @@
 /** What the page can ask and change about tasks. As states, results and arguments never reach a log line. */
 import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../checks.ts';
+import {
+  type ClusterTasks,
+  STATUSES,
+  type TaskCommand,
+  UNFINISHED,
+} from '../../../entity/operations/cluster-tasks.ts';
+import { addressText, outcomeText } from '../../../entity/operations/task-text.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { cut } from '../../../term/print.ts';
 import { addressOf } from '../../inspect/actions.ts';
-import { addressText, outcomeText } from '../../inspect/task-text.ts';
-import { type ClusterTasks, STATUSES, type TaskCommand, UNFINISHED } from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
 import { problemOf } from './lists.ts';
 import type { KeyTasks, TaskAnswer, TaskCounts, TaskList } from './messages.ts';

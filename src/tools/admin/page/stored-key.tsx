@@ -1,7 +1,7 @@
 /** The sections of a key's panel that come from the storage, and so need no process. */
 import type { ComponentChildren } from 'preact';
 import { useState } from 'preact/hooks';
-import { durationText } from '../../inspect/task-text.ts';
+import { durationText } from '../../../entity/operations/task-text.ts';
 import type { Entry, EntryPage, KeyDetails, ListId } from '../dashboard/messages.ts';
 import { usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';

@@ -1,5 +1,6 @@
 /** The tasks in the panel of a key, each with its steps and its ended runs. */
 import { useState } from 'preact/hooks';
+import type { RunRow, Timeline } from '../../../entity/operations/cluster-tasks.ts';
 import {
   durationText,
   hasEnded,
@@ -9,8 +10,7 @@ import {
   statusText,
   stepStatusText,
   tookText,
-} from '../../inspect/task-text.ts';
-import type { RunRow, Timeline } from '../../inspect/tasks.ts';
+} from '../../../entity/operations/task-text.ts';
 import type { KeyTasks, StepRow, TaskAnswer } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';

@@ -1,6 +1,12 @@
 /** The view with the tasks of all entities. */
 import { useState } from 'preact/hooks';
-import { addressText, deadlineText, nextText, pathText, statusText } from '../../inspect/task-text.ts';
+import {
+  addressText,
+  deadlineText,
+  nextText,
+  pathText,
+  statusText,
+} from '../../../entity/operations/task-text.ts';
 import type { RetryReport, TaskCounts, TaskList } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';

@@ -1,5 +1,6 @@
 /**
- * Finds, retries and cancels the tasks of a cluster, for `beamish tasks` and the dashboard.
+ * Finds, retries, cancels and reruns the tasks of a cluster, for `node.tasks()`, `beamish tasks` and the
+ * dashboard.
  *
  * Any Beamish node says who hosts an entity and who owns a key, also a node of an older release. Any host
  * reads the tasks of all keys from the storage. Only the owner of a key changes one.
@@ -8,21 +9,13 @@
  * its turn in a crash loop, and of the stuck sends of a removed key.
  */
 
-import type { TaskCommand, TaskCommanded } from '../../entity/key/key-state.ts';
-import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from '../../entity/operations/entity-view.ts';
-import type {
-  ListedStatus,
-  RunRow,
-  StepRow,
-  TaskCounts,
-  TaskRow,
-  Timeline,
-} from '../../entity/operations/task-view.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
-import { askAny, askHost, checkKey, snapshotsAt } from './hosts.ts';
-import type { Inspector } from './index.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
+import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import { addressText, isOtherSends } from './task-text.ts';
+import type { ListedStatus, RunRow, StepRow, TaskCounts, TaskRow, Timeline } from './task-view.ts';
 
 export type { ListedStatus, RunRow, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
 
@@ -36,7 +29,7 @@ const PARALLEL = 16;
 /** How often a command looks for the owner of a key that moves. */
 const SEARCHES = 3;
 
-export interface TaskQuery {
+export interface PageQuery {
   /** Undefined: all entities. */
   readonly entity: string | undefined;
   readonly statuses: readonly ListedStatus[];
@@ -53,6 +46,12 @@ export interface TaskPage {
   readonly next: string | undefined;
   /** Entities that cannot be read. */
   readonly failed: readonly { readonly entity: string; readonly error: string }[];
+}
+
+/** The tasks of one key in one part of the list, and the cursor of the page that follows them. */
+export interface ListedKey {
+  readonly cursor: string;
+  readonly rows: readonly TaskRow[];
 }
 
 export interface TaskId {
@@ -89,23 +88,26 @@ interface Hosts {
   readonly withStuckSends: string[];
 }
 
+const statusesIn = (part: Cursor['part'], statuses: readonly ListedStatus[]): ListedStatus[] =>
+  statuses.filter((status) => (status === 'stuck') === (part !== 'other'));
+
 const nodesOf = ({ nodes, withStuckAlarms }: Hosts): string[] => [...new Set([...nodes, ...withStuckAlarms])];
 
 /** An object serves one command or request, because it asks only once who hosts what. */
 export class ClusterTasks {
-  readonly #inspector: Inspector;
+  readonly #asker: Asker;
   readonly #peer: string;
   readonly #hosts = new Map<string, Hosts>();
   /** Nodes that have not said what they host. */
   readonly silent: readonly { readonly node: string; readonly error: string }[];
 
   /** @param peer - a Beamish node of the cluster */
-  static async at(inspector: Inspector, peer: string): Promise<ClusterTasks> {
-    return new ClusterTasks(inspector, peer, await snapshotsAt(inspector, peer));
+  static async at(asker: Asker, peer: string): Promise<ClusterTasks> {
+    return new ClusterTasks(asker, peer, await snapshotsAt(asker, peer));
   }
 
-  private constructor(inspector: Inspector, peer: string, answers: readonly NodeAnswer<EntitiesSnapshot>[]) {
-    this.#inspector = inspector;
+  private constructor(asker: Asker, peer: string, answers: readonly NodeAnswer<EntitiesSnapshot>[]) {
+    this.#asker = asker;
     this.#peer = peer;
     this.silent = answers.flatMap(({ node, error }) => (error === undefined ? [] : { node, error }));
     for (const { node, answer } of answers)
@@ -141,13 +143,26 @@ export class ClusterTasks {
     throw new Error(`${why}; entities that can have tasks: ${this.entities.join(', ') || 'none'}`);
   }
 
-  async list({ entity, statuses, after, limit }: TaskQuery): Promise<TaskPage> {
+  async list(query: PageQuery): Promise<TaskPage> {
+    const { keys, failed } = await this.listKeys(query);
+    const page = keys.slice(0, query.limit);
+    const next = keys.length > page.length ? page.at(-1)!.cursor : undefined;
+    return { tasks: page.flatMap(({ rows }) => rows), next, failed };
+  }
+
+  /** Returns more keys than `limit` if there is a further page. */
+  async listKeys({
+    entity,
+    statuses,
+    after,
+    limit,
+  }: PageQuery): Promise<{ keys: ListedKey[] } & Pick<TaskPage, 'failed'>> {
     if (entity !== undefined) this.#hostsOf(entity);
     const from = after === undefined ? undefined : cursorOf(after);
-    const found: (Cursor & { readonly rows: readonly TaskRow[] })[] = [];
+    const found: ListedKey[] = [];
     const failed = new Map<string, string>();
     for (const part of PARTS.slice(PARTS.indexOf(from?.part ?? 'alarm'))) {
-      const wanted = statuses.filter((status) => (status === 'stuck') === (part !== 'other'));
+      const wanted = statusesIn(part, statuses);
       const start = from?.part === part ? from : undefined;
       for (const name of entity === undefined ? this.entities : [entity]) {
         if (wanted.length === 0 || found.length > limit || failed.has(name)) continue;
@@ -159,17 +174,23 @@ export class ClusterTasks {
               ? [await this.#stuckAlarms(name, last)]
               : this.#pages(name, part === 'removed' ? part : wanted, last, limit + 1 - found.length);
           for await (const page of pages)
-            for (const rows of page) found.push({ part, entity: name, key: rows[0]!.key, rows });
+            for (const rows of page)
+              found.push({ cursor: cursorText({ part, entity: name, key: rows[0]!.key }), rows });
         } catch (error) {
           failed.set(name, messageOf(error));
         }
       }
     }
-    return {
-      tasks: found.slice(0, limit).flatMap(({ rows }) => rows),
-      next: found.length > limit ? cursorText(found[limit - 1]!) : undefined,
-      failed: Array.from(failed, ([entity, error]) => ({ entity, error })),
-    };
+    return { keys: found, failed: Array.from(failed, ([entity, error]) => ({ entity, error })) };
+  }
+
+  /** Returns the rows that the key of a cursor has now. */
+  async rowsAt(cursor: string, statuses: readonly ListedStatus[]): Promise<TaskRow[]> {
+    const { part, ...id } = cursorOf(cursor);
+    const wanted: readonly string[] = statusesIn(part, statuses);
+    return (await this.allTimelines(addressText(id), 0))
+      .filter(({ status, isAlarm = false }) => wanted.includes(status) && isAlarm === (part === 'alarm'))
+      .map(({ args: _args, steps: _steps, endedRuns: _runs, ...row }) => row);
   }
 
   /** Returns one list for each key. They are few, because each has cost five OS processes. */
@@ -256,7 +277,16 @@ export class ClusterTasks {
    * Resolves when the change is durable.
    * @param run - that of a `Timeline`: no other run or send is changed. A host of 0.1.0 ignores it
    */
-  async command({ entity, key, task }: TaskId, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+  command(id: TaskId, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+    return this.#askOwner(id, 'commandTask', [command, ...(run === undefined ? [] : [run])]);
+  }
+
+  /** Resolves when the new run is durable. */
+  rerun(id: TaskId, { run, isForced }: Rerun): Promise<RerunOutcome> {
+    return this.#askOwner(id, 'rerunTask', [isForced, ...(run === undefined ? [] : [run])]);
+  }
+
+  async #askOwner<T>({ entity, key, task }: TaskId, fn: string, more: readonly unknown[]): Promise<T> {
     const nodes = nodesOf(this.#hostsOf(entity));
     const cannot = (why: string): Error =>
       new Error(`${addressText({ entity, key })} was not changed: ${why}`);
@@ -264,15 +294,13 @@ export class ClusterTasks {
       const { node, unavailable } = await this.#ask<EntityPlace>(this.#peer, 'locate', [entity, key]);
       if (node === undefined || unavailable !== undefined) throw cannot(`${unavailable}`);
       if (!nodes.includes(node)) throw cannot(`its owner ${node} runs older code without tasks. Update it`);
-      const args = [entity, key, task, command, ...(run === undefined ? [] : [run])];
+      const args = [entity, key, task, ...more];
       // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
       for (const host of key.includes('\ufffd') ? nodes : [node]) {
-        const result = await this.#ask<TaskCommanded | undefined>(host, 'commandTask', args).catch(
-          (cause) => {
-            const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
-            throw new Error(text, { cause });
-          },
-        );
+        const result = await this.#ask<T | undefined>(host, fn, args).catch((cause) => {
+          const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
+          throw new Error(text, { cause });
+        });
         if (result !== undefined) return result;
       }
     }
@@ -319,7 +347,7 @@ export class ClusterTasks {
   }
 
   #ask<T>(peer: string, fn: string, args: readonly unknown[]): Promise<T> {
-    return askHost(this.#inspector, peer, fn, args, 'tasks');
+    return askHost(this.#asker, peer, fn, args, fn === 'rerunTask' ? 'rerun' : 'tasks');
   }
 }
 

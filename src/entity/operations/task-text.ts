@@ -1,8 +1,9 @@
-/** The words for tasks that the command line and the page of the dashboard share. */
+/** The words for tasks that `node.tasks()`, the command line and the page of the dashboard share. */
 
-import type { TaskCommand, TaskCommanded } from '../../entity/key/key-state.ts';
-import type { ScopeRow, ScopeState, StepRow, TaskRow } from '../../entity/operations/task-view.ts';
 import { OTHER_SENDS } from '../../storage/stored-sends.ts';
+import type { Succeeded } from '../../storage/stored-tasks.ts';
+import type { RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { ScopeRow, ScopeState, StepRow, TaskRow } from './task-view.ts';
 
 const UNITS = [
   [86_400_000, 'd'],
@@ -36,7 +37,7 @@ function dueText(what: string, dueAt: number, nowMs: number): string {
 
 type Waiting = Pick<
   TaskRow,
-  'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to' | 'limiter' | 'givesUp' | 'scopes'
+  'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to' | 'limiter' | 'givesUp' | 'scopes' | 'awaitsSlot'
 > &
   ScopeState;
 
@@ -45,7 +46,7 @@ export const nextText = (row: Waiting, nowMs: number): string =>
   [waitText(row, nowMs), deadlineText(row, nowMs)].filter(Boolean).join(', ');
 
 function waitText(
-  { kind, dueAt, isQueued, awaits, to, limiter, givesUp, timeoutAt }: Waiting,
+  { kind, dueAt, isQueued, awaits, to, limiter, givesUp, timeoutAt, awaitsSlot }: Waiting,
   nowMs: number,
 ): string {
   if (isQueued) return 'waits for its turn after a crash loop';
@@ -53,6 +54,7 @@ function waitText(
   if (givesUp) return `asks ${to ?? 'its receiver'} whether the call has committed`;
   if (awaits) return `waits for ${to ?? 'its child'}`;
   if (timeoutAt !== undefined) return dueText('timeout', timeoutAt, nowMs);
+  if (awaitsSlot && (dueAt ?? 0) <= nowMs) return 'waits for a slot of perNode';
   if (dueAt === undefined || !Number.isFinite(dueAt)) return '';
   return dueText(kind === 'until' ? 'timeout' : kind === 'sleep' ? 'wake-up' : 'attempt', dueAt, nowMs);
 }
@@ -103,4 +105,24 @@ export function outcomeText(
   return command === 'retry'
     ? `is ${status}, and has no failed step to retry`
     : `was cancelled already, and is ${status}`;
+}
+
+const NO_RERUN = {
+  'no task': 'cannot be rerun, because the key or its code has no such task',
+  'not failed': 'cannot be rerun, because that run has not failed, or is no longer in the history',
+  'no input':
+    'cannot be rerun, because its input was not kept. For later runs, give the task { keepInput: true }',
+  'rerun before': 'was rerun before. Look at its later runs',
+  busy: 'was not rerun, because another run has not ended',
+} as const;
+
+/** Returns `"charge", "reserve" and 3 more`. */
+export const succeededText = ({ steps, count }: Succeeded): string =>
+  `${steps.map((step) => `"${step}"`).join(', ')}${count > steps.length ? ` and ${count - steps.length} more` : ''}`;
+
+/** Like `outcomeText`, for a rerun. */
+export function rerunText({ outcome, succeeded }: RerunOutcome): string {
+  if (outcome === 'started') return 'has a new run with the input of the failed one';
+  if (outcome !== 'needs force') return NO_RERUN[outcome];
+  return `was not rerun, because the new run would repeat what has succeeded: ${succeededText(succeeded!)}`;
 }

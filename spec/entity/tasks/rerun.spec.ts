@@ -1,0 +1,201 @@
+/** `node.tasks()`, the task option `keepInput`, and reruns. */
+import { describe, expect, it } from 'vitest';
+import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
+import { entity, hosts, memory, ReplyError, withContext } from '../../../src/index.ts';
+import { activeContext } from '../../../src/platform/call-context.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+import type { Any } from '../state/lab.ts';
+import { DAY, SECOND, warnings } from './world.ts';
+
+const [HOST, WEB] = ['host@a.sim', 'web@b.sim'];
+
+function declineCard(): never {
+  throw new ReplyError('the card was declined', { code: 'Declined' });
+}
+
+/** A node without entities asks. Each key has the tasks `pay` and `ship`, with the same body. */
+async function world(body: Any, options: Any = { keepInput: true }) {
+  const [cluster, storage, { log }] = [new SimCluster({ record: false }), memory(), warnings()];
+  const Order = entity('order', { state: {} }, (self: Any) => {
+    const tasks: Any = { pay: self.task('pay', body, options), ship: self.task('ship', body, options) };
+    return {
+      start: (name: string, ...args: unknown[]) => tasks[name].start(...args),
+      runs: () => tasks.pay.runs(),
+      remove: () => self.remove(),
+    };
+  });
+  await cluster.start(HOST, { entities: [Order], storage, log, discovery: hosts([HOST]) });
+  const web = await cluster.start(WEB, { log, discovery: hosts([HOST]) });
+  await cluster.advance(3 * SECOND);
+  const run = async <T>(work: Promise<T>): Promise<T> => {
+    const result = await cluster.run(work);
+    await cluster.advance(100);
+    return result;
+  };
+  const list = (query?: Any) => run(web.tasks(Order, query));
+  return {
+    ...{ cluster, storage, run, list, web, Order },
+    start: (key: string, ...args: unknown[]) => run(web.client(Order(key)).start('pay', ...args)),
+    failed: async () => (await list({ status: 'failed' }))[0]!,
+    statuses: async () => (await run<Any[]>(web.client(Order('1')).runs())).map(({ status }) => status),
+    timeline: async () => {
+      const tasks = await run(ClusterTasks.at({ node: web, timeoutMs: 5_000 }, WEB));
+      return (await run(tasks.timelines('order/1', 'pay', 10)))[0]!;
+    },
+    [Symbol.asyncDispose]: () => cluster.dispose(),
+  };
+}
+
+describe('node.tasks()', () => {
+  const byArgument = ({ step, sleep }: Any, how: string) =>
+    how === 'waits'
+      ? sleep('rest', DAY)
+      : step('charge', how === 'fails' ? declineCard : () => JSON.parse(how));
+
+  it('lists stuck tasks first, and failed ones only on request', async () => {
+    await using w = await world(byArgument, { retries: 0 });
+    for (const [key, how] of Object.entries({ a: 'waits', b: 'fails', c: 'broken', d: '1' }))
+      await w.start(key, how);
+    expect(await w.list()).toMatchObject([
+      { key: 'c', task: 'pay', status: 'stuck', step: 'charge', attempts: 1 },
+      { key: 'a', status: 'waiting', step: 'rest' },
+    ]);
+    expect(await w.list({ status: ['failed'] })).toMatchObject([{ key: 'b', code: 'Declined' }]);
+  });
+
+  it.each([1, 2, 3])('gives each task once in pages of %i, although keys have two tasks', async (limit) => {
+    await using w = await world(byArgument, { retries: 0 });
+    const all = ['a#b', 'c/d', 'e'].flatMap((key) => ['pay', 'ship'].map((task) => [key, task] as const));
+    for (const [key, task] of all)
+      await w.run(w.web.client(w.Order(key)).start(task, key === 'a#b' ? 'broken' : 'waits'));
+    const seen: unknown[] = [];
+    for (let page = await w.list({ limit }); page.length > 0; ) {
+      expect(page.length).toBe(Math.min(limit, all.length - seen.length));
+      seen.push(...page.map(({ key, task }) => [key, task]));
+      page = await w.list({ limit, after: page.at(-1)!.cursor });
+    }
+    expect(seen).toEqual(all);
+  });
+
+  it('gives rows that retry and cancel only the run that they show', async () => {
+    let isDown = true;
+    const body = async ({ step, sleep }: Any) => {
+      await step('charge', () => (isDown ? JSON.parse('down') : 1));
+      await sleep('rest', DAY);
+    };
+    await using w = await world(body, { retries: 0 });
+    await w.start('1');
+    const [row] = await w.list();
+    isDown = false;
+    expect([await w.run(row!.retry()), await w.run(row!.retry())]).toEqual([true, false]);
+    expect(await w.run(row!.cancel())).toBe(true);
+    await w.start('1');
+    expect(await w.run(row!.cancel({ force: true }))).toBe(false);
+    expect(await w.list()).toMatchObject([{ status: 'waiting' }]);
+  });
+
+  it('refuses wrong arguments', async () => {
+    await using w = await world(byArgument);
+    await expect(w.list({ status: 'done' })).rejects.toThrow(/status.*"done"/);
+    await expect(w.list({ limit: 0 })).rejects.toThrow(/limit/);
+    await expect(w.list({ after: 'order/1' })).rejects.toThrow(/after/);
+    await expect(w.web.tasks('order' as Any)).rejects.toThrow(/entity\(\)/);
+    await expect(w.run(w.web.tasks(entity('other', () => ({}))))).rejects.toThrow(
+      /no connected node has other/,
+    );
+  });
+});
+
+describe('a rerun', () => {
+  it('has the input and context of the failed run and new idempotency keys, and happens once', async () => {
+    const seen: Any[] = [];
+    const charge = (order: Any) => (context: Any) => {
+      if (seen.push([order, activeContext(), context.idempotencyKey]) === 1) declineCard();
+    };
+    const body = ({ step }: Any, order: Any) => step('charge', charge(order));
+    await using w = await world(body, { keepInput: true, context: true });
+    await withContext({ user: 'ada' }, () => w.start('1', { cents: 5n }));
+    w.cluster.crash(HOST);
+    await w.cluster.restart(HOST);
+    await w.cluster.advance(5 * SECOND);
+    const row = await w.failed();
+    expect((await w.run(Promise.all([row.rerun(), row.rerun()]))).sort()).toEqual([false, true]);
+    expect(await w.run(row.rerun({ force: true }))).toBe(false);
+    expect(seen[1]).toEqual([{ cents: 5n }, { user: 'ada' }, expect.not.stringMatching(seen[0][2])]);
+    expect(await w.statuses()).toEqual(['failed', 'done']);
+    const timeline = await w.timeline();
+    expect(timeline.endedRuns![1]).toMatchObject({
+      ...{ code: 'Declined', args: '[{ cents: 5n }]', rerunAs: timeline.run },
+      stack: expect.stringMatching(/^at declineCard/),
+    });
+    expect(timeline.endedRuns![0]).not.toHaveProperty('args');
+    expect(JSON.stringify(timeline)).not.toContain('ada');
+  });
+
+  it('names what has succeeded, even long before the end, and then needs force', async () => {
+    let charges = 0;
+    const body = async ({ step, sleep, update }: Any) => {
+      await step('charge', () => (charges += 1));
+      update('note', () => {});
+      for (let times = 0; times < 55; times += 1) await sleep('rest', 0);
+      await step('ship', declineCard);
+    };
+    await using w = await world(body);
+    await w.start('1');
+    await w.cluster.advance(SECOND);
+    const row = await w.failed();
+    const refusal = {
+      code: 'RerunNeedsForce',
+      data: { steps: ['charge', 'note'] },
+      message: /"charge", "note"/,
+    };
+    await expect(w.run(row.rerun())).rejects.toMatchObject(refusal);
+    expect([charges, await w.run(row.rerun({ force: true })), charges]).toEqual([1, true, 2]);
+  });
+
+  it.each([
+    ['skip', false, ['failed']],
+    ['queue', true, ['failed']],
+    ['replace', true, ['failed', 'failed', 'failed']],
+  ])("obeys overlap: '%s'", async (overlap, isStarted, statuses) => {
+    const body = ({ step, sleep }: Any, waits: boolean) =>
+      waits ? sleep('rest', DAY) : step('pay', declineCard);
+    await using w = await world(body, { keepInput: true, overlap });
+    await w.start('1', false);
+    const row = await w.failed();
+    await w.start('1', true);
+    expect([await w.run(row.rerun()), await w.statuses()]).toEqual([isStarted, statuses]);
+    await w.cluster.advance(DAY);
+    expect(await w.run(row.rerun())).toBe(!isStarted);
+  });
+
+  it('is possible after a cancellation', async () => {
+    await using w = await world(({ sleep }: Any) => sleep('rest', DAY));
+    await w.start('1');
+    const [row] = await w.list();
+    await expect(w.run(row!.rerun())).rejects.toMatchObject({ code: 'RerunImpossible' });
+    await w.run(row!.cancel());
+    expect([(await w.failed()).code, await w.run(row!.rerun())]).toEqual(['TaskCancelledError', true]);
+  });
+
+  it('needs keepInput, without which the arguments are not stored', async () => {
+    await using w = await world(({ step }: Any) => step('charge', declineCard), {});
+    await w.start('1', 'a secret');
+    await expect(w.run((await w.failed()).rerun())).rejects.toThrow(/keepInput: true/);
+    expect(JSON.stringify((await w.storage.open('order/1')).state)).not.toContain('a secret');
+  });
+
+  it('is impossible after remove(), which erases the input', async () => {
+    await using w = await world(({ step }: Any) => step('charge', declineCard));
+    await w.start('1', 'a secret');
+    const row = await w.failed();
+    await w.run(w.web.client(w.Order('1')).remove());
+    await expect(w.run(row.rerun())).rejects.toMatchObject({ code: 'RerunImpossible' });
+    expect((await w.storage.open('order/1')).state).toBeUndefined();
+  });
+
+  it('cannot be combined with keep: 0', async () => {
+    await using w = await world(() => {}, { keepInput: true, keep: 0 });
+    await expect(w.start('1')).rejects.toThrow(/keep.*at least 1, because keepInput/);
+  });
+});

@@ -1,0 +1,145 @@
+/**
+ * The option `perNode` of one task on one host: its *slots*, and the queue of the keys that wait for one.
+ *
+ * A step takes a slot at the commit that prepares its attempt, and gives the slot back when its function has
+ * ended. Nothing here is stored. A waiting run is due in the storage, so the key's next host queues it again.
+ *
+ * The queue has only the names of keys, so a waiting key needs no process. A free slot is *offered* to the
+ * first key, which is woken or started. A key that wants further slots then goes to the end of the queue.
+ *
+ * An offer keeps its slot free for a second or two, because the key may be in a long handler. After that, the
+ * next key gets an offer too, and whichever comes late is first in the queue.
+ */
+import type { Slot, TaskSlots } from '../key/steps.ts';
+
+const OFFER_MS = 1_000;
+/** The log names a function that keeps its slot for this long after its attempt. */
+const OVERSTAY_MS = 60_000;
+
+export interface SlotLinks {
+  nowMs(): number;
+  /** Undefined unless the host drains. Then only these keys, for which callers wait, may begin steps. */
+  awaitedInDrain(): Iterable<string> | undefined;
+  /** Wakes the key, or starts its process. Returns false if the key has left this host. */
+  wake(key: string): boolean;
+  hasProcess(key: string): boolean;
+}
+
+/** A set in the order of insertion, whose first entry is cheap to take even after many deletions. */
+class Line {
+  readonly keys = new Set<string>();
+  /** Never advance this while the set is empty: an iterator that has ended stays so. */
+  readonly #next = this.keys.values();
+
+  shift(): string | undefined {
+    if (this.keys.size === 0) return undefined;
+    const key = this.#next.next().value!;
+    this.keys.delete(key);
+    return key;
+  }
+}
+
+export class Slots implements TaskSlots {
+  limit = Number.POSITIVE_INFINITY;
+  readonly #links: SlotLinks;
+  readonly #taken = new Set<Slot>();
+  /** The keys in `#first` go before those in `#queue`. A key is in at most one of these four collections. */
+  readonly #first = new Line();
+  readonly #queue = new Line();
+  /** The offers that keep a slot free, with their times. */
+  readonly #offers = new Map<string, number>();
+  readonly #lateOffers = new Set<string>();
+  /** The slots whose functions run on after their attempts, with the end of the attempt and a warning. */
+  readonly #overstaying = new Map<Slot, { readonly sinceMs: number; readonly warn: () => void }>();
+
+  constructor(links: SlotLinks) {
+    this.#links = links;
+  }
+
+  /** The slots that are neither taken nor kept for an offer. */
+  get #spare(): number {
+    return Math.max(0, this.limit - this.#taken.size - this.#offers.size);
+  }
+
+  #hasOffer(key: string): boolean {
+    return this.#offers.has(key) || this.#lateOffers.has(key);
+  }
+
+  roomFor(key: string): number {
+    return Math.min(this.#spare + Number(this.#hasOffer(key)), this.limit - this.#taken.size);
+  }
+
+  isQueued(key: string): boolean {
+    return this.#first.keys.has(key) || this.#queue.keys.has(key);
+  }
+
+  take(key: string): Slot | undefined {
+    if (this.roomFor(key) <= 0) return undefined;
+    const slot: Slot = {
+      release: () => {
+        this.#overstaying.delete(slot);
+        if (this.#taken.delete(slot)) this.#offer();
+      },
+      overstay: (warn) => {
+        if (this.#taken.has(slot)) this.#overstaying.set(slot, { sinceMs: this.#links.nowMs(), warn });
+      },
+    };
+    this.#taken.add(slot);
+    this.#forget(key);
+    return slot;
+  }
+
+  wait(key: string, goesFirst: boolean): void {
+    const hadOffer = this.#hasOffer(key);
+    // The key's next turn takes the slot.
+    if (hadOffer && this.roomFor(key) > 0) return;
+    if (this.#first.keys.has(key) || (!goesFirst && this.#queue.keys.has(key))) return;
+    this.#forget(key);
+    (goesFirst || hadOffer ? this.#first : this.#queue).keys.add(key);
+  }
+
+  leave(key: string): void {
+    if (this.#forget(key)) this.#offer();
+  }
+
+  /** Returns whether a slot was kept for the key. */
+  #forget(key: string): boolean {
+    this.#first.keys.delete(key);
+    this.#queue.keys.delete(key);
+    this.#lateOffers.delete(key);
+    return this.#offers.delete(key);
+  }
+
+  #offer(): void {
+    while (this.#spare > 0) {
+      const key = this.#takeNext();
+      if (key === undefined) return;
+      this.#offers.set(key, this.#links.nowMs());
+      if (!this.#links.wake(key)) this.#offers.delete(key);
+    }
+  }
+
+  #takeNext(): string | undefined {
+    const awaited = this.#links.awaitedInDrain();
+    if (awaited === undefined) return this.#first.shift() ?? this.#queue.shift();
+    for (const key of awaited) if (this.#first.keys.delete(key) || this.#queue.keys.delete(key)) return key;
+    return undefined;
+  }
+
+  /** For a simulation: how long `tick` has nothing to do. */
+  get idleMs(): number {
+    return this.#offers.size + this.#overstaying.size > 0 ? 0 : Number.POSITIVE_INFINITY;
+  }
+
+  /** Called once a second. */
+  tick(nowMs: number): void {
+    // Such a key has failed to start, or no longer exists. If it is still due, its alarm starts it again.
+    for (const key of this.#lateOffers) if (!this.#links.hasProcess(key)) this.#lateOffers.delete(key);
+    for (const [key, sinceMs] of this.#offers)
+      if (nowMs - sinceMs >= OFFER_MS && this.#offers.delete(key)) this.#lateOffers.add(key);
+    for (const [slot, { sinceMs, warn }] of this.#overstaying)
+      if (nowMs - sinceMs >= OVERSTAY_MS && this.#overstaying.delete(slot)) warn();
+    // New code may also have raised the limit.
+    this.#offer();
+  }
+}

@@ -1,0 +1,67 @@
+/** Asks the hosts of an entity. Any Beamish node says who they are, also a node of an older release. */
+import { CallTimeoutError, ExitError } from '../../errors.ts';
+import { Tuple } from '../../term/tuple.ts';
+import type { EntitiesSnapshot, NodeAnswer } from './entity-view.ts';
+
+/** The node that asks, and how long it waits for each answer. */
+export interface Asker {
+  readonly node: {
+    rpc<T>(
+      node: string,
+      module: string,
+      fn: string,
+      args: readonly unknown[],
+      options: { timeout: number },
+    ): Promise<T>;
+  };
+  readonly timeoutMs: number;
+}
+
+/** Whether a call has failed because the node does not have the function. */
+export function isUndefined(error: unknown): boolean {
+  if (!(error instanceof ExitError)) return false;
+  const { reason } = error;
+  return String(reason instanceof Tuple ? reason.at(0) : reason) === 'undef';
+}
+
+export const snapshotsAt = (
+  { node, timeoutMs: timeout }: Asker,
+  peer: string,
+): Promise<NodeAnswer<EntitiesSnapshot>[]> => node.rpc(peer, 'beamish', 'entities', [], { timeout });
+
+export function checkKey(entity: string, key: string, isSingleton: boolean): void {
+  if (isSingleton && key !== '') throw new Error(`${entity} is a singleton, so leave out /${key}`);
+  if (!isSingleton && key === '') throw new Error(`${entity} has keys. Name one, such as ${entity}/42`);
+}
+
+/** @param feature - what a release lacks that does not know `fn` */
+export async function askHost<T>(
+  { node, timeoutMs }: Asker,
+  host: string,
+  fn: string,
+  args: readonly unknown[],
+  feature: string,
+): Promise<T> {
+  try {
+    return await node.rpc<T>(host, 'beamish', fn, args, { timeout: timeoutMs });
+  } catch (cause) {
+    if (isUndefined(cause))
+      throw new Error(`${host} runs a version of Beamish without ${feature}. Update it`);
+    if (!(cause instanceof CallTimeoutError)) throw cause;
+    throw new Error(`${host} has not answered within ${timeoutMs} ms`, { cause });
+  }
+}
+
+/** Asks one host after the other. A slow storage is not asked twice. */
+export async function askAny<T>(hosts: readonly string[], ask: (host: string) => Promise<T>): Promise<T> {
+  let failure: unknown;
+  for (const host of hosts) {
+    try {
+      return await ask(host);
+    } catch (error) {
+      failure ??= error;
+      if ((error as Error).cause instanceof CallTimeoutError) break;
+    }
+  }
+  throw failure;
+}
