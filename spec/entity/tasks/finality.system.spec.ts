@@ -1,6 +1,6 @@
 /** A cancellation or a failure is final, and a task acts on no stale fact. */
 import { describe, expect, it } from 'vitest';
-import { entity, TaskCancelledError } from '../../../src/index.ts';
+import { entity, memory, TaskCancelledError } from '../../../src/index.ts';
 import { HOUR, play } from './sagas.ts';
 import { type Any, DAY, MINUTE, SECOND, world } from './world.ts';
 
@@ -134,4 +134,96 @@ describe('two branches that wait for one deposit', () => {
     };
     expect(await deposit(branch)).toEqual([0]);
   });
+});
+
+it('a cancelled run cannot start its successor through a call to its own key', async () => {
+  let bills = 0;
+  const Plan: Any = entity('plan', { state: { isDue: false } }, (self, id) => {
+    const body = async ({ step, until, update, call }: Any) => {
+      await step('bill', () => (bills += 1));
+      await until('due', ({ isDue }: Any) => isDue);
+      update('paid', (state: Any) => (state.isDue = false));
+      await call('next', Plan(id)).renew();
+    };
+    const month = self.task('month', body, { overlap: 'replace' });
+    return {
+      renew: () => month.start(),
+      due: () => (self.state.isDue = true),
+      busy: () => w.pause(100),
+      cancel: () => month.cancel(),
+      status: () => month.status,
+    };
+  });
+  using w = await world(() => {}, { storage: memory(), more: [Plan] });
+  const plan: Any = w.node.client(Plan('1'));
+  await w.cluster.run(plan.renew());
+  await w.advance(SECOND);
+  await w.cluster.run(Promise.all([plan.due(), plan.busy(), plan.cancel()]));
+  await w.advance(MINUTE);
+  expect([bills, await w.cluster.run(plan.status())]).toEqual([1, expect.stringMatching(/done|failed/)]);
+});
+
+it('after an outage, the tasks of a key go on in the order of their times', async () => {
+  const order: number[] = [];
+  const Two = entity('two', { state: {} }, (self) => {
+    const tasks = [MINUTE, 5 * SECOND].map((ms) =>
+      self.task(`after ${ms}`, async ({ sleep, update }) => {
+        await sleep('rest', ms);
+        update('note', () => order.push(ms));
+      }),
+    );
+    return { start: () => tasks.map((task) => task.start()) };
+  });
+  using w = await world(() => {}, { storage: memory(), more: [Two] });
+  await w.cluster.run(w.node.client(Two('1')).start());
+  await w.advance(SECOND);
+  await w.deploy(() => {}, 'crash', HOUR);
+  await w.advance(2 * MINUTE);
+  expect(order).toEqual([5 * SECOND, MINUTE]);
+});
+
+it('a condition that was met while the run was stuck wins against the later timeout of its scope', async () => {
+  const remind = () => Promise.reject(new Error('down'));
+  const body = ({ scope, step, until }: Any) =>
+    scope('ask', () => Promise.race([until('approval', ({ ok }: Any) => ok), step('remind', remind)]), {
+      timeout: HOUR,
+    });
+  using w = await world(body, { state: { ok: false }, options: { retries: 0 } });
+  await w.call('start');
+  await w.advance(MINUTE);
+  await w.call('set', 'ok', true);
+  expect((await w.look()).status).toBe('stuck');
+  await w.advance(HOUR);
+  expect((await w.look()).status).toBe('done');
+});
+
+it('a retry goes on although the turn that became stuck had begun more steps', async () => {
+  const body = ({ update, step, effect }: Any) =>
+    Promise.all(
+      update('take', ({ items }: Any) => items).map(({ to }: Any) => step(to.name, effect(to.name))),
+    );
+  const [ada, ...others] = ['ada', 'ben', 'cy'].map((name) => ({ to: { name } }));
+  using w = await world(body, { state: { items: [ada, ...others, {}] } });
+  await w.call('start');
+  expect((await w.look()).status).toBe('stuck');
+  await w.call('set', 'items', [ada]);
+  await w.command('retry');
+  await w.advance(SECOND);
+  expect([(await w.look()).status, w.done]).toEqual(['done', ['ada']]);
+});
+
+it('the log names a step with only a catch() that the return of its scope cancels', async () => {
+  const undo = (c: Any) => c.fail('refund').catch(() => {}) && c.work('mail', 50);
+  expect((await play((c) => c.scope('undo', () => undo(c), { shield: true }))).codes).toEqual([
+    'STEP_NOT_AWAITED',
+  ]);
+});
+
+it("with compatibleWith '0.3', the steps of a loop have different idempotency keys", async () => {
+  const body = async ({ step, effect }: Any) => {
+    for (const who of ['ada', 'ben', 'cy']) await step('pay', effect(who));
+  };
+  using w = await world(body, { nodeOptions: { compatibleWith: '0.3' } });
+  await w.call('result');
+  expect([w.done, w.keys[0]]).toEqual([['ada', 'ben', 'cy'], expect.stringMatching(/-[\da-f]{16}$/)]);
 });

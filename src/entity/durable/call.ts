@@ -130,6 +130,10 @@ export class Call implements MethodCall {
     return this.#caller !== undefined && this.#sender !== 'outbox';
   }
 
+  get callingRun(): string | undefined {
+    return this.#caller instanceof PendingCall ? this.#caller.once?.durable?.parent?.run : undefined;
+  }
+
   /** `outbox` for a send, whose answer nobody wants, and `parent` for a `call()` of a task. */
   get #sender(): 'outbox' | 'parent' | undefined {
     const durable = this.#caller instanceof PendingCall ? this.#caller.once?.durable : undefined;

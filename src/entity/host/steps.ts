@@ -143,9 +143,14 @@ export class HostedSteps implements StepHost {
    */
   #waitsForMove(key: KeyWithSteps): boolean {
     if (!this.#links.hasOtherHosts()) return false;
-    const beside = [...this.running].filter((step) => step.key.shard === key.shard);
-    if (beside.length === 0) return this.#takesChance(key.shard);
-    return key.waitedMs >= PATIENT_MS && beside.every((step) => step.key === key);
+    const isPatient = key.waitedMs >= PATIENT_MS;
+    let hasOwnStep = false;
+    for (const step of this.running) {
+      if (step.key.shard !== key.shard) continue;
+      if (step.key !== key || !isPatient) return false;
+      hasOwnStep = true;
+    }
+    return hasOwnStep || this.#takesChance(key.shard);
   }
 
   /** Begins a chance if one is due. Returns whether the shard has a chance to move now. */

@@ -37,7 +37,11 @@ export class Agenda {
       indexes.add(value.index);
       this.#timers = without(this.#timers, key);
     }
-    return Array.from(indexes, (index) => this.#run.steps[index]!).filter(({ end }) => end === undefined);
+    // A turn that was undone leaves the indexes of steps that have no record.
+    const { open, openScopes, steps } = this.#run;
+    return [...indexes]
+      .filter((index) => open.has(index) || openScopes.has(index))
+      .map((index) => steps[index]!);
   }
 
   /** Drops the timer of a step that no longer waits for its time. */

@@ -104,6 +104,8 @@ export interface MethodCall extends Handler {
   readonly kind: 'call';
   /** Whether anybody gets the answer. False for a cast, a message, or a send of an outbox. */
   readonly isAwaited: boolean;
+  /** The id of the run that has made this call with `call()`, if one has. */
+  readonly callingRun: string | undefined;
   /** What `task.run()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
   /** For `task.run()`. Returns who waits for the run with this id, and what the method must return. */
@@ -207,7 +209,9 @@ export class Callers {
   /** Until when any caller above counts as waiting, or 0. */
   get #awaitedAboveMs(): number {
     let lastMs = 0;
-    for (const untilMs of this.#awaitedAbove.values()) lastMs = Math.max(lastMs, untilMs);
+    for (const [callId, untilMs] of this.#awaitedAbove)
+      if (untilMs <= this.#parts.nowMs) this.#awaitedAbove.delete(callId);
+      else lastMs = Math.max(lastMs, untilMs);
     return lastMs;
   }
 

@@ -32,7 +32,7 @@ import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Result } from './results.ts';
 import type { Run } from './run.ts';
 import { watchCancellation } from './run-warnings.ts';
-import { cancellerOf } from './scope-machine.ts';
+import { cancellerOf, isCancelled } from './scope-machine.ts';
 import { awaitsChild, hasAttempts, phaseOf } from './step-machine.ts';
 
 /**
@@ -214,6 +214,14 @@ export class OpenSteps {
     if ((scope.dueMs ?? Infinity) > nowMs) {
       this.#agenda.keep(scope);
       return;
+    }
+    // A stuck run checks no conditions, so one of them may have been met long before this deadline.
+    for (const step of this.#run.openStepsIn(scope.index)) {
+      const plan = this.body.waits.get(step.index)?.plan;
+      const isMet =
+        plan?.kind === 'until' && !isCancelled(this.#run, step) && this.#checkCondition(step, plan.condition);
+      if (this.#isClosed) return;
+      if (isMet) this.#task.endStep(step.index, { outcome: 'value', value: true });
     }
     for (const { index } of this.#useCancelled().timeOut(scope))
       if (this.body.waits.has(index)) this.#stopIfCancelled(this.#run.steps[index]!);

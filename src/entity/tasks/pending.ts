@@ -11,10 +11,13 @@ export class WaitPromise extends Promise<unknown> {
   }
 
   isAwaited = false;
+  /** False if the body has at most called `catch()`. */
+  isValueWanted = false;
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise
   override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
     this.isAwaited = true;
+    this.isValueWanted ||= typeof handlers[0] === 'function';
     return super.then(...handlers) as Promise<A | B>;
   }
 }

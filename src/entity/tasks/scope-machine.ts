@@ -32,7 +32,7 @@ export type ScopeEvent =
   | { readonly type: 'cancel' }
   /**
    * The function has returned. That success counts, even if an outer scope times out before the leftovers
-   * have ended.
+   * have ended. But `cancel()` still makes the scope throw.
    */
   | { readonly type: 'keep result' }
   /** The waits inside get this scope's cancellation. */

@@ -89,7 +89,11 @@ export class Scope {
     );
   }
 
-  /** Returns the error that `scope()` throws, if any. Call this only after the function's end. */
+  /**
+   * Returns the error that `scope()` throws, if any. Call this only after the function's end. The first of
+   * these counts: an outer cancellation that came after that end, the function's own error, an earlier outer
+   * cancellation, this scope's timeout, and any other cancellation that the function has thrown.
+   */
   error(): unknown {
     const [{ error }, { fromOutside, record }] = [this.end!, this];
     if (this.phase === 'passing') return error;
@@ -130,6 +134,7 @@ export class Scopes {
   /**
    * The scopes that are `finishing`, and in which the running branch has lost a race. That branch's next
    * waits inherit this, or each would count as never awaited, and a loop would keep the scope open for ever.
+   * This is set before the body gets each result, and is copied into each wait that begins before the next.
    */
   #lostIn: readonly Pending[] | undefined;
   /** The scopes whose function has ended, and in which something has happened since the last `advance`. */
@@ -147,9 +152,10 @@ export class Scopes {
    * the step to a scope whose record has ended, and which therefore can no longer cancel anything.
    */
   get ownerOfNew(): Scope | undefined {
-    return findOutwards(this.current, ({ record, outcome }) =>
-      outcome === undefined ? record.end === undefined : outcome !== 'skipped',
-    );
+    // A scope that has left in this process keeps its late branches, so that they stay cancelled.
+    const canOwn = ({ record, outcome }: Scope): boolean =>
+      outcome === undefined ? record.end === undefined : outcome !== 'skipped';
+    return findOutwards(this.current, canOwn);
   }
 
   /** Returns the scope that counts a step's wait. A scope that a deploy has added ignores ended steps. */

@@ -96,7 +96,8 @@ function wouldOutliveCancellation(task: Task): boolean {
   if (steps === undefined || run!.cancelPhase === 'none') return false;
   const { handlers } = task.owner.parts;
   const origin = handlers.running?.step ?? currentOrigin();
-  const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, origin);
+  const isOwnCall = isCall(handlers.running) && handlers.running.callingRun === run!.head.run;
+  const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, origin) || isOwnCall;
   return isOwnCode && (run!.cancelPhase === 'requested' || (code!.overlap === 'replace' && queued > 0));
 }
 
