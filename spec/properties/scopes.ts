@@ -17,7 +17,7 @@ interface Event {
 }
 
 /** Returns the entities that run a program. Each run notes in its state when its parts begin and end. */
-function interpreterOf({ clock }: SimCluster, parts: readonly Part[]) {
+function interpreterOf({ clock }: SimCluster, parts: readonly Part[], perNode: number | undefined) {
   const world = { ticks: 0, crashes: 0, events: [] as Event[], problems: [] as string[] };
   const stamp = () => ({ tick: ++world.ticks, atMs: clock.nowMs() });
   const pause = (ms: number, signal?: AbortSignal) =>
@@ -112,7 +112,7 @@ function interpreterOf({ clock }: SimCluster, parts: readonly Part[]) {
     return run(parts[first]!, {}).finally(() => first === 0 && sleep('linger', 5_000));
   };
   const Job = entity('job', { state: { notes: {} } }, (self, key) => {
-    const task = self.task('main', body);
+    const task = self.task('main', body, { perNode });
     return {
       start: () => task.start(0),
       run: (first: number) => task.run(first),
@@ -128,7 +128,7 @@ function interpreterOf({ clock }: SimCluster, parts: readonly Part[]) {
 }
 
 /**
- * A random program of nested scopes, steps, calls, children and limiters goes through crashes, drains and
+ * A random program of nested scopes, steps, calls, children, limiters and slots goes through crashes, drains and
  * `cancel()`. No work begins after its scope has ended, no shield is cut, no run hangs, and no replay differs.
  */
 export async function scopesOwnTheirWork(seed: number): Promise<void> {
@@ -139,7 +139,8 @@ export async function scopesOwnTheirWork(seed: number): Promise<void> {
   );
   if (random.chance(0.5)) faults.splice(random.between(0, faults.length), 0, 'cancel');
   const parts = programOf(random, faults.includes('cancel'));
-  const { world, Job, entities } = interpreterOf(cluster, parts);
+  const perNode = pick(randomOf(seed, 'slots'), [undefined, undefined, undefined, undefined, 1, 2]);
+  const { world, Job, entities } = interpreterOf(cluster, parts, perNode);
   const states = memory();
   // The writes of the database take time, so a crash can lose them.
   const database = random.chance(0.4) ? new Database(cluster.network, states) : undefined;

@@ -265,6 +265,24 @@ describe('with release 0.2.0', needsCommit(RELEASE), () => {
     await expect.poll(() => mayUse(ours.node, 'job'), SOON).toBe(true);
   });
 
+  it('pause() refuses while 0.2.0 hosts the limiter, and 0.2.0 refuses a paused key', async () => {
+    const quotaOf = ({ limiter }: Release) => limiter('quota', { concurrency: 1 });
+    const Quota = quotaOf(latest);
+    const ours = await start(latest, { entities: [Quota] });
+    const theirs = await start(earlier, { entities: [quotaOf(earlier)], entityWeight: 0 }, ours.node);
+    await theirs.node.joined(SOON);
+    const quota = ours.node.client(Quota('acme'), SOON);
+    await expect(quota.pause()).rejects.toMatchObject({ code: 'OlderHost' });
+
+    await theirs.node.stop({ drain: 30_000 });
+    await expect.poll(() => ours.node.nodes(), SOON).toEqual([]);
+    await quota.pause();
+    await ours.node.stop();
+    const alone = await start(earlier, { entities: [quotaOf(earlier)] });
+    const asked = (alone.node.client(earlier.entityAt('quota', 'acme'), SOON) as Any).resume();
+    await expect(asked).rejects.toThrow('quota/acme is stored in format 7');
+  });
+
   it.each(['files', 'copies'])(
     'in %s(), runs with scopes move from a host of 0.2.0 to a newer host',
     async (backend) => {
