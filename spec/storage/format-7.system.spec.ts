@@ -269,14 +269,21 @@ describe('with release 0.2.0', needsCommit(RELEASE), () => {
     const quotaOf = ({ limiter }: Release) => limiter('quota', { concurrency: 1 });
     const Quota = quotaOf(latest);
     const ours = await start(latest, { entities: [Quota] });
-    const theirs = await start(earlier, { entities: [quotaOf(earlier)], entityWeight: 0 }, ours.node);
+    const theirs = await start(earlier, { entities: [quotaOf(earlier)] }, ours.node);
     await theirs.node.joined(SOON);
-    const quota = ours.node.client(Quota('acme'), SOON);
-    await expect(quota.pause()).rejects.toMatchObject({ code: 'OlderHost' });
+    // The keys on the older host have no such method.
+    const refusals = KEYS.map((key) =>
+      ours.node
+        .client(Quota(key), SOON)
+        .pause()
+        .catch(({ code }) => code),
+    );
+    expect(await Promise.all(refusals)).toEqual(expect.arrayContaining(['OlderHost']));
+    expect(await Promise.all(refusals)).not.toContain(undefined);
 
     await theirs.node.stop({ drain: 30_000 });
     await expect.poll(() => ours.node.nodes(), SOON).toEqual([]);
-    await quota.pause();
+    await ours.node.client(Quota('acme'), SOON).pause();
     await ours.node.stop();
     const alone = await start(earlier, { entities: [quotaOf(earlier)] });
     const asked = (alone.node.client(earlier.entityAt('quota', 'acme'), SOON) as Any).resume();
