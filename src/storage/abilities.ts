@@ -58,6 +58,8 @@ export interface Abilities {
   readonly onDisk?: OnDisk | undefined;
   /** It decides which host owns which shard. */
   readonly arbiter?: Arbiter;
+  /** It has an inbox (`inbox.ts`). Returns a key of these entities, or of any, for which a send waits. */
+  readonly keyWithSend?: (entities: readonly string[] | undefined) => Promise<string | undefined>;
   /** It keeps states on the nodes. Returns the storage of one node. @param merge - unites two values */
   readonly onNode?: (keeper: CopyKeeper, merge: Merge | undefined) => Storage;
   /** It is an `AppendingStorage` (`appended.ts`). */
@@ -82,6 +84,7 @@ const PROPERTIES: Readonly<Record<keyof Abilities, readonly [PropertyKey, 'inher
   health: [Symbol.for('beamish.storage.health'), 'inherited'],
   onDisk: [Symbol.for('beamish.storage.onDisk'), 'inherited'],
   arbiter: [Symbol.for('beamish.storage.arbiter'), 'inherited'],
+  keyWithSend: [Symbol.for('beamish.storage.keyWithSend'), 'inherited'],
   onNode: [Symbol.for('beamish.storage.onNode'), 'inherited'],
   appends: [Symbol.for('beamish.storage.appends'), 'exclusive'],
   inspection: [Symbol.for('beamish.storage.inspection'), 'exclusive'],

@@ -13,6 +13,7 @@ import { StateCodec } from '../../storage/state-codec.ts';
 import type { Definition } from '../key/definition.ts';
 import type { Keys, Moment } from '../key/keys.ts';
 import type { Host } from '../operations/host.ts';
+import type { Inbox } from '../outbox/inbox.ts';
 import type { Arbitration } from '../placement/arbitration.ts';
 import type { Holdings } from '../placement/holdings.ts';
 import type { Around, HostEvent, MissingHost } from '../placement/host-events.ts';
@@ -80,6 +81,8 @@ export class HostCore implements Host {
   readonly budget: KeyBudget;
   readonly routes = new Routes();
   readonly hosted = new Map<string, HostedEntity>();
+  /** One for each storage that takes sends from SQL. */
+  readonly inboxes: Inbox[] = [];
   isEnding = false;
   /** These three are what the machines see of `hosted`. */
   readonly #holdings = new Map<string, Holdings>();
@@ -127,6 +130,11 @@ export class HostCore implements Host {
     this.#holdings.set(name, holdings);
     this.#keys.set(name, keys);
     if (leases && !this.#arbitrations.includes(leases.machine)) this.#arbitrations.push(leases.machine);
+  }
+
+  /** Undefined if this node does not know the entity. */
+  isSingleton(entity: string): boolean | undefined {
+    return this.hosted.get(entity)?.definition.isSingleton ?? this.routes.isSingleton(entity);
   }
 
   get coordinator(): string | undefined {

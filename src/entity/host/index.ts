@@ -21,6 +21,7 @@ import { KeyView } from '../operations/key-view/index.ts';
 import { Search } from '../operations/search/index.ts';
 import { StorageUses } from '../operations/states/users.ts';
 import { TaskView } from '../operations/task-view.ts';
+import { Inbox } from '../outbox/inbox.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import type { HostMachine } from '../placement/host-machine.ts';
 import type { PeerState } from '../placement/peer-states.ts';
@@ -127,7 +128,10 @@ export class Entities {
       ),
     };
     for (const definition of options.definitions) core.add(new HostedEntity(definition, this.#links));
-    for (const leases of this.#storages.leases.values()) leases.connect(options.port(), options.cookies);
+    for (const leases of this.#storages.leases.values()) {
+      leases.connect(options.port(), options.cookies);
+      if (leases.openInbox !== undefined) core.inboxes.push(new Inbox(core, leases.openInbox));
+    }
   }
 
   get meter(): StorageMeter {
@@ -414,17 +418,21 @@ export class Entities {
 
   /** Tells a simulation for how long it may leave out `#tick`. */
   #worker(): UpkeepWorker {
-    const { system, machine, hosted, moves } = this.#core;
+    const { system, machine, hosted, moves, inboxes } = this.#core;
     const isBusy = (): boolean =>
       this.router.holds ||
       moves.isMoving ||
+      inboxes.some(({ isIdle }) => !isIdle) ||
       this.#deadlocks.isAnyWaiting ||
       (machine.isLeaving && [...hosted.values()].some(({ holdings }) => holdings.owned.size > 0));
     return {
       dropIdleTimers: () => system.calls.pending.dropIdleTimers(),
       idleMs: () =>
         isBusy() ? 0 : Math.min(this.oldWork.idleMs(), ...Array.from(hosted.values(), (one) => one.idleMs())),
-      lookAhead: (limitMs) => this.#storages.lookAhead(limitMs),
+      lookAhead: async (limitMs) => {
+        const sends = inboxes.map(({ table }) => table.idleMs().catch(() => 0));
+        return Math.min(...(await Promise.all([this.#storages.lookAhead(limitMs), ...sends])));
+      },
     };
   }
 
@@ -466,7 +474,13 @@ export class Entities {
     this.#uses.end();
     this.#core.budget.pause();
     this.#links.deathWatch.stop();
-    await Promise.all([this.#storages.endSweeps(), this.search.indexer.close(), this.oldWork.close()]);
+    const inboxes = this.#core.inboxes.map((inbox) => inbox.close());
+    await Promise.all([
+      this.#storages.endSweeps(),
+      this.search.indexer.close(),
+      this.oldWork.close(),
+      ...inboxes,
+    ]);
     const close = async ({ name, storage }: HostedEntity): Promise<void> => {
       try {
         await storage?.close?.();

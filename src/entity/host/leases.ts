@@ -5,6 +5,7 @@ import { atMost } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
 import type { Arbiter, HostRow, OwnCookies, Renewal, Session } from '../../storage/arbiter.ts';
+import type { InboxListener, InboxTable } from '../../storage/inbox.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import { Arbitration, type ArbitrationEvent } from '../placement/arbitration.ts';
 import { LeaseStatus } from './lease-status.ts';
@@ -54,6 +55,11 @@ export class Leases {
     const { machine } = this;
     this.#session = this.#arbiter({ node, creation, port, entities: [...machine.entities.keys()] }, cookies);
     machine.wantedMs = machine.grantMs = this.#session.leaseMs ?? machine.grantMs;
+  }
+
+  /** Undefined if the arbiter has no inbox. Call `connect` first. */
+  get openInbox(): ((listener: InboxListener) => InboxTable) | undefined {
+    return this.#session!.openInbox;
   }
 
   start(): void {

@@ -2,6 +2,7 @@
 
 import type { ProcessSystem, Progress } from '../../process/index.ts';
 import type { CopyKeeper } from '../../storage/copies/keeper.ts';
+import type { InboxTable } from '../../storage/inbox.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { AlarmStarts } from '../key/alarm-starts.ts';
 import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
@@ -14,6 +15,8 @@ export interface Host {
   readonly hosted: ReadonlyMap<string, EntityOfHost>;
   /** The option `storage` of the node. */
   readonly storage: Storage | undefined;
+  /** The sends from SQL, of each storage that takes them. */
+  readonly inboxes: readonly { readonly table: InboxTable }[];
   readonly copies: Pick<CopyKeeper, 'askHosts'>;
   /** The node's table of owners, which may be out of date. */
   readonly routes: { ownerOf(entity: string, key: string): string | undefined };

@@ -6,6 +6,7 @@
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
 import { SCOPES_FORMAT } from '../../storage/appended.ts';
+import { INBOX_TASK } from '../../storage/inbox.ts';
 import { fullKey } from '../../storage/shards.ts';
 import { OTHER_SENDS, taskOfSends } from '../../storage/stored-sends.ts';
 import {
@@ -29,6 +30,7 @@ import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key
 import { hasAttempts, phaseOf } from '../tasks/step-machine.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { Host } from './host.ts';
+import { InboxView } from './inbox-view.ts';
 import type { Search } from './search/index.ts';
 import { countEvents, eventsOf, feedIn, latestSteps, type Value } from './stored-value.ts';
 
@@ -86,7 +88,7 @@ export interface TaskRow {
   readonly isAlarm?: true;
   /** Set by the tools if a step waits for its turn in a crash loop. The status is `running`. */
   readonly isQueued?: true;
-  /** Set if it is no task, but the sends of the outbox to one receiver, or to all others. */
+  /** Set if it is no task, but the sends of the outbox to one receiver, or to all others, or from SQL. */
   readonly isOutbox?: true;
   /** How many runs or sends wait for this one. */
   readonly queued?: number;
@@ -167,15 +169,17 @@ export interface TaskCounts {
 }
 
 export class TaskView {
+  readonly inbox: InboxView;
   readonly #clock: Clock;
   readonly #hosted: Host['hosted'];
   readonly #search: Search;
   readonly #counting = new Map<string, Promise<void>>();
   readonly #counts = new Map<string, TaskCounts>();
 
-  constructor({ system, hosted }: Host, search: Search) {
-    this.#clock = system.clock;
-    this.#hosted = hosted;
+  constructor(host: Host, search: Search) {
+    this.inbox = new InboxView(host);
+    this.#clock = host.system.clock;
+    this.#hosted = host.hosted;
     this.#search = search;
   }
 
@@ -191,7 +195,9 @@ export class TaskView {
     after: string | undefined,
     limit: number,
   ): Promise<TaskRow[][]> {
-    const found = await this.#search.tasks(entity, { statuses, after: after && unescaped(after), limit });
+    const query = { statuses, after: after && unescaped(after), limit };
+    const stored = this.#hosted.has(entity) ? await this.#search.tasks(entity, query) : [];
+    const found = await this.inbox.addTo(stored, { entity, ...query });
     return found.map(({ key, tasks }) =>
       tasks
         .filter(({ status }) => statuses.includes(status as never))
@@ -238,12 +244,18 @@ export class TaskView {
 
   /** Returns the last run of each task of a key, and its history: the latest `limit` steps and runs. */
   async timelines(entity: string, key: string, limit: number): Promise<Timeline[]> {
-    if (this.#hosted.get(entity)?.hasState === false) return [];
+    const sends: Timeline[] = [];
+    for (const task of await this.inbox.tasksOf(entity, unescaped(key)))
+      sends.push({
+        ...rowOf(entity, key, task),
+        ...(await detailsOf({ envelope: {} } as Value, task, limit)),
+      });
+    if (!this.#hosted.get(entity)?.hasState) return sends;
     return await this.#search.look(entity, unescaped(key), 'lists', async (value) => {
       const timelines: Timeline[] = [];
       for (const task of value?.envelope.lists?.tasks ?? [])
         timelines.push({ ...rowOf(entity, key, task), ...(await detailsOf(value!, task, limit)) });
-      return timelines;
+      return [...timelines, ...sends];
     });
   }
 
@@ -256,6 +268,8 @@ export class TaskView {
     run?: string,
   ): Promise<TaskCommanded | undefined> {
     const key = unescaped(keyText);
+    const ofSend = task === INBOX_TASK ? await this.inbox.command(entity, key, command, run) : undefined;
+    if (ofSend !== undefined) return ofSend;
     const hosted = this.#hosted.get(entity);
     if (!hosted?.owns(key)) return undefined;
     const alarm = hosted.alarms.stuckAlarms.get(key)?.find(({ name }) => taskOfAlarm(name) === task);
@@ -292,13 +306,18 @@ export class TaskView {
    */
   async counts(): Promise<TaskCounts[]> {
     const { entities } = this;
-    await atMost(this.#clock, COUNT_MS, Promise.all(entities.map((entity) => this.#count(entity))));
-    return [...this.#hosted].flatMap(([entity, { alarms }]) => {
+    await atMost(
+      this.#clock,
+      COUNT_MS,
+      Promise.all([this.inbox.count(), ...entities.map((entity) => this.#count(entity))]),
+    );
+    const own = [...this.#hosted].flatMap(([entity, { alarms }]) => {
       const counts = this.#counts.get(entity);
       const { length } = [...alarms.stuckAlarms.values(), ...alarms.stuckSends.values()].flat();
       if (length === 0) return counts ?? [];
       return { entity, running: 0, waiting: 0, ...counts, stuck: (counts?.stuck ?? 0) + length };
     });
+    return this.inbox.addCounts(own);
   }
 
   #count(entity: string): Promise<void> {

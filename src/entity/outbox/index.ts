@@ -26,7 +26,8 @@
  * **A crash or a move.** The key's stored value has a summary of the outbox (`summary.ts`), whose time wakes
  * the key. The next process repeats each attempt that has no recorded outcome.
  *
- * A task's `call()` is not stored here, but has the same delivery and the same retry policy.
+ * A task's `call()` and a send from SQL (`inbox.ts`) are not stored here, but have the same delivery and the
+ * same retry policy.
  */
 export { Outbox, type SendingParts } from './outbox.ts';
 export type { MessageRules, SystemMessages } from './system-messages.ts';

@@ -55,22 +55,35 @@ export function summaryOf(outbox: OutboxView): StoredTask[] {
   return hasOthers ? [...byReceiver.values(), entryOfOthers(outbox)] : [...byReceiver.values()];
 }
 
-/** Shows a failed message as a task with one failed step, behind which the later sends are queued. */
 function entryOfReceiver({ lanes, retryMs }: OutboxView, message: StoredSend): StoredTask {
-  const { id, to, method, args, sentMs, failures = 0, error = '', dueMs, stuck } = message;
+  // The first send to a receiver is not queued. A failed system message may have no send beside it.
+  const queued = Math.max(0, lanes.countSends(message.to) - 1);
+  return entryOfFailed(taskOfSends(message.to), message, queued, retryMs);
+}
+
+/**
+ * Shows a failed message as a task with one failed step, behind which the later sends are queued.
+ * @param wakeMs - when the next retry is due. Undefined if it is under way
+ */
+export function entryOfFailed(
+  name: string,
+  message: StoredSend,
+  queued: number,
+  wakeMs = message.dueMs,
+): StoredTask {
+  const { id, method, args, sentMs, failures = 0, error = '', dueMs, stuck } = message;
   const step = { index: 0, kind: 'step', name: method, count: 1, beganMs: sentMs, given: 0 } as const;
   return {
     ...ENTRY,
-    name: taskOfSends(to),
+    name,
     run: id ?? '',
     startedMs: sentMs,
     ...(isSend(message) && { argsText: valueText(args, ARGS_CHARACTERS) }),
-    // The first send to a receiver is not queued. A failed system message may have no send beside it.
-    queued: Math.max(0, lanes.countSends(to) - 1),
+    queued,
     steps: [{ ...step, failures, error, ...(dueMs !== undefined && { dueMs }) }],
-    // A failed message that is not stuck is backing off, so the outbox has a next retry.
+    status: 'running',
     ...(stuck === undefined
-      ? { status: 'waiting', wakeMs: retryMs! }
+      ? wakeMs !== undefined && { status: 'waiting', wakeMs }
       : { status: 'stuck', stoppedMs: stuck.atMs, error, step: method }),
   };
 }

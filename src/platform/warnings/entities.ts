@@ -334,6 +334,25 @@ export const ENTITY_WARNINGS = {
    */
   POSTGRES_DISCOVERY_OF_OTHER_CLUSTER: ['warn', 'discovery', 'minute'],
 
+  // ---- Sends from SQL ----
+
+  /**
+   * An attempt to deliver a send of `beamish.send()` has failed, and is retried up to ten times. Later sends
+   * to the same key wait. Fix the error in the line, for example a misspelled entity or method.
+   */
+  SQL_SEND_FAILED: ['warn', 'process', 'minute'],
+  /**
+   * A send of `beamish.send()` was refused, or has no retries left. It holds back the later sends to its key,
+   * and no others. Fix the error in the line, and run `beamish tasks retry ENTITY/KEY inbox:sql`. To drop the
+   * send, use `cancel` instead of `retry`.
+   */
+  SQL_SEND_STUCK: ['warn', 'process', 'minute'],
+  /**
+   * The node cannot read or change the table of `beamish.send()`. The sends are not lost, and the node tries
+   * again each second. Fix the error of the database that the line shows, for example a missing grant.
+   */
+  SQL_SENDS_UNREADABLE: ['warn', 'process', 'minute'],
+
   // ---- Searches and indexes ----
 
   /**

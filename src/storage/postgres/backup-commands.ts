@@ -8,7 +8,7 @@ import { configOf, serverOf } from './source.ts';
 const PARAMETERS = /(?<=[?&])ssl(?:mode|rootcert|cert|key)=[^&#]*/g;
 
 const TABLES =
-  '{beamish_version,hosts,shards,states,absent,events,receipts,index_terms,index_places,entity_tables,entity_rows}';
+  '{beamish_version,hosts,shards,states,absent,events,receipts,index_terms,index_places,entity_tables,entity_rows,entity_sends}';
 
 const word = (text: string): string =>
   /^[\w./:@%-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

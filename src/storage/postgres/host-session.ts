@@ -9,18 +9,27 @@ import {
   type Session,
   type ShardLists,
 } from '../arbiter.ts';
+import type { InboxListener, InboxTable } from '../inbox.ts';
 import { fromText, toText } from './columns.ts';
 import { CookieMarks } from './cookie-marks.ts';
 import type { Database, OwnConnection } from './database.ts';
 import { Failure, isSlow } from './failure.ts';
 import { listOfHosts } from './functions/renew.ts';
 import type { Health } from './health.ts';
+import { type Look, SendsTable } from './inbox.ts';
 
 /** A row as JSON. NULL columns are absent. */
 interface StoredRow extends Omit<HostRow, 'leaseMs' | 'sharesCookie'> {
   readonly lease_ms?: number;
   readonly cookies?: readonly number[];
   readonly problem?: string;
+}
+
+/** The result of the SQL function `renew`. */
+interface Answer {
+  readonly hosts: readonly StoredRow[];
+  readonly claimed: ShardLists;
+  readonly sends?: Look | null;
 }
 
 const SLOW =
@@ -37,6 +46,7 @@ export class HostSession implements Session {
   readonly #cookies: OwnCookies | undefined;
   readonly #health: Health | undefined;
   readonly #marks: CookieMarks;
+  #sends: SendsTable | undefined;
   #salt = '';
   /** The last run whose renewal was answered. */
   #joinedRun: string | undefined;
@@ -62,6 +72,11 @@ export class HostSession implements Session {
       await this.#health?.check(false);
     }
     return await this.#renew(renewal);
+  }
+
+  openInbox(listener: InboxListener): InboxTable {
+    this.#sends = new SendsTable(this.#database, listener);
+    return this.#sends;
   }
 
   async close(run: string): Promise<void> {
@@ -91,6 +106,7 @@ export class HostSession implements Session {
       ...change,
       ...(change && 'shards' in change && { shards: renamed(change.shards, toText) }),
       ...(renewal.after === 0 && { host: { ...host, entities: host.entities.map(toText) } }),
+      ...this.#sends?.beforeRenewal(renewal.run, change?.type === 'claim'),
       leaseMs: this.leaseMs,
       cookies: showsCookies ? await this.#ownMarks() : undefined,
       problem: this.#health?.problem && toText(this.#health.problem),
@@ -99,7 +115,8 @@ export class HostSession implements Session {
     const { answer } = await this.#query<{ answer: string | null }>(sql, JSON.stringify(request));
     this.#joinedRun = renewal.run;
     if (answer === null) return 'refused';
-    const { hosts, claimed } = JSON.parse(answer) as { hosts: StoredRow[]; claimed: ShardLists };
+    const { hosts, claimed, sends = null } = JSON.parse(answer) as Answer;
+    this.#sends?.renewed(sends);
     void this.#health?.check(hosts.some(({ problem }) => problem !== undefined));
     return {
       hosts: hosts.map((row) => rowOf(row)),

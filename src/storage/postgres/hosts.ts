@@ -38,6 +38,7 @@ export class Hosts implements Roster {
         if (answer !== 'refused') this.#renewing.get(id)?.listed(answer.hosts);
         return answer;
       },
+      openInbox: (listener) => session.openInbox(listener),
       close: (run) => {
         this.#renewing.delete(id);
         return session.close(run);

@@ -7,12 +7,13 @@
  * as one call of a function in `functions/`. `database.ts` gives each statement its time limit. `hosts.ts`
  * renews the lease of a node on a connection of its own, and `health.ts` knows whether the pool works too.
  * `terms.ts` queries the index of `version-2.ts`, `order.ts` those of `version-6.ts`, and `sweep.ts` deletes
- * what has expired.
+ * what has expired. `inbox.ts` has the sends that programs commit with SQL.
  *
  * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
  */
 
 import type { Strategy } from '../../discovery/index.ts';
+import type { EntityAddress } from '../../process/index.ts';
 import { withAbilities } from '../abilities.ts';
 import type { AppendingStorage } from '../appended.ts';
 import type { Storage } from '../index.ts';
@@ -20,14 +21,17 @@ import { backupCommands } from './backup-commands.ts';
 import { Database } from './database.ts';
 import { Health } from './health.ts';
 import { Hosts } from './hosts.ts';
+import { keyWithSend } from './inbox.ts';
 import { inspectionIn } from './inspect.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
 import { perProcess } from './per-process.ts';
 import { searchIn } from './search.ts';
+import { type SendQueries, sendQueries } from './send.ts';
 import { States } from './states.ts';
 import { sweeperIn } from './sweep.ts';
 
 export type { PostgresOptions, PostgresPool } from './options.ts';
+export type { SendQueries, SendQuery } from './send.ts';
 
 /** What `postgres()` returns. */
 export interface PostgresStorage extends Storage {
@@ -36,6 +40,29 @@ export interface PostgresStorage extends Storage {
    * second.
    */
   discovery(): Strategy;
+  /**
+   * Returns the methods of an entity with `state`, to send it a message as a part of your own transaction. A
+   * method returns a statement, which you run with any driver. Nothing is sent until that statement commits.
+   *
+   * ```js
+   * await client.query('BEGIN');
+   * await client.query('INSERT INTO orders (id, total) VALUES ($1, $2)', [id, total]);
+   * await client.query(db.send(Order(id)).start(total));
+   * await client.query('COMMIT');
+   * ```
+   *
+   * The statement calls `beamish.send(entity, key, method, args jsonb DEFAULT '[]', context jsonb DEFAULT
+   * '{}')`, with the values of `withContext()` as its context. That function needs the schema, but no running
+   * node. The key of a singleton is `''`. `args` is an array of at most 8 MB.
+   *
+   * The receiver commits the send once, as it does a send of `self.outbox()`, and nobody gets the result.
+   * Sends to one key keep their order, unless their transactions overlap. A send that the receiver refuses is
+   * stuck, and holds back the later sends to that key: `beamish tasks` shows it as the task `inbox:sql`.
+   *
+   * @throws OptionsError if `to` is no entity. The methods throw an `EncodeError` for an argument that JSON
+   *   would change, such as a `Date`
+   */
+  send<T>(to: EntityAddress<T>): SendQueries<T>;
 }
 
 /**
@@ -101,6 +128,7 @@ function storageIn(database: Database, source: unknown): PostgresStorage {
     readRows: (key, token, range) => states().readRows(key, token, range),
     ...searchIn(database),
     discovery: () => hosts.discovery(),
+    send: (to) => sendQueries(database.schema, to) as never,
     close: async () => {
       await states().idle();
       await database.close();
@@ -112,6 +140,7 @@ function storageIn(database: Database, source: unknown): PostgresStorage {
     takeCodedWarning: () => database.takeWarning(),
     takeWarning: () => database.takeWarning()?.text,
     arbiter: hosts.arbiter,
+    keyWithSend: (entities) => keyWithSend(database, entities),
     appends: true,
     inspection: {
       ...inspectionIn(database, states),

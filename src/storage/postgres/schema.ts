@@ -6,14 +6,14 @@
  * `prepare.ts` runs this SQL for a node. `beamish schema` prints it, so this file must not load `pg`.
  */
 import { show, wrongOption } from '../../checks.ts';
-import { ALL_FUNCTIONS, FUNCTIONS, installFunctions } from './functions/index.ts';
+import { ALL_FUNCTIONS, FUNCTIONS, installFunctions, SEND_TYPES, SIGNATURES } from './functions/index.ts';
 import { version1 } from './version-1.ts';
 import { lateIndexSteps, version2 } from './version-2.ts';
 import { version3 } from './version-3.ts';
 import { expiryIndex, version4 } from './version-4.ts';
 import { version5 } from './version-5.ts';
 import { keyIndex, version6 } from './version-6.ts';
-import { version8 } from './version-8.ts';
+import { SENT_COLUMNS, version8 } from './version-8.ts';
 
 interface Migration {
   readonly sql: (schema: string) => string;
@@ -49,6 +49,7 @@ export const TABLES = [
   'index_places',
   'entity_tables',
   'entity_rows',
+  'entity_sends',
 ];
 export { FUNCTIONS };
 
@@ -223,16 +224,31 @@ $migration$;
 `;
 }
 
-/** The whole script for an administrator. With `role`, it also grants what a node needs. */
-export function schemaScript(name: string, role?: string): string {
+/**
+ * The whole script for an administrator.
+ * @param role - gets the rights that a node needs
+ * @param sender - a role that gets only the right to send
+ */
+export function schemaScript(name: string, role?: string, sender?: string): string {
   const schema = quoted(name);
   const all = (names: readonly string[]): string => names.map((one) => `${schema}.${one}`).join(', ');
+  const grantsTo = (to: string | undefined, ...rights: readonly string[]): string[] =>
+    to === undefined
+      ? []
+      : [`USAGE ON SCHEMA ${schema}`, ...rights].map((one) => `GRANT ${one} TO ${quoted(to)};\n`);
   const grants = [
-    `USAGE ON SCHEMA ${schema}`,
-    `SELECT ON ${schema}.beamish_version`,
-    `SELECT, INSERT, UPDATE, DELETE ON ${all(TABLES)}`,
-    `EXECUTE ON FUNCTION ${all(FUNCTIONS)}`,
-  ].map((grant) => (role === undefined ? '' : `GRANT ${grant} TO ${quoted(role)};\n`));
+    ...grantsTo(
+      role,
+      `SELECT ON ${schema}.beamish_version`,
+      `SELECT, INSERT, UPDATE, DELETE ON ${all(TABLES)}`,
+      `EXECUTE ON FUNCTION ${all(SIGNATURES)}`,
+    ),
+    ...grantsTo(
+      sender,
+      `INSERT (${SENT_COLUMNS}) ON ${schema}.entity_sends`,
+      `EXECUTE ON FUNCTION ${schema}.send(${SEND_TYPES})`,
+    ),
+  ];
   // These statements cannot be part of the script, which may run in a transaction.
   const warnings = lateIndexes(name).map(({ lacks, steps }) => {
     const left = `An index is missing. A node builds it if its role owns the tables. Otherwise run, one by one: ${steps.join('; ')}`;

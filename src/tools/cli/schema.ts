@@ -11,6 +11,7 @@ export const schema: Command = {
   flags: {
     schema: { type: 'string', value: 'NAME', help: 'the option schema of postgres() (default: beamish)' },
     role: { type: 'string', value: 'NAME', help: 'also grant this role what a node needs' },
+    sender: { type: 'string', value: 'NAME', help: 'also let this role call send(), and nothing else' },
   },
   notes: [
     'A node creates the schema itself if its role may. Otherwise an administrator runs:',
@@ -27,7 +28,7 @@ export const schema: Command = {
         throw new UsageError(messageOf(error));
       }
     };
-    const script = schemaScript(nameOf('schema') ?? 'beamish', nameOf('role'));
+    const script = schemaScript(nameOf('schema') ?? 'beamish', nameOf('role'), nameOf('sender'));
     for (const line of script.trimEnd().split('\n')) io.out(line);
   },
 };

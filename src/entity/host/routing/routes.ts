@@ -26,6 +26,11 @@ export class Routes {
     return this.#left.size > 0 && this.#left.has(owner!) ? undefined : owner;
   }
 
+  isSingleton(entity: string): boolean | undefined {
+    const routes = this.#entities.get(entity);
+    return routes && routes.owners.length === 1;
+  }
+
   knows(entity: string): boolean {
     return this.#entities.has(entity);
   }

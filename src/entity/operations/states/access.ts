@@ -168,6 +168,18 @@ export class Access {
     if (obstacle !== undefined) throw this.#refusal(obstacle);
   }
 
+  /** @throws OptionsError if a send from SQL waits for one of the entities, or for any */
+  async checkNoSends(entities: readonly string[] | undefined): Promise<void> {
+    const key = await abilitiesOf(this.#given).keyWithSend?.(entities);
+    if (key === undefined) return;
+    const cure =
+      'Stop the senders, and let a node deliver the sends. Retry or drop stuck ones with "beamish tasks"';
+    throw new OptionsError(
+      'storage',
+      `a send from SQL waits for ${key} in ${this.place}, and a copy would lack it. ${cure}`,
+    );
+  }
+
   /** Says which living host of a folder or an SQLite database has one of the entities. */
   async listedHostOf(entities: readonly string[]): Promise<string | undefined> {
     const { onDisk } = abilitiesOf(this.#given);

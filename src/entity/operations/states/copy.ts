@@ -59,6 +59,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   const fail = (key: string, error: unknown): void => void failed.push({ key, error: messageOf(error) });
   const renamed = (key: string): string => (as === undefined ? key : as + key.slice(entityOf(key).length));
 
+  await source.checkNoSends(entities);
   if (source.readsByOpening && entities !== undefined) await source.reserve(entities);
   const keys = new SortedKeys();
   const names = new Set<string>();
@@ -159,6 +160,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     done += 1;
     onProgress?.({ done, total });
   });
+  // Senders need no node, so they may have gone on during the copy.
+  await source.checkNoSends(entities);
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
   if (missing.length > 0)
     source.warn(`copied runs wait for ${missing.join(', ')}. Copy these too, or the runs cannot go on`);

@@ -15,6 +15,7 @@
 import { open } from './open.ts';
 import { readLists, readRows } from './read.ts';
 import { renew } from './renew.ts';
+import { checkSend, dueSends, releaseSends, send, settleSends, takeSends } from './sends.ts';
 import { clearTerms, copyPlaces, copyTerms, deleteLists, dropTables, refuseUpdate } from './triggers.ts';
 import { write } from './write.ts';
 
@@ -31,23 +32,34 @@ interface Definition {
 const WRITE_TYPES = `bytea[], uuid[], bigint[], bigint[], text[], text[], boolean[],
   bytea[], text[], integer[], double precision[], text[], text[], text[]`;
 
+export const SEND_TYPES = 'text, text, text, jsonb, jsonb';
+
 const DEFINITIONS: readonly Definition[] = [
   { name: 'read_lists', types: 'bytea, jsonb, boolean, integer', since: 1, sql: readLists },
   { name: 'open', types: 'bytea[], boolean[]', since: 1, sql: open },
   { name: 'write', types: WRITE_TYPES, since: 2, sql: write },
   { name: 'renew', types: 'jsonb', since: 1, sql: renew },
   { name: 'read_rows', types: 'bytea, text, bytea, bytea, boolean, integer', since: 5, sql: readRows },
+  { name: 'send', types: SEND_TYPES, since: 8, sql: send },
+  { name: 'due_sends', types: 'text, boolean', since: 8, sql: dueSends },
+  { name: 'settle_sends', types: 'jsonb', since: 8, sql: settleSends },
+  { name: 'take_sends', types: 'jsonb', since: 8, sql: takeSends },
   { name: 'refuse_update', since: 1, sql: refuseUpdate },
   { name: 'delete_lists', since: 1, sql: deleteLists },
   { name: 'drop_tables', since: 5, sql: dropTables },
   { name: 'copy_terms', since: 2, sql: copyTerms },
   { name: 'clear_terms', since: 2, sql: clearTerms },
   { name: 'copy_places', since: 6, sql: copyPlaces },
+  { name: 'check_send', since: 8, sql: checkSend },
+  { name: 'release_sends', since: 8, sql: releaseSends },
 ];
 
 export const ALL_FUNCTIONS = DEFINITIONS.map(({ name }) => name);
+const CALLED = DEFINITIONS.filter(({ types }) => types !== undefined);
 /** The functions that nodes call: all but the trigger functions. */
-export const FUNCTIONS = DEFINITIONS.filter(({ types }) => types !== undefined).map(({ name }) => name);
+export const FUNCTIONS = CALLED.map(({ name }) => name);
+/** The same for a GRANT. `send` has its types, because the app may well have a function with that name. */
+export const SIGNATURES = CALLED.map(({ name, types }) => (name === 'send' ? `send(${types})` : name));
 
 /**
  * Returns the part of the migration's PL/pgSQL block that installs the functions. The block's variable

@@ -14,7 +14,7 @@ import { STAMP } from '../version-8.ts';
  * copied from another cluster, so its port is listed as `formerPort`, which no node joins.
  */
 export const listOfHosts = (schema: string): string => `(
-    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'port' || jsonb_build_object(
+    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'delivers' - 'port' || jsonb_build_object(
       CASE WHEN stamp = ${STAMP} THEN 'port' ELSE 'formerPort' END, port,
       'ageMs', 1000 * extract(epoch FROM now() - renewed_at))) ORDER BY id)
     FROM ${schema}.hosts h)`;
@@ -30,8 +30,11 @@ export const listOfHosts = (schema: string): string => `(
  *    less than the new one. Otherwise the renewal is refused, and the result is NULL.
  * 3. With the `type` `evict`, it deletes those of `rows` that have not been renewed since the caller saw
  *    them. `release` frees `shards`, a list of `[entity, numbers]`. `claim` takes those that have no owner.
+ * 4. If `revives` is true or false, it looks for due sends (`sends.ts`). A lock on their table, or any other
+ *    failure of that look, leaves the renewal valid.
  *
- * The result is JSON: `hosts`, and after a claim in `claimed` those of `shards` that the run owns now.
+ * The result is JSON: `hosts`, after a claim in `claimed` those of `shards` that the run owns now, and in
+ * `sends` the result of the look, or null.
  *
  * This is a function, so that one statement has a lock timeout of its own, even through PgBouncer. It raises
  * `synchronous_commit`, because a lower level can lose a claim in a failover.
@@ -49,6 +52,7 @@ DECLARE
   names text[];
   numbers smallint[];
   claimed jsonb;
+  sends jsonb;
 BEGIN
   IF current_setting('synchronous_commit') NOT IN ('on', 'remote_apply') THEN
     SET LOCAL synchronous_commit = on;
@@ -65,7 +69,7 @@ BEGIN
   END IF;
   UPDATE hosts SET number = (r->>'number')::bigint, renewed_at = now(),
     lease_ms = (r->>'leaseMs')::integer, cookies = r->'cookies', problem = r->>'problem',
-    stamp = ${STAMP}
+    stamp = ${STAMP}, delivers = (r->'delivers')::boolean
   WHERE run = r->>'run' AND number >= (r->>'after')::bigint AND number < (r->>'number')::bigint
   RETURNING id INTO own;
   IF own IS NULL THEN RETURN NULL; END IF;
@@ -85,7 +89,14 @@ BEGIN
         WHERE (entity, shard) IN (SELECT * FROM unnest(names, numbers)) AND host = own GROUP BY entity) c;
     END IF;
   END IF;
-  RETURN jsonb_build_object('claimed', coalesce(claimed, '[]'), 'hosts', ${listOfHosts(schema)});
+  IF r ? 'revives' THEN
+    BEGIN
+      sends := due_sends(r->>'run', (r->'revives')::boolean);
+    EXCEPTION WHEN OTHERS THEN NULL;
+    END;
+  END IF;
+  RETURN jsonb_build_object('claimed', coalesce(claimed, '[]'), 'sends', sends,
+    'hosts', ${listOfHosts(schema)});
 END
 $renew$;
 `;

@@ -1,0 +1,108 @@
+/**
+ * Shows the failed sends from SQL as the task `inbox:sql` of their keys, and retries or drops them. The
+ * database has them all, so any host can answer, even for an entity that no node hosts.
+ */
+
+import { addressOf } from '../../process/index.ts';
+import { type FailedQuery, type FailedSend, INBOX_TASK, type InboxCounts } from '../../storage/inbox.ts';
+import type { StoredTask } from '../../storage/stored-tasks.ts';
+import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { afterRetry } from '../outbox/message-changes.ts';
+import { entryOfFailed } from '../outbox/summary.ts';
+import type { Host } from './host.ts';
+import { byCodePoint } from './search/key-orders.ts';
+
+interface KeyWithTasks {
+  readonly key: string;
+  readonly tasks: readonly StoredTask[];
+}
+
+const ANY = ['stuck', 'waiting', 'running'];
+
+const taskOf = (send: FailedSend): StoredTask => ({
+  ...entryOfFailed(INBOX_TASK, send, send.queued),
+  argsText: send.argsText ?? '',
+});
+
+export class InboxView {
+  readonly #host: Host;
+  #counts: readonly InboxCounts[] = [];
+  #counting: Promise<void> | undefined;
+
+  constructor(host: Host) {
+    this.#host = host;
+  }
+
+  /** A node has one inbox for each `postgres()` of its entities. */
+  async #failed(query: FailedQuery) {
+    const read = this.#host.inboxes.map(async ({ table }) =>
+      (await table.failed(query)).map((send) => ({ table, send })),
+    );
+    return (await Promise.all(read)).flat();
+  }
+
+  /** Returns the entities that have a failed send. */
+  async entities(): Promise<string[]> {
+    return (await Promise.all(this.#host.inboxes.map(({ table }) => table.entities()))).flat();
+  }
+
+  /** Merges the failed sends into the page of tasks that the same query has found. */
+  async addTo(page: readonly KeyWithTasks[], query: FailedQuery): Promise<readonly KeyWithTasks[]> {
+    const failed = await this.#failed(query);
+    if (failed.length === 0) return page;
+    const byKey = new Map(page.map(({ key, tasks }) => [key, tasks]));
+    for (const { send } of failed) {
+      const { key } = addressOf(send.to);
+      byKey.set(key, [...(byKey.get(key) ?? []), taskOf(send)]);
+    }
+    const keys = [...byKey.keys()].sort(byCodePoint).slice(0, query.limit);
+    return keys.map((key) => ({ key, tasks: byKey.get(key)! }));
+  }
+
+  async tasksOf(entity: string, key: string): Promise<StoredTask[]> {
+    return (await this.#failed({ entity, key, statuses: ANY, limit: 1 })).map(({ send }) => taskOf(send));
+  }
+
+  /**
+   * Returns undefined if the key has no failed send, and may have a task of its own with the same name.
+   * @param id - the only send to change
+   */
+  async command(
+    entity: string,
+    key: string,
+    command: TaskCommand,
+    id?: string,
+  ): Promise<TaskCommanded | undefined> {
+    const [found] = await this.#failed({ entity, key, statuses: ANY, limit: 1 });
+    if (found === undefined && this.#host.hosted.has(entity)) return undefined;
+    const result = { isApplied: false, status: 'idle', isOutbox: true } as const;
+    if (id !== undefined && id !== found?.send.id) return { ...result, isLate: true };
+    if (found === undefined) return result;
+    const newId = (): string => Buffer.from(this.#host.system.random.bytes(16)).toString('base64url');
+    const next = command === 'retry' ? afterRetry(found.send, newId) : undefined;
+    const isApplied = await found.table.command([found.send, next]);
+    return isApplied ? { ...result, isApplied } : { ...result, status: 'running', isLate: true };
+  }
+
+  /** Counts anew. A failure leaves no counts. */
+  count(): Promise<void> {
+    const counted = (counts: InboxCounts[][]): void => {
+      this.#counts = counts.flat();
+      this.#counting = undefined;
+    };
+    this.#counting ??= Promise.all(this.#host.inboxes.map(({ table }) => table.counts())).then(counted, () =>
+      counted([]),
+    );
+    return this.#counting;
+  }
+
+  /** Adds the last counts to those of the tasks. */
+  addCounts(tasks: readonly InboxCounts[]): InboxCounts[] {
+    const sums = new Map(tasks.map((counts) => [counts.entity, counts]));
+    for (const { entity, ...more } of this.#counts) {
+      const sum = (status: keyof typeof more): number => more[status] + (sums.get(entity)?.[status] ?? 0);
+      sums.set(entity, { entity, running: sum('running'), waiting: sum('waiting'), stuck: sum('stuck') });
+    }
+    return [...sums.values()];
+  }
+}

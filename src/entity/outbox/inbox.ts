@@ -1,0 +1,216 @@
+/**
+ * Delivers the sends of a database's inbox (`../../storage/inbox.ts`), with the attempts and the retry policy
+ * of an outbox. The table is the queue: a host has only the sends in memory that it attempts now, at most one
+ * for each key.
+ *
+ * A renewal of the lease names the entities that have due sends. The host then goes through the keys of each
+ * such entity in *rounds*, and takes one send of each key in a round. So the backlog of one key delays no
+ * other key. The statement that takes sends also stores the outcomes of earlier attempts.
+ *
+ * A row is deleted only after its receiver has committed it. After a crash, another host repeats the attempt,
+ * and the receiver recognizes the idempotency key. The same makes it harmless if two hosts attempt one send
+ * while its key moves.
+ */
+import { ConnectionError, ExitError, messageOf, OptionsError, ofCall } from '../../errors.ts';
+import { contextFrom, inContext } from '../../platform/call-context.ts';
+import { atMost } from '../../platform/wait.ts';
+import { addressOf, type Caller, type ProcessSystem } from '../../process/index.ts';
+import { HEAP_FULL } from '../../process/reasons.ts';
+import { holderOf } from '../../storage/copies/keeper.ts';
+import {
+  INBOX_TASK,
+  type InboxChange,
+  type InboxListener,
+  type InboxTable,
+  type TakenSend,
+} from '../../storage/inbox.ts';
+import type { StoredSend } from '../../storage/stored-sends.ts';
+import { isOfLoad, waitInLine } from './backpressure.ts';
+import { callerOn, deliver } from './delivery.ts';
+import { afterFailure } from './message-changes.ts';
+import { mayBeCommitted } from './retry.ts';
+
+/** For each entity. Retries get only half of the attempts, so that they hold back no healthy receiver. */
+const MAX_ATTEMPTS = 1_000;
+const MAX_BYTES = 16_000_000;
+/** The most sends that one statement takes. */
+const BATCH = 250;
+/** How long a node that stops waits for its last outcomes to be stored. */
+const CLOSE_MS = 1_000;
+
+export interface InboxHost {
+  readonly system: ProcessSystem;
+  readonly isEnding: boolean;
+  /** Undefined if the node does not know the entity. */
+  isSingleton(entity: string): boolean | undefined;
+}
+
+/** The work for one entity. */
+interface Rounds {
+  /** By lane: the sends whose outcomes are not stored yet. */
+  readonly taken: Map<string, TakenSend>;
+  readonly outcomes: InboxChange[];
+  /** The lane at which the present round stands. Undefined between rounds. */
+  after: string | undefined;
+  /** Whether a send may have become due since the last round began. */
+  needsRound: boolean;
+}
+
+export class Inbox implements InboxListener {
+  readonly table: InboxTable;
+  readonly #host: InboxHost;
+  readonly #caller: Caller;
+  /** Names this start of the node. */
+  readonly #mark: string;
+  /** By entity, while it has work. */
+  readonly #rounds = new Map<string, Rounds>();
+  readonly #closing = new AbortController();
+  #working: Promise<void> | undefined;
+  /** Set after a receiver's node had no room for another key, until the next renewal. */
+  #isPaused = false;
+
+  constructor(host: InboxHost, open: (listener: InboxListener) => InboxTable) {
+    this.#host = host;
+    this.#caller = callerOn(host.system);
+    this.#mark = holderOf(host.system.node, host.system.creation);
+    this.table = open(this);
+  }
+
+  get delivers(): boolean {
+    return !this.#host.isEnding;
+  }
+
+  get isIdle(): boolean {
+    return this.#rounds.size === 0;
+  }
+
+  due(entities: readonly string[]): void {
+    this.#isPaused = false;
+    for (const entity of entities) {
+      const rounds = this.#rounds.get(entity) ?? { taken: new Map(), outcomes: [], after: undefined };
+      this.#rounds.set(entity, Object.assign(rounds, { needsRound: true }));
+    }
+    this.#work();
+  }
+
+  failed(error: unknown): void {
+    const line = `sends from SQL wait, because this node cannot read or change them: ${messageOf(error)}`;
+    if (this.delivers) this.#host.system.logger.report('SQL_SENDS_UNREADABLE', line);
+  }
+
+  /** Runs one statement at a time, so the inbox takes only one connection from loads and saves. */
+  #work(): void {
+    if (this.isIdle || this.#closing.signal.aborted) return;
+    this.#working ??= Promise.resolve().then(async () => {
+      try {
+        for (let hasWork = true; hasWork; ) {
+          hasWork = false;
+          for (const [entity, rounds] of [...this.#rounds])
+            if (await this.#exchange(entity, rounds)) hasWork = true;
+          hasWork ||= [...this.#rounds.values()].some(({ outcomes }) => outcomes.length > 0);
+        }
+      } catch (error) {
+        // The outcomes are kept, and the next renewal starts the work again.
+        this.failed(error);
+      }
+      this.#working = undefined;
+    });
+  }
+
+  /** Stores the outcomes of an entity, and begins its next attempts. Returns false if there is nothing to do. */
+  async #exchange(entity: string, rounds: Rounds): Promise<boolean> {
+    const outcomes = [...rounds.outcomes];
+    const ended = new Set(outcomes.map(([{ lane }]) => lane));
+    const running = [...rounds.taken.values()].filter(({ lane }) => !ended.has(lane));
+    const bytes = running.reduce((left, send) => left - send.bytes, MAX_BYTES);
+    const isWanted = rounds.needsRound || rounds.after !== undefined;
+    const mayTake = isWanted && this.delivers && !this.#isPaused && bytes > 0;
+    const count = mayTake ? Math.min(BATCH, MAX_ATTEMPTS - running.length) : 0;
+    if (count === 0 && outcomes.length === 0) {
+      if (running.length === 0 && !(isWanted && this.delivers)) this.#rounds.delete(entity);
+      return false;
+    }
+    if (count > 0 && rounds.after === undefined) rounds.needsRound = false;
+    const { sends, after } = await this.table.take({
+      ...{ entity, outcomes, count, bytes, after: rounds.after ?? '' },
+      busy: running.map(({ lane }) => lane),
+      retries: MAX_ATTEMPTS / 2 - running.filter(({ failures }) => failures).length,
+      nowMs: this.#host.system.clock.wallMs(),
+      host: this.#mark,
+    });
+    if (count > 0) rounds.after = after;
+    rounds.outcomes.splice(0, outcomes.length);
+    for (const lane of ended) rounds.taken.delete(lane);
+    for (const send of this.#host.system.stopping ? [] : sends) void this.#attempt(rounds, send);
+    return true;
+  }
+
+  async #attempt(rounds: Rounds, send: TakenSend): Promise<void> {
+    rounds.taken.set(send.lane, send);
+    try {
+      await inContext(contextFrom(send.context), () => this.#deliver(send));
+      rounds.outcomes.push([send]);
+    } catch (error) {
+      // The next host of the key repeats an attempt that the end of this node has interrupted.
+      if (this.#host.system.stopping) return;
+      rounds.outcomes.push([send, this.#afterFailure(send, error)]);
+    }
+    rounds.needsRound = true;
+    this.#work();
+  }
+
+  #deliver(send: TakenSend): Promise<unknown> {
+    const [{ system }, caller, to] = [this.#host, this.#caller, addressOf(send.to)];
+    const isSingleton = this.#host.isSingleton(to.entity);
+    const wanted = isSingleton ? "is a singleton, so its key must be ''" : 'needs a key that is not empty';
+    const flaw = isSingleton === (to.key !== '') ? `${to.entity} ${wanted}` : send.flaw;
+    if (flaw !== undefined) throw new OptionsError('send', `${flaw}. Drop this send, and send it again`);
+    // A call would wait for a host until its timeout, and the tools would show nothing meanwhile.
+    if (system.router!.lacksHost(to))
+      throw ofCall(new ConnectionError(`no connected node has ${to.entity} in its option entities`), false);
+    const delivery = { id: send.id, sinceMs: send.sinceMs };
+    return deliver(system, caller, send, delivery).catch((error: unknown) => {
+      if (!isOfLoad(error) || system.stopping) throw error;
+      return waitInLine(system, caller, send, { ...delivery, signal: this.#closing.signal }, error);
+    });
+  }
+
+  #afterFailure(send: TakenSend, error: unknown): StoredSend {
+    const { clock, logger, telemetry, calls } = this.#host.system;
+    const { to: key, method, isFirst } = send;
+    // Backpressure uses no retry. The send stays due.
+    if (error instanceof ExitError && error.reason === HEAP_FULL) {
+      const { sinceMs: _, ...untried } = send;
+      this.#isPaused = true;
+      return mayBeCommitted(error, isFirst) ? send : untried;
+    }
+    const next = afterFailure(send, { error, isFirst, nowMs: clock.wallMs(), host: this.#mark })!;
+    const [subject, fields] = [
+      `the send of ${method} from SQL to ${key}`,
+      { key, per: method, thrown: error },
+    ];
+    if (next.stuck === undefined) {
+      const line = `${subject} has failed in attempt ${next.failures}, and is retried: ${next.error}`;
+      logger.report('SQL_SEND_FAILED', line, fields);
+      return next;
+    }
+    const line = `${subject} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${next.error}`;
+    logger.report('SQL_SEND_STUCK', line, fields);
+    const { entity } = addressOf(key);
+    // A sender can invent any number of names, and a counter is never deleted.
+    if (this.#host.isSingleton(entity) !== undefined) telemetry.count(`entity.task_stuck.${entity}`);
+    // Only a simulation has a listener.
+    calls.pending.listener?.task?.({ key, task: INBOX_TASK, step: method, error: next.error, type: 'stuck' });
+    return next;
+  }
+
+  /** Called when the last process has ended, and before the storage closes. */
+  async close(): Promise<void> {
+    const { calls, clock } = this.#host.system;
+    const stopped = new ConnectionError('the node has stopped');
+    this.#closing.abort(stopped);
+    if (this.#caller.pendingCalls !== undefined) calls.pending.rejectAllOf(this.#caller, stopped);
+    if (this.#working !== undefined) await atMost(clock, CLOSE_MS, this.#working);
+    this.#rounds.clear();
+  }
+}

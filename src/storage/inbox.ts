@@ -1,0 +1,94 @@
+/**
+ * The *inbox* of a database: the sends that programs have committed there with SQL. `postgres/inbox.ts` has
+ * the table, and `../entity/outbox/inbox.ts` delivers from it. Times are milliseconds since 1970.
+ *
+ * The sends to one key form a *lane*, whose first send is its *head*. Only heads are attempted.
+ */
+import type { StoredSend } from './stored-sends.ts';
+
+/** The tools show the failed head of a key's lane as a task with this name. */
+export const INBOX_TASK = 'inbox:sql';
+
+export interface InboxSend extends StoredSend {
+  readonly id: string;
+  /** These two identify the row. */
+  readonly lane: string;
+  readonly number: number;
+}
+
+export interface TakenSend extends InboxSend {
+  readonly sinceMs: number;
+  /** Whether no earlier attempt can have reached the receiver. */
+  readonly isFirst: boolean;
+  /** The size of the arguments. */
+  readonly bytes: number;
+  /** Why the send cannot be delivered as it was written. */
+  readonly flaw?: string | undefined;
+}
+
+export interface FailedSend extends InboxSend {
+  /** How many sends wait behind it. */
+  readonly queued: number;
+  /** Only if the query names the key. */
+  readonly argsText?: string;
+}
+
+/** A send as it was read, and what it becomes. Without `next`, it is deleted. */
+export type InboxChange = readonly [send: InboxSend, next?: StoredSend | undefined];
+
+export interface Take {
+  readonly entity: string;
+  /** The outcomes of earlier attempts. They are stored first. */
+  readonly outcomes: readonly InboxChange[];
+  /** Only the lanes after this one are searched. Empty for all. */
+  readonly after: string;
+  /** The lanes whose heads this host attempts now. */
+  readonly busy: readonly string[];
+  /** The most sends to take, how many of them may be retries, and the size after which none is taken. */
+  readonly count: number;
+  readonly retries: number;
+  readonly bytes: number;
+  readonly nowMs: number;
+  /** Names this start of the node. It gives one more attempt to the sends that another start has given up. */
+  readonly host: string;
+}
+
+export interface FailedQuery {
+  readonly entity: string;
+  readonly key?: string;
+  readonly statuses: readonly string[];
+  readonly after?: string | undefined;
+  readonly limit: number;
+}
+
+export interface InboxCounts {
+  readonly entity: string;
+  readonly running: number;
+  readonly waiting: number;
+  readonly stuck: number;
+}
+
+/** One host's view of the inbox. */
+export interface InboxTable {
+  /** Returns heads that this host must attempt. `after` is undefined if the search has reached the end. */
+  take(request: Take): Promise<{ readonly sends: readonly TakenSend[]; readonly after: string | undefined }>;
+  /** Carries out an operator's command. Returns false if the send is under way, or has changed. */
+  command(change: InboxChange): Promise<boolean>;
+  /** Returns the first failed send of each key, in the order of the keys' code points. */
+  failed(query: FailedQuery): Promise<FailedSend[]>;
+  /** Counts the keys with a failed send. One host gets the counts of all, and the others get none. */
+  counts(): Promise<InboxCounts[]>;
+  /** Returns the entities that have a failed send. */
+  entities(): Promise<string[]>;
+  /** For a simulation: how long no send is due. */
+  idleMs(): Promise<number>;
+}
+
+export interface InboxListener {
+  /** While this is false, another host delivers to the keys of this one. */
+  readonly delivers: boolean;
+  /** Called after a renewal of the lease, with the entities for which `take` may have sends. */
+  due(entities: readonly string[]): void;
+  /** Called if the inbox cannot be read. */
+  failed(error: unknown): void;
+}
