@@ -84,7 +84,9 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     execFileSync(join(running.server.bin, 'psql'), ['-X', '-v', 'ON_ERROR_STOP=1', running.server.url], {
       input: dump,
     });
-    const tables = TABLES.filter((table) => table !== 'hosts').map((table) => `golden6.${table}`);
+    const tables = TABLES.filter((table) => !['hosts', 'entity_sends'].includes(table)).map(
+      (table) => `golden6.${table}`,
+    );
     await holding(running.server, `LOCK ${tables} IN SHARE ROW EXCLUSIVE MODE`);
     await query(schemaScript('golden6'));
     expect(await query('SELECT version FROM golden6.beamish_version')).toEqual([{ version: 8 }]);

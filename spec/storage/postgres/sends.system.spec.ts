@@ -1,6 +1,7 @@
 /** Sends from SQL, with a real server. `sends.deep.spec.ts` has crashes, restarts and large backlogs. */
 import pg from 'pg';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { ClusterTasks, UNFINISHED } from '../../../src/entity/operations/cluster-tasks.ts';
 import * as current from '../../../src/index.ts';
 import {
   EncodeError,
@@ -19,7 +20,6 @@ import { quoted, schemaScript, TABLES } from '../../../src/storage/postgres/sche
 import { changedNumberIn } from '../../../src/storage/postgres/send.ts';
 import { shardOf } from '../../../src/storage/shards.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
-import { ClusterTasks, UNFINISHED } from '../../../src/tools/inspect/tasks.ts';
 import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { EarlierRelease, needsCommit } from '../../support/releases/earlier.ts';
