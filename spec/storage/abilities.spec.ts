@@ -16,7 +16,7 @@ const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   ],
   postgres: [
     () => postgres('postgres://app@127.0.0.1/unused'),
-    ['realName', 'takeCodedWarning', 'takeWarning', 'arbiter'],
+    ['realName', 'takeCodedWarning', 'takeWarning', 'arbiter', 'keyWithSend'],
   ],
   ...(process.getBuiltinModule?.('node:sqlite') && {
     sqlite: [() => sqlite('unused.db'), ['realName', 'takeCodedWarning', 'takeWarning', 'health', 'onDisk']],

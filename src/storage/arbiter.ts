@@ -2,7 +2,6 @@
  * What a storage must do to be the arbiter of ownership. It keeps a row for each run of a host, and the owner
  * of each shard. It needs no clock. `../entity/placement/arbitration.ts` has the rules that hosts follow.
  */
-import type { InboxListener, InboxTable } from './inbox.ts';
 
 /** How long handlers may start after a renewal was sent, unless the session has a longer lease. */
 export const MIN_GRANT_MS = 2_000;
@@ -93,8 +92,6 @@ export interface Session {
   readonly leaseMs?: number;
   /** Rejects within a few seconds if there is no answer. The renewal may then still take effect. */
   renew(renewal: Renewal): Promise<Renewed | 'refused'>;
-  /** Set if the database has an inbox. Call it once, before the first renewal. */
-  readonly openInbox?: (listener: InboxListener) => InboxTable;
   /** Deletes the row of the run if it can, and closes the connection. */
   close(run: string): Promise<void>;
 }

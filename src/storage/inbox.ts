@@ -4,6 +4,7 @@
  *
  * The sends to one key form a *lane*, whose first send is its *head*. Only heads are attempted.
  */
+import type { Session } from './arbiter.ts';
 import type { StoredSend } from './stored-sends.ts';
 
 /** The tools show the failed head of a key's lane as a task with this name. */
@@ -91,4 +92,9 @@ export interface InboxListener {
   due(entities: readonly string[]): void;
   /** Called if the inbox cannot be read. */
   failed(error: unknown): void;
+}
+
+export interface SessionWithInbox extends Session {
+  /** Absent if the arbiter has no inbox. Call it once, before the first renewal. */
+  readonly openInbox?: (listener: InboxListener) => InboxTable;
 }

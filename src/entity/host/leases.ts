@@ -4,8 +4,8 @@ import { type Clock, type TimerHandle, upkeepOf } from '../../platform/clock.ts'
 import { atMost } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
-import type { Arbiter, HostRow, OwnCookies, Renewal, Session } from '../../storage/arbiter.ts';
-import type { InboxListener, InboxTable } from '../../storage/inbox.ts';
+import type { Arbiter, HostRow, OwnCookies, Renewal } from '../../storage/arbiter.ts';
+import type { SessionWithInbox } from '../../storage/inbox.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import { Arbitration, type ArbitrationEvent } from '../placement/arbitration.ts';
 import { LeaseStatus } from './lease-status.ts';
@@ -22,7 +22,7 @@ export class Leases {
   listed: readonly HostRow[] = [];
   readonly #clock: Clock;
   readonly #meter: StorageMeter;
-  #session: Session | undefined;
+  #session: SessionWithInbox | undefined;
   readonly #arbiter: Arbiter;
   readonly #step: (event: ArbitrationEvent) => void;
   #timer: TimerHandle | undefined;
@@ -58,7 +58,7 @@ export class Leases {
   }
 
   /** Undefined if the arbiter has no inbox. Call `connect` first. */
-  get openInbox(): ((listener: InboxListener) => InboxTable) | undefined {
+  get openInbox(): SessionWithInbox['openInbox'] {
     return this.#session!.openInbox;
   }
 

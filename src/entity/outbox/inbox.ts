@@ -117,7 +117,7 @@ export class Inbox implements InboxListener {
     });
   }
 
-  /** Stores the outcomes of an entity, and begins its next attempts. Returns false if there is nothing to do. */
+  /** Stores an entity's outcomes, and begins its next attempts. Returns false if there is nothing to do. */
   async #exchange(entity: string, rounds: Rounds): Promise<boolean> {
     const outcomes = [...rounds.outcomes];
     const ended = new Set(outcomes.map(([{ lane }]) => lane));

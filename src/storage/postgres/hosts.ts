@@ -4,6 +4,7 @@
  */
 import type { Strategy } from '../../discovery/index.ts';
 import type { Arbiter, HostInfo, OwnCookies, Session } from '../arbiter.ts';
+import type { SessionWithInbox } from '../inbox.ts';
 import type { Database } from './database.ts';
 import { discovery, type Follower, type Roster } from './discovery.ts';
 import type { Health } from './health.ts';
@@ -23,7 +24,7 @@ export class Hosts implements Roster {
     this.#health = health;
   }
 
-  readonly arbiter: Arbiter = (host, cookies) => {
+  readonly arbiter: Arbiter = (host, cookies): SessionWithInbox => {
     const id = idOf(host.node, host.creation);
     this.#renewing.set(id, undefined);
     const health = host.entities.length > 0 ? this.#health?.() : undefined;

@@ -16,6 +16,7 @@ import {
   methodOf,
   NOCONNECTION,
   Once,
+  OVERLOADED,
   PASSES_RUNS,
   PendingCall,
   type Process,
@@ -25,7 +26,6 @@ import {
   whenCancelled,
 } from '../../../process/index.ts';
 import { messageToJson, requestToJson } from '../../../process/json-messages.ts';
-import { OVERLOADED } from '../../../process/overload.ts';
 import { isOfCall } from '../../../process/refs.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { atom } from '../../../term/atom.ts';

@@ -181,8 +181,8 @@ $$;
  *    start has given up. `revives` in the result says that more of those may be left.
  * 2. The loop takes one index step for each lane with a ready send, however long that lane is, and one for
  *    each shard that another host delivers to. A head gets its `since` before its first attempt.
- * 3. If the head has failed, up to `holds` sends behind it are held. A lane without ready sends costs no step,
- *    and no longer wakes a host. `number + 0` keeps the planner from reading the held ones by the primary key.
+ * 3. If the head has failed, up to `holds` sends behind it are held. A lane without ready sends costs no
+ *    step, and no longer wakes a host. `number + 0` keeps a plan from reading held sends by the primary key.
  */
 export const takeSends = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.take_sends(r jsonb) RETURNS jsonb
