@@ -18,6 +18,8 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
       inBody("await scope('a', () => Date.now());"),
       inBody("await limit(() => sleep('a', Math.random()));"),
       inBody('if (self.state.vip) return;'),
+      inBody("await call('a', to).log(Date.now());"),
+      "import { entity } from './beamish.js'; entity('a', options, (me) => me.task('a', () => Date.now()));",
       `import { v4 as id } from 'uuid'; ${inBody('return id();')}`,
       `const a = (n) => (n ? b(n) : Date.now()), b = (n) => a(n - 1); ${inBody('return b(3);')}`,
       `const clock = { read() { return Date.now(); } }; ${inBody('return clock.read();')}`,
@@ -70,6 +72,7 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
     [
       inMethod('const run = job.run(); await run;'),
       inMethod('return job.run().then(f);'),
+      inMethod('return await job.run();'),
       inMethod('try { return await job.run(); } catch { return 0; }'),
       inMethod('await tasks.job.run();', 'const tasks = { job }'),
     ],
@@ -80,6 +83,8 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
     [
       inSetup("self.task('a', (context) => { const { sleep: nap } = context; nap('a', 1); });"),
       inBody("const ok = until('a', f); if (!ok) return;"),
+      inBody("step('a', f); await step('b', f);"),
+      inBody("call('a', to).ship();"),
       inBody("const nap = () => sleep('a', 1); nap();"),
     ],
   ],
@@ -184,9 +189,45 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
     ],
   ],
   [
+    'unstored',
+    'Await or return',
+    [
+      inBody("await step('a', () => { mailer.send(to); });"),
+      `async function send() {} ${inBody("await step('a', async () => { send(); });")}`,
+    ],
+  ],
+  [
+    'unstored',
+    'Make the default null',
+    [
+      "entity('a', { state: { at: Date.now() } }, () => ({}));",
+      "const initial = () => ({ id: crypto.randomUUID() }), state = initial(); entity('a', { state }, () => ({}));",
+    ],
+  ],
+  ['unstored', 'into the option state', [inSetup('self.state.all = [];'), inSetup('self.state.score = 0;')]],
+  [
+    'unstored',
+    'Count in self.state',
+    [
+      `let next = 1; ${inMethod('self.state.number = next++;')}`,
+      `let last = 0; ${inMethod("last += 1; const id = 'n' + last; rows.set(id, x);")}`,
+    ],
+  ],
+  [
+    'unstored',
+    'before the throw',
+    [
+      inMethod('if (x) { self.state.failures++; throw new No(); }'),
+      inMethod('try { await load(); } catch (e) { rows.set(x, e.message); throw e; }'),
+    ],
+  ],
+  [
     'once',
     'Replace the step',
-    [inBody("const other = self.client(to, { retry: true }); await step('a', () => other.add());")],
+    [
+      inBody("await step('a', () => app.node.client(Account(to)).add());"),
+      inBody("const other = self.client(to, { retry: true }); await step('a', () => other.add());"),
+    ],
   ],
   [
     'once',

@@ -1,8 +1,9 @@
 import { Bodies } from './bodies.ts';
 import { Flow } from './flow.ts';
+import { SELF } from './names.ts';
 import { bindRoots, mayHaveRoots, ROOT_WORDS } from './roots.ts';
 import { Source, type SourceCode } from './source.ts';
-import type { Node } from './syntax.ts';
+import { type Node, nameOf, receiverOf } from './syntax.ts';
 import { Values } from './values.ts';
 import { findWrites, type Write } from './writes.ts';
 
@@ -14,6 +15,8 @@ export interface Analysis {
   readonly bodies: Bodies;
   readonly writes: readonly Write[];
   readonly stateWrites: readonly Node[];
+  /** The writes to the state and to tables. */
+  readonly storedWrites: readonly Node[];
 }
 
 export type Findings = Iterable<[node: Node, message: string]>;
@@ -35,5 +38,10 @@ export function analyse(code: SourceCode): Analysis | undefined {
         object && (values.isState(object) || ('left' in node && values.isState(node.left))),
     )
     .map(({ node }) => node);
-  return { source, values, flow, bodies: new Bodies(source, values, flow), writes, stateWrites };
+  const rowWrites = source.calls.filter(
+    (one) =>
+      /^(set|delete|clear)$/.test(nameOf(one)) && values.makers(receiverOf(one), `${SELF}.table`).length > 0,
+  );
+  const bodies = new Bodies(source, values, flow);
+  return { source, values, flow, bodies, writes, stateWrites, storedWrites: [...stateWrites, ...rowWrites] };
 }

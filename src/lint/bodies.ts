@@ -50,6 +50,8 @@ export class Bodies {
 
   readonly hasEffect = (node: Node): boolean => this.is(node, 'step', 'call');
 
+  readonly isPause = (node: Node): boolean => this.is(node, 'sleep', 'until');
+
   readonly isScope: Barrier = (node) => this.is(node, 'scope');
 
   readonly isShield: Barrier = (node) =>

@@ -56,7 +56,11 @@ export class Flow {
 
   /** Whether a node is the function of a whole body, and not a helper. */
   isBody(node: Node | undefined): boolean {
-    return isFunction(node) && !!this.#entries.get(node)?.some(({ zone }) => zone === 'body');
+    return this.#begins(node, 'body');
+  }
+
+  isSetup(node: Node | undefined): boolean {
+    return this.#begins(node, 'setup');
   }
 
   /** Returns a node, the nodes around it, and those around its callers. No path goes on past a barrier. */
@@ -78,6 +82,10 @@ export class Flow {
   /** Whether a body can get to a node without passing a barrier. */
   isOutside(node: Node, isBarrier: Barrier): boolean {
     return this.above(node, isBarrier).some((outer) => this.isBody(outer));
+  }
+
+  #begins(node: Node | undefined, wanted: Zone): boolean {
+    return isFunction(node) && !!this.#entries.get(node)?.some(({ zone }) => zone === wanted);
   }
 
   #enterFrom(site: Call): void {

@@ -64,7 +64,11 @@ export class Values {
   }
 
   items(array: Node | undefined): Value[] {
-    return this.#member(this.of(array), '');
+    return this.property(array, '');
+  }
+
+  property(object: Node | undefined, key: string): Value[] {
+    return this.#member(this.of(object), key);
   }
 
   /** Whether a node calls a function with one of these names. */
@@ -89,7 +93,7 @@ export class Values {
   mayHave(options: Node | undefined, key: string): boolean {
     const isOff = (value: Value) =>
       typeof value === 'string' ? value === 'undefined' : value.type === 'Literal' && !value.value;
-    return !this.#member(this.of(options), key).every(isOff);
+    return !this.property(options, key).every(isOff);
   }
 
   /** Gives values to the variables of a pattern. */
@@ -182,12 +186,13 @@ export class Values {
       if (typeof object === 'string') return [memberName(object, key)];
       if (object.type !== 'ObjectExpression')
         return [UNKNOWN, ...((key === '' && this.#items.get(object)) || [])];
-      return object.properties.flatMap((part) => {
+      const found = object.properties.flatMap((part) => {
         if (part.type !== 'Property') return this.#member(this.of(part.argument), key, seen).map(copied);
         if (key !== '' && nameOf(part) !== key) return [];
         // The expression itself shows that the property exists, even if its value is an unknown parameter.
         return [unwrap(part.value), ...this.of(part.value)];
       });
+      return found.length > 0 ? found : ['undefined'];
     });
   }
 

@@ -34,7 +34,7 @@ function unshieldedCalls({ flow, bodies }: Analysis, { code }: Recovery): Call[]
 function isCleanup(analysis: Analysis, { kind, code }: Recovery, call: Call): boolean {
   const { source, bodies } = analysis;
   const isLast = !source.calls.some((later) => contains(code, later) && precedes(call, later));
-  if (isLast && bodies.is(call, 'sleep', 'until')) return false;
+  if (isLast && bodies.isPause(call)) return false;
   if (kind === 'finally') return true;
   if (new Caught(analysis, code, 'other').endings(code).every((end) => end === 'throw')) return true;
   const cancellation = new Caught(analysis, code, 'cancellation');
@@ -82,14 +82,17 @@ function swallowsCancellation(analysis: Analysis, { node, code }: Recovery): boo
     .all('ThrowStatement')
     .some((later) => precedes(code, later) && values.of(later.argument).includes(code));
   if (isThrownLater) return false;
+  const goesOn = endings.filter((end) => end !== 'throw');
+  if (goesOn.length === 0) return false;
+  const body = functionAround(code);
+  if (!flow.isBody(body)) return true;
 
   // A body may end in its `catch`: with `return`, or after a compensation that nothing follows.
-  const body = functionAround(code);
-  const isLast =
+  const isLastCompensation =
     bodies.waitsIn(code).some(bodies.isShield) &&
     !ancestry(node).some((outer) => isLoop(outer) && contains(body, outer)) &&
     !source.calls.some((call) => contains(body, call) && precedes(node, call));
-  return !endings.every((end) => end === 'throw' || (flow.isBody(body) && (end === 'return' || isLast)));
+  return !isLastCompensation && goesOn.some((end) => end !== 'return');
 }
 
 function* swallowedCancellations(analysis: Analysis): Findings {

@@ -26,27 +26,32 @@ function leadsTo(first: Node, second: Node): boolean {
   });
 }
 
-function followsUnsavedChange({ source, values, flow, stateWrites }: Analysis, call: Call): boolean {
+function followsUnsavedChange({ source, values, flow, storedWrites }: Analysis, call: Call): boolean {
   const sitesOf = (node: Node) =>
     flow.above(node).filter((site) => (site === node || isCall(site)) && flow.isIn(site, 'handler'));
   const isBefore = (first: Node, second: Node) =>
     sitesOf(first).some((one) => sitesOf(second).some((other) => leadsTo(one, other)));
-  const rowWrites = source.calls.filter(
-    (one) =>
-      /^(set|delete|clear)$/.test(nameOf(one)) && values.makers(receiverOf(one), `${SELF}.table`).length > 0,
-  );
   const saves = source.calls.filter((one) => values.calls(one, `${SELF}.save`) && isBefore(one, call));
-  return [...stateWrites, ...rowWrites].some(
+  return storedWrites.some(
     (change) => isBefore(change, call) && !saves.some((save) => isBefore(change, save)),
   );
 }
+
+/** A node can come from anywhere, so this goes by the form `node.client(Account(key))`. */
+const isClientOfNode = ({ arguments: [address], callee }: Call): boolean =>
+  nameOf(callee) === 'client' &&
+  isCall(address) &&
+  address.type === 'CallExpression' &&
+  /^[A-Z]/.test(nameOf(address));
 
 function* repeatableCalls(analysis: Analysis): Findings {
   const { source, values, flow } = analysis;
   const hasKey = ({ arguments: args }: Call) =>
     args.length > 1 && values.mayHave(args.at(-1), 'idempotencyKey');
   for (const call of source.calls) {
-    if (values.makers(receiverOf(call), `${SELF}.client`).every(hasKey)) continue;
+    const makers = values.nodes(receiverOf(call)).filter(isCall);
+    if (makers.filter((one) => values.calls(one, `${SELF}.client`) || isClientOfNode(one)).every(hasKey))
+      continue;
     if (flow.isIn(call, 'step'))
       yield [
         call,

@@ -1,5 +1,6 @@
 /** The rule `replay`: code that a replay or a retry would repeat, skip or change. */
 import type { Analysis, Check, Findings } from '../analysis.ts';
+import { isClock, isLog, isRequest, isTimer, varies } from '../known-calls.ts';
 import { CONTEXT, SELF, STATE } from '../names.ts';
 import {
   type Call,
@@ -16,15 +17,6 @@ import {
 } from '../syntax.ts';
 import { isCollection } from '../writes.ts';
 
-const CLOCK =
-  /^(Date\.now|(perf_hooks\.)?performance\.now|process\.(hrtime|uptime)|Temporal\.Now|luxon\.DateTime\.now)\b/;
-const CLOCK_WITHOUT_ARGUMENTS = /^(Date|dayjs|moment)$/;
-const RANDOM =
-  /^(Math\.random|(crypto\.(webcrypto\.)?)?(random(UUID|Bytes|Int)|getRandomValues)|uuid\.v[1467]|(nanoid\.)?nanoid|(ulid\.)?ulid)$/;
-const REQUEST =
-  /^(fetch|node-fetch|(https?|undici)\.(get|request|fetch)|(axios|got|ky)(\.(get|post|put|patch|delete|request))?)$/;
-const TIMER = /^(timers(\/promises)?\.)?set(Timeout|Interval)$/;
-
 /** Whether a node is in the default of a parameter for which bodies always pass an argument. */
 function isUnusedDefault({ source, values, flow }: Analysis, node: Node): boolean {
   const fn = functionAround(node);
@@ -38,21 +30,15 @@ function isUnusedDefault({ source, values, flow }: Analysis, node: Node): boolea
 
 function* varyingValues(analysis: Analysis): Findings {
   const { source, values, flow } = analysis;
-  const isLog = (node: Node) =>
-    isCall(node) &&
-    /^(log|trace|debug|info|warn|error)$/.test(nameOf(node)) &&
-    !values.calls(node, 'Math.log');
-  for (const call of source.calls) {
-    const is = (pattern: RegExp) => values.names(call.callee).some((name) => pattern.test(name));
-    const isClock = is(CLOCK) || (is(CLOCK_WITHOUT_ARGUMENTS) && call.arguments.length === 0);
-    if (!(isClock || is(RANDOM)) || !flow.isOutside(call, isLog) || isUnusedDefault(analysis, call)) continue;
+  for (const call of source.calls.filter((one) => varies(values, one))) {
+    if (!flow.isOutside(call, (outer) => isLog(values, outer)) || isUnusedDefault(analysis, call)) continue;
     const text = source.text(call);
     if (flow.isIn(call, 'body'))
       yield [
         call,
         `${text} runs in a task's body, and differs in each replay. Write update(name, () => ${text}).`,
       ];
-    else if (isClock && flow.isIn(call, 'until'))
+    else if (isClock(values, call) && flow.isIn(call, 'until'))
       yield [
         call,
         'Time alone does not make until() check its condition. Use its option timeout, or sleep().',
@@ -63,15 +49,17 @@ function* varyingValues(analysis: Analysis): Findings {
 function* effects(analysis: Analysis): Findings {
   const { source, values, flow } = analysis;
   for (const call of source.calls.filter((one) => flow.isIn(one, 'body'))) {
-    const is = (pattern: RegExp) => values.names(call.callee).some((name) => pattern.test(name));
-    if (is(TIMER))
+    if (isTimer(values, call))
       yield [call, 'Each replay of the body starts this timer again. Write await sleep(name, ms).'];
     else if (values.makers(receiverOf(call), `${SELF}.client`).length > 0)
       yield [
         call,
         'Each replay of the body repeats this call. Write await call(name, Entity(key)).method(…).',
       ];
-    else if (is(REQUEST) || (isFloating(call) && isForeign(analysis, call)))
+    else if (
+      isRequest(values, call) ||
+      (isFloating(call) && !isLog(values, call) && isForeign(analysis, call))
+    )
       yield [call, 'Each replay of the body repeats this request. Write await step(name, () => …).'];
   }
 }

@@ -1,5 +1,6 @@
 /** The rule `unstored`: changes that are never stored. */
 import type { Analysis, Check, Findings } from '../analysis.ts';
+import { isLog } from '../known-calls.ts';
 import { CONTEXT, SELF } from '../names.ts';
 import {
   ancestry,
@@ -17,8 +18,10 @@ import {
   precedes,
   receiverOf,
   rootOf,
+  unwrap,
 } from '../syntax.ts';
 import { isCollection, type Write } from '../writes.ts';
+import { lostValues } from './lost-values.ts';
 
 /** Whether a variable of the setup is used after the setup has returned. */
 function outlivesSetup({ flow }: Analysis, declaration: Node, use: Node): boolean {
@@ -135,4 +138,32 @@ function* backgroundWork(analysis: Analysis): Findings {
   }
 }
 
-export const unstored: readonly Check[] = [setupVariables, changedCopies, backgroundWork];
+/** Without types, a function of another file may return a promise unless its name speaks against that. */
+function mayReturnPromise({ values }: Analysis, call: Call): boolean {
+  const helpers = values.functions(call.callee);
+  if (helpers.length > 0) return helpers.some((fn) => fn.async);
+  const isOfSelf = values.names(rootOf(call.callee)).includes(SELF);
+  return !isOfSelf && !isLog(values, call) && !/^(push|set|add|emit|inc|increment)$|Sync$/.test(nameOf(call));
+}
+
+function* droppedWorkOfSteps(analysis: Analysis): Findings {
+  const { values, bodies } = analysis;
+  const steps = bodies.waits.filter((wait) => bodies.is(wait, 'step'));
+  for (const { body } of steps.flatMap((step) => values.functions(step.arguments[1]))) {
+    const [only, ...others] = body.type === 'BlockStatement' ? body.body : [];
+    const call = only?.type === 'ExpressionStatement' ? unwrap(only.expression) : undefined;
+    if (others.length === 0 && call?.type === 'CallExpression' && mayReturnPromise(analysis, call))
+      yield [
+        call,
+        'If this call returns a promise, the step is stored as done before its work is, and a failure is not retried. Await or return the call.',
+      ];
+  }
+}
+
+export const unstored: readonly Check[] = [
+  setupVariables,
+  changedCopies,
+  backgroundWork,
+  droppedWorkOfSteps,
+  ...lostValues,
+];

@@ -1,6 +1,6 @@
 /** The rule `waits`: waits that do not wait, and work that is dropped or left running. */
 import type { Analysis, Check, Findings } from '../analysis.ts';
-import { SELF } from '../names.ts';
+import { CONTEXT, SELF } from '../names.ts';
 import {
   ancestry,
   type Call,
@@ -9,7 +9,6 @@ import {
   isCall,
   isDropped,
   isPromiseMethod,
-  isReturned,
   isUnused,
   type Node,
   nameOf,
@@ -25,13 +24,7 @@ function* awaitedRuns({ source, values }: Analysis): Findings {
     isCall(node) && nameOf(node) === 'run' && values.makers(receiverOf(node), TASK).length > 0;
   const message =
     'The result of run() is not a promise, so this code does not wait for the run. Return that result from the method, and move the later code into the task.';
-  for (const node of source.all('AwaitExpression')) {
-    if (!values.of(node).some(isRun)) continue;
-    const isGuarded = ancestry(node).some(
-      (outer) => outer.type === 'TryStatement' && contains(functionAround(node), outer),
-    );
-    if (!isReturned(node) || isGuarded) yield [node, message];
-  }
+  for (const node of source.all('AwaitExpression')) if (values.of(node).some(isRun)) yield [node, message];
   for (const call of source.calls) {
     if (isPromiseMethod(call) && values.of(receiverOf(call)).some(isRun)) yield [call, message];
     if (values.calls(call, 'Promise.all') && values.items(call.arguments[0]).some(isRun))
@@ -45,21 +38,29 @@ function isCondition(node: Node): boolean {
   return !!parent && 'test' in parent && contains(parent.test, node);
 }
 
-function* unawaitedWaits({ source, values, flow, bodies }: Analysis): Findings {
-  const isPause = (node: Node) => bodies.is(node, 'sleep', 'until');
+/** Whether the promise of a call is only dropped or tested, as in `if (until(…))`. */
+function isNeverAwaited({ source }: Analysis, call: Call): boolean {
+  const parent = parentOf(call);
+  const uses = parent?.type === 'VariableDeclarator' ? source.reads(parent.id) : [call];
+  return uses.every((use) => isDropped(use) || isCondition(use));
+}
+
+/** Whether a call returns the promise of a step, a `call()`, or a scope or helper that pauses. */
+function beginsWait({ values, bodies }: Analysis, call: Call): boolean {
+  if (bodies.is(call, 'step') || values.calls(receiverOf(call), `${CONTEXT}.call`)) return true;
+  if (values.nodes(call).some(bodies.isPause)) return true;
+  const isAsync = bodies.isScope(call) || values.functions(call.callee).some((fn) => fn.async);
+  return isAsync && bodies.waitsIn(call).some(bodies.isPause);
+}
+
+function* unawaitedWaits(analysis: Analysis): Findings {
+  const { source, flow, bodies } = analysis;
   for (const call of source.calls.filter((one) => flow.isIn(one, 'body'))) {
-    const parent = parentOf(call);
-    const uses = parent?.type === 'VariableDeclarator' ? source.reads(parent.id) : [call];
-    const isIgnored = isPause(call) && uses.every((use) => isDropped(use) || isCondition(use));
-    // `void remind()` begins a branch on purpose.
-    const isForgotten =
-      parent?.type === 'ExpressionStatement' &&
-      (bodies.isScope(call) ||
-        values.functions(call.callee).some((fn) => fn.async) ||
-        values.nodes(call).some(isPause)) &&
-      bodies.waitsIn(call).some(isPause);
-    if (isIgnored || isForgotten)
-      yield [call, `The body goes on without waiting. Write await ${nameOf(call)}(…).`];
+    // `void remind()` begins a branch on purpose, whereas `void sleep(…)` does nothing.
+    const isForgotten = bodies.isPause(call)
+      ? isNeverAwaited(analysis, call)
+      : parentOf(call)?.type === 'ExpressionStatement' && beginsWait(analysis, call);
+    if (isForgotten) yield [call, 'The body goes on without waiting. Write await before this call.'];
   }
 }
 
