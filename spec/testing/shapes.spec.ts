@@ -63,6 +63,11 @@ describe('the changes of shapes', () => {
     expect(compare({ ...ofResult(old), version: 1 }, { ...ofResult(now), version: 2 })).toContain(text);
   });
 
+  it('a name must not be repeated less often, because later uses would get the results of other items', () => {
+    const ofTimes = (times: number): EntityShapes => ({ steps: { mail: { times } } });
+    expect(compare(ofTimes(3), ofTimes(2))).toContain('from 3 to 2');
+  });
+
   it('a result may lose a field, which is new if it comes back', () => {
     const [old, now] = [ofResult({ a: { b: 1 } }), ofResult({})];
     expect(compare(old, now)).toBe('');
@@ -122,11 +127,14 @@ describe('checkShapes', () => {
     expect(read()).toContain('"result.price": "number"');
   });
 
-  it('a higher version accepts a new state, and the file keeps that version', async () => {
+  it('a higher version with an upgrade accepts a new state, and the file keeps that version', async () => {
     const state = { b: 0 };
     const Next = entity('unused', { state, version: 2, upgrade: () => state }, () => ({}));
     await check(async () => {});
+    const Bare = entity('unused', { state, version: 2 }, () => ({}));
+    await expect(check(async () => {}, [Bare])).rejects.toThrow('without the option upgrade');
     await check(async () => {}, [Next]);
+    expect(read()).not.toMatch(/upgrade/i);
     await expect(check(async () => {})).rejects.toThrow('from 2 down to 1');
   });
 

@@ -4,6 +4,8 @@ import { extraFields, parentOf, retyped, type Shape, withKnownTypes } from './sh
 /** Each member may be missing, because the user deletes entries to accept a break. */
 export interface EntityShapes {
   readonly version?: number;
+  /** Describes the code, and is not kept in the file. */
+  readonly lacksUpgrade?: boolean;
   readonly state?: Shape;
   /** By task, kind and name, as in `fulfil: step charge`. */
   readonly steps?: Readonly<Record<string, StepShape>>;
@@ -32,10 +34,13 @@ export function* breaks(before: Shapes, after: Shapes): Generator<string> {
   }
 }
 
-function* breaksOfState(old: EntityShapes, { version = 1, state = {} }: EntityShapes): Generator<string> {
+function* breaksOfState(old: EntityShapes, now: EntityShapes): Generator<string> {
+  const { version = 1, state = {}, lacksUpgrade } = now;
   const { version: oldVersion = version, state: oldState = {} } = old;
   if (version < oldVersion)
     yield `"version": the version has gone from ${oldVersion} down to ${version}, which cannot load the stored states. Keep the higher version`;
+  if (version > oldVersion && lacksUpgrade)
+    yield `"version": the version has gone from ${oldVersion} up to ${version} without the option upgrade, so no stored key would load. Add upgrade`;
   if (version !== oldVersion) return;
   // A stored state gets the defaults of new fields only at its top level.
   const added = extraFields(state, oldState).filter((path) => parentOf(path) !== 'state');
@@ -62,7 +67,10 @@ function* breaksOfStep(old: StepShape, now: StepShape | undefined): Generator<st
 }
 
 /** Returns the next entry of an entity without breaks. It keeps the types that this run has not shown. */
-export function updated(old: EntityShapes | undefined, now: EntityShapes): EntityShapes {
+export function updated(
+  old: EntityShapes | undefined,
+  { lacksUpgrade: _, ...now }: EntityShapes,
+): EntityShapes {
   const oldState = old?.version === now.version ? old?.state : undefined;
   const steps = Object.entries(now.steps ?? {}).map(([name, step]) => [
     name,

@@ -31,8 +31,9 @@ import { addValue } from './shape.ts';
  * scopes, and the shapes of their results in a JSON file. Commit that file.
  *
  * The check fails if a field of the state is removed, retyped or added below the top level without a higher
- * `version`; if an entity, step or scope disappears; if a result gains a field or changes its type; or if a
- * run repeats a name more or less often. Other changes update the file. To accept a break, delete its entry.
+ * `version` and an `upgrade`; if an entity, step or scope disappears; if a result gains a field or changes
+ * its type; or if a run repeats a name more or less often. Other changes update the file. To accept a break,
+ * delete its entry.
  *
  * @param file - a path or a `file:` URL. Give each scenario a file of its own
  * @param scenario - the first argument of `explore`. Only the steps that it reaches are checked
@@ -111,7 +112,13 @@ class SeenShapes {
       // The state of a limiter belongs to Beamish, so the user could not upgrade it.
       const isOfUser = options.state !== undefined && !isDeepStrictEqual(options.state, LIMITER_STATE);
       const state = isOfUser ? addValue({}, 'state', options.state) : {};
-      this.entities.set(name, { version: options.version ?? 1, state, steps: this.#stepsOf(name) });
+      const { version = 1, upgrade } = options;
+      this.entities.set(name, {
+        version,
+        lacksUpgrade: upgrade === undefined,
+        state,
+        steps: this.#stepsOf(name),
+      });
     }
   }
 
