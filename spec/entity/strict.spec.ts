@@ -130,7 +130,8 @@ describe('a body in a strict simulation', () => {
     ['makes a request to send()', 'mail.send()', () => void mail.send()],
     ['makes an HTTP request', 'fetch(', () => void fetch('http://a.sim/').catch(nothing)],
     ['gives "due" the timestamp', "sleep('due'", (c) => c.sleep('due', c.update('now', Date.now))],
-    ['has never awaited "b"', "sleep('b'", (c) => [c.until('a', () => false), c.sleep('b', 5)]],
+    ['has never awaited "b"', "sleep('b'", (c) => void c.sleep('b', 5)],
+    ['has never awaited "a"', "until('a'", (c) => void c.until('a', () => false)],
     ['begins "unlock" after a cancellation', "step('unlock'", cleansUp],
     ['begins "unlock" after a', "step('unlock'", inScope(cleansUp)],
     ['begins "unlock" after the timeout', "step('unlock'", inScope(cleansUp, { timeout: 5 })],
@@ -258,6 +259,23 @@ describe('a strict node', () => {
     expect(codeAt(await errorOf(a.read()))).toContain('keep:');
   });
 
+  it('a change outside of handlers fails the next alarm, which is then repeated', async () => {
+    await using cluster = new SimCluster({ strict: true });
+    const rings: number[] = [];
+    let kept = { count: 0 };
+    const Bell = entity('bell', { state: { cart: kept } }, (self) => {
+      self.onAlarm(() => void rings.push(self.state.cart.count));
+      return { arm: () => self.alarm({ in: 1_000 }), keep: () => (kept = self.state.cart) };
+    });
+    const node = await cluster.start('a@a.sim', { entities: [Bell], storage: memory(), discovery: {} });
+    await cluster.run(node.client(Bell('1')).arm());
+    await cluster.run(node.client(Bell('1')).keep());
+    kept.count = 5;
+    await cluster.advance(60_000).catch(() => cluster.advance(60_000));
+    expect(`${cluster.timeline}`).toMatch(/alarm.*strict: bell\/1 has changed/);
+    expect(rings).toHaveLength(1);
+  });
+
   it('a change in a step makes its task stuck', async () => {
     expect(codeAt(await errorOf((await shop()).a.run()))).toContain('+= 3');
   });
@@ -287,5 +305,37 @@ describe('a strict node', () => {
     for (const state of [{ a: 0 }, { renamed: 0 }])
       expect(codeAt(await errorOf(add(2, state, () => ({}))))).toContain("entity('sum'");
     expect(await add(2, { a: 0 })).toBe(2);
+  });
+
+  type Fields = Record<string, unknown>;
+  const place = { at: { city: 'Rome', zip: '1' } };
+
+  it.each<
+    [end: string, stored: Fields, state: Fields, upgrade: (old: typeof place & { euros: number }) => Fields]
+  >([
+    ['keeps credit', { credit: 7 }, { balance: 0 }, (old) => ({ ...old })],
+    ['keeps credit', { credit: 7 }, { balance: 0 }, (old) => old],
+    ['values of at.zip', place, { at: { town: '', zip: '' } }, (old) => ({ at: { town: old.at.city } })],
+    ['no error', { euros: 7 }, { cents: 0, points: 0 }, (old) => ({ ...old, cents: old.euros * 100 })],
+    ['no error', { note: 'optional' }, { points: 0 }, (old) => ({ ...old })],
+    ['no error', { credit: 7 }, { points: 0 }, (old) => ({ ...old, points: 0 })],
+    ['no error', place, { at: { city: '' } }, (old) => ({ at: { city: old.at.city } })],
+    [
+      'no error',
+      { a: { kind: 'open', n: 1 } },
+      { a: { kind: 'open', n: 0 } },
+      () => ({ a: { kind: 'done' } }),
+    ],
+  ])('an upgrade ends with "%s" from %j to %j', async (end, stored, state, upgrade) => {
+    const storage = memory();
+    const write = async (options: { state: Fields }, strict: boolean) => {
+      const Box = entity('box', options, (self) => ({ write: () => (self.state = { ...stored }) }));
+      const node = await realNode({ entities: [Box], storage, strict });
+      return errorOf(node.client(Box('1')).write()).finally(() => node.stop());
+    };
+    const next = { state, version: 2, upgrade };
+    await write({ state: {} }, true);
+    expect(await write(next, true)).toContain(end);
+    expect(await write(next, false)).toBe('no error');
   });
 });

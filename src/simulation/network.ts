@@ -3,6 +3,7 @@
  * faults of each link.
  */
 import { checkInteger, checkOptions } from '../checks.ts';
+import { installStrictChecks } from '../entity/strict/index.ts';
 import type { ServiceRecord } from '../platform/index.ts';
 import type { LinkFault } from '../tools/admin/dashboard/recorded-run.ts';
 import { type Guest, guestOfCode, TestFolder } from './functions/index.ts';
@@ -104,6 +105,8 @@ export class SimNetwork {
   constructor(options: SimNetworkOptions = {}) {
     const { seed = 1, trace = false, ...settings } = checkOptions('', options, NETWORK_OPTIONS);
     this.seed = checkInteger('seed', seed, Number.MIN_SAFE_INTEGER, Number.MAX_SAFE_INTEGER);
+    // A strict node would otherwise import the checks, which takes real time.
+    installStrictChecks();
     this.clock = new VirtualClock();
     this.random = new SeededRandom(seed);
     this.timeline = new Timeline(this.clock, { traces: trace });

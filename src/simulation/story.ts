@@ -245,7 +245,7 @@ export class Story implements CallListener {
   }
 
   strayed(text: string): void {
-    this.#clock.fail(new Error(text));
+    this.#clock.failLater(new Error(text));
   }
 
   #record({ node }: Pid, event: string, detail: string): void {

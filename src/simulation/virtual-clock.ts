@@ -1,6 +1,5 @@
 /** The clock of a simulation, which jumps from one timer to the next. */
 import * as xstate from 'xstate';
-import { installStrictChecks } from '../entity/strict/index.ts';
 import type { Clock, TimerHandle } from '../platform/clock.ts';
 import { provideXState } from '../platform/xstate.ts';
 import { outside } from './functions/guest.ts';
@@ -8,7 +7,6 @@ import { RealWork } from './functions/time/real-work.ts';
 import { first, pop, push, type Timer } from './timer-heap.ts';
 
 provideXState(xstate);
-installStrictChecks();
 
 /** Wall clock at the start of every simulation: 1 January 2024, UTC. */
 export const EPOCH_MS = 1_704_067_200_000;
@@ -33,6 +31,8 @@ interface Waiter {
   readonly untilMs: number;
   readonly resolve: () => void;
   readonly reject: (error: unknown) => void;
+  /** Set by `failLater`. */
+  failure?: Error;
 }
 
 /** The clock calls these methods when simulated code starts to run, and when it stops. */
@@ -376,6 +376,14 @@ export class VirtualClock implements Clock {
     for (const waiter of this.#waiters.splice(0)) waiter.reject(error);
   }
 
+  /**
+   * Like `fail`, for simulated code. The waits reject only once that code has finished, because the test
+   * would otherwise go on inside of the simulation, with virtual timers. @internal
+   */
+  failLater(error: Error): void {
+    for (const waiter of this.#waiters) waiter.failure ??= error;
+  }
+
   #count(): void {
     if (++this.#atThisInstant > MAX_CALLBACKS_PER_INSTANT)
       throw new Error(
@@ -387,6 +395,7 @@ export class VirtualClock implements Clock {
   #releaseOne(): boolean {
     for (const waiter of this.#waiters) {
       try {
+        if (waiter.failure !== undefined) throw waiter.failure;
         if (!waiter.isDone()) continue;
         this.#resolve(waiter);
       } catch (error) {

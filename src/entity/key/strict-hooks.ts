@@ -10,8 +10,13 @@ import type { Life } from './life.ts';
 import type { Origin } from './origins.ts';
 
 export interface StrictChecks {
-  /** Called before a warning is logged. Throws if the key must not load. */
-  warns(life: Life, code: WarningCode, text: string, hasLine: boolean): void;
+  /**
+   * Throws if the key must not load.
+   * @param hasLine - whether the text names the user's line already
+   */
+  beforeWarning(life: Life, code: WarningCode, text: string, hasLine: boolean): void;
+  /** Throws if the key must not load. */
+  afterUpgrade(life: Life, upgrade: Upgrade): void;
   usesState(process: Process): void;
   /** Returns the mistake for which the key's next handler must fail, and forgets it. */
   takeMistake(process: Process): string | undefined;
@@ -20,6 +25,13 @@ export interface StrictChecks {
   handlerReturned(process: Process): void;
   /** @param fail - makes the run stuck */
   watchBody(body: CheckedBody, life: Life, fail: (text: string, step?: string) => void): BodyChecks;
+}
+
+export interface Upgrade {
+  readonly before: Readonly<Record<string, unknown>>;
+  readonly after: Readonly<Record<string, unknown>>;
+  /** How often `upgrade` has used each stored field. A spread uses each field once. */
+  readonly uses: ReadonlyMap<string, number>;
 }
 
 export interface BodyChecks {

@@ -8,7 +8,7 @@ export type Site = Error;
 
 export const here = (): Site => new Error();
 
-export const FRAME = /^\s*at (?:.*? \()?(.+):(\d+):(\d+)\)?$/;
+export const FRAME = /^\s*at (?:async )?(?:.*? \((?=.*\)$))?(.+):(\d+):(\d+)\)?$/;
 /** A longer line is minified code, in which only the column tells places apart. */
 const MAX_COLUMN = 200;
 
@@ -57,7 +57,7 @@ export function warn(life: Life, warning: Warning): string {
   const place = site && placeOf(site);
   const line = `${fullKey} ${what}${place === undefined ? '' : `, at ${place.text}`}. ${cure}`;
   const text = rarerCures === undefined ? line : `${line}. ${rarerCures}`;
-  strictChecksOf(process.system)?.warns(life, code, text, site !== undefined);
+  strictChecksOf(process.system)?.beforeWarning(life, code, text, site !== undefined);
   logger.report(code, line, { key: fullKey, task, step, per: place?.id ?? per });
   if (isFault) calls.pending.listener?.strayed(text);
   return text;

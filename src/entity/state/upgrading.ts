@@ -1,13 +1,14 @@
 /** Finds the stored values that the option `upgrade` loses. */
 import { inspect, isDeepStrictEqual } from 'node:util';
 import type { Life } from '../key/life.ts';
+import { strictChecksOf } from '../key/strict-hooks.ts';
 import { warn } from '../key/warnings.ts';
 
 /** The fields of a stored state, and the argument of `upgrade` that notes which of them it uses. */
 export class Upgrading {
   readonly argument: Record<string, unknown> = {};
   readonly #before: Readonly<Record<string, unknown>>;
-  readonly #used = new Set<string>();
+  readonly #uses = new Map<string, number>();
 
   constructor(stored: object) {
     this.#before = { ...stored };
@@ -19,12 +20,13 @@ export class Upgrading {
     Object.defineProperty(this.argument, inspect.custom, { value: shown });
     // A proxy could not be given to `structuredClone`.
     for (const name of Object.keys(stored)) {
+      const use = (): unknown => this.#uses.set(name, (this.#uses.get(name) ?? 0) + 1);
       const get = (): unknown => {
-        this.#used.add(name);
+        use();
         return values[name];
       };
       const set = (next: unknown): void => {
-        this.#used.add(name);
+        use();
         values[name] = next;
       };
       Object.defineProperty(this.argument, name, { get, set, enumerable: true, configurable: true });
@@ -36,7 +38,7 @@ export class Upgrading {
     const defaults = life.definition.options.state as Record<string, unknown>;
     warnOfResets(life, this.#before, after);
     const isLost = (name: string): boolean =>
-      !this.#used.has(name) && Object.hasOwn(this.argument, name) && !Object.hasOwn(defaults, name);
+      !this.#uses.has(name) && Object.hasOwn(this.argument, name) && !Object.hasOwn(defaults, name);
     const lost = Object.keys(this.#before).filter(
       (name) => isLost(name) && !Object.hasOwn(after, name) && (this.#before[name] ?? null) !== null,
     );
@@ -49,6 +51,11 @@ export class Upgrading {
         what: `has lost the values of ${lost.join(', ')}, which upgrade has not read, and has got none for ${unset.join(', ')}`,
         cure: 'If a field was renamed, let upgrade copy it. Otherwise, return the defaults of the new fields',
       });
+    strictChecksOf(life.process.system)?.afterUpgrade(life, {
+      before: this.#before,
+      after,
+      uses: this.#uses,
+    });
   }
 }
 

@@ -67,7 +67,8 @@ class StrictBody implements BodyChecks {
   readonly #body: CheckedBody;
   readonly #life: Life;
   readonly #fail: Fail;
-  readonly #sleeps = new WeakMap<StepRecord, Site>();
+  /** The places of the calls of `sleep` and `until`. */
+  readonly #pauses = new WeakMap<StepRecord, Site>();
   /** The lines that have begun waits in scopes that were not cancelled. */
   readonly #usualLines = new Set<string | undefined>();
 
@@ -90,7 +91,7 @@ class StrictBody implements BodyChecks {
     const { kind, beganMs, dueMs = Infinity } = step;
     if (kind === 'update') return;
     const site = here();
-    if (kind === 'sleep') this.#sleeps.set(step, site);
+    if (kind === 'sleep' || kind === 'until') this.#pauses.set(step, site);
     if (isNew && isTimestamp(dueMs - beganMs, beganMs))
       this.refuse(
         `gives "${labelOf(step)}" the timestamp ${dueMs - beganMs}`,
@@ -117,10 +118,10 @@ class StrictBody implements BodyChecks {
   }
 
   returned(unawaited: readonly StepRecord[]): void {
-    const sleep = unawaited.find(({ kind }) => kind === 'sleep');
-    if (sleep === undefined) return;
-    const cure = 'Write await sleep(…), or call it only where it is needed';
-    this.refuse(`has never awaited "${labelOf(sleep)}"`, this.#sleeps.get(sleep)!, cure, sleep);
+    const pause = unawaited.find((step) => this.#pauses.has(step));
+    if (pause === undefined) return;
+    const cure = `Write await ${pause.kind}(…), or call it only where it is needed`;
+    this.refuse(`has never awaited "${labelOf(pause)}"`, this.#pauses.get(pause)!, cure, pause);
   }
 }
 

@@ -1,7 +1,7 @@
 /**
  * The checks of the option `strict`. `keys.ts` turns some warnings into errors of handlers, `bodies.ts` makes
- * tasks stuck, and `lines.ts` finds the user's line for both. Other code reaches this folder only through
- * `../key/strict-hooks.ts`, so a program without a strict node never loads it.
+ * tasks stuck, `upgrades.ts` judges the result of `upgrade`, and `lines.ts` finds the user's line. A real
+ * node reaches this folder only through `../key/strict-hooks.ts`, and loads it only if it is strict.
  */
 import { provideStrictChecks } from '../key/strict-hooks.ts';
 import { watchBody } from './bodies.ts';

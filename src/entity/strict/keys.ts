@@ -7,6 +7,7 @@ import type { Life } from '../key/life.ts';
 import type { StrictChecks } from '../key/strict-hooks.ts';
 import { here, type Site } from '../key/warnings.ts';
 import { lineOf, lineOfEntity } from './lines.ts';
+import { mistakeOf } from './upgrades.ts';
 
 const forNextHandler = new WeakMap<Process, string>();
 const forThisHandler = new WeakMap<Process, string>();
@@ -31,14 +32,17 @@ function nearestLine(life: Life): string {
     : `The entity is at ${lineOfEntity(life)}`;
 }
 
+const refusedUpgrade = (life: Life, text: string): TypeError =>
+  new TypeError(
+    `strict: the upgrade of the entity at ${lineOfEntity(life)} is refused, and the stored state stays as it is. After that upgrade, ${text}`,
+  );
+
 export const KEY_CHECKS: Omit<StrictChecks, 'watchBody'> = {
-  warns(life, code, text, hasLine) {
+  beforeWarning(life, code, text, hasLine) {
     switch (code) {
       case 'UPGRADE_DROPS_FIELDS':
       case 'UPGRADE_RESETS_FIELDS':
-        throw new TypeError(
-          `strict: the upgrade of the entity at ${lineOfEntity(life)} is refused, and the stored state stays as it is. After that upgrade, ${text}`,
-        );
+        throw refusedUpgrade(life, text);
       case 'TASK_RUN_AWAITED':
         forThisHandler.set(life.process, text);
         break;
@@ -49,6 +53,10 @@ export const KEY_CHECKS: Omit<StrictChecks, 'watchBody'> = {
         if (!forNextHandler.has(life.process))
           forNextHandler.set(life.process, hasLine ? text : `${text}. ${nearestLine(life)}`);
     }
+  },
+  afterUpgrade(life, upgrade) {
+    const text = mistakeOf(upgrade, life.definition.options.state as Record<string, unknown>);
+    if (text !== undefined) throw refusedUpgrade(life, `${life.fullKey} ${text}`);
   },
   usesState: (process) => void lastUses.set(process, here()),
   takeMistake: (process) => take(forNextHandler, process),

@@ -9,9 +9,16 @@ const FRAMES_TO_USER = 60;
 /** In a bundle, an error lists places. More of them would push its cure out of a task's stored text. */
 const BUNDLE_PLACES = 8;
 
+/** Under Vitest, paths have forward slashes even on Windows. */
 const withSlashes = (path: string): string => path.replaceAll('\\', '/');
 const OWN_PATH = withSlashes(fileURLToPath(OWN_FOLDER));
 
+export const isOwnFile = (file: string): boolean =>
+  file.startsWith(OWN_FOLDER) || withSlashes(file).startsWith(OWN_PATH);
+
+export const isInPackage = (file: string): boolean => /[\\/]node_modules[\\/]/.test(file);
+
+/** Its stack is long enough to lead through a library. */
 export function deepSite(): Site {
   const { stackTraceLimit } = Error;
   // An assignment would throw under `--frozen-intrinsics`.
@@ -21,19 +28,24 @@ export function deepSite(): Site {
   return site;
 }
 
-/** Returns the places of a stack outside of this package, the nearest first: `/shop/main.ts:3:14`. */
-export function foreignPlaces({ stack = '' }: Site): string[] {
+/**
+ * Returns the places of a stack outside of this package, the nearest first: `/shop/main.ts:3:14`.
+ * @param nameOf - changes the name of a file. Returns undefined to leave its places out
+ */
+export function foreignPlaces(
+  { stack = '' }: Pick<Site, 'stack'>,
+  nameOf = (file: string): string | undefined => file,
+): string[] {
   return stack.split('\n').flatMap((line) => {
-    const [, file, row, column] = FRAME.exec(line.replace('at async ', 'at ')) ?? [];
-    if (file === undefined || file.startsWith(OWN_FOLDER) || withSlashes(file).startsWith(OWN_PATH))
-      return [];
-    return `${file}:${row}:${column}`;
+    const [, file, row, column] = FRAME.exec(line) ?? [];
+    const name = file === undefined || isOwnFile(file) ? undefined : nameOf(file);
+    return name === undefined ? [] : `${name}:${row}:${column}`;
   });
 }
 
 /** Undefined if the stack has no such line, or if a bundle holds both the program and this package. */
 export const lineOfUser = (site: Site): string | undefined =>
-  foreignPlaces(site).find((place) => !/^node:|[\\/]node_modules[\\/]/.test(place));
+  foreignPlaces(site).find((place) => !place.startsWith('node:') && !isInPackage(place));
 
 export const lineOf = (site: Site): string =>
   lineOfUser(site) ?? placeOf(site).text.split(' < ', BUNDLE_PLACES).join(' < ');

@@ -1,20 +1,15 @@
 /** Finds the line that has called a replaced function. */
 import { normalize } from 'node:path';
 import { fileURLToPath } from 'node:url';
-import { OWN_FOLDER } from '../../platform/own-files.ts';
+import { FRAME } from '../../entity/key/warnings.ts';
+import { deepSite, foreignPlaces, isInPackage, isOwnFile } from '../../entity/strict/lines.ts';
+
+export { deepSite as traceHere, isInPackage };
 
 /** Enough stack frames to reach the caller of a replaced function. */
 const FRAMES_TO_CALLER = 10;
-const FRAMES_TO_USER = 50;
-const OWN_PATH = fileURLToPath(OWN_FOLDER);
-/** Under Vitest, paths have forward slashes even on Windows. */
-const OWN_PREFIXES = [...new Set([OWN_FOLDER, OWN_PATH, OWN_PATH.replaceAll('\\', '/')])];
-/** The end of a stack frame: a URL or an absolute path, and then a line and a column. */
-const PLACE = /[ (]((?:file:\/\/|\/|[A-Za-z]:[\\/]|\\\\).*)(:\d+:\d+)\)?$/;
-
-const isOwn = (file: string): boolean => OWN_PREFIXES.some((prefix) => file.startsWith(prefix));
-
-export const isInPackage = (file: string): boolean => /[\\/]node_modules[\\/]/.test(file);
+/** A URL or an absolute path. */
+const FILE = /^(?:file:\/\/|\/|[A-Za-z]:[\\/]|\\\\)/;
 
 const asSites = (_error: Error, sites: NodeJS.CallSite[]): NodeJS.CallSite[] => sites;
 
@@ -30,7 +25,7 @@ function callingFiles(): string[] {
   Error.stackTraceLimit = stackTraceLimit;
   if (prepareStackTrace === undefined) delete (Error as Partial<ErrorConstructor>).prepareStackTrace;
   else Error.prepareStackTrace = prepareStackTrace;
-  return sites.map((site) => site.getFileName() ?? '').filter((file) => file !== '' && !isOwn(file));
+  return sites.map((site) => site.getFileName() ?? '').filter((file) => file !== '' && !isOwnFile(file));
 }
 
 export const isCalledByXState = (): boolean =>
@@ -43,29 +38,16 @@ export const callingFile = (): string | undefined => callingFiles()[0];
  * Returns the places of the stack frames that belong neither to Node.js nor to this package, the nearest
  * first: `/shop/main.ts:3:14`.
  */
-export function callingPlaces(stack = new Error().stack ?? ''): string[] {
-  return stack.split('\n').flatMap((line) => {
-    const [, file, position] = PLACE.exec(line) ?? [];
-    return file === undefined || isOwn(file) ? [] : [`${pathOf(file)}${position}`];
-  });
-}
+export const callingPlaces = (stack = new Error().stack ?? ''): string[] => foreignPlaces({ stack }, pathOf);
 
-function pathOf(file: string): string {
+function pathOf(file: string): string | undefined {
+  if (!FILE.test(file)) return undefined;
   try {
     return file.startsWith('file:') ? fileURLToPath(file) : normalize(file);
   } catch {
     // A source map can name a URL that is not a path on this system.
     return file;
   }
-}
-
-/** Its stack is long enough to lead through a library. */
-export function traceHere(): Error {
-  const { stackTraceLimit } = Error;
-  Error.stackTraceLimit = FRAMES_TO_USER;
-  const trace = new Error();
-  Error.stackTraceLimit = stackTraceLimit;
-  return trace;
 }
 
 /** Returns the nearest place outside of packages, or else the nearest one. */
@@ -88,8 +70,7 @@ function isRealTimer(lines: readonly string[]): boolean {
   const caller = lines.find(
     (line) =>
       line.includes('node:internal/') ||
-      (OWN_PREFIXES.some((prefix) => line.includes(prefix)) &&
-        !/[\\/]simulation[\\/]functions[\\/]/.test(line)),
+      (isOwnFile(FRAME.exec(line)?.[1] ?? '') && !/[\\/]simulation[\\/]functions[\\/]/.test(line)),
   );
   return caller?.includes('(node:internal/timers:') === true;
 }

@@ -1,7 +1,8 @@
 /** What the folders around a file say about it: `package.json` and `tsconfig.json`. */
 import { readFileSync, type Stats, statSync } from 'node:fs';
-import { basename, dirname, join, sep } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { createPathsMatcher, getTsconfig, type TsConfigJson } from 'get-tsconfig';
+import { isInPackage } from '../functions/callers.ts';
 
 export type CompilerOptions = TsConfigJson.CompilerOptions;
 
@@ -21,8 +22,6 @@ export function remember<T>(cache: Map<string, T>, key: string, make: () => T): 
   cache.set(key, value);
   return value;
 }
-
-export const isInPackage = (path: string): boolean => path.includes(`${sep}node_modules${sep}`);
 
 /** Returns undefined for all that is not a file. */
 export function statFile(path: string): Stats | undefined {

@@ -6,9 +6,10 @@ import { realpathSync } from 'node:fs';
 import Module, { createRequire, isBuiltin } from 'node:module';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { isInPackage } from '../functions/callers.ts';
 import { outside } from '../functions/index.ts';
 import { evaluate } from './native.ts';
-import { isInPackage, remember, statFile, tsconfigOf } from './project.ts';
+import { remember, statFile, tsconfigOf } from './project.ts';
 
 const ENDINGS = ['.ts', '.tsx', '.mts', '.js', '.mjs', '.cjs', '.jsx', '.json', '.cts'];
 

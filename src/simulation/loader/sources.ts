@@ -4,9 +4,10 @@ import { SourceMap } from 'node:module';
 import { dirname, extname } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { parse as findExports, initSync } from 'cjs-module-lexer';
+import { isInPackage } from '../functions/callers.ts';
 import { outside } from '../functions/index.ts';
 import { compile } from './native.ts';
-import { isInPackage, isModuleFolder, remember, statFile, tsconfigOf } from './project.ts';
+import { isModuleFolder, remember, statFile, tsconfigOf } from './project.ts';
 import { findFile } from './resolve.ts';
 import {
   applyEdits,

@@ -1,8 +1,8 @@
 /** One start of a program, and which modules it shares with the others. */
 import { isAbsolute, sep } from 'node:path';
+import { isInPackage } from '../functions/callers.ts';
 import { currentGuest, type Guest } from '../functions/index.ts';
 import { type Namespace, nextNumber, OWN_PATH } from './native.ts';
-import { isInPackage } from './project.ts';
 import { findAlias, isPath } from './resolve.ts';
 
 /** Nodes of a program must find the simulation, and they exchange objects of XState with the program. */
