@@ -6,6 +6,7 @@
  */
 import type { AnyActorRef, AnyMachineSnapshot, Snapshot, StateValue } from 'xstate';
 import { EncodeError } from '../errors.ts';
+import { isMap, isSet } from '../term/built-ins.ts';
 import { ProcessRef } from './actor-ref.ts';
 import type { SavedAfter } from './statechart-after.ts';
 import { isActorRef, replaceInside } from './statechart-snapshot.ts';
@@ -119,7 +120,7 @@ function holdsActor(value: unknown): boolean {
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return false;
   if (Array.isArray(value)) return value.some(holdsActor);
   if (isActorRef(value)) return true;
-  const items = value instanceof Map || value instanceof Set ? [...value] : Object.values(value);
+  const items = isMap(value) || isSet(value) ? [...value] : Object.values(value);
   return items.some(holdsActor);
 }
 
@@ -131,8 +132,8 @@ function pathTo(target: object, value: unknown, seen = new Set<unknown>()): stri
   if (value === target) return '';
   if (typeof value !== 'object' || value === null || seen.has(value)) return undefined;
   seen.add(value);
-  const isList = Array.isArray(value) || value instanceof Set;
-  const entries = isList ? [...value].entries() : value instanceof Map ? value : Object.entries(value);
+  const isList = Array.isArray(value) || isSet(value);
+  const entries = isList ? [...value].entries() : isMap(value) ? value : Object.entries(value);
   for (const [key, inner] of entries) {
     const rest = pathTo(target, inner, seen);
     if (rest !== undefined) return `${isList ? `[${key}]` : `.${String(key)}`}${rest}`;

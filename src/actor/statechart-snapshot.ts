@@ -1,5 +1,7 @@
 import type { Snapshot } from 'xstate';
+import { isPlain } from '../checks.ts';
 import { reasonOf } from '../process/index.ts';
+import { isMap, isSet } from '../term/built-ins.ts';
 import type { LogicSnapshot, StatechartLogic } from './statechart-logic.ts';
 
 /**
@@ -32,7 +34,7 @@ export function snapshotData(snapshot: Snapshot<unknown>): Readonly<Record<strin
   return {
     status,
     ...(value === undefined ? {} : { value }),
-    ...(tags instanceof Set ? { tags: [...tags] } : {}),
+    ...(isSet(tags) ? { tags: [...tags] } : {}),
     ...(context === undefined ? {} : { context: withoutRefs(context) }),
     ...(output === undefined ? {} : { output: withoutRefs(output) }),
     ...(error === undefined ? {} : { error: reasonOf(error) }),
@@ -76,16 +78,15 @@ function rebuilt(
   change: (items: readonly unknown[]) => readonly unknown[] | undefined,
 ): object | undefined {
   if (Array.isArray(value)) return change(value);
-  if (value instanceof Set) {
+  if (isSet(value)) {
     const members = change([...value]);
     return members && new Set(members);
   }
-  if (value instanceof Map) {
+  if (isMap(value)) {
     const entries = change([...value].flat());
     return entries && new Map(Array.from(value, (_, i) => [entries[i * 2], entries[i * 2 + 1]]));
   }
-  const prototype: unknown = Object.getPrototypeOf(value);
-  if (prototype !== Object.prototype && prototype !== null) return undefined;
+  if (!isPlain(value)) return undefined;
   const values = change(Object.values(value));
   return values && Object.fromEntries(Object.keys(value).map((key, i) => [key, values[i]]));
 }

@@ -27,6 +27,11 @@ export const isArrayBuffer = (value: unknown): value is ArrayBuffer =>
 export const isUint8Array = (value: unknown): value is Uint8Array =>
   value instanceof Uint8Array || types.isUint8Array(value);
 
-/** Under fake timers, `new Date()` makes an instance of a subclass, whose `constructor` poses as `Date`. */
-export const isPlainDate = (value: unknown): value is Date =>
-  isDate(value) && (value.constructor === Date || isPlain(value.constructor?.prototype));
+/** Whether a value is a date, and not an instance of the user's own subclass. */
+export function isPlainDate(value: unknown): value is Date {
+  if (!isDate(value)) return false;
+  // Under fake timers, `new Date()` makes an instance of a subclass, whose `constructor` poses as `Date`.
+  if (value.constructor === Date) return true;
+  // The class `Date` of any realm extends nothing, so its prototype looks like a plain object.
+  return isPlain(value.constructor?.prototype);
+}
