@@ -34,6 +34,16 @@ describe('under fake timers', () => {
     expect(vi.getTimerCount()).toBe(0);
   });
 
+  it('work that waits for the microtasks goes on under a fake nextTick', async () => {
+    // Vitest refuses to fake this function in a child process. Its fake, like Jest's, has a `clock`.
+    const { nextTick } = process;
+    process.nextTick = Object.assign(() => {}, { clock: {} });
+    const done = new Promise<void>(clock.afterMicrotasks!);
+    await undefined;
+    process.nextTick = nextTick;
+    await done;
+  });
+
   it('the time never goes back, and a timer outlives the fake clock', async () => {
     const times = [clock.nowMs()];
     vi.useFakeTimers();

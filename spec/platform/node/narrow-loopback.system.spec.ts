@@ -6,7 +6,13 @@ import { run } from '../../support/packed.ts';
 import { ROOT } from '../../support/suites.ts';
 
 const NARROW = `${ROOT}spec/support/narrow-loopback.sh`;
-const SPECS = ['epmd/server', 'platform/node/udp', 'platform/node/dial', 'discovery/gossip'];
+const SPECS = [
+  'epmd/server',
+  'platform/node/udp',
+  'platform/node/dial',
+  'discovery/gossip',
+  'cluster/accept',
+];
 
 const options = {
   ...needsNamespaces(() => execFileSync(NARROW, ['true'], { stdio: 'pipe' })),
