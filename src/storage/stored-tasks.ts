@@ -69,6 +69,8 @@ export interface StepRecord {
   readonly sinceMs?: number;
   /** Whether it waits for a signal of the receiver, and needs no attempt. */
   readonly awaits?: true;
+  /** Set if the receiver has started a child, which may have had effects whatever its outcome. */
+  readonly hadChild?: true;
   /** Set if that signal will never come: the receiver knows no such child, or one that has ended. */
   readonly lostChild?: 'unknown' | 'ended';
   /** Whether the receiver has refused it for good, and how often `beamish tasks retry` has followed that. */
@@ -178,7 +180,7 @@ export type PastStep = readonly [
   to?: string,
 ];
 
-/** The steps, calls and updates of a run that have succeeded: the labels of the first ones, and how many. */
+/** What a rerun would repeat: the labels of the first such steps, and how many there are. */
 export interface Succeeded {
   readonly steps: readonly string[];
   readonly count: number;

@@ -20,6 +20,7 @@ describe('the step machine', () => {
     { type: 'crash loop', error: 'it crashes', nowMs: 3 },
     { type: 'child lost', how: 'ended' },
     { type: 'give up' },
+    { type: 'note child' },
     { type: 'wrap', scope: 0 },
     CALL,
     REQUEST,

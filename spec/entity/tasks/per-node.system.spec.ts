@@ -1,5 +1,7 @@
 /** The task option `perNode`, and the pause of a limiter. */
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
+import { HostedEntity } from '../../../src/entity/host/hosted-entity.ts';
+import { beginMoves, endMove } from '../../../src/entity/placement/moves.ts';
 import { entity, hosts, limiter, memory } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { COMPOSED_FORMAT, MARK, SCOPES_FORMAT } from '../../../src/storage/appended.ts';
@@ -178,6 +180,22 @@ describe('with perNode', () => {
     expect(isStopped).toBe(true);
     await w.cluster.advance(4 * MINUTE);
     expect([w.begun.toSorted(), w.lines]).toEqual([keys(60).sort(), []]);
+  });
+
+  it('a key whose turn comes during a move goes on if that move is refused', async () => {
+    using slotsOf = vi.spyOn(HostedEntity.prototype, 'slotsOf');
+    const body = ({ step, work }: Any) => step('work', work(10 * SECOND));
+    await using w = await world(body, { perNode: 1 }, { idleTimeout: SECOND });
+    await w.each('start', keys(2));
+    await w.cluster.advance(9_950);
+    const hosted = slotsOf.mock.contexts[0] as HostedEntity;
+    const holdings = new Map([['job', hosted.holdings]]);
+    const [move] = beginMoves(holdings, [{ entity: 'job', shard: hosted.shardOf('1'), to: B }] as Any);
+    await w.cluster.advance(100);
+    endMove(holdings, move!, []);
+    expect(w.begun).toEqual(['0']);
+    await w.cluster.advance(2 * MINUTE);
+    expect(w.begun).toEqual(keys(2));
   });
 
   it('the only node that drains still answers a caller whose run waits for a slot', async () => {

@@ -1,7 +1,7 @@
 /** `node.tasks()`, the task option `keepInput`, and reruns. */
 import { describe, expect, it } from 'vitest';
 import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
-import { entity, hosts, memory, ReplyError, withContext } from '../../../src/index.ts';
+import { entity, entityAt, hosts, memory, ReplyError, withContext } from '../../../src/index.ts';
 import { activeContext } from '../../../src/platform/call-context.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import type { Any } from '../state/lab.ts';
@@ -20,6 +20,7 @@ async function world(body: Any, options: Any = { keepInput: true }) {
     const tasks: Any = { pay: self.task('pay', body, options), ship: self.task('ship', body, options) };
     return {
       start: (name: string, ...args: unknown[]) => tasks[name].start(...args),
+      charge: () => tasks.ship.run('child'),
       runs: () => tasks.pay.runs(),
       remove: () => self.remove(),
     };
@@ -167,6 +168,23 @@ describe('a rerun', () => {
     expect([await w.run(row.rerun()), await w.statuses()]).toEqual([isStarted, statuses]);
     await w.cluster.advance(DAY);
     expect(await w.run(row.rerun())).toBe(!isStarted);
+  });
+
+  it('needs force after a child has failed, and after a forced rerun has failed early', async () => {
+    let isDown = false;
+    const body = async ({ step, call }: Any, role: string) => {
+      if (isDown) declineCard();
+      if (role !== 'child') return await call('pay', entityAt('order', 'child')).charge();
+      await step('charge', () => 1);
+      declineCard();
+    };
+    await using w = await world(body);
+    await w.start('1');
+    const refusal = { code: 'RerunNeedsForce', data: { steps: ['pay'] } };
+    await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject(refusal);
+    isDown = true;
+    await w.run((await w.failed()).rerun({ force: true }));
+    await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject(refusal);
   });
 
   it('is possible after a cancellation', async () => {

@@ -298,10 +298,9 @@ export class CommittedState implements KeyState {
     const isWritten = await key.gate.emptied();
     key.handlers.close();
     for (const part of key.working) part.close();
-    const isStuck = isWritten && key.working.some((part) => part.isStuck);
-    // A key in the queue for a slot is overdue in the storage, but only its turn or its other work starts it.
-    if (isWritten && key.tasks?.isQueuedForSlots) key.owner.alarms.set(this.life.key, this.nextAlarmMs, true);
-    else key.owner.alarms.set(this.life.key, this.#nextStartMs(isWritten), isStuck);
+    // Both kinds of keys are overdue in the storage, and the search for alarms must not start them.
+    const isSkipped = key.working.some((part) => part.isStuck) || key.tasks?.isQueuedForSlots === true;
+    key.owner.alarms.set(this.life.key, this.#nextStartMs(isWritten), isWritten && isSkipped);
     if (!isWritten) await pauseBeforeRepeats(this.life);
     // Both envelopes that this may hand over need the whole value, not only the last changes.
     const isWhole = true;
@@ -332,7 +331,8 @@ export class CommittedState implements KeyState {
     if (!isWritten) return key.store.wakeMs;
     // An alarm, a task or a send is pending. Unlike the stored time, this has the pause of a failing alarm.
     const { nextAlarmMs } = this;
-    if (nextAlarmMs !== undefined) return nextAlarmMs;
+    // A key in the queue for a slot is started when its turn comes.
+    if (nextAlarmMs !== undefined || key.tasks?.isQueuedForSlots) return nextAlarmMs;
     // Nothing is due in the storage either.
     if (!key.store.writer.isStored || key.store.wakeMs === undefined) return undefined;
     // Only the stored envelope names a time, so that one holds.

@@ -335,7 +335,11 @@ export class HostedEntity implements KeyHost {
 
   #wakeForSlot(key: string): boolean {
     const keyProcess = this.keyProcessOf(key);
-    if (keyProcess === undefined) return this.owns(key) && this.start(key, ONLY_IF_STORED) !== undefined;
+    if (keyProcess === undefined) {
+      // A shard that is about to move may stay after all, and then the search must find the key.
+      this.alarms.skipped.delete(key);
+      return this.owns(key) && this.start(key, ONLY_IF_STORED) !== undefined;
+    }
     // The process may be about to end, and then the next one must take the slot.
     if (keyProcess.isLeaving) this.alarms.set(key, this.#links.system.clock.wallMs());
     keyProcess.state.tasks?.wake();
@@ -473,7 +477,7 @@ export class HostedEntity implements KeyHost {
     const { key } = keyProcess;
     this.#swap.left(keyProcess, state);
     this.#sweep?.ended(keyProcess.fullKey);
-    if (why === 'idle' && this.alarms.stuckAlarms.has(key)) this.alarms.stuck.add(key);
+    if (why === 'idle' && this.alarms.stuckAlarms.has(key)) this.alarms.skipped.add(key);
     this.step(key, { type: 'left', state });
     keyProcess.end(why);
     this.#links.router.redeliver(new EntityAddress(this.name, key), rest);

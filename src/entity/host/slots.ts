@@ -10,6 +10,7 @@
  * An offer keeps its slot free for a second or two, because the key may be in a long handler. After that, the
  * next key gets an offer too, and whichever comes late is first in the queue.
  */
+import { Line } from '../key/line.ts';
 import type { Slot, TaskSlots } from '../key/steps.ts';
 
 const OFFER_MS = 1_000;
@@ -25,27 +26,13 @@ export interface SlotLinks {
   hasProcess(key: string): boolean;
 }
 
-/** A set in the order of insertion, whose first entry is cheap to take even after many deletions. */
-class Line {
-  readonly keys = new Set<string>();
-  /** Never advance this while the set is empty: an iterator that has ended stays so. */
-  readonly #next = this.keys.values();
-
-  shift(): string | undefined {
-    if (this.keys.size === 0) return undefined;
-    const key = this.#next.next().value!;
-    this.keys.delete(key);
-    return key;
-  }
-}
-
 export class Slots implements TaskSlots {
   limit = Number.POSITIVE_INFINITY;
   readonly #links: SlotLinks;
   readonly #taken = new Set<Slot>();
   /** The keys in `#first` go before those in `#queue`. A key is in at most one of these four collections. */
-  readonly #first = new Line();
-  readonly #queue = new Line();
+  readonly #first = new Line<string>();
+  readonly #queue = new Line<string>();
   /** The offers that keep a slot free, with their times. */
   readonly #offers = new Map<string, number>();
   readonly #lateOffers = new Set<string>();
@@ -70,7 +57,7 @@ export class Slots implements TaskSlots {
   }
 
   isQueued(key: string): boolean {
-    return this.#first.keys.has(key) || this.#queue.keys.has(key);
+    return this.#first.has(key) || this.#queue.has(key);
   }
 
   take(key: string): Slot | undefined {
@@ -93,9 +80,9 @@ export class Slots implements TaskSlots {
     const hadOffer = this.#hasOffer(key);
     // The key's next turn takes the slot.
     if (hadOffer && this.roomFor(key) > 0) return;
-    if (this.#first.keys.has(key) || (!goesFirst && this.#queue.keys.has(key))) return;
+    if (this.#first.has(key) || (!goesFirst && this.#queue.has(key))) return;
     this.#forget(key);
-    (goesFirst || hadOffer ? this.#first : this.#queue).keys.add(key);
+    (goesFirst || hadOffer ? this.#first : this.#queue).add(key);
   }
 
   leave(key: string): void {
@@ -104,8 +91,8 @@ export class Slots implements TaskSlots {
 
   /** Returns whether a slot was kept for the key. */
   #forget(key: string): boolean {
-    this.#first.keys.delete(key);
-    this.#queue.keys.delete(key);
+    this.#first.delete(key);
+    this.#queue.delete(key);
     this.#lateOffers.delete(key);
     return this.#offers.delete(key);
   }
@@ -122,7 +109,7 @@ export class Slots implements TaskSlots {
   #takeNext(): string | undefined {
     const awaited = this.#links.awaitedInDrain();
     if (awaited === undefined) return this.#first.shift() ?? this.#queue.shift();
-    for (const key of awaited) if (this.#first.keys.delete(key) || this.#queue.keys.delete(key)) return key;
+    for (const key of awaited) if (this.#first.delete(key) || this.#queue.delete(key)) return key;
     return undefined;
   }
 

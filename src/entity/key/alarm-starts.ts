@@ -44,7 +44,7 @@ export class AlarmStarts {
    * Keys without a process that the search must not start. Their alarm in the storage stands for a task or an
    * alarm that is stuck here, or for a step in this host's queue of `perNode`.
    */
-  readonly stuck = new Set<string>();
+  readonly skipped = new Set<string>();
   /**
    * By key. A new host learns of one when it starts its key: at once if the alarm is overdue in the storage.
    * If the app has postponed it, then at its new time or at the first call.
@@ -70,11 +70,11 @@ export class AlarmStarts {
     this.failing = new FailingAlarms(host.clock);
   }
 
-  set(key: string, atMs: number | undefined, isStuck = false): void {
-    if (isStuck) this.stuck.add(key);
-    else if (this.stuck.size > 0) this.stuck.delete(key);
-    // The search does not start a stuck key, which is always overdue in the storage.
-    const isSearched = !isStuck && !this.stuckAlarms.has(key);
+  set(key: string, atMs: number | undefined, isSkipped = false): void {
+    if (isSkipped) this.skipped.add(key);
+    else if (this.skipped.size > 0) this.skipped.delete(key);
+    // The search does not start a skipped key, which is always overdue in the storage.
+    const isSearched = !isSkipped && !this.stuckAlarms.has(key);
     if (atMs === undefined || (isSearched && this.#isLeftToSearch(atMs))) this.times.delete(key);
     else this.times.set(key, atMs);
   }
@@ -102,7 +102,7 @@ export class AlarmStarts {
   claimed(isClaimed: (key: string) => boolean): void {
     this.claimedMs = this.#host.clock.wallMs();
     // Another host may have changed these keys since they were here.
-    for (const key of this.stuck) if (isClaimed(key)) this.stuck.delete(key);
+    for (const key of this.skipped) if (isClaimed(key)) this.skipped.delete(key);
     for (const key of this.#pauses.keys()) if (isClaimed(key)) this.#pauses.delete(key);
   }
 
@@ -131,7 +131,7 @@ export class AlarmStarts {
   }
 
   start(key: string): void {
-    if (this.#starting.has(key) || this.stuck.has(key) || !this.#isNeeded(key)) return;
+    if (this.#starting.has(key) || this.skipped.has(key) || !this.#isNeeded(key)) return;
     if (this.#pauses.get(key)! > this.#host.clock.nowMs()) return;
     this.#starting.add(key);
     this.#host.pacer.add('alarms', 'start', () => {
@@ -154,7 +154,7 @@ export class AlarmStarts {
 
   /** Whether only a search of the storage would start this key for its alarm. */
   awaits(key: string): boolean {
-    return !this.times.has(key) && !this.stuck.has(key) && this.#isNeeded(key);
+    return !this.times.has(key) && !this.skipped.has(key) && this.#isNeeded(key);
   }
 
   #isNeeded(key: string): boolean {

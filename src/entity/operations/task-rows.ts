@@ -21,7 +21,8 @@ export interface TaskQuery {
 
 /**
  * The current or last run of one task of one key, from `node.tasks()`. The methods change only that run, even
- * if the task has begun another one since, and resolve when the change is durable.
+ * if the task has begun another one since, and resolve when the change is durable. If a host with Beamish
+ * 0.2.0 has listed the row, they change the current run.
  */
 export interface ListedTask {
   /** The name of the entity. */
@@ -68,8 +69,8 @@ export interface ListedTask {
    * repeats all steps under new idempotency keys. Resolves with false if this run was rerun before, or if the
    * option `overlap` skips the new run.
    *
-   * @throws ReplyError with the code `RerunNeedsForce` if a step, call or update had succeeded, unless
-   *   `force` is set. `data.steps` names the first 20 of them
+   * @throws ReplyError with the code `RerunNeedsForce` if a step, call or update had succeeded, or a child
+   *   had begun, unless `force` is set. `data.steps` names the first 20 of them
    * @throws ReplyError with the code `RerunImpossible` if the run has not failed, or its input was not kept
    */
   rerun(options?: { readonly force?: boolean | undefined }): Promise<boolean>;

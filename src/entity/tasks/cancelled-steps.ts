@@ -158,7 +158,6 @@ export class CancelledSteps {
     assert(by === 'run' || scope !== undefined, 'the scope that cancels a step is around its wait');
     this.#sets.set(index, (scope?.parked ?? this.#parkedForRun).add(index));
     if (scope !== undefined) this.#toCheck.add(scope);
-    this.#attempts.forgetWaiting(index);
   }
 
   unparkAll(): void {

@@ -145,6 +145,8 @@ function takeOutcome(task: Task, step: StepRecord, { outcome, value, wasCancelle
   const [run, { index }] = [task.run!, step];
   // An attempt of the call may still wait for its answer. `steps` is undefined if no body runs here.
   task.steps?.attempts.drop(index, () => new Error('the child has ended'));
+  // Only a child sends an outcome for which the step has not asked. It has overtaken the answer to the call.
+  if (!awaitsChild(step)) run.changeStep(index, { type: 'note child' });
   // A cancelled step stays open, and gets its cancellation together with the other steps. If the step has not
   // asked for it, the cancellation of a child is an error, and a value that the child has returned counts.
   const isConfirmation = outcome === 'cancelled' || wasCancelled === true;

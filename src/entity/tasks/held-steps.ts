@@ -10,6 +10,7 @@
  * it to `run.touched`, the steps that the next commit checks.
  */
 import type { StepRecord } from '../../storage/stored-tasks.ts';
+import { Line } from '../key/line.ts';
 import type { TaskOwner } from './owner.ts';
 import type { Run } from './run.ts';
 import { phaseOf } from './step-machine.ts';
@@ -21,12 +22,7 @@ export class HeldSteps {
   openCalls = 0;
   /** This set and the next one have indexes of steps. A step may have ended since it was added. */
   readonly paused = new Set<number>();
-  readonly #behindWindow = new Set<number>();
-  /**
-   * A new iterator for each call would pass all deleted entries again. Never advance this one while the set
-   * is empty: an iterator that has ended stays so.
-   */
-  readonly #nextInWindow = this.#behindWindow.values();
+  readonly #behindWindow = new Line<number>();
   readonly #owner: TaskOwner;
   readonly #run: Run;
   /** A step with a lower index may have been attempted by an earlier process. */
@@ -96,10 +92,7 @@ export class HeldSteps {
       for (const index of this.paused) touched.add(index);
       this.paused.clear();
     }
-    for (let room = this.#room; room > 0 && this.#behindWindow.size > 0; room -= 1) {
-      const index = this.#nextInWindow.next().value!;
-      this.#behindWindow.delete(index);
-      touched.add(index);
-    }
+    for (let room = this.#room; room > 0 && this.#behindWindow.size > 0; room -= 1)
+      touched.add(this.#behindWindow.shift()!);
   }
 }

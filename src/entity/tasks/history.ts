@@ -9,12 +9,13 @@ import {
   kindOf,
   labelOf,
   type PastStep,
+  type StepRecord,
 } from '../../storage/stored-tasks.ts';
 import type { Feeds } from '../state/feeds.ts';
 import type { PastRun } from './interface.ts';
 import type { Run } from './run.ts';
 import type { Head } from './run-machine.ts';
-import { hasAttempts } from './step-machine.ts';
+import { hasAttempts, mayHaveChild } from './step-machine.ts';
 
 /** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
@@ -36,7 +37,7 @@ export function remember(feeds: Feeds, record: Run, finished: Head, keep: number
     ...(thrownBy && { step: thrownBy }),
     ...(code && { code }),
     ...(stack && { stack }),
-    ...(hasInput && { input: inputOf(record) }),
+    ...(hasInput && { input: inputOf(record, endedRuns(feeds, name)) }),
   };
   const past = steps.slice(-KEPT_STEPS).map((step): PastStep => {
     const [kind, { beganMs, failures = 0, end: stepEnd }] = [kindOf(step), step];
@@ -54,14 +55,22 @@ export function remember(feeds: Feeds, record: Run, finished: Head, keep: number
   else feeds.append(historyOf(name), ended, keep);
 }
 
-function inputOf({ head: { args, context }, steps }: Run): KeptInput {
+/** Whether a step has had its effect, or is a call whose receiver may have had one. */
+function hasSucceeded(step: StepRecord): boolean {
   // A step with `unstored` has succeeded before, and is open again because its result was not stored.
-  const done = steps.filter(
-    ({ kind, end, unstored }) =>
-      (hasAttempts(kind) || kind === 'update') && (end?.outcome === 'value' || unstored !== undefined),
-  );
-  const succeeded = { steps: done.slice(0, NAMED_STEPS).map(labelOf), count: done.length };
-  return { args, ...(context && { context }), ...(done.length > 0 && { succeeded }) };
+  if (step.unstored !== undefined || step.hadChild || mayHaveChild(step)) return true;
+  return (hasAttempts(step.kind) || step.kind === 'update') && step.end?.outcome === 'value';
+}
+
+/** @param earlier - the history before this run */
+function inputOf({ head: { run, args, context }, steps }: Run, earlier: readonly EndedRun[]): KeptInput {
+  const done = steps.filter(hasSucceeded);
+  // A forced rerun may have failed before it repeated anything. The effects of the run before it remain.
+  const succeeded =
+    done.length > 0
+      ? { steps: done.slice(0, NAMED_STEPS).map(labelOf), count: done.length }
+      : earlier.find(({ rerunAs }) => rerunAs === run)?.input?.succeeded;
+  return { args, ...(context && { context }), ...(succeeded && { succeeded }) };
 }
 
 /** The oldest run comes first. Do not change the runs. */

@@ -239,6 +239,7 @@ export class OpenSteps {
       run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
     else if (hasUnknownOutcome(run, step, by)) return false;
     this.#agenda.forget(step);
+    this.attempts.forgetWaiting(index);
     if (!step.isInserted || this.body.unvisited === undefined) this.#useCancelled().park(index, by);
     // An inserted step is skipped, because the body must get the cancellation where its record ends.
     else if (by === 'run' || !run.steps[by]!.isInserted) this.#task.endStep(index, resultOfSkip(step));

@@ -108,6 +108,8 @@ export type StepEvent =
   | { readonly type: 'leave queue' }
   /** The receiver has started a child. Or the call is cancelled, and the receiver must confirm that. */
   | { readonly type: 'await child' }
+  /** The receiver has started a child. The step keeps this fact after its end. */
+  | { readonly type: 'note child' }
   /** The last attempt of a call has failed, but the receiver may have committed it, and must say so. */
   | { readonly type: 'give up' }
   /** The receiver has confirmed the cancellation. The step ends when the body gets that cancellation. */
@@ -155,6 +157,7 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   granted: ['awaiting permit'],
   'leave queue': ['awaiting permit'],
   'await child': ['running', 'scheduled', 'awaiting child', 'child lost'],
+  'note child': ['running', 'scheduled'],
   'give up': ['scheduled'],
   'child cancelled': ['awaiting child', 'child lost'],
   'child lost': ['awaiting child', 'child lost'],
@@ -238,6 +241,8 @@ export function nextStep(step: StepRecord, event: StepEvent): StepRecord {
     case 'give up':
       assert(step.kind === 'call' && mayHaveChild(step), 'only a call that may have run can have a child');
       return { ...without(step, 'dueMs'), awaits: true, ...(event.type === 'give up' && { givesUp: true }) };
+    case 'note child':
+      return { ...step, hadChild: true };
     case 'child cancelled':
       return without(step, 'sinceMs', 'awaits', 'givesUp');
     case 'child lost':

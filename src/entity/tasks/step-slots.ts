@@ -5,6 +5,7 @@
  * A waiting step uses no attempt, and its timeout has not begun. Nothing looks at it again until `release`
  * adds it to `run.touched`, the steps that the next commit checks.
  */
+import { Line } from '../key/line.ts';
 import type { Slot, TaskSlots } from '../key/steps.ts';
 import type { Run } from './run.ts';
 
@@ -13,10 +14,8 @@ export class StepSlots {
    * The indexes of the waiting steps that have the permit of a limiter, or repeat an interrupted attempt.
    * These take the next slots.
    */
-  readonly first = new Set<number>();
-  readonly #others = new Set<number>();
-  /** Never advance this while the set is empty: an iterator that has ended stays so. */
-  readonly #nextOther = this.#others.values();
+  readonly first = new Line<number>();
+  readonly #others = new Line<number>();
   readonly #slots: TaskSlots;
   readonly #key: string;
   readonly #run: Run;
@@ -54,10 +53,7 @@ export class StepSlots {
 
   /** Lets the next look at the run's steps include as many as there are slots for. */
   release(): void {
-    for (let room = this.#slots.roomFor(this.#key); room > 0 && this.isAny; room -= 1) {
-      const index = this.first.values().next().value ?? this.#nextOther.next().value!;
-      this.forget(index);
-      this.#run.touched.add(index);
-    }
+    for (let room = this.#slots.roomFor(this.#key); room > 0 && this.isAny; room -= 1)
+      this.#run.touched.add(this.first.shift() ?? this.#others.shift()!);
   }
 }

@@ -54,23 +54,25 @@ export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefi
  * @param label - of the last step that has thrown into the body
  */
 export function failureOf(
-  { steps }: Run,
+  run: Run,
   error: Error,
   label: string | undefined,
 ): RunEnd & { readonly stack: string | undefined } {
-  const message = messageOf(error);
+  const code = isCancellation(error) ? 'TaskCancelledError' : codeOf(error)?.toString();
+  return { error: short(messageOf(error)), code, step: label, stack: stackOfFailure(run, error, label) };
+}
+
+function stackOfFailure({ steps }: Run, error: Error, label: string | undefined): string | undefined {
+  if (error instanceof StepFailedError) return isError(error.cause) ? framesOf(error.cause) : undefined;
+  // The body gets the error of a step from that step's record, so only the record has the user's frames.
   const isSource = (step: StepRecord): boolean =>
     labelOf(step) === label &&
     step.end?.outcome === 'error' &&
-    (step.end.value as Error)?.message === message;
+    (step.end.value as Error)?.message === error.message;
   const source = steps.findLast(isSource);
-  const code = isCancellation(error) ? 'TaskCancelledError' : codeOf(error);
-  // We make the errors of steps anew from their records, and cancellations and timeouts have no user's
-  // frames.
-  const isOfBody = source === undefined && error instanceof ReplyError && code !== 'ScopeTimeout';
-  const own = error instanceof StepFailedError ? (error.cause as Error) : isOfBody ? error : undefined;
-  const stack = isError(own) ? framesOf(own) : source?.end?.stack;
-  return { error: short(message), code: code?.toString(), step: label, stack };
+  if (source !== undefined) return source.end?.stack;
+  // We make cancellations and timeouts, so they have only our frames.
+  return error instanceof ReplyError && error.code !== 'ScopeTimeout' ? framesOf(error) : undefined;
 }
 
 /** Returns what a step with `onExhausted: 'throw'` throws. Each replay must get the same from the record. */
