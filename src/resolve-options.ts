@@ -284,15 +284,23 @@ function checkOwnCookie(option: string, given: NodeOptions['cookie'], { env, opt
   const isLone = !isClient && Object.keys(checkDiscovery('discovery', options.discovery)).length === 0;
   /** Whether the cookie file was created just now, so that no other machine has this cookie. */
   let isNew = false;
+  let isTemporary = false;
   const fromFile = (): string =>
-    env.host.cookie(() => {
+    env.host.cookie((hasNoFile = false) => {
       isNew = true;
+      isTemporary = hasNoFile;
     }, isLone);
   const variable = env.host.variable('BEAMISH_COOKIE');
   const all = checkOwnCookies(option, given ?? variable ?? fromFile());
   const source = variable === undefined ? 'the cookie file' : 'BEAMISH_COOKIE';
   const isConfigured = (given ?? variable) !== undefined;
-  return { all, isNew, isConfigured, warning: warningFor(given === undefined ? source : option, all) };
+  return {
+    all,
+    isNew,
+    isTemporary,
+    isConfigured,
+    warning: warningFor(given === undefined ? source : option, all),
+  };
 }
 
 function checkCookies(option: string, given: NodeOptions['cookies'] = {}): ReadonlyMap<string, string> {

@@ -190,6 +190,11 @@ export class Runtime {
     } = this.options;
     const env = this.env;
     if (cookie.warning !== undefined) this.logger.report('COOKIE_EXTRA_CHARACTERS', cookie.warning);
+    if (cookie.isTemporary)
+      this.logger.info(
+        'node',
+        'the cookie is random, because ~/.erlang.cookie cannot be created. Set BEAMISH_COOKIE so that the command beamish and other nodes can connect',
+      );
     if (this.options.strict && env.host.variable('NODE_ENV') === 'production')
       this.logger.report(
         'STRICT_IN_PRODUCTION',

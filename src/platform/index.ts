@@ -139,12 +139,12 @@ export interface Host {
    * Returns the cookie for nodes that set none: the account's Erlang cookie (`~/.erlang.cookie`), or one that
    * follows from it if the project has a cluster of its own. Creates the file with mode 0400 if it does not
    * exist.
-   * @param created - called if the file was created
+   * @param created - called if the file was created, or a temporary cookie in its place
    * @param isLone - whether the node looks for no cluster. Then a random cookie replaces a file that cannot
    *   be created
    * @throws OptionsError if the file cannot be read or created
    */
-  cookie(created?: () => void, isLone?: boolean): string;
+  cookie(created?: (isTemporary?: boolean) => void, isLone?: boolean): string;
   /**
    * Returns the addresses of the network interfaces that are up, loopback included.
    * @throws ConnectionError if the system cannot list them, because no file descriptor is free, or in some

@@ -15,7 +15,9 @@ const onUnix = it.skipIf(process.platform === 'win32');
 
 onUnix.each([undefined, '/nowhere', '/dev/null'])('with HOME=%s, only a lone node starts', async (home) => {
   useHome(home);
-  await (await startNode()).stop();
+  const log = { debug: vi.fn(), info: vi.fn(), warn: vi.fn(), error: vi.fn() };
+  await (await startNode({ log })).stop();
+  expect(JSON.stringify(log.info.mock.calls).match(/the cookie is random/g)).toHaveLength(1);
   for (const options of [{ discovery: epmd() }, { listen: false as const }])
     await expect(startNode(options)).rejects.toThrow('BEAMISH_COOKIE');
 });

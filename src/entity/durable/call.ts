@@ -39,7 +39,7 @@ import {
   undoneReason,
 } from '../../process/index.ts';
 import type { Receipt } from '../../storage/appended.ts';
-import type { StoredCaller } from '../../storage/stored-sends.ts';
+import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
 import { copyOf } from '../../term/copy.ts';
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
@@ -131,7 +131,8 @@ export class Call implements MethodCall {
   }
 
   get callingRun(): string | undefined {
-    return this.#caller instanceof PendingCall ? this.#caller.once?.durable?.parent?.run : undefined;
+    const durable = this.#caller instanceof PendingCall ? this.#caller.once?.durable : undefined;
+    return (durable?.parent as Parent | undefined)?.run;
   }
 
   /** `outbox` for a send, whose answer nobody wants, and `parent` for a `call()` of a task. */

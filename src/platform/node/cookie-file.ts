@@ -38,12 +38,16 @@ let temporaryCookie: string | undefined;
  * Like `accountCookie`, for a node that looks for no cluster. If the account can have no cookie file, as in a
  * read-only container, the cookie is random.
  */
-export function loneCookie(variable: (name: string) => string | undefined, created?: () => void): string {
+export function loneCookie(
+  variable: (name: string) => string | undefined,
+  created?: (isTemporary?: boolean) => void,
+): string {
   try {
     return accountCookie(variable, created);
   } catch (error) {
     if (cookiePaths(variable).some(existsSync)) throw error;
     temporaryCookie ??= randomCookie();
+    created?.(true);
     return temporaryCookie;
   }
 }
