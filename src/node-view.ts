@@ -26,6 +26,7 @@ export function viewOf(node: Node, runtime: Runtime, startedMs: number): NodeVie
     disconnectUser: (identity) => runtime.disconnectUser(identity),
     entities: () => runtime.entities.view.snapshots(),
     entityKeys: (...page) => runtime.entities.view.keys(...page),
+    limiters: (only, limit) => runtime.entities.view.limiters(only, limit),
     tasks: () => runtime.entities.tasks,
     keys: () => runtime.entities.keys,
     locate: (name, key) => runtime.entities.view.locate(new EntityAddress(name, key)),

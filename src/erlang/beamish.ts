@@ -40,6 +40,8 @@ export interface NodeView {
   entityKeys(name: string, after: string, limit: number, search: string): Promise<unknown>;
   /** `key` is empty for a singleton. */
   locate(name: string, key: string): Promise<unknown>;
+  /** See `EntityView`. */
+  limiters(only: string, limit: number): unknown;
   /** See `TaskView`. */
   tasks(): {
     list(entity: string, statuses: Status[], after: string | undefined, limit: number): Promise<unknown>;
@@ -145,6 +147,7 @@ function taskFunctions(view: NodeView) {
         run: run === undefined ? run : text(run),
         isForced: isForced === true,
       }),
+    limiters: (only: unknown, limit: unknown) => view.limiters(text(only), count(limit)),
     taskCounts: () => view.tasks().counts(),
   };
 }

@@ -67,7 +67,15 @@ it.each([
 });
 
 it('the dashboard changes tasks only with the option write, its token and its origin', async () => {
-  const actions = ['retry-task', 'cancel-task', 'retry-tasks'];
+  const actions = [
+    'retry-task',
+    'cancel-task',
+    'retry-tasks',
+    'rerun-task',
+    'rerun-tasks',
+    'cancel-tasks',
+    'pause-limiter',
+  ];
   const wish = { ...ID, force: true };
   const [reader, writer] = [await start(false), await start(true)];
   for (const node of [reader, writer]) await cases.place(node, { a: 'stuck' });
@@ -80,7 +88,15 @@ it('the dashboard changes tasks only with the option write, its token and its or
     expect(await change(writer, action, { ...wish, entity: 1 })).toMatchObject({ status: 400 });
   }
   expect(await change(writer, 'cancel-task', ID)).toMatchObject({ status: 400 });
-  for (const path of ['tasks', 'key-tasks?key=order/a', 'key?key=order/a', 'entries', 'indexed-keys'])
+  for (const path of [
+    'tasks',
+    'failures',
+    'limiters',
+    'key-tasks?key=order/a',
+    'key?key=order/a',
+    'entries',
+    'indexed-keys',
+  ])
     expect(await httpRequest(new URL(`api/${path}`, writer.adminUrl))).toMatchObject({ status: 403 });
   for (const node of [reader, writer]) expect(await statusOf(node, 'a')).toBe('stuck');
 

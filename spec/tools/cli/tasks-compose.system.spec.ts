@@ -53,7 +53,8 @@ it('`beamish tasks show` prints the ended runs with their steps, the latest firs
   await host.client(bank.Till('1')).close('w');
   await expect.poll(() => host.client(bank.Till('1')).status(), SOON).toBe('done');
   const { out } = await tasks('show', 'till/1');
-  expect(cells(out.slice(out.indexOf(''))).filter(([first]) => first !== '#')).toEqual([
+  const runs = out.slice(out.indexOf('')).filter((line) => !/^ {2,}(at|code) /.test(line));
+  expect(cells(runs).filter(([first]) => first !== '#')).toEqual([
     [''],
     ['ended run of TIME: done after MS'],
     ['1', 'TIME', 'step', 'count', 'done', 'MS', '1'],
@@ -81,7 +82,12 @@ it('`beamish tasks` says for which child a run waits, and how many runs are queu
     ['till/1', 'close', 'waiting', 'audit', expect.stringMatching(/^"waits for worker\/<img/)],
     [expect.any(String), 'work', 'waiting, 2 queued', 'go'],
   ]);
-  expect((await show('till/1'))[0]!.steps[1]).toMatchObject({ status: 'waiting', awaits: true });
+  expect(out[1]).toContain(', which is waiting at go');
+  expect((await show('till/1'))[0]!.steps[1]).toMatchObject({
+    status: 'waiting',
+    awaits: true,
+    child: { task: 'work', status: 'waiting', step: 'go' },
+  });
   expect(await show(`worker/${HOSTILE}`)).toMatchObject([{ parent: { address: 'till/1', task: 'close' } }]);
   for (const line of [...out, ...(await tasks('show', 'till/1')).out])
     expect(line).not.toMatch(/[\p{Cc}\p{Cf}]/u);

@@ -34,6 +34,9 @@ export function checkKey(entity: string, key: string, isSingleton: boolean): voi
   if (!isSingleton && key === '') throw new Error(`${entity} has keys. Name one, such as ${entity}/42`);
 }
 
+/** The host has done nothing, because its release does not know the question. */
+export class OlderHostError extends Error {}
+
 /** @param feature - what a release lacks that does not know `fn` */
 export async function askHost<T>(
   { node, timeoutMs }: Asker,
@@ -46,7 +49,7 @@ export async function askHost<T>(
     return await node.rpc<T>(host, 'beamish', fn, args, { timeout: timeoutMs });
   } catch (cause) {
     if (isUndefined(cause))
-      throw new Error(`${host} runs a version of Beamish without ${feature}. Update it`);
+      throw new OlderHostError(`${host} runs a version of Beamish without ${feature}. Update it`);
     if (!(cause instanceof CallTimeoutError)) throw cause;
     throw new Error(`${host} has not answered within ${timeoutMs} ms`, { cause });
   }

@@ -12,7 +12,7 @@
 import { messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
-import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
+import { type Asker, askAny, askHost, checkKey, OlderHostError, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import { addressText, isOtherSends } from './task-text.ts';
 import type { ListedStatus, RunRow, StepRow, TaskCounts, TaskRow, Timeline } from './task-view.ts';
@@ -24,7 +24,7 @@ export const UNFINISHED: readonly ListedStatus[] = ['stuck', 'running', 'waiting
 
 /** The most keys in one answer of a host. */
 const PAGE_KEYS = 1_000;
-/** `retryStuck` has this many commands on their way. */
+/** `inParallel` has this many requests on their way. */
 const PARALLEL = 16;
 /** How often a command looks for the owner of a key that moves. */
 const SEARCHES = 3;
@@ -172,7 +172,7 @@ export class ClusterTasks {
           const pages =
             part === 'alarm'
               ? [await this.#stuckAlarms(name, last)]
-              : this.#pages(name, part === 'removed' ? part : wanted, last, limit + 1 - found.length);
+              : this.pages(name, part === 'removed' ? part : wanted, last, limit + 1 - found.length);
           for await (const page of pages)
             for (const rows of page)
               found.push({ cursor: cursorText({ part, entity: name, key: rows[0]!.key }), rows });
@@ -211,7 +211,7 @@ export class ClusterTasks {
   }
 
   /** Each page has one list of tasks for each key. */
-  async *#pages(
+  async *pages(
     entity: string,
     wanted: readonly ListedStatus[] | 'removed',
     first: string | undefined,
@@ -298,6 +298,7 @@ export class ClusterTasks {
       // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
       for (const host of key.includes('\ufffd') ? nodes : [node]) {
         const result = await this.#ask<T | undefined>(host, fn, args).catch((cause) => {
+          if (cause instanceof OlderHostError) throw cannot(cause.message);
           const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
           throw new Error(text, { cause });
         });
@@ -323,21 +324,18 @@ export class ClusterTasks {
         // Its retry includes the sends that have their own rows.
         return rows.some(isOtherSends) ? rows.filter((row) => !row.isOutbox || isOtherSends(row)) : rows;
       });
-      const work = async (): Promise<void> => {
-        for (let row = queue.shift(); row !== undefined; row = queue.shift()) {
-          const id = { entity, key: row.key, task: row.task };
-          await this.command(id, 'retry').then(
-            ({ isApplied }) => (report[isApplied ? 'retried' : 'unchanged'] += 1),
-            (error) => report.failed.push({ ...id, error: messageOf(error) }),
-          );
-          onProgress(report);
-        }
-      };
-      await Promise.all(Array.from({ length: PARALLEL }, work));
+      await inParallel(queue, async (row) => {
+        const id = { entity, key: row.key, task: row.task };
+        await this.command(id, 'retry').then(
+          ({ isApplied }) => (report[isApplied ? 'retried' : 'unchanged'] += 1),
+          (error) => report.failed.push({ ...id, error: messageOf(error) }),
+        );
+        onProgress(report);
+      });
     };
     await retry(await this.#stuckAlarms(entity));
     for (const wanted of ['removed', ['stuck']] as const)
-      for await (const page of this.#pages(entity, wanted, undefined, Number.POSITIVE_INFINITY))
+      for await (const page of this.pages(entity, wanted, undefined, Number.POSITIVE_INFINITY))
         await retry(page);
     return report;
   }
@@ -349,6 +347,14 @@ export class ClusterTasks {
   #ask<T>(peer: string, fn: string, args: readonly unknown[]): Promise<T> {
     return askHost(this.#asker, peer, fn, args, fn === 'rerunTask' ? 'rerun' : 'tasks');
   }
+}
+
+export async function inParallel<T>(items: readonly T[], work: (item: T) => Promise<void>): Promise<void> {
+  const shared = items.values();
+  const worker = async (): Promise<void> => {
+    for (const item of shared) await work(item);
+  };
+  await Promise.all(Array.from({ length: PARALLEL }, worker));
 }
 
 /** The text needs no quotes in a shell. */

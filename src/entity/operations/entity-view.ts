@@ -6,11 +6,17 @@ import type { EntityAddress, Progress } from '../../process/index.ts';
 import { indexOf } from '../../storage/abilities.ts';
 import { shardOf, shardsOf } from '../../storage/shards.ts';
 import type { FailingAlarm } from '../key/failing-alarms.ts';
+import { LIMITER_STATE, type LimiterLoad, limiterLoads } from '../limiters/limiter.ts';
+import { escaped } from './escapes.ts';
 import type { EntityMove, EntityOfHost, Host, Question } from './host.ts';
 import { byUnit } from './search/key-orders.ts';
 import { storedKeys } from './stored-keys.ts';
 
+export type { LimiterLoad };
+
 const NAMED_KEYS = 10;
+/** The temporary nodes of the command line have such names. They host nothing, and may end at any moment. */
+const TOOL_NODE = /^beamish-cli-[\da-f]{8}@/;
 
 /** What one node does for one entity. */
 export interface EntityNumbers {
@@ -119,6 +125,19 @@ export interface KeysPage {
   readonly failed: readonly { readonly node: string; readonly error: string }[];
 }
 
+export interface LimitersHere {
+  /** The limiters that the node hosts. */
+  readonly names: readonly string[];
+  /** The first of the keys that have a process on the node, and how many these are. */
+  readonly loads: readonly LimiterLoad[];
+  readonly total: number;
+}
+
+export const byUrgency = (one: LimiterLoad, other: LimiterLoad): number =>
+  Number(other.isPaused) - Number(one.isPaused) ||
+  other.waiters - one.waiters ||
+  byUnit(`${one.name}/${one.key}`, `${other.name}/${other.key}`);
+
 interface KeyHere {
   /** For `beamish states`. Empty if only nodes keep the states, and undefined if the place has no name. */
   readonly place?: string | undefined;
@@ -176,6 +195,17 @@ export class EntityView {
 
   snapshots(): Promise<NodeAnswer<EntitiesSnapshot>[]> {
     return this.#ask('snapshot', [], () => this.snapshot());
+  }
+
+  /** @param only - the name of a limiter, the address of one key, or empty for all */
+  limiters(only: string, limit: number): LimitersHere {
+    const all = limiterLoads(this.#host.system).map((load) => ({ ...load, key: escaped(load.key) }));
+    const loads = all.filter(({ name, key }) => ['', name, `${name}/${key}`].includes(only));
+    // A limiter from another copy of this package has another `LIMITER_STATE`.
+    const names = [...this.#host.hosted].flatMap(([name, { definition }]) =>
+      definition.options.state === LIMITER_STATE || all.some((load) => load.name === name) ? name : [],
+    );
+    return { names, loads: loads.sort(byUrgency).slice(0, limit), total: loads.length };
   }
 
   /** Asks all hosts, because their answers are newer than the list of owners on this node. */
@@ -242,7 +272,8 @@ export class EntityView {
         return { node, answer: undefined, error: isLate ? 'no answer in time' : messageOf(error) };
       }
     };
-    return await Promise.all([system.node, ...peers.connected()].sort().map(ask));
+    const others = peers.connected().filter((node) => !TOOL_NODE.test(node));
+    return await Promise.all([system.node, ...others].sort().map(ask));
   }
 
   #keyHere(entity: string, key: string): KeyHere | undefined {

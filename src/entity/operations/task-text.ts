@@ -20,6 +20,9 @@ export const hasEnded = ({ status }: Pick<TaskCommanded, 'status'>): boolean =>
 
 export const isOtherSends = ({ task }: Pick<TaskRow, 'task'>): boolean => task === OTHER_SENDS;
 
+/** Whether the row is the run of a task, and not a send or an alarm. */
+export const isRun = ({ isOutbox, isAlarm }: TaskRow): boolean => !isOutbox && !isAlarm;
+
 export const statusText = (row: TaskRow): string =>
   [row.status, row.isCancelled && !hasEnded(row) && 'cancelled', row.queued && `${row.queued} queued`]
     .filter(Boolean)
@@ -35,24 +38,29 @@ function dueText(what: string, dueAt: number, nowMs: number): string {
   return ms >= 0 ? `${what} in ${durationText(ms)}` : `${what} due ${durationText(-ms)} ago`;
 }
 
-type Waiting = Pick<
-  TaskRow,
-  'kind' | 'dueAt' | 'isQueued' | 'awaits' | 'to' | 'limiter' | 'givesUp' | 'scopes' | 'awaitsSlot'
-> &
+/** A task or a step, to which the tools may have added the run that it waits for. */
+export interface Awaiting extends Pick<TaskRow, 'awaits' | 'to'> {
+  child?: Pick<TaskRow, 'task' | 'status' | 'step'>;
+}
+
+/** Returns `, which is stuck at charge`. Empty if the child is not known. */
+export const childText = ({ child }: Awaiting): string =>
+  child === undefined ? '' : `, which is ${child.status}${child.step ? ` at ${child.step}` : ''}`;
+
+type Waiting = Awaiting &
+  Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued' | 'limiter' | 'givesUp' | 'scopes' | 'awaitsSlot'> &
   ScopeState;
 
 /** Says what happens next by itself, such as `attempt in 12 s`. Empty if nothing does. */
 export const nextText = (row: Waiting, nowMs: number): string =>
   [waitText(row, nowMs), deadlineText(row, nowMs)].filter(Boolean).join(', ');
 
-function waitText(
-  { kind, dueAt, isQueued, awaits, to, limiter, givesUp, timeoutAt, awaitsSlot }: Waiting,
-  nowMs: number,
-): string {
+function waitText(row: Waiting, nowMs: number): string {
+  const { kind, dueAt, isQueued, awaits, to, limiter, givesUp, timeoutAt, awaitsSlot } = row;
   if (isQueued) return 'waits for its turn after a crash loop';
   if (limiter !== undefined) return `waits for the limiter ${limiter}`;
   if (givesUp) return `asks ${to ?? 'its receiver'} whether the call has committed`;
-  if (awaits) return `waits for ${to ?? 'its child'}`;
+  if (awaits) return `waits for ${to ?? 'its child'}${childText(row)}`;
   if (timeoutAt !== undefined) return dueText('timeout', timeoutAt, nowMs);
   if (awaitsSlot && (dueAt ?? 0) <= nowMs) return 'waits for a slot of perNode';
   if (dueAt === undefined || !Number.isFinite(dueAt)) return '';
@@ -125,4 +133,45 @@ export function rerunText({ outcome, succeeded }: RerunOutcome): string {
   if (outcome === 'started') return 'has a new run with the input of the failed one';
   if (outcome !== 'needs force') return NO_RERUN[outcome];
   return `was not rerun, because the new run would repeat what has succeeded: ${succeededText(succeeded!)}`;
+}
+
+/** Says why a rerun of many runs leaves this one out. Somebody has wanted a cancelled run to end. */
+export const whyNoBulkRerun = ({ code, hasInput }: TaskRow): string | undefined =>
+  code === 'TaskCancelledError' ? 'cancelled' : hasInput ? undefined : 'no input';
+
+type RunOfReport = Pick<TaskRow, 'entity' | 'key' | 'task' | 'run'>;
+
+/** What a rerun or a cancellation of many runs has done. */
+export interface BulkReport {
+  changed: number;
+  /** How many runs were left as they are, by reason. */
+  readonly skipped: Record<string, number>;
+  readonly needsForce: (RunOfReport & { readonly succeeded: Succeeded })[];
+  readonly failed: (RunOfReport & { readonly error: string })[];
+}
+
+const NAMED_RUNS = 10;
+
+export function bulkLines({ changed, skipped, needsForce, failed }: BulkReport, command: string): string[] {
+  const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'}`;
+  const named = (title: string, lines: readonly string[]): string[] =>
+    lines.length === 0
+      ? []
+      : [
+          title,
+          ...lines.slice(0, NAMED_RUNS).map((line) => `  ${line}`),
+          ...(lines.length > NAMED_RUNS ? [`  and ${lines.length - NAMED_RUNS} more`] : []),
+        ];
+  return [
+    `${command === 'rerun' ? 'Reran' : 'Cancelled'} ${runs(changed)}.`,
+    ...Object.entries(skipped).map(([why, count]) => `Skipped ${runs(count)}: ${why}.`),
+    ...named(
+      `Skipped ${runs(needsForce.length)} in which steps had succeeded. Check each, and rerun it by itself:`,
+      needsForce.map((one) => `${addressText(one)} ${one.task}: ${succeededText(one.succeeded)}`),
+    ),
+    ...named(
+      `The request has failed for ${runs(failed.length)}:`,
+      failed.map(({ error }) => error),
+    ),
+  ];
 }

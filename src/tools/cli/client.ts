@@ -34,6 +34,9 @@ export const CLIENT_FLAGS = {
   json: { type: 'boolean', help: 'print the result as one JSON value' },
 } as const satisfies Record<string, Flag>;
 
+/** Tells a node from a key among the arguments. A key may contain an @ too, but it has a / before it. */
+export const NODE_NAME = /^[^@/]+@/;
+
 export const PORT_RANGE = { min: 1, max: 65_535 } as const;
 const TIMEOUT_RANGE = { min: 1, max: 2 ** 31 - 1 } as const;
 const DEFAULT_TIMEOUT_MS = 5_000;
@@ -104,6 +107,7 @@ function clientOptions(input: Input, peer: string): NodeOptions {
   const longNames = /[.:]/.test(peer.slice(peer.indexOf('@')));
   const host = longNames ? '127.0.0.1' : (hostname().split('.')[0] ?? 'localhost');
   return {
+    // By this form of the name, nodes know that they need not ask this node for its entities.
     name: `beamish-cli-${randomBytes(4).toString('hex')}@${host}`,
     hidden: true,
     listen: false,

@@ -27,7 +27,7 @@ export const dashboard: Command = {
     },
     write: {
       type: 'boolean',
-      help: 'let the dashboard call methods, stop and restart processes, and stop nodes',
+      help: 'let the dashboard call methods, stop and restart processes, change tasks and limiters, and stop nodes',
     },
     ...CLIENT_FLAGS,
     ...GOSSIP_FLAGS,

@@ -9,6 +9,7 @@ import { entities } from './entities.ts';
 import { epmd } from './epmd.ts';
 import { errorLine, exitCode, UsageError } from './errors.ts';
 import { groups } from './groups.ts';
+import { limiters } from './limiters.ts';
 import { names } from './names.ts';
 import { newProject } from './new.ts';
 import { nodes } from './nodes.ts';
@@ -37,6 +38,7 @@ export const COMMANDS: readonly Command[] = [
   groups,
   entities,
   tasks,
+  limiters,
   states,
   nodes,
   ping,

@@ -1,22 +1,22 @@
 /** The lines that `beamish tasks` prints without `--json`. */
 
-import type {
-  ListedStatus,
-  RetryReport,
-  RunRow,
-  TaskPage,
-  Timeline,
-} from '../../entity/operations/cluster-tasks.ts';
 import {
   addressText,
   durationText,
+  type Failures,
+  type ListedStatus,
   nextText,
   pathText,
+  type RetryReport,
+  type RunRow,
   scopeNamer,
   statusText,
   stepStatusText,
+  succeededText,
+  type TaskPage,
+  type Timeline,
   tookText,
-} from '../../entity/operations/task-text.ts';
+} from '../inspect/tasks.ts';
 import type { Io } from './command.ts';
 import { boldTable, columns, printable } from './output.ts';
 
@@ -58,6 +58,26 @@ export function listLines(
   ];
 }
 
+export function failureLines(
+  io: Io,
+  { tasks, total, failed }: Failures & { readonly total: number },
+): string[] {
+  if (total === 0) return failed.length > 0 ? [] : ['no failed tasks'];
+  const rows = tasks.map((row) => [
+    new Date(row.stoppedAt!).toJSON(),
+    printable(addressText(row)),
+    ...[row.task, row.step, row.code].map((name) => short(name, NAME_CHARACTERS)),
+    row.hasInput ? 'kept' : '',
+    short(row.error),
+  ]);
+  return [
+    ...tableOf(io, ['failed', 'key', 'task', 'step', 'code', 'input', 'error'], rows),
+    ...(total > rows.length
+      ? ['', `These are the latest ${rows.length} of ${total}. To see more, add --limit`]
+      : []),
+  ];
+}
+
 export function timelineLines(io: Io, timeline: Timeline): string[] {
   const {
     task,
@@ -92,7 +112,7 @@ export function timelineLines(io: Io, timeline: Timeline): string[] {
     ...(timeline.steps.length === 0 ? [] : ['', ...stepLines(io, timeline, nowMs)]),
     ...more(timeline.steps.length, timeline.stepCount, 'steps'),
     ...stackLines(timeline),
-    ...endedRuns.flatMap((run) => ['', runLine(run), ...stepLines(io, run, nowMs)]),
+    ...endedRuns.flatMap((run) => ['', runLine(run), ...failureFacts(run), ...stepLines(io, run, nowMs)]),
     ...more(endedRuns.length, endedRunCount, 'ended runs'),
   ];
 }
@@ -110,6 +130,17 @@ function runLine({ status, startedAt, stoppedAt, error, steps, stepCount }: RunR
   const part = steps.length < stepCount ? `, the last ${steps.length} of ${stepCount} steps` : '';
   const end = `${status} after ${durationText(stoppedAt - startedAt)}${part}`;
   return `ended run of ${new Date(startedAt).toJSON()}: ${end}${error === undefined ? '' : `: ${printable(error)}`}`;
+}
+
+function failureFacts({ run, code, args, succeeded, rerunAs, stack }: RunRow): string[] {
+  const facts = Object.entries({
+    code,
+    run: args && run,
+    input: args,
+    succeeded: succeeded && succeededText(succeeded),
+    'rerun as': rerunAs,
+  }).flatMap(([title, text]) => (text ? [[`  ${title}`, printable(text)]] : []));
+  return [...columns(facts), ...(stack?.split('\n') ?? []).map((frame) => `    ${printable(frame)}`)];
 }
 
 function stepLines(io: Io, { steps }: Pick<Timeline, 'steps'>, nowMs: number): string[] {

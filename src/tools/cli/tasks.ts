@@ -1,43 +1,77 @@
 /** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
 
+import { Inspector } from '../inspect/index.ts';
 import {
+  addChildren,
+  addressText,
+  bulkLines,
   ClusterTasks,
+  changeMany,
   cursorOf,
+  findFailures,
+  hasEnded,
+  isOtherSends,
+  isRun,
   type ListedStatus,
+  outcomeText,
+  type RunFilter,
+  rerunText,
+  runsOf,
+  SCANNED_KEYS,
   STATUSES,
   type TaskId,
+  type TaskPage,
   UNFINISHED,
-} from '../../entity/operations/cluster-tasks.ts';
-import { addressText, hasEnded, isOtherSends, outcomeText } from '../../entity/operations/task-text.ts';
-import { Inspector } from '../inspect/index.ts';
-import { CLIENT_FLAGS, withClient } from './client.ts';
+} from '../inspect/tasks.ts';
+import { CLIENT_FLAGS, NODE_NAME, withClient } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
 import { print, printable } from './output.ts';
-import { listLines, retryLines, timelineLines } from './tasks-view.ts';
+import { failureLines, listLines, retryLines, timelineLines } from './tasks-view.ts';
 
 const DEFAULT_LIMIT = 50;
 const LIMIT_RANGE = { min: 1, max: 100_000 } as const;
 const PROGRESS_MS = 1_000;
-/** A key may contain an @ too, but it has a / before it. */
-const NODE_NAME = /^[^@/]+@/;
+const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 const OWN_FLAGS = {
   status: {
     type: 'string',
     value: 'S',
     multiple: true,
-    help: 'list: only stuck, running, waiting or failed tasks; may be repeated (default: all but failed)',
+    help: 'list, cancel --all: only stuck, running, waiting or failed tasks; may be repeated (default: all but failed)',
   },
   limit: {
     type: 'string',
     value: 'N',
-    help: `list: at most this many keys; show: this many of the latest steps and runs (default: ${DEFAULT_LIMIT})`,
+    help: `list: at most this many keys; failures: this many runs; show: this many of the latest steps and runs (default: ${DEFAULT_LIMIT})`,
   },
   after: { type: 'string', value: 'PLACE', help: 'list: go on where the previous page has ended' },
-  all: { type: 'boolean', help: 'retry: all stuck tasks of an ENTITY' },
-  force: { type: 'boolean', short: 'f', help: 'cancel: end the run at once, so that it cannot compensate' },
+  since: {
+    type: 'string',
+    value: 'TIME',
+    help: 'failures, rerun --all: only failures from this time on, such as 2027-01-31T08:00Z, or 30m, 12h or 2d ago',
+  },
+  until: { type: 'string', value: 'TIME', help: 'failures, rerun --all: only failures up to this time' },
+  match: {
+    type: 'string',
+    value: 'TEXT',
+    help: 'failures, rerun --all, cancel --all: only runs whose key, task, step, code or error contains this text',
+  },
+  scan: {
+    type: 'string',
+    value: 'N',
+    help: `failures: read at most this many failed keys of each entity (default: ${SCANNED_KEYS})`,
+  },
+  run: { type: 'string', value: 'ID', help: 'rerun: this run from show (default: the last run)' },
+  all: { type: 'boolean', help: 'retry, rerun, cancel: all stuck, failed or open runs of an ENTITY' },
+  yes: { type: 'boolean', help: 'cancel --all: cancel the runs, instead of counting them' },
+  force: {
+    type: 'boolean',
+    short: 'f',
+    help: 'cancel: end the run at once, so that it cannot compensate; rerun: repeat steps that had succeeded',
+  },
 } as const satisfies Record<string, Flag>;
 
 interface Context {
@@ -54,6 +88,8 @@ interface Action {
   /** The fewest and the most arguments after the node. */
   readonly count: readonly [number, number];
   readonly flags: readonly (keyof typeof OWN_FLAGS)[];
+  /** The flags with `--all`, if the action has that. */
+  readonly bulkFlags?: Action['flags'];
   run(context: Context): Promise<void>;
 }
 
@@ -67,6 +103,13 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     flags: ['status', 'limit', 'after'],
     run: list,
   },
+  failures: {
+    synopsis: '[NODE] [ENTITY] [TASK]',
+    summary: 'lists the tasks whose last run has failed, the latest first',
+    count: [0, 2],
+    flags: ['since', 'until', 'match', 'limit', 'scan'],
+    run: failures,
+  },
   show: {
     ...ONE_TASK,
     summary: 'prints the steps with their results, and the last ended runs',
@@ -76,20 +119,30 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   retry: {
     ...ONE_TASK,
     summary: 'continues a stuck task, starts the next attempt of a step now, or asks its limiter again',
-    flags: ['all'],
+    flags: [],
+    bulkFlags: ['all'],
     run: (context) => (context.input.on('all') ? retryAll(context) : change(context, 'retry')),
+  },
+  rerun: {
+    ...ONE_TASK,
+    summary: 'starts a new run with the input of a failed one, which needs the task option keepInput',
+    flags: ['run', 'force'],
+    bulkFlags: ['all', 'since', 'until', 'match'],
+    run: (context) => (context.input.on('all') ? changeAll(context, 'rerun') : rerun(context)),
   },
   cancel: {
     ...ONE_TASK,
     summary: 'cancels the task. Its body goes on, so it can compensate',
     flags: ['force'],
-    run: (context) => change(context, context.input.on('force') ? 'end' : 'cancel'),
+    bulkFlags: ['all', 'yes', 'force', 'status', 'match'],
+    run: (context) =>
+      (context.input.on('all') ? changeAll : change)(context, context.input.on('force') ? 'end' : 'cancel'),
   },
 };
 
 export const tasks: Command = {
   name: 'tasks',
-  summary: 'Lists the tasks of entities, shows their steps, and retries or cancels them.',
+  summary: 'Lists the tasks of entities, shows their steps, and retries, reruns or cancels them.',
   synopsis: '[ACTION] [NODE] […]',
   words: Object.keys(ACTIONS),
   minArguments: 0,
@@ -104,11 +157,15 @@ export const tasks: Command = {
     'NODE may be any Beamish node of the cluster. The key of a singleton is its name.',
     'TASK may be left out if the key has only one task that has not ended.',
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
+    'rerun repeats all steps under new idempotency keys. If a step had succeeded, rerun names it, and needs --force.',
+    'rerun ENTITY --all never forces: it lists the runs that need --force, and then exits with 1. It skips cancelled runs.',
+    'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends, alarms and queued runs alone.',
     "With overlap: 'replace', cancel without --force also drops the run that waits.",
     'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
     'The step "room in trip > book" is in the scope book, which is in the scope trip. show lists each open scope with its timeout.',
     'A step or alarm that keeps ending its OS process is stuck too. An alarm is the TASK alarm:NAME; cancel skips this time of it.',
     'Failed sends are the TASK outbox:ENTITY/KEY; retry sends the first one again, and cancel drops it. outbox:* stands for all other receivers, but its count and its retry can include the listed ones.',
+    'Failed sends from SQL are the TASK inbox:sql of their receiver; retry repeats the first one under a new idempotency key, and cancel drops it.',
   ],
   async run(input, io) {
     const args = [...input.positionals];
@@ -132,18 +189,24 @@ function checked(name: string, args: readonly string[], input: Input): Action {
   const action = ACTIONS[name]!;
   const [fewest, most] = action.count;
   const hasKey = args[0]?.includes('/');
-  if (args.length < fewest || args.length > most || (name === 'list' && hasKey))
+  if (args.length < fewest || args.length > most || (fewest === 0 && hasKey))
     throw new UsageError(
       `tasks: usage: beamish tasks ${name} ${action.synopsis} [flags]; the actions are ${Object.keys(ACTIONS).join(', ')}`,
     );
-  for (const flag of Object.keys(OWN_FLAGS) as (keyof typeof OWN_FLAGS)[])
-    if (
-      (input.on(flag) || input.text(flag) !== undefined || input.texts(flag).length > 0) &&
-      !action.flags.includes(flag)
-    )
-      throw new UsageError(`tasks: ${name} has no flag --${flag}`);
+  const { flags, bulkFlags = flags } = action;
+  const [allowed, others] = input.on('all') ? [bulkFlags, flags] : [flags, bulkFlags];
+  for (const flag of Object.keys(OWN_FLAGS) as (keyof typeof OWN_FLAGS)[]) {
+    const isGiven = input.on(flag) || input.text(flag) !== undefined || input.texts(flag).length > 0;
+    const when = others.includes(flag) ? ` ${input.on('all') ? 'with' : 'without'} --all` : '';
+    if (isGiven && !allowed.includes(flag))
+      throw new UsageError(`tasks: ${name} has no flag --${flag}${when}`);
+  }
   if (input.on('all') && hasKey)
-    throw new UsageError('tasks: --all needs an ENTITY without a KEY: beamish tasks retry order --all');
+    throw new UsageError(`tasks: --all needs an ENTITY without a KEY: beamish tasks ${name} order --all`);
+  if (name === 'cancel' && statusesOf(input).includes('failed'))
+    throw new UsageError('tasks: a failed run has ended, so cancel has no --status failed');
+  filterOf(input, undefined);
+  scanOf(input);
   limitOf(input);
   statusesOf(input);
   afterOf(input);
@@ -151,6 +214,25 @@ function checked(name: string, args: readonly string[], input: Input): Action {
 }
 
 const limitOf = (input: Input): number => input.integer('limit', LIMIT_RANGE) ?? DEFAULT_LIMIT;
+
+const scanOf = (input: Input): number | undefined => input.integer('scan', { min: 1, max: 10_000_000 });
+
+function filterOf(input: Input, task: string | undefined): RunFilter {
+  const timeOf = (flag: string): number | undefined => {
+    const text = input.text(flag);
+    if (text === undefined) return undefined;
+    const [, count, unit = ''] = /^(\d+)([smhd])$/.exec(text) ?? [];
+    // `Date.parse` alone would also accept `2`.
+    const ms = /^\d{4}-\d\d-\d\d/.test(text)
+      ? Date.parse(text)
+      : Date.now() - Number(count) * UNITS_MS[unit]!;
+    if (!Number.isNaN(ms)) return ms;
+    throw new UsageError(
+      `tasks: --${flag} needs a time such as 2027-01-31T08:00Z, or an age such as 30m, 12h or 2d, got ${JSON.stringify(text)}`,
+    );
+  };
+  return { task, since: timeOf('since'), until: timeOf('until'), match: input.text('match') };
+}
 
 function statusesOf(input: Input): readonly ListedStatus[] {
   const given = input.texts('status').flatMap((text) => text.split(','));
@@ -173,15 +255,32 @@ function afterOf(input: Input): string | undefined {
 async function list({ input, io, cluster, args: [entity] }: Context): Promise<void> {
   const statuses = statusesOf(input);
   const page = await cluster.list({ entity, statuses, after: afterOf(input), limit: limitOf(input) });
+  await addChildren(cluster, page.tasks);
   print(input, io, page, () => listLines(io, page, statuses));
-  if (page.failed.length === 0) return;
-  const lines = page.failed.map(({ entity, error }) => `cannot list the tasks of ${entity}: ${error}`);
-  const isLate = page.failed.some(({ error }) => error.includes('has not answered'));
+  checkRead(page);
+}
+
+function checkRead({ failed }: Pick<TaskPage, 'failed'>): void {
+  if (failed.length === 0) return;
+  const lines = failed.map(({ entity, error }) => `cannot list the tasks of ${entity}: ${error}`);
+  const isLate = failed.some(({ error }) => error.includes('has not answered'));
   throw new Error(`${lines.join('; ')}${isLate ? '. To wait longer, add --timeout' : ''}`);
+}
+
+async function failures({ input, io, cluster, args: [entity, task] }: Context): Promise<void> {
+  const found = await findFailures(cluster, entity, filterOf(input, task), scanOf(input));
+  const page = { ...found, tasks: found.tasks.slice(0, limitOf(input)), total: found.tasks.length };
+  print(input, io, page, () => failureLines(io, page));
+  for (const name of found.cutOff)
+    io.err(
+      `beamish: the list is cut off: only the first ${scanOf(input) ?? SCANNED_KEYS} failed keys of ${name} were read, so even the latest failures may be missing. To read more, raise --scan`,
+    );
+  checkRead(found);
 }
 
 async function show({ input, io, cluster, args: [address = '', task] }: Context): Promise<void> {
   const timelines = await cluster.timelines(address, task, limitOf(input));
+  await addChildren(cluster, timelines);
   print(input, io, timelines, () => timelines.flatMap((one) => ['', ...timelineLines(io, one)]).slice(1));
 }
 
@@ -231,13 +330,66 @@ async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Pr
   print(input, io, { entity, key, task, status: result.status }, () => (hasNext ? [line, next] : [line]));
 }
 
-async function retryAll({ input, io, cluster, args: [entity = '', task] }: Context): Promise<void> {
+async function rerun({ input, io, cluster, args: [address = '', name] }: Context): Promise<void> {
+  if (cluster.hasKeys(address))
+    throw new UsageError(
+      `tasks: to rerun all failed runs of ${address}, add --all. Or name a key: ${address}/42`,
+    );
+  const run = input.text('run');
+  const all = await cluster.timelines(address, name, run === undefined ? 0 : LIMIT_RANGE.max);
+  const choices = all.filter(({ status, endedRuns }) =>
+    run === undefined ? status === 'failed' : endedRuns?.some((one) => one.run === run),
+  );
+  if (choices.length > 1)
+    throw new UsageError(
+      `tasks: ${address} has several failed tasks. Name one of them: ${choices.map(({ task }) => task).join(', ')}`,
+    );
+  const { entity, key, task, run: last } = choices[0] ?? all.find(isRun) ?? all[0]!;
+  const id = { entity, key, task, run: run ?? last };
+  const result = await cluster.rerun(id, { run: id.run, isForced: input.on('force') });
+  const line = `task ${printable(task)} of ${printable(addressText(id))} ${printable(rerunText(result))}`;
+  if (result.outcome !== 'started')
+    throw new Error(`${line}${result.succeeded ? '. If that does no harm, add --force' : ''}`);
+  print(input, io, id, () => [line]);
+}
+
+/** Returns a function that prints a line to stderr, at most once a second. */
+function progressOf(io: Io): (line: string) => void {
   let shownMs = performance.now();
-  const report = await cluster.retryStuck(entity, task, ({ retried, failed }) => {
+  return (line) => {
     if (performance.now() - shownMs < PROGRESS_MS) return;
     shownMs = performance.now();
-    io.err(`${retried} retried, ${failed.length} failed`);
-  });
+    io.err(line);
+  };
+}
+
+async function changeAll(context: Context, command: 'rerun' | 'cancel' | 'end'): Promise<void> {
+  const { input, io, cluster } = context;
+  const [entity = '', task] = context.args;
+  const isRerun = command === 'rerun';
+  const pages = runsOf(cluster, entity, isRerun ? ['failed'] : statusesOf(input), filterOf(input, task));
+  if (!isRerun && !input.on('yes')) {
+    let count = 0;
+    for await (const rows of pages) count += rows.length;
+    throw new Error(
+      `nothing was changed. To cancel the matching runs of ${entity} (${count} now), add --yes`,
+    );
+  }
+  const progress = progressOf(io);
+  const report = await changeMany(cluster, command, pages, ({ changed, failed }) =>
+    progress(`${changed} changed, ${failed.length} failed`),
+  );
+  print(input, io, report, () => bulkLines(report, command).map(printable));
+  const left = report.failed.length + report.needsForce.length;
+  if (left > 0)
+    throw new Error(`${left} of the runs still need attention. With --json, the report names all`);
+}
+
+async function retryAll({ input, io, cluster, args: [entity = '', task] }: Context): Promise<void> {
+  const progress = progressOf(io);
+  const report = await cluster.retryStuck(entity, task, ({ retried, failed }) =>
+    progress(`${retried} retried, ${failed.length} failed`),
+  );
   print(input, io, report, retryLines);
   if (report.failed.length > 0)
     throw new Error(`${report.failed.length} of the retries failed. Run it again`);

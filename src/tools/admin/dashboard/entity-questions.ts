@@ -1,4 +1,4 @@
-import { checkOneOf } from '../../../checks.ts';
+import { checkBoolean, checkOneOf, checkText } from '../../../checks.ts';
 import { snapshotsAt } from '../../../entity/operations/ask-hosts.ts';
 import { ClusterTasks } from '../../../entity/operations/cluster-tasks.ts';
 import type { KeysPage } from '../../../entity/operations/entity-view.ts';
@@ -7,10 +7,14 @@ import type { Clock } from '../../../platform/clock.ts';
 import { addressOf } from '../../inspect/actions.ts';
 import { askStored, type EntryPage, type Question, type StoredKey } from '../../inspect/hosts.ts';
 import type { Inspector } from '../../inspect/index.ts';
+import { type LimiterList, listLimiters, switchLimiter } from '../../inspect/limiters.ts';
+import type { Wish } from './actions.ts';
 import { entityList, problemOf } from './lists.ts';
 import type { EntityList, FoundKey, FoundKeys, KeyDetails, KeyList } from './messages.ts';
+import { quoted } from './tasks.ts';
 
 const KEYS = 100;
+const LIMITER_KEYS = 20;
 /**
  * The search returns at most this many keys of each entity, because the page shows other results below them.
  */
@@ -146,6 +150,18 @@ export class EntityQuestions {
 
   async tasks(): Promise<ClusterTasks> {
     return await ClusterTasks.at(this.#inspector, await this.#peer());
+  }
+
+  async limiters(): Promise<LimiterList> {
+    return await listLimiters(this.#inspector, await this.#peer(), '', LIMITER_KEYS);
+  }
+
+  async pauseLimiter({ key, pause }: Wish, log: (line: string) => void): Promise<object> {
+    const address = checkText('key', key as string, 'a limiter and its key');
+    const method = checkBoolean('pause', pause as boolean) ? 'pause' : 'resume';
+    log(`${method}s the limiter ${quoted(address)}`);
+    await switchLimiter(this.#inspector, await this.#peer(), address, method);
+    return {};
   }
 
   async #ask<T>(fn: string, ...args: readonly unknown[]): Promise<T> {

@@ -14,6 +14,7 @@ import type { Env } from '../../../platform/index.ts';
 import type { CheckingProgram, MissingNodes, NodeFinding } from '../../doctor/index.ts';
 import { type ClusterProcess, clusterOf, processesOf, SORTS } from '../../inspect/cluster.ts';
 import { type GroupRow, Inspector, type NameRow, type Place } from '../../inspect/index.ts';
+import { limitersOn } from '../../inspect/limiters.ts';
 import { withoutBrackets } from '../../inspect/pid-text.ts';
 import { dashboardPage } from '../page-file.ts';
 import { type Answer, bodyOf, type HttpServer, type Page } from '../server.ts';
@@ -129,6 +130,7 @@ export class Dashboard {
       keys: (query) => this.#entities.keys(query.get('entity') ?? '', query.get('after') ?? ''),
       'exact-keys': (query) => this.#entities.exact(query.get('search') ?? ''),
       'found-keys': (query) => this.#entities.search(query.get('search') ?? ''),
+      limiters: () => this.#entities.limiters(),
       ...this.#entities.stored(env.clock),
       ...taskQuestions(tasks, env.clock),
     };
@@ -136,6 +138,7 @@ export class Dashboard {
       '/': this.#guarded(dashboardPage),
       '/api/live': this.#guarded(() => ({ events: (write) => this.#live(write) })),
       '/api/messages': this.#guarded((query) => ({ events: (write) => this.#messages(query, write) })),
+      'POST /api/pause-limiter': this.#changing((wish) => this.#entities.pauseLimiter(wish, log)),
       '/api/check': this.#guarded((query) => ({ events: (write) => this.#check(query, write) })),
       ...Object.fromEntries(
         Object.entries(questions).map(([name, ask]) => [
@@ -354,10 +357,13 @@ export class Dashboard {
     const found = await inspector.process(node, pid);
     const language = inspector.isElixir(node) ? 'Elixir' : inspector.isErlang(node) ? 'Erlang' : 'JavaScript';
     const text = (value: string): string => (language === 'Elixir' ? elixirText(value) : value);
+    // A node of an earlier release does not know this question.
+    const here = found.isKey ? await limitersOn(inspector, node, found.actor, 1).catch(() => {}) : undefined;
     return {
       ...found,
       node,
       language,
+      limiter: here?.loads[0],
       state: found.state && text(found.state),
       // The other processes belong to Beamish, Erlang or Elixir itself. Their messages may contain secrets,
       // such as the cookie.

@@ -24,6 +24,8 @@ import type {
   PoolRow,
   ProcessDetails,
 } from '../../inspect/index.ts';
+import type { LimiterList, LimiterLoad } from '../../inspect/limiters.ts';
+import type { Failures } from '../../inspect/tasks.ts';
 import type { NodeCondition } from './recorded-run.ts';
 
 export interface NodeState {
@@ -249,6 +251,8 @@ export interface ProcessView extends ProcessDetails {
    * If this is a key of an entity that has no process: where the next message starts one, or why it cannot.
    */
   readonly asleep?: string;
+  /** Set if this is the key of a limiter. */
+  readonly limiter?: LimiterLoad | undefined;
 }
 
 /** A message that a process has received or sent. */
@@ -369,13 +373,22 @@ export interface EntityList extends Partly {
   readonly entities: readonly EntityRow[];
 }
 
-export type { RetryReport, StepRow, TaskCounts, TaskId, TaskRow };
+export type { LimiterList, LimiterLoad, RetryReport, StepRow, TaskCounts, TaskId, TaskRow };
 
 export interface TaskList extends TaskPage, Partly {
   /** The time of the server, because the clock of the browser may differ. */
   readonly atMs: number;
   /** All that can have tasks. */
   readonly entities: readonly string[];
+}
+
+export interface FailureList extends TaskList, Pick<Failures, 'cutOff'> {
+  /** The most keys of an entity that are read. */
+  readonly scanned: number;
+  /** These three are about all pages. `rerunnable` counts the runs that a rerun of all would try. */
+  readonly total: number;
+  readonly rerunnable: number;
+  readonly latestAt: number;
 }
 
 export interface KeyTasks extends Partly {

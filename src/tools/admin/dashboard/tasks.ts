@@ -1,25 +1,55 @@
 /** What the page can ask and change about tasks. As states, results and arguments never reach a log line. */
-import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../checks.ts';
 import {
-  type ClusterTasks,
-  STATUSES,
-  type TaskCommand,
-  UNFINISHED,
-} from '../../../entity/operations/cluster-tasks.ts';
-import { addressText, outcomeText } from '../../../entity/operations/task-text.ts';
+  checkBoolean,
+  checkInteger,
+  checkOneOf,
+  checkText,
+  isPlain,
+  show,
+  wrongOption,
+} from '../../../checks.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { cut } from '../../../term/print.ts';
 import { addressOf } from '../../inspect/actions.ts';
+import {
+  addChildren,
+  addressText,
+  type ClusterTasks,
+  changeMany,
+  findFailures,
+  outcomeText,
+  type RunId,
+  rerunText,
+  SCANNED_KEYS,
+  STATUSES,
+  type TaskCommand,
+  UNFINISHED,
+  whyNoBulkRerun,
+} from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
 import { problemOf } from './lists.ts';
-import type { KeyTasks, TaskAnswer, TaskCounts, TaskList } from './messages.ts';
+import type { FailureList, KeyTasks, TaskAnswer, TaskCounts, TaskList } from './messages.ts';
 
 const PAGE_KEYS = 50;
 const MAX_STEPS = 10_000;
+const MAX_TIME = Number.MAX_SAFE_INTEGER;
 const VERBS = { retry: 'retries', cancel: 'cancels', end: 'ends' } as const;
 
 /** For log lines. */
-const quoted = (text: string): string => JSON.stringify(cut(text, 200));
+export const quoted = (text: string): string => JSON.stringify(cut(text, 200));
+
+/** @param query - its values are texts, and an empty one means no restriction */
+function failuresOf(cluster: ClusterTasks, query: Wish) {
+  const text = (name: string): string | undefined =>
+    (query[name] ?? '') === '' ? undefined : checkText(name, query[name] as string, 'a text');
+  const time = (name: string): number | undefined =>
+    text(name) === undefined ? undefined : checkInteger(name, Number(text(name)), -MAX_TIME, MAX_TIME);
+  return findFailures(cluster, text('entity'), {
+    match: text('match'),
+    since: time('since'),
+    until: time('until'),
+  });
+}
 
 export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) {
   const aboutAnswer = ({ silent }: ClusterTasks) => ({
@@ -36,13 +66,32 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
         after: query.get('after') || undefined,
         limit: PAGE_KEYS,
       });
+      await addChildren(cluster, page.tasks);
       return { ...page, entities: cluster.entities, ...aboutAnswer(cluster) };
+    },
+    failures: async (query: URLSearchParams): Promise<FailureList> => {
+      const end = checkInteger('after', Number(query.get('after')), 0, 2 ** 32) + PAGE_KEYS;
+      const cluster = await tasks();
+      const { tasks: all, ...found } = await failuresOf(cluster, Object.fromEntries(query));
+      return {
+        ...found,
+        ...aboutAnswer(cluster),
+        tasks: all.slice(end - PAGE_KEYS, end),
+        next: all.length > end ? String(end) : undefined,
+        entities: cluster.entities,
+        scanned: SCANNED_KEYS,
+        total: all.length,
+        rerunnable: all.filter((row) => !whyNoBulkRerun(row)).length,
+        latestAt: all[0]?.stoppedAt ?? 0,
+      };
     },
     'key-tasks': async (query: URLSearchParams): Promise<KeyTasks> => {
       const limit = checkInteger('limit', Number(query.get('limit')), 0, MAX_STEPS);
       const [address, cluster] = [query.get('key') ?? '', await tasks()];
       const canHave = cluster.entities.includes(addressOf(address).entity);
-      return { tasks: canHave ? await cluster.allTimelines(address, limit) : [], ...aboutAnswer(cluster) };
+      const timelines = canHave ? await cluster.allTimelines(address, limit) : [];
+      await addChildren(cluster, timelines);
+      return { tasks: timelines, ...aboutAnswer(cluster) };
     },
   };
 }
@@ -54,19 +103,27 @@ export function taskActions(
 ): Readonly<Record<string, Action>> {
   const entityOf = ({ entity }: Wish): string =>
     checkText('entity', entity as string, 'the name of an entity');
+  const idOf = (wish: Wish): RunId => ({
+    entity: entityOf(wish),
+    key: wish.key === '' ? '' : checkText('key', wish.key as string, 'a key'),
+    task: checkText('task', wish.task as string, 'the name of a task'),
+    ...(wish.run !== undefined && {
+      run: wish.run === '' ? '' : checkText('run', wish.run as string, 'the id of a run'),
+    }),
+  });
+  const titleOf = (id: RunId): string => `the task ${quoted(id.task)} of ${quoted(addressText(id))}`;
+  const changeSelected = async (command: 'rerun' | 'cancel', { runs }: Wish) => {
+    if (!Array.isArray(runs) || !runs.every(isPlain))
+      throw wrongOption('runs', 'an array of runs', show(runs));
+    const ids = (runs as Wish[]).map(idOf);
+    for (const id of ids) log(`${command}s ${titleOf(id)}`);
+    return await changeMany(await tasks(), command, [ids]);
+  };
   const send = async (wish: Wish, command: TaskCommand): Promise<TaskAnswer> => {
-    const id = {
-      entity: entityOf(wish),
-      key: wish.key === '' ? '' : checkText('key', wish.key as string, 'a key'),
-      task: checkText('task', wish.task as string, 'the name of a task'),
-    };
-    const run =
-      wish.run === undefined || wish.run === ''
-        ? wish.run
-        : checkText('run', wish.run as string, 'the id of a run');
-    const title = `the task ${quoted(id.task)} of ${quoted(addressText(id))}`;
+    const id = idOf(wish);
+    const title = titleOf(id);
     log(`${VERBS[command]} ${title}`);
-    const result = await (await tasks()).command(id, command, run);
+    const result = await (await tasks()).command(id, command, id.run);
     const outcome = `The task ${outcomeText(id.task, command, result)}.`;
     if (result.isApplied) return { outcome };
     log(`has not changed ${title}`);
@@ -75,6 +132,25 @@ export function taskActions(
   return {
     'retry-task': (wish) => send(wish, 'retry'),
     'cancel-task': (wish) => send(wish, checkBoolean('force', wish.force as boolean) ? 'end' : 'cancel'),
+    'rerun-task': async (wish): Promise<TaskAnswer> => {
+      const [id, isForced] = [idOf(wish), checkBoolean('force', wish.force as boolean)];
+      log(`reruns ${titleOf(id)}${isForced ? ', although steps had succeeded' : ''}`);
+      const result = await (await tasks()).rerun(id, { run: id.run, isForced });
+      const outcome = `The task ${rerunText(result)}.`;
+      if (result.outcome === 'started') return { outcome };
+      log(`has not changed ${titleOf(id)}`);
+      throw new Error(outcome);
+    },
+    'cancel-tasks': (wish) => changeSelected('cancel', wish),
+    'rerun-tasks': async (wish) => {
+      if (!isPlain(wish.filter)) return await changeSelected('rerun', wish);
+      const cluster = await tasks();
+      const { tasks: rows, failed } = await failuresOf(cluster, wish.filter as Wish);
+      if (failed.length > 0)
+        throw new Error(`cannot list the tasks of ${failed[0]!.entity}: ${failed[0]!.error}`);
+      log(`reruns up to ${rows.length} failed runs that match ${cut(JSON.stringify(wish.filter), 400)}`);
+      return await changeMany(cluster, 'rerun', [rows.toReversed()]);
+    },
     'retry-tasks': async (wish) => {
       const entity = entityOf(wish);
       log(`retries all stuck tasks of ${quoted(entity)}`);

@@ -7,6 +7,7 @@ import { render } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
 import type { RecordedRun } from '../dashboard/recorded-run.ts';
 import { answerFrom, useLive, useSettled } from './data.ts';
+import { Failures } from './failures.tsx';
 import { Entities, FoundKeys, Groups, Names } from './lists.tsx';
 import { Methods } from './methods.tsx';
 import { Overview } from './overview.tsx';
@@ -22,7 +23,9 @@ import { Search } from './search.tsx';
 import { Tasks } from './tasks.tsx';
 import { clockText, plural } from './text.ts';
 
-const VIEWS = ['Overview', 'Processes', 'Names', 'Groups', 'Entities', 'Tasks', 'Pools', 'Calls'] as const;
+/** A recorded simulation has only these. */
+const RECORDED = ['Overview', 'Processes', 'Names', 'Groups', 'Entities'] as const;
+const VIEWS = [...RECORDED, 'Tasks', 'Failures', 'Pools', 'Calls'] as const;
 type View = (typeof VIEWS)[number];
 /** These views also show what the search has found. */
 const LISTS: readonly View[] = ['Processes', 'Names', 'Groups'];
@@ -99,17 +102,15 @@ function App() {
             Beamish
           </h1>
           <nav class="tabs" aria-label="Views">
-            {VIEWS.filter((name) => run === undefined || !['Tasks', 'Pools', 'Calls'].includes(name)).map(
-              (name) => (
-                <a
-                  key={name}
-                  href={`#${name.toLowerCase()}`}
-                  aria-current={search === '' && name === view ? 'page' : undefined}
-                >
-                  {name}
-                </a>
-              ),
-            )}
+            {(run === undefined ? VIEWS : RECORDED).map((name) => (
+              <a
+                key={name}
+                href={`#${name.toLowerCase()}`}
+                aria-current={search === '' && name === view ? 'page' : undefined}
+              >
+                {name}
+              </a>
+            ))}
           </nav>
           <Search text={text} change={find} />
           {run === undefined ? (
@@ -154,6 +155,7 @@ function App() {
         )}
         {shows('Entities') && <Entities open={open} />}
         {shows('Tasks') && <Tasks counts={snapshot?.tasks ?? []} canWrite={canWrite} open={open} />}
+        {shows('Failures') && <Failures canWrite={canWrite} open={open} />}
         {shows('Pools') && <Pools snapshot={snapshot} />}
         {shows('Calls') && <Methods find={find} open={open} />}
       </main>

@@ -4,6 +4,7 @@ import type { ProcessView, RestartAnswer } from '../dashboard/messages.ts';
 import { Call, type Change, Changes } from './changes.tsx';
 import { change, isRecorded, usePolled } from './data.ts';
 import { Followed } from './followed.tsx';
+import { limiterFacts, Pause } from './limiters.tsx';
 import { Panel } from './panel.tsx';
 import { States } from './states.tsx';
 import { StoredKey } from './stored-key.tsx';
@@ -60,7 +61,7 @@ interface DetailsProps extends PanelProps {
 
 function Details({ id, process, open, canWrite }: DetailsProps) {
   const { mailbox, messages, state, machine, parent, node, pid, isOfProgram, handling, restarts } = process;
-  const { asleep } = process;
+  const { asleep, limiter } = process;
   const address = id.node === '' ? id.pid : process.isKey ? process.actor : undefined;
   const shown = machine?.context ?? state;
   // A link also has the name of the process.
@@ -69,12 +70,14 @@ function Details({ id, process, open, canWrite }: DetailsProps) {
   const [isFollowed, follow] = useState(false);
   const canChange = canWrite && isOfProgram;
   const send = (type: string): void => setDraft({ method: 'send', args: JSON.stringify({ type }) });
-  const facts: readonly (readonly [string, string])[] = [
-    [WAITING, countText(mailbox)],
-    ['Memory', sizeText(process.memory)],
-    ['Restarts', restarts === undefined ? '–' : countText(restarts)],
-    ['Status', process.status],
-  ];
+  const facts: readonly (readonly [string, string])[] = limiter
+    ? limiterFacts(limiter)
+    : [
+        [WAITING, countText(mailbox)],
+        ['Memory', sizeText(process.memory)],
+        ['Restarts', restarts === undefined ? '–' : countText(restarts)],
+        ['Status', process.status],
+      ];
   return (
     <div>
       {asleep === undefined ? (
@@ -89,6 +92,7 @@ function Details({ id, process, open, canWrite }: DetailsProps) {
       ) : (
         <p>{asleep}</p>
       )}
+      {canChange && limiter && <Pause load={limiter} />}
       {canChange && asleep === undefined && <Changes changes={changesOf(process, open)} />}
       {handling !== undefined && (
         <section>

@@ -9,6 +9,7 @@ import {
   scopeNamer,
   statusText,
   stepStatusText,
+  succeededText,
   tookText,
 } from '../../../entity/operations/task-text.ts';
 import type { KeyTasks, StepRow, TaskAnswer } from '../dashboard/messages.ts';
@@ -97,7 +98,7 @@ function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, open, canWri
             </p>
           )}
           {canWrite && <Changes changes={isGone ? [] : changesOf(task)} refusal="No" />}
-          {!isGone && <Runs {...{ task, nowMs, showMore, open }} />}
+          {!isGone && <Runs {...{ task, nowMs, showMore, open, canWrite }} />}
         </section>
       )}
     </details>
@@ -106,7 +107,7 @@ function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, open, canWri
 
 const isBad = ({ status }: Timeline): boolean => status === 'stuck' || status === 'failed';
 
-function Runs({ task, nowMs, showMore, open }: Pick<TaskProps, 'task' | 'nowMs' | 'showMore' | 'open'>) {
+function Runs({ task, nowMs, showMore, open, canWrite }: Omit<TaskProps, `is${string}`>) {
   const { error, args, steps, stepCount, endedRuns = [], endedRunCount = 0 } = task;
   const more = (text: string) =>
     showMore && (
@@ -141,7 +142,7 @@ function Runs({ task, nowMs, showMore, open }: Pick<TaskProps, 'task' | 'nowMs' 
       )}
       {endedRuns.length > 0 && <h4>{plural(endedRunCount, 'ended run')}</h4>}
       {endedRuns.map((run) => (
-        <EndedRun key={run.run} run={run} isCurrent={run.run === task.run} open={open} />
+        <EndedRun key={run.run} {...{ task, run, open, canWrite }} />
       ))}
       {endedRuns.length < endedRunCount && more('Show earlier runs')}
     </>
@@ -169,25 +170,38 @@ function Facts({ task, atMs }: { readonly task: Timeline; readonly atMs: number 
   );
 }
 
-function EndedRun({
-  run,
-  isCurrent,
-  open,
-}: {
-  readonly run: RunRow;
-  readonly isCurrent: boolean;
-  readonly open: OpenProcess;
-}) {
-  const { status, startedAt, stoppedAt, error, steps, stepCount, parent } = run;
-  const [isOpen, setOpen] = useState(isCurrent);
+function EndedRun(props: Pick<TaskProps, 'task' | 'open' | 'canWrite'> & { readonly run: RunRow }) {
+  const { task, run, open, canWrite } = props;
+  const { status, startedAt, stoppedAt, error, code, stack, args, rerunAs, steps, stepCount, parent } = run;
+  const [isOpen, setOpen] = useState(run.run === task.run);
   return (
     <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
       <summary>
         {dateText(startedAt)}: {status} after {durationText(stoppedAt - startedAt)},{' '}
         {steps.length < stepCount && `the last ${steps.length} of `}
-        {plural(stepCount, 'step')}
+        {plural(stepCount, 'step')} {rerunAs !== undefined && <span class="tag">was rerun</span>}
       </summary>
-      {error !== undefined && <p class="clipped bad">{error}</p>}
+      {isOpen && error !== undefined && (
+        <section class="failed-run">
+          <p class="clipped bad">
+            {code !== undefined && <span class="tag">{code}</span>} {error}
+          </p>
+          {stack !== undefined && <pre class="soft">{stack}</pre>}
+          {args === undefined ? (
+            <p class="soft">
+              This run has no kept input, which a rerun needs. See the task option keepInput.
+            </p>
+          ) : (
+            <>
+              <h4>Input</h4>
+              <Value text={args} />
+              {canWrite && (
+                <Changes changes={rerunAs === undefined ? [rerunOf(task, run)] : []} refusal="No" />
+              )}
+            </>
+          )}
+        </section>
+      )}
       {parent !== undefined && (
         <p>
           A child of <KeyLink address={parent} open={open} />
@@ -245,6 +259,17 @@ function Step({
     </li>
   );
 }
+
+/** Only a question that names the steps that had succeeded leads to a forced rerun. */
+const rerunOf = ({ entity, key, task }: Timeline, { run, succeeded }: RunRow): Change => ({
+  label: succeeded ? 'Rerun and repeat steps' : 'Rerun',
+  warning: succeeded
+    ? `These steps have already succeeded: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
+    : 'A new run starts with this input, under new idempotency keys. No step had succeeded, but one that has timed out or was cancelled may have had its effect.',
+  run: async () =>
+    (await change<TaskAnswer>('rerun-task', { entity, key, task, run, force: succeeded !== undefined }))
+      .outcome,
+});
 
 function changesOf(details: Timeline): readonly Change[] {
   const { entity, key, task, run, status, kind, dueAt, isCancelled } = details;

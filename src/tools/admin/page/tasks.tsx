@@ -2,17 +2,21 @@
 import { useState } from 'preact/hooks';
 import {
   addressText,
+  childText,
   deadlineText,
+  isRun,
   nextText,
   pathText,
   statusText,
 } from '../../../entity/operations/task-text.ts';
-import type { RetryReport, TaskCounts, TaskList } from '../dashboard/messages.ts';
+import type { RetryReport, TaskCounts, TaskList, TaskRow } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
+import { Limiters } from './limiters.tsx';
 import { Pager } from './pager.tsx';
 import type { OpenProcess } from './process.tsx';
+import { bulkChange, type Selection, useSelection } from './selection.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
 
 const STATUSES = {
@@ -37,11 +41,14 @@ interface Props {
   readonly open: OpenProcess;
 }
 
+const canCancel = (row: TaskRow): boolean => isRun(row) && row.status !== 'failed' && !row.isCancelled;
+
 export function Tasks({ counts, canWrite, open }: Props) {
   const [{ entity, status, pages }, setFilter] = useState<Filter>({ entity: '', status: '', pages: [''] });
   const filter = (entity: string, status: string): void => setFilter({ entity, status, pages: [''] });
   const turn = (pages: readonly string[]): void => setFilter({ entity, status, pages });
   const { data, error, isOld } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
+  const selection = useSelection(isOld ? [] : (data?.tasks.filter(canCancel) ?? []));
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
   const problem = error ?? data.problem;
   if (data.entities.length === 0 && problem === undefined)
@@ -55,19 +62,10 @@ export function Tasks({ counts, canWrite, open }: Props) {
   return (
     <>
       {counts.length > 0 && <Counts counts={counts} filter={filter} />}
+      <Limiters canWrite={canWrite} open={open} />
       <section class="card" aria-label="Tasks">
         <div class="tools">
-          <label>
-            Entity
-            <select value={entity} onChange={(event) => filter(event.currentTarget.value, status)}>
-              <option value="">All entities</option>
-              {data.entities.map((name) => (
-                <option key={name} value={name}>
-                  {name}
-                </option>
-              ))}
-            </select>
-          </label>
+          <EntityChoice entities={data.entities} entity={entity} choose={(name) => filter(name, status)} />
           <label>
             Status
             <select value={status} onChange={(event) => filter(entity, event.currentTarget.value)}>
@@ -89,23 +87,25 @@ export function Tasks({ counts, canWrite, open }: Props) {
               <input type="search" name="key" placeholder="order/42, then Enter" required />
             </label>
           </form>
-          {canWrite && entity !== '' && ['', 'stuck'].includes(status) && (
-            <Changes key={entity} changes={[retryAll(entity)]} />
+          {canWrite && (
+            <Changes
+              key={entity}
+              refusal="No"
+              changes={[
+                ...(entity !== '' && ['', 'stuck'].includes(status) ? [retryAll(entity)] : []),
+                ...(selection.runs.length > 0 ? [cancelSelected(selection)] : []),
+              ]}
+            />
           )}
         </div>
-        {problem !== undefined && <p class="error">{problem}</p>}
-        {failed.map((one) => (
-          <p key={one.entity} class="error">
-            Cannot list the tasks of {one.entity}: {one.error}
-          </p>
-        ))}
+        <ListProblems problem={problem} failed={failed} />
         {status === 'failed' && (
           <p class="note">
             Only the last run of each task counts here, so a new run hides a failed one. The page of a key
             also has its earlier runs.
           </p>
         )}
-        {tasks.length > 0 && <Rows list={data} open={open} />}
+        {tasks.length > 0 && <Rows list={data} selection={canWrite ? selection : undefined} open={open} />}
         {tasks.length + failed.length === 0 && problem === undefined && (
           <p class="empty">{isOld ? 'Asking the nodes…' : 'No such tasks.'}</p>
         )}
@@ -114,6 +114,45 @@ export function Tasks({ counts, canWrite, open }: Props) {
     </>
   );
 }
+
+export function EntityChoice(props: {
+  readonly entities: readonly string[];
+  readonly entity: string;
+  readonly choose: (entity: string) => void;
+}) {
+  return (
+    <label>
+      Entity
+      <select value={props.entity} onChange={(event) => props.choose(event.currentTarget.value)}>
+        <option value="">All entities</option>
+        {props.entities.map((name) => (
+          <option key={name} value={name}>
+            {name}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+export const ListProblems = ({ problem, failed }: Pick<TaskList, 'problem' | 'failed'>) => (
+  <>
+    {problem !== undefined && <p class="error">{problem}</p>}
+    {failed.map((one) => (
+      <p key={one.entity} class="error">
+        Cannot list the tasks of {one.entity}: {one.error}
+      </p>
+    ))}
+  </>
+);
+
+const cancelSelected = ({ runs }: Selection): Change =>
+  bulkChange(
+    'cancel',
+    `${runs.length} selected`,
+    'Each of these runs gets a TaskCancelledError. Its body goes on, so it can compensate.',
+    { runs },
+  );
 
 const retryAll = (entity: string): Change => ({
   label: 'Retry all stuck',
@@ -167,12 +206,18 @@ function Counts(props: {
   );
 }
 
-function Rows({ list, open }: { readonly list: TaskList; readonly open: OpenProcess }) {
+function Rows(props: {
+  readonly list: TaskList;
+  readonly selection: Selection | undefined;
+  readonly open: OpenProcess;
+}) {
+  const { list, selection, open } = props;
   return (
     <div class="scroll">
       <table class="tasks" aria-label="Tasks">
         <thead>
           <tr>
+            {selection && <th class="pick">{selection.all}</th>}
             <th class="key">Key</th>
             <th class="wide">Task</th>
             <th>Status</th>
@@ -187,6 +232,7 @@ function Rows({ list, open }: { readonly list: TaskList; readonly open: OpenProc
         <tbody>
           {list.tasks.map((row) => (
             <tr key={JSON.stringify([row.entity, row.key, row.task])}>
+              {selection && <td class="pick">{selection.one(row)}</td>}
               <td>
                 <KeyLink address={addressText(row)} task={row.task} open={open} />
                 <p class="narrow clipped">
@@ -213,6 +259,7 @@ function Rows({ list, open }: { readonly list: TaskList; readonly open: OpenProc
                 {row.awaits && !row.givesUp ? (
                   <>
                     waits for <KeyLink address={row.to!} open={open} />
+                    {clipped(childText(row))}
                     {row.scopes && <p>{deadlineText(row, list.atMs)}</p>}
                   </>
                 ) : (

@@ -1,0 +1,189 @@
+/** `beamish tasks failures`, `rerun` and `cancel --all`, and `beamish limiters`. */
+import { beforeEach, expect, it } from 'vitest';
+import * as current from '../../../src/index.ts';
+import type { LimiterList } from '../../../src/tools/inspect/limiters.ts';
+import type { BulkReport, Failures, TaskPage, Timeline } from '../../../src/tools/inspect/tasks.ts';
+import { EarlierRelease, needsCommit } from '../../support/releases/earlier.ts';
+import { bankOf } from '../compose-cases.ts';
+import { storeOf } from '../recovery-cases.ts';
+import { HOSTILE } from '../task-cases.ts';
+import { json, nodes, run, setUp, shop } from './run-command.ts';
+
+setUp();
+
+let store: ReturnType<typeof storeOf>;
+let bank: ReturnType<typeof bankOf>;
+let host: current.Node;
+
+beforeEach(async () => {
+  [store, bank] = [storeOf(), bankOf()];
+  host = await nodes.start({ entities: [...store.entities, ...bank.entities], storage: current.memory() });
+  await host.connect(shop.name);
+});
+
+const tasks = (action: string, ...args: string[]) => run(['tasks', action, shop.name, ...args]);
+const limiters = (action: string, ...args: string[]) => run(['limiters', action, shop.name, ...args]);
+const failures = (...args: string[]) => json<Failures>('tasks', 'failures', shop.name, ...args);
+const keysOf = ({ tasks }: Pick<TaskPage, 'tasks'>) => tasks.map(({ key }) => key);
+const cells = (lines: readonly string[]) => lines.map((line) => line.trim().split(/ {2,}/));
+
+it('`failures` lists the latest failure first, filters, and says when it is cut off', async () => {
+  await store.place(host, { b: 'charge', c: 'ship', [HOSTILE]: 'charge', a: 'charge', w: 'never' });
+  const all = await failures();
+  expect([keysOf(all), all.cutOff]).toEqual([['a', HOSTILE, 'c', 'b'], []]);
+  const at = new Date(all.tasks[2]!.stoppedAt!).toJSON();
+  expect(keysOf(await failures('--until', at))).toEqual(['c', 'b']);
+  expect(keysOf(await failures('order', 'fulfil', '--since', at, '--match', 'DECLINED'))).toEqual([
+    'a',
+    HOSTILE,
+  ]);
+  expect(keysOf(await failures('--since', '1h', '--scan', '4'))).toHaveLength(4);
+  expect((await tasks('failures', '--until', '1d')).out).toEqual(['no failed tasks']);
+  const { out } = await tasks('failures', '--limit', '3');
+  expect(cells(out).slice(3)).toEqual([
+    [at, 'order/c', 'fulfil', 'ship', 'BadAddress', 'kept', 'no such street'],
+    [''],
+    ['These are the latest 3 of 4. To see more, add --limit'],
+  ]);
+  expect(out.join('')).not.toMatch(/[\p{Cc}\p{Cf}]/u);
+  expect((await tasks('failures', '--scan', '3')).err).toContain('only the first 3 failed keys of order');
+});
+
+it('`show` has the code, stack and input of a failed run, and `rerun` asks before it repeats a step', async () => {
+  await store.place(host, { a: 'ship' });
+  const [{ run: first }] = await json<[Timeline]>('tasks', 'show', shop.name, 'order/a');
+  const { out } = await tasks('show', 'order/a');
+  for (const fact of [
+    ['code', 'BadAddress'],
+    ['run', first],
+    ['input', '[{ failsAt: "ship", item: "tea" }]'],
+    ['succeeded', '"charge"'],
+    [expect.stringMatching(/^at bookParcel/)],
+  ])
+    expect(cells(out)).toContainEqual(fact);
+  expect(JSON.stringify([out, await json('tasks', 'order/a'), await failures()])).not.toContain('secret');
+  expect(await tasks('rerun', 'order/a')).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('has succeeded: "charge". If that does no harm, add --force'),
+  });
+  expect(store.world.charged).toEqual(['a']);
+
+  // A later run hides the failed one, which `--run` still reaches.
+  store.world.isFixed = true;
+  await host.client(store.Order('a')).place('ship', 'cake');
+  await expect.poll(() => host.client(store.Order('a')).status()).toBe('done');
+  expect((await tasks('rerun', 'order/a', '--force')).err).toContain('that run has not failed');
+  const again = () => tasks('rerun', 'order/a', `--run=${first}`, '--force');
+  expect((await again()).out).toEqual([
+    'task fulfil of order/a has a new run with the input of the failed one',
+  ]);
+  await expect.poll(() => store.world.shipped).toEqual(['a', 'a']);
+  expect((await again()).err).toContain('was rerun before');
+});
+
+it('`rerun --all` reruns each run once, and neither one that has charged nor a cancelled one', async () => {
+  await store.place(host, { a: 'charge', b: 'ship', c: 'charge', x: 'never', y: 'never' });
+  await tasks('cancel', 'order/x');
+  await tasks('cancel', 'order/y', '--force');
+  await expect.poll(async () => keysOf(await failures())).toHaveLength(5);
+  const rerun = (...args: string[]) =>
+    json<BulkReport>('tasks', 'rerun', shop.name, 'order', '--all', ...args);
+  expect(await rerun('--until', '1d')).toMatchObject({ changed: 0 });
+  expect(await rerun('--match', 'declined')).toEqual({ changed: 2, skipped: {}, needsForce: [], failed: [] });
+  await expect.poll(async () => keysOf(await failures())).toHaveLength(5);
+  store.world.isFixed = true;
+  expect(await tasks('rerun', 'order', '--all')).toMatchObject({
+    code: 1,
+    out: [
+      'Reran 2 runs.',
+      'Skipped 2 runs: cancelled.',
+      expect.stringContaining('Skipped 1 run in which steps had succeeded'),
+      '  order/b fulfil: "charge"',
+    ],
+  });
+  await expect.poll(() => store.world.shipped.toSorted()).toEqual(['a', 'c']);
+  expect(store.world.charged.toSorted()).toEqual(['a', 'b', 'c']);
+});
+
+it('`cancel --all` only counts without --yes, and drops no send', async () => {
+  await store.place(host, { a: 'never', b: 'never', other: 'never' });
+  await bank.stick(host, '1', ['ada']);
+  const open = async () => keysOf(await json<TaskPage>('tasks', shop.name));
+  expect(await tasks('cancel', 'order', '--all')).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('(3 now), add --yes'),
+  });
+  const cancel = async (...args: string[]) => (await tasks('cancel', ...args, '--all', '--yes')).out;
+  for (const args of [['till'], ['order', 'typo'], ['order', '--status', 'stuck']])
+    expect(await cancel(...args)).toEqual(['Cancelled 0 runs.']);
+  expect(await open()).toEqual(['1', 'a', 'b', 'other']);
+  expect(await cancel('order', '--match', 'other')).toEqual(['Cancelled 1 run.']);
+  await expect.poll(open).toEqual(['1', 'a', 'b']);
+  expect(await cancel('order', '--force')).toEqual(['Cancelled 2 runs.']);
+  expect(await open()).toEqual(['1']);
+});
+
+it('`beamish limiters` shows the queue of each key, and pauses and resumes only limiters', async () => {
+  expect((await limiters('list')).out).toEqual(['no limiter is in use']);
+  expect(await limiters('pause', 'mails/new')).toEqual({ code: 0, out: ['mails/new is paused'], err: '' });
+  for (const key of 'abcde') await host.client(store.Mail(key)).send('acme');
+  await host.client(store.Mail('z')).send('new');
+  const table = async () => cells((await limiters('list', 'mails')).out);
+  await expect.poll(table).toEqual([
+    ['limiter', 'waiting', 'running', 'oldest wait', 'state'],
+    ['mails/new', '1', '0', expect.stringMatching(/s$/), 'paused'],
+    ['mails/acme', '3', '2', expect.stringMatching(/s$/), 'active'],
+  ]);
+  expect(await json('limiters', '--limit', '1')).toMatchObject({ limiters: [{ key: 'new' }], total: 2 });
+  for (const args of [
+    ['pause', 'mail/a'],
+    ['list', 'mail'],
+  ] as const)
+    expect((await limiters(args[0], args[1])).err).toContain('mail is not a limiter; limiters: mails');
+  expect((await limiters('pause', 'mails')).code).toBe(2);
+  expect((await limiters('resume', 'mails/new')).code).toBe(0);
+  await expect.poll(() => store.world.mailed.toSorted()).toEqual(['a', 'b', 'z']);
+});
+
+it('a command does not ask the temporary node of another command', async () => {
+  let stop = () => {};
+  const onStop = (listener: () => void) => {
+    stop = listener;
+    return () => {};
+  };
+  const printed: string[] = [];
+  const other = run(['dashboard', shop.name], { onStop, hear: (line) => printed.push(line) });
+  await expect.poll(() => printed.join()).toContain('token=');
+  expect(shop.nodes('hidden')).toHaveLength(1);
+  const asked = await shop.rpc<{ node: string }[]>(shop.name, 'beamish', 'entities', []);
+  stop();
+  await other;
+  expect(asked.map(({ node }) => node)).toEqual([host.name, shop.name].sort());
+});
+
+const RELEASE = '216e35e3';
+
+it('a host with 0.2.0 is listed, and refuses a rerun and a pause', {
+  ...needsCommit(RELEASE),
+  tags: 'slow',
+}, async () => {
+  const release = await EarlierRelease.build(RELEASE);
+  const earlier = await release.load<typeof current>();
+  await host.stop();
+  store = storeOf(earlier);
+  const old = await earlier.startNode(nodes.options({ entities: store.entities, storage: earlier.memory() }));
+  nodes.atEnd(() => old.stop().then(() => release.remove()));
+  await old.connect(shop.name);
+  await store.place(old, { b: 'charge', a: 'ship', w: 'never' });
+  expect(keysOf(await failures())).toEqual(['a', 'b']);
+  expect((await tasks('show', 'order/a')).code).toBe(0);
+  const refusal = `${old.name} runs a version of Beamish without`;
+  expect((await tasks('rerun', 'order/b')).err).toBe(
+    `beamish: order/b was not changed: ${refusal} rerun. Update it`,
+  );
+  expect((await tasks('rerun', 'order', '--all')).out.join()).toContain('a host has Beamish 0.2.0');
+  expect((await limiters('pause', 'mails/acme')).err).toContain(refusal);
+  const { out } = await limiters('list', '--json');
+  expect((JSON.parse(out[0]!) as LimiterList).failed).toMatchObject([{ node: old.name }]);
+  expect((await tasks('cancel', 'order', '--all', '--yes')).out).toEqual(['Cancelled 1 run.']);
+});

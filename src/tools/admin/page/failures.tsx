@@ -1,0 +1,116 @@
+/** The view with the tasks whose last run has failed, the latest first. */
+import { useState } from 'preact/hooks';
+import { addressText, durationText, whyNoBulkRerun } from '../../../entity/operations/task-text.ts';
+import type { FailureList } from '../dashboard/messages.ts';
+import { Changes } from './changes.tsx';
+import { usePolled, useSettled } from './data.ts';
+import { KeyLink } from './key-link.tsx';
+import { Pager } from './pager.tsx';
+import type { OpenProcess } from './process.tsx';
+import { bulkChange, useSelection } from './selection.tsx';
+import { EntityChoice, ListProblems } from './tasks.tsx';
+import { clipped, countText, dateText, plural } from './text.ts';
+
+const WARNING =
+  'Each run starts again with its input, under new idempotency keys. Runs in which a step had succeeded are left out, and named afterwards.';
+
+export function Failures({ canWrite, open }: { readonly canWrite: boolean; readonly open: OpenProcess }) {
+  const [typed, setTyped] = useState({ entity: '', match: '', since: '', until: '' });
+  const [pages, turn] = useState<readonly string[]>(['']);
+  const set = (name: keyof typeof typed, value: string): void => {
+    setTyped({ ...typed, [name]: value });
+    turn(['']);
+  };
+  const msOf = (text: string): string => text && String(Date.parse(text));
+  const match = useSettled(typed.match);
+  const filter = { entity: typed.entity, match, since: msOf(typed.since), until: msOf(typed.until) };
+  const { data, error, isOld } = usePolled<FailureList>('failures', { ...filter, after: pages.at(-1)! });
+  const isCurrent = !isOld && match === typed.match;
+  const tasks = (isCurrent && data?.tasks) || [];
+  const selection = useSelection(canWrite ? tasks.filter((row) => !whyNoBulkRerun(row)) : []);
+  if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
+  const { runs } = selection;
+  const rerun =
+    runs.length > 0
+      ? bulkChange('rerun', `${runs.length} selected`, WARNING, { runs })
+      : // Runs that fail while the question is open are not included.
+        bulkChange('rerun', `all ${countText(data.rerunnable)}`, WARNING, {
+          filter: { ...filter, until: String(data.latestAt) },
+        });
+  const field = (name: keyof typeof typed, title: string, type: string) => (
+    <label class={type === 'search' ? 'grow' : ''}>
+      {title}
+      <input
+        type={type as 'search'}
+        value={typed[name]}
+        onInput={(event) => set(name, event.currentTarget.value)}
+      />
+    </label>
+  );
+  return (
+    <section class="card" aria-label="Failures">
+      <div class="tools">
+        <EntityChoice entities={data.entities} entity={typed.entity} choose={(name) => set('entity', name)} />
+        {field('match', 'Key, task, code or error contains', 'search')}
+        {field('since', 'From', 'datetime-local')}
+        {field('until', 'Until', 'datetime-local')}
+        {canWrite && <Changes changes={isCurrent && data.rerunnable > 0 ? [rerun] : []} refusal="No" />}
+      </div>
+      <ListProblems problem={error ?? data.problem} failed={data.failed} />
+      {data.cutOff.map((entity) => (
+        <p key={entity} class="error">
+          This list is cut off: only the first {countText(data.scanned)} failed keys of {entity} were read, so
+          even the latest failures may be missing. To read more, use beamish tasks failures --scan.
+        </p>
+      ))}
+      <p class="note">
+        {isCurrent ? `${plural(data.total, 'failed run')}, the latest first.` : 'Asking the nodes…'} Only the
+        last run of each task counts. The page of a key also has its earlier runs.
+      </p>
+      {tasks.length > 0 && (
+        <div class="scroll">
+          <table class="tasks" aria-label="Failures">
+            <thead>
+              <tr>
+                {canWrite && <th class="pick">{selection.all}</th>}
+                <th class="key">Key</th>
+                <th class="next">Failed</th>
+                <th class="wide">Task</th>
+                <th class="wide">Step</th>
+                <th class="next wide">Code</th>
+                <th class="wide">Error</th>
+              </tr>
+            </thead>
+            <tbody>
+              {tasks.map((row) => (
+                <tr key={JSON.stringify([row.entity, row.key, row.task])}>
+                  {canWrite && <td class="pick">{selection.one(row)}</td>}
+                  <td>
+                    <KeyLink address={addressText(row)} task={row.task} open={open} />
+                    <p class="narrow clipped">
+                      {[clipped(row.task), row.code, row.error].filter(Boolean).join(': ')}
+                    </p>
+                  </td>
+                  <td class="wrap">
+                    {durationText(data.atMs - row.stoppedAt!)} ago
+                    <p class="when soft">{dateText(row.stoppedAt!)}</p>
+                  </td>
+                  <td class="wide">
+                    {clipped(row.task)}
+                    <p class="when soft">{whyNoBulkRerun(row)}</p>
+                  </td>
+                  <td class="wide">{row.step}</td>
+                  <td class="wide">{row.code}</td>
+                  <td class="wide">
+                    <p class="clipped">{row.error}</p>
+                  </td>
+                </tr>
+              ))}
+            </tbody>
+          </table>
+        </div>
+      )}
+      <Pager pages={pages} next={data.next} isOld={isOld} turn={turn} />
+    </section>
+  );
+}

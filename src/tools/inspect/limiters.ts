@@ -1,0 +1,70 @@
+/** Lists the keys of limiters, and pauses or resumes one, for the command line and the dashboard. */
+import { askAny, askHost, checkKey, snapshotsAt } from '../../entity/operations/ask-hosts.ts';
+import { byUrgency, type LimiterLoad, type LimitersHere, noHost } from '../../entity/operations/entity-view.ts';
+import { unescaped } from '../../entity/operations/escapes.ts';
+import { messageOf } from '../../errors.ts';
+import { addressOf, callKey } from './actions.ts';
+import type { Inspector } from './index.ts';
+
+export type { LimiterLoad };
+
+export interface LimiterList {
+  /** Paused keys come first, then the longest queues. */
+  readonly limiters: readonly LimiterLoad[];
+  /** How many keys have a process, including those beyond the limit. */
+  readonly total: number;
+  /** Hosts whose limiters are missing. */
+  readonly failed: readonly { readonly node: string; readonly error: string }[];
+}
+
+/** @param only - the name of a limiter, the address of one key, or empty for all */
+export const limitersOn = (inspector: Inspector, host: string, only: string, limit: number) =>
+  askHost<LimitersHere>(inspector, host, 'limiters', [only, limit], 'the list and the pause of limiters');
+
+/** @param peer - any Beamish node of the cluster */
+export async function listLimiters(
+  inspector: Inspector,
+  peer: string,
+  only: string,
+  limit: number,
+): Promise<LimiterList> {
+  const answers = await snapshotsAt(inspector, peer);
+  const failed = answers.flatMap(({ node, error }) => (error === undefined ? [] : { node, error }));
+  const hosts = answers.filter(({ answer }) =>
+    Object.values(answer?.hosted ?? {}).some((one) => one.hasState),
+  );
+  const ask = (node: string) =>
+    limitersOn(inspector, node, only, limit).catch(
+      (error) => void failed.push({ node, error: messageOf(error) }),
+    );
+  const lists = (await Promise.all(hosts.map(({ node }) => ask(node)))).flatMap((list) => list ?? []);
+  const names = lists.flatMap(({ names }) => names);
+  if (only !== '' && failed.length === 0) checkName(addressOf(only).entity, names);
+  const loads = lists.flatMap(({ loads }) => loads).sort(byUrgency);
+  return { limiters: loads.slice(0, limit), total: lists.reduce((sum, { total }) => sum + total, 0), failed };
+}
+
+function checkName(name: string, names: readonly string[]): void {
+  if (!names.includes(name))
+    throw new Error(`${name} is not a limiter; limiters: ${[...new Set(names)].join(', ') || 'none'}`);
+}
+
+/** Resolves when the change is durable. @param address - `model/acme`. The key need not exist yet */
+export async function switchLimiter(
+  inspector: Inspector,
+  peer: string,
+  address: string,
+  method: 'pause' | 'resume',
+): Promise<void> {
+  const { entity, key } = addressOf(address);
+  checkKey(entity, key, false);
+  const hosts = (await snapshotsAt(inspector, peer))
+    .filter(({ answer }) => Object.hasOwn(answer?.hosted ?? {}, entity))
+    .map(({ node }) => node);
+  if (hosts.length === 0) throw new Error(noHost(entity));
+  // Another entity may have a method with the same name. The question also connects to the host.
+  const check = async (host: string) => checkName(entity, (await limitersOn(inspector, host, '', 0)).names);
+  // An older host prevents a pause, but not its end.
+  await (method === 'pause' ? Promise.all(hosts.map(check)) : askAny(hosts, check));
+  await callKey(inspector, unescaped(address), method, []);
+}

@@ -1,0 +1,146 @@
+/**
+ * What the command line and the dashboard add to `ClusterTasks`: failures by time, changes of many runs, and
+ * the status of children.
+ */
+import {
+  type ClusterTasks,
+  inParallel,
+  type ListedStatus,
+  type TaskId,
+  type TaskPage,
+  type TaskRow,
+  type Timeline,
+} from '../../entity/operations/cluster-tasks.ts';
+import {
+  type Awaiting,
+  addressText,
+  type BulkReport,
+  isRun,
+  whyNoBulkRerun,
+} from '../../entity/operations/task-text.ts';
+import { messageOf } from '../../errors.ts';
+
+export * from '../../entity/operations/cluster-tasks.ts';
+export * from '../../entity/operations/task-text.ts';
+
+/** The index has failures by key, so sorting by time must read them all. This bounds that, for each entity. */
+export const SCANNED_KEYS = 10_000;
+/** Each child costs a read of its key. */
+const READ_CHILDREN = 100;
+
+export interface RunFilter {
+  readonly task?: string | undefined;
+  /** The earliest and the latest time of the failure, in milliseconds since 1970. */
+  readonly since?: number | undefined;
+  readonly until?: number | undefined;
+  /** A part of the address, the task, the step, the code or the error, in upper or lower case. */
+  readonly match?: string | undefined;
+}
+
+export interface Failures extends Pick<TaskPage, 'failed'> {
+  /** The latest failure comes first. */
+  readonly tasks: readonly TaskRow[];
+  /** The entities with more failed keys than were read. Any failure of these may be missing. */
+  readonly cutOff: readonly string[];
+}
+
+/** One run. A row from a host with Beamish 0.2.0 does not name it. */
+export type RunId = TaskId & Pick<TaskRow, 'run'>;
+
+function matches(row: TaskRow, { task = row.task, since = 0, until = Infinity, match = '' }: RunFilter) {
+  const { stoppedAt = 0, step, code, error } = row;
+  const text = [addressText(row), row.task, step, code, error].join('\n').toLowerCase();
+  const isInTime = stoppedAt >= since && stoppedAt <= until;
+  return isRun(row) && task === row.task && isInTime && text.includes(match.toLowerCase());
+}
+
+/** Finds the tasks whose last run has failed. @param entity - undefined for all */
+export async function findFailures(
+  cluster: ClusterTasks,
+  entity: string | undefined,
+  filter: RunFilter,
+  scanned = SCANNED_KEYS,
+): Promise<Failures> {
+  const [tasks, cutOff, failed] = [[] as TaskRow[], [] as string[], [] as Failures['failed'][number][]];
+  for (const name of entity === undefined ? cluster.entities : [entity]) {
+    let keys = 0;
+    try {
+      for await (const page of cluster.pages(name, ['failed'], undefined, scanned + 1))
+        for (const rows of page)
+          if (++keys > scanned) cutOff.push(name);
+          else tasks.push(...rows.filter((row) => matches(row, filter)));
+    } catch (error) {
+      failed.push({ entity: name, error: messageOf(error) });
+    }
+  }
+  return { tasks: tasks.sort((one, other) => other.stoppedAt! - one.stoppedAt!), cutOff, failed };
+}
+
+/** Yields all runs that match, in pages. Sends and alarms are no runs. */
+export async function* runsOf(
+  cluster: ClusterTasks,
+  entity: string,
+  statuses: readonly ListedStatus[],
+  filter: RunFilter,
+): AsyncGenerator<TaskRow[]> {
+  for await (const page of cluster.pages(entity, statuses, undefined, Infinity))
+    yield page.flat().filter((row) => matches(row, filter));
+}
+
+/**
+ * Changes each run once. One that fails does not stop the others. A rerun is never forced, and the report
+ * names the runs that need force.
+ */
+export async function changeMany(
+  cluster: ClusterTasks,
+  command: 'rerun' | 'cancel' | 'end',
+  pages: AsyncIterable<readonly (RunId | TaskRow)[]> | Iterable<readonly (RunId | TaskRow)[]>,
+  onProgress: (report: BulkReport) => void = () => {},
+): Promise<BulkReport> {
+  const report: BulkReport = { changed: 0, skipped: {}, needsForce: [], failed: [] };
+  /** Returns `changed`, or the reason for a skip. Undefined if the report has the run already. */
+  const change = async (row: RunId | TaskRow, id: RunId): Promise<string | undefined> => {
+    if (command !== 'rerun')
+      return (await cluster.command(id, command, id.run)).isApplied ? 'changed' : 'ended or cancelled before';
+    // Such a row does not say whether the run was cancelled.
+    if (id.run === undefined)
+      throw new Error(`${addressText(id)} was not changed: a host has Beamish 0.2.0 or earlier. Update it`);
+    const why = 'status' in row ? whyNoBulkRerun(row) : undefined;
+    if (why !== undefined) return why;
+    const { outcome, succeeded } = await cluster.rerun(id, { run: id.run, isForced: false });
+    if (succeeded !== undefined) return void report.needsForce.push({ ...id, succeeded });
+    return outcome === 'started' ? 'changed' : outcome;
+  };
+  for await (const rows of pages)
+    await inParallel(rows, async (row) => {
+      const id = { entity: row.entity, key: row.key, task: row.task, ...(row.run && { run: row.run }) };
+      try {
+        const outcome = await change(row, id);
+        if (outcome === 'changed') report.changed += 1;
+        else if (outcome !== undefined) report.skipped[outcome] = (report.skipped[outcome] ?? 0) + 1;
+      } catch (error) {
+        report.failed.push({ ...id, error: messageOf(error) });
+      }
+      onProgress(report);
+    });
+  return report;
+}
+
+/**
+ * Adds `child` to the tasks and steps that wait for one. It stays absent while the child is queued behind
+ * another run, or if its key cannot be read.
+ */
+export async function addChildren(cluster: ClusterTasks, tasks: readonly (TaskRow | Timeline)[]) {
+  const waits = tasks.flatMap((task) =>
+    [task, ...('steps' in task ? task.steps : [])]
+      .filter(({ awaits, status }) => awaits && status === 'waiting')
+      .map((one) => ({ task, one: one as Awaiting })),
+  );
+  await inParallel(waits.slice(0, READ_CHILDREN), async ({ task, one }) => {
+    const [child, another] = (await cluster.allTimelines(one.to!, 0).catch(() => [])).filter(
+      ({ parent }) => parent?.address === addressText(task) && parent.task === task.task,
+    );
+    if (child !== undefined && another === undefined)
+      one.child = { task: child.task, status: child.status, step: child.step };
+  });
+}
