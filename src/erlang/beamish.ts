@@ -57,6 +57,7 @@ export interface NodeView {
       rerun: { run: string | undefined; isForced: boolean },
     ): Promise<unknown>;
     counts(): Promise<unknown>;
+    readonly inbox: { entities(): Promise<unknown> };
   };
   /** See `KeyView`. */
   keys(): {
@@ -148,6 +149,7 @@ function taskFunctions(view: NodeView) {
         isForced: isForced === true,
       }),
     limiters: (only: unknown, limit: unknown) => view.limiters(text(only), count(limit)),
+    sendEntities: () => view.tasks().inbox.entities(),
     taskCounts: () => view.tasks().counts(),
   };
 }

@@ -1,10 +1,12 @@
 /** The dashboard finds failed runs and reruns them, cancels many runs, and pauses limiters. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { memory, type Node } from '../../../src/index.ts';
+import { memory, type Node, type Storage } from '../../../src/index.ts';
+import { postgres } from '../../../src/storage/postgres/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
+import { PostgresServer } from '../../support/postgres.ts';
 import { bankOf } from '../compose-cases.ts';
 import { storeOf } from '../recovery-cases.ts';
 import { HOSTILE } from '../task-cases.ts';
@@ -21,7 +23,7 @@ beforeEach(() => {
 });
 afterAll(() => browser?.close());
 
-const start = (storage = memory(), write = true): Promise<Node> =>
+const start = (storage: Storage = memory(), write = true): Promise<Node> =>
   nodes.start({ admin: { write }, entities: [...store.entities, ...bank.entities], storage });
 
 async function visit(node: Node, view = '') {
@@ -36,9 +38,6 @@ async function checkLooks(page: Page): Promise<void> {
   for (const width of [390, 1_280]) {
     await page.setViewportSize({ width, height: 800 });
     expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(width);
-    await page.screenshot({
-      path: `/tmp/w/tools-shots/${((globalThis as any).n = ((globalThis as any).n ?? 0) + 1)}.png`,
-    }); // SHOT
   }
   expect([await paleTexts(page), await page.locator('img').count()]).toEqual([[], 0]);
   expect(await page.content()).not.toContain('secret');
@@ -79,7 +78,9 @@ it(
     await press('Close');
     await press('order/1043');
     await press('Rerun and repeat steps');
-    expect(await panel.getByRole('alert').innerText()).toContain('already succeeded: "charge"');
+    expect(await panel.getByRole('alert').innerText()).toContain(
+      'succeeded, or have started a child: "charge"',
+    );
     await checkLooks(page);
     await press('No');
     const wish = { entity: 'order', key: '1043', task: 'fulfil', force: false };
@@ -178,3 +179,34 @@ it(
     expect(errors).toEqual([]);
   },
 );
+
+it('the page retries and drops failed sends from SQL, even to an entity that no node hosts', {
+  ...needs('Chromium', 'PostgreSQL'),
+  tags: 'slow',
+}, async () => {
+  const server = await PostgresServer.create();
+  onTestFinished(() => server.close());
+  const node = await start(postgres(server.url));
+  await node.client(bank.Till('1')).count();
+  for (const entity of ['account', 'acount'])
+    await server.query(`SELECT beamish.send('${entity}', 'ada', 'add', '["note"]', '{"user": "secret"}')`);
+  const { page, errors, press, panel } = await visit(node, '#tasks');
+  await page.getByRole('row', { name: /account\/ada inbox:sql stuck/ }).waitFor();
+  await press('acount/ada');
+  await panel.getByText('["note"]').waitFor();
+  expect([await page.getByRole('checkbox').count(), await page.content()]).toEqual([
+    0,
+    expect.not.stringContaining('secret'),
+  ]);
+  await press('Drop the send');
+  await press('Yes, drop the send');
+  await panel.getByText('has dropped its first send').waitFor();
+  await press('Close');
+  bank.world.isOpen = true;
+  await press('account/ada');
+  await press('Retry');
+  await press('Yes, retry');
+  await expect.poll(() => bank.world.got).toEqual(['ada note']);
+  await expect.poll(() => server.query('SELECT key FROM beamish.entity_sends')).toEqual([]);
+  expect(errors).toEqual([]);
+});

@@ -142,7 +142,7 @@ it('`beamish limiters` shows the queue of each key, and pauses and resumes only 
     expect((await limiters(args[0], args[1])).err).toContain('mail is not a limiter; limiters: mails');
   expect((await limiters('pause', 'mails')).code).toBe(2);
   expect((await limiters('resume', 'mails/new')).code).toBe(0);
-  await expect.poll(() => store.world.mailed.toSorted()).toEqual(['a', 'b', 'z']);
+  await expect.poll(() => store.world.mailed.slice(2)).toEqual(['z']);
 });
 
 it('a command does not ask the temporary node of another command', async () => {

@@ -6,11 +6,13 @@
  * reads the tasks of all keys from the storage. Only the owner of a key changes one.
  *
  * A stuck alarm counts as a stuck task. Only the owner of its key knows of it, of a step that waits for
- * its turn in a crash loop, and of the stuck sends of a removed key.
+ * its turn in a crash loop, and of the stuck sends of a removed key. Failed sends from SQL are in the
+ * database, so any of its hosts lists and changes them, even those to an entity that no node hosts.
  */
 
 import { messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
+import { INBOX_TASK } from '../../storage/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { type Asker, askAny, askHost, checkKey, OlderHostError, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
@@ -81,11 +83,14 @@ interface Cursor {
 }
 
 interface Hosts {
-  readonly isSingleton: boolean;
+  /** Undefined if no node hosts the entity. */
+  readonly isSingleton: boolean | undefined;
   /** Those on which the entity has the option `state`. */
   readonly nodes: string[];
   readonly withStuckAlarms: string[];
   readonly withStuckSends: string[];
+  /** Set if the entity has `state` nowhere. Then `nodes` are hosts whose database has failed sends to it. */
+  readonly hasOnlySends?: true;
 }
 
 const statusesIn = (part: Cursor['part'], statuses: readonly ListedStatus[]): ListedStatus[] =>
@@ -98,6 +103,9 @@ export class ClusterTasks {
   readonly #asker: Asker;
   readonly #peer: string;
   readonly #hosts = new Map<string, Hosts>();
+  /** The hosts, by the names of their entities. Those in one group have the same databases. */
+  readonly #groups = new Map<string, string[]>();
+  #sendsFound: Promise<unknown> | undefined;
   /** Nodes that have not said what they host. */
   readonly silent: readonly { readonly node: string; readonly error: string }[];
 
@@ -110,6 +118,10 @@ export class ClusterTasks {
     this.#asker = asker;
     this.#peer = peer;
     this.silent = answers.flatMap(({ node, error }) => (error === undefined ? [] : { node, error }));
+    for (const { node, answer } of answers) {
+      const names = Object.keys(answer?.hosted ?? {}).join();
+      if (names !== '') this.#groups.set(names, [...(this.#groups.get(names) ?? []), node]);
+    }
     for (const { node, answer } of answers)
       for (const [
         entity,
@@ -121,6 +133,24 @@ export class ClusterTasks {
         if (removedKeysWithStuckSends) withStuckSends.push(node);
         this.#hosts.set(entity, { isSingleton, nodes, withStuckAlarms, withStuckSends });
       }
+  }
+
+  /**
+   * Adds the entities that have only failed sends from SQL, for example because of a typo in their name.
+   * @param entity - the only one that matters. If it has hosts with `state`, no database is asked
+   */
+  async findSends(entity?: string): Promise<void> {
+    if (entity !== undefined && this.#hosts.get(entity)?.nodes.length) return;
+    const add = async (node: string): Promise<void> => {
+      for (const name of await this.#ask<string[]>(node, 'sendEntities', [])) {
+        const { isSingleton, nodes = [], withStuckAlarms = [] } = this.#hosts.get(name) ?? {};
+        const hosts = { isSingleton, nodes: [node], withStuckAlarms, withStuckSends: [] };
+        if (nodes.length === 0) this.#hosts.set(name, { ...hosts, hasOnlySends: true });
+      }
+    };
+    // An older host has no such sends, and the list of a host's own entities reports a failing database.
+    this.#sendsFound ??= Promise.allSettled(Array.from(this.#groups.values(), (nodes) => askAny(nodes, add)));
+    await this.#sendsFound;
   }
 
   /** The entities that can have tasks. */
@@ -157,6 +187,7 @@ export class ClusterTasks {
     after,
     limit,
   }: PageQuery): Promise<{ keys: ListedKey[] } & Pick<TaskPage, 'failed'>> {
+    await this.findSends(entity);
     if (entity !== undefined) this.#hostsOf(entity);
     const from = after === undefined ? undefined : cursorOf(after);
     const found: ListedKey[] = [];
@@ -263,7 +294,8 @@ export class ClusterTasks {
 
   async allTimelines(address: string, limit: number): Promise<Timeline[]> {
     const { entity, key } = addressOf(address);
-    const { isSingleton, nodes } = this.#hostsOf(entity);
+    await this.findSends(entity);
+    const { isSingleton = key === '', nodes } = this.#hostsOf(entity);
     checkKey(entity, key, isSingleton);
     const read =
       nodes.length === 0 ? [] : await this.#read<Timeline[]>(entity, 'taskTimelines', [key, limit]);
@@ -287,11 +319,16 @@ export class ClusterTasks {
   }
 
   async #askOwner<T>({ entity, key, task }: TaskId, fn: string, more: readonly unknown[]): Promise<T> {
-    const nodes = nodesOf(this.#hostsOf(entity));
+    await this.findSends(entity);
+    const hosts = this.#hostsOf(entity);
+    const nodes = nodesOf(hosts);
     const cannot = (why: string): Error =>
       new Error(`${addressText({ entity, key })} was not changed: ${why}`);
     for (let search = 0; search < SEARCHES; search += 1) {
-      const { node, unavailable } = await this.#ask<EntityPlace>(this.#peer, 'locate', [entity, key]);
+      const { node, unavailable } =
+        hosts.hasOnlySends && task === INBOX_TASK
+          ? { node: nodes[0], unavailable: undefined }
+          : await this.#ask<EntityPlace>(this.#peer, 'locate', [entity, key]);
       if (node === undefined || unavailable !== undefined) throw cannot(`${unavailable}`);
       if (!nodes.includes(node)) throw cannot(`its owner ${node} runs older code without tasks. Update it`);
       const args = [entity, key, task, ...more];
@@ -333,6 +370,7 @@ export class ClusterTasks {
         onProgress(report);
       });
     };
+    await this.findSends(entity);
     await retry(await this.#stuckAlarms(entity));
     for (const wanted of ['removed', ['stuck']] as const)
       for await (const page of this.pages(entity, wanted, undefined, Number.POSITIVE_INFINITY))

@@ -201,9 +201,10 @@ export class EntityView {
   limiters(only: string, limit: number): LimitersHere {
     const all = limiterLoads(this.#host.system).map((load) => ({ ...load, key: escaped(load.key) }));
     const loads = all.filter(({ name, key }) => ['', name, `${name}/${key}`].includes(only));
-    // A limiter from another copy of this package has another `LIMITER_STATE`.
+    // An entity has a copy of its option `state`, so only the fields can be compared.
+    const fields = (state: object = {}): string => Object.keys(state).join();
     const names = [...this.#host.hosted].flatMap(([name, { definition }]) =>
-      definition.options.state === LIMITER_STATE || all.some((load) => load.name === name) ? name : [],
+      fields(definition.options.state) === fields(LIMITER_STATE) ? name : [],
     );
     return { names, loads: loads.sort(byUrgency).slice(0, limit), total: loads.length };
   }

@@ -1,6 +1,11 @@
 /** Lists the keys of limiters, and pauses or resumes one, for the command line and the dashboard. */
 import { askAny, askHost, checkKey, snapshotsAt } from '../../entity/operations/ask-hosts.ts';
-import { byUrgency, type LimiterLoad, type LimitersHere, noHost } from '../../entity/operations/entity-view.ts';
+import {
+  byUrgency,
+  type LimiterLoad,
+  type LimitersHere,
+  noHost,
+} from '../../entity/operations/entity-view.ts';
 import { unescaped } from '../../entity/operations/escapes.ts';
 import { messageOf } from '../../errors.ts';
 import { addressOf, callKey } from './actions.ts';

@@ -88,7 +88,9 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
     'key-tasks': async (query: URLSearchParams): Promise<KeyTasks> => {
       const limit = checkInteger('limit', Number(query.get('limit')), 0, MAX_STEPS);
       const [address, cluster] = [query.get('key') ?? '', await tasks()];
-      const canHave = cluster.entities.includes(addressOf(address).entity);
+      const { entity } = addressOf(address);
+      await cluster.findSends(entity);
+      const canHave = cluster.entities.includes(entity);
       const timelines = canHave ? await cluster.allTimelines(address, limit) : [];
       await addChildren(cluster, timelines);
       return { tasks: timelines, ...aboutAnswer(cluster) };
