@@ -23,7 +23,7 @@ import { messageOf } from '../../errors.ts';
 export * from '../../entity/operations/cluster-tasks.ts';
 export * from '../../entity/operations/task-text.ts';
 
-/** The index has failures by key, so sorting by time must read them all. This bounds that, for each entity. */
+/** The index orders failures by key, so a list by time reads them all, up to this many for each entity. */
 export const SCANNED_KEYS = 10_000;
 /** Each child costs a read of its key. */
 const READ_CHILDREN = 100;
