@@ -163,7 +163,7 @@ export class SendsTable implements InboxTable {
       ...take,
       run: this.#run,
       outcomes: outcomes.map((outcome) => changeOf(outcome, true, nowMs)),
-      busy: Object.fromEntries(busy.map((lane) => [lane, 0])),
+      busy: busy.join(),
       revives: this.#reviving.delete(entity),
       holds: this.#holding.delete(entity) ? HOLDS : 0,
     };

@@ -191,7 +191,7 @@ DECLARE
   wanted text := r->>'entity';
   own bigint := (SELECT id FROM hosts WHERE run = r->>'run');
   lead bigint := ${leadIn(schema)};
-  busy jsonb := r->'busy';
+  busy text := r->>'busy';
   place bytea := decode(r->>'after', 'hex');
   room integer := r->'count';
   retries integer := r->'retries';
@@ -216,7 +216,7 @@ BEGIN
     EXIT WHEN room <= 0 OR bytes <= 0;
     SELECT turn INTO place FROM entity_sends WHERE entity = wanted AND turn > place ORDER BY turn LIMIT 1;
     EXIT WHEN place IS NULL;
-    CONTINUE WHEN busy ? encode(place, 'hex');
+    CONTINUE WHEN strpos(busy, encode(place, 'hex')) > 0;
     IF (own = coalesce((SELECT (SELECT id FROM hosts WHERE id = host AND delivers) FROM shards
       WHERE entity = wanted AND shard = 256 * get_byte(place, 0) + get_byte(place, 1)), lead)) IS NOT TRUE THEN
       place := substr(place, 1, 2) || decode(repeat('ff', 15), 'hex');
