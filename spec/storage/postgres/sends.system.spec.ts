@@ -275,6 +275,19 @@ describe('with a server', needs('PostgreSQL'), () => {
     expect(await command(node, 'b', 'cancel')).toMatchObject({ isApplied: false, status: 'idle' });
   });
 
+  it('the tools list and drop a send to an entity that no node hosts', SLOW, async () => {
+    await send('a', '[1]', 'add', 'lsit');
+    const node = await start();
+    await leaves(1, 'failures > 0');
+    const id = { entity: 'lsit', key: 'a', task: 'inbox:sql' };
+    expect((await listed(node)).tasks).toMatchObject([id]);
+    // A send cannot be dropped while its retry is under way.
+    await eventually(async () =>
+      expect((await (await tools(node)).command(id, 'cancel')).isApplied).toBe(true),
+    );
+    expect(await left()).toBe(0);
+  });
+
   it('a send whose row outlives its delivery is not committed again', SLOW, async () => {
     const open = closeGate(1);
     await send('a', '[1]');
