@@ -1,6 +1,7 @@
 /** The task option `perNode`, and the pause of a limiter. */
 import { describe, expect, it, vi } from 'vitest';
 import { HostedEntity } from '../../../src/entity/host/hosted-entity.ts';
+import { Slots } from '../../../src/entity/host/slots.ts';
 import { beginMoves, endMove } from '../../../src/entity/placement/moves.ts';
 import { entity, hosts, limiter, memory } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
@@ -140,6 +141,15 @@ describe('with perNode', () => {
     expect([w.begun.length, w.peaks[A]]).toEqual([20, 1]);
     expect(w.begun.indexOf('1')).toBeGreaterThan(3);
     expect(w.begun.indexOf('1')).toBeLessThan(10);
+  });
+
+  it('a key queues again if the slot that it was offered is gone', async () => {
+    await using w = await world(oneStep, { perNode: 1 });
+    await w.each('start', keys(3));
+    const full = vi.spyOn(Slots.prototype, 'roomFor').mockReturnValue(0);
+    await w.cluster.advance(1.5 * SECOND).finally(() => full.mockRestore());
+    await w.cluster.advance(5 * SECOND);
+    expect(w.begun).toEqual(keys(3));
   });
 
   it('a function keeps its slot after its timeout, and the log says so', async () => {

@@ -82,7 +82,7 @@ export class OpenSteps {
   get hasNews(): boolean {
     const { hasOutcomes, held, slots } = this.attempts;
     const isDue = (this.dueMs ?? Infinity) <= this.#owner.parts.nowMs;
-    return hasOutcomes || isDue || held.canRelease || slots?.canRelease === true;
+    return hasOutcomes || isDue || held.canRelease || slots?.hasNews === true;
   }
 
   close(reason: () => Error): void {

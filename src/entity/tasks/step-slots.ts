@@ -30,9 +30,12 @@ export class StepSlots {
     return this.first.size + this.#others.size > 0;
   }
 
-  /** Whether `release` would hand a step back. */
-  get canRelease(): boolean {
-    return this.isAny && this.#slots.roomFor(this.#key) > 0;
+  /**
+   * Whether a commit must take a slot. Or it must queue the key again, because another key has taken the slot
+   * that was offered to this one.
+   */
+  get hasNews(): boolean {
+    return this.isAny && (this.#slots.roomFor(this.#key) > 0 || !this.#slots.isQueued(this.#key));
   }
 
   /** Returns a slot for a step that is due, or notes that the step waits. Call this only during a commit. */
