@@ -447,6 +447,8 @@ describe('the public names', () => {
       'PostgresOptions',
       'PostgresPool',
       'PostgresStorage',
+      'SendQueries',
+      'SendQuery',
     ]);
   });
 

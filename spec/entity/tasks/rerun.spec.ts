@@ -173,7 +173,7 @@ describe('a rerun', () => {
   it('needs force after a child has failed, and after a forced rerun has failed early', async () => {
     let isDown = false;
     const body = async ({ step, call }: Any, role: string) => {
-      if (isDown) declineCard();
+      if (isDown) await step('log', () => 1).then(declineCard);
       if (role !== 'child') return await call('pay', entityAt('order', 'child')).charge();
       await step('charge', () => 1);
       declineCard();
@@ -184,7 +184,9 @@ describe('a rerun', () => {
     await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject(refusal);
     isDown = true;
     await w.run((await w.failed()).rerun({ force: true }));
-    await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject(refusal);
+    await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject({
+      data: { steps: ['pay', 'log'] },
+    });
   });
 
   it('is possible after a cancellation', async () => {

@@ -30,8 +30,6 @@ export interface StrictChecks {
 export interface Upgrade {
   readonly before: Readonly<Record<string, unknown>>;
   readonly after: Readonly<Record<string, unknown>>;
-  /** How often `upgrade` has used each stored field. A spread uses each field once. */
-  readonly uses: ReadonlyMap<string, number>;
 }
 
 export interface BodyChecks {

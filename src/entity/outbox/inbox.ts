@@ -54,6 +54,8 @@ interface Rounds {
   after: string | undefined;
   /** Whether a send may have become due since the last round began. */
   needsRound: boolean;
+  /** Set from a failed statement until the next renewal. The outcomes are kept, and other entities go on. */
+  hasFailed?: boolean;
 }
 
 export class Inbox implements InboxListener {
@@ -86,6 +88,7 @@ export class Inbox implements InboxListener {
 
   due(entities: readonly string[]): void {
     this.#isPaused = false;
+    for (const rounds of this.#rounds.values()) rounds.hasFailed = false;
     for (const entity of entities) {
       const rounds = this.#rounds.get(entity) ?? { taken: new Map(), outcomes: [], after: undefined };
       this.#rounds.set(entity, Object.assign(rounds, { needsRound: true }));
@@ -102,16 +105,18 @@ export class Inbox implements InboxListener {
   #work(): void {
     if (this.isIdle || this.#closing.signal.aborted) return;
     this.#working ??= Promise.resolve().then(async () => {
-      try {
-        for (let hasWork = true; hasWork; ) {
-          hasWork = false;
-          for (const [entity, rounds] of [...this.#rounds])
-            if (await this.#exchange(entity, rounds)) hasWork = true;
-          hasWork ||= [...this.#rounds.values()].some(({ outcomes }) => outcomes.length > 0);
-        }
-      } catch (error) {
-        // The outcomes are kept, and the next renewal starts the work again.
-        this.failed(error);
+      for (let hasWork = true; hasWork; ) {
+        hasWork = false;
+        for (const [entity, rounds] of [...this.#rounds])
+          try {
+            if (!rounds.hasFailed && (await this.#exchange(entity, rounds))) hasWork = true;
+          } catch (error) {
+            rounds.hasFailed = true;
+            this.failed(error);
+          }
+        hasWork ||= [...this.#rounds.values()].some(
+          ({ hasFailed, outcomes }) => !hasFailed && outcomes.length > 0,
+        );
       }
       this.#working = undefined;
     });

@@ -8,7 +8,7 @@ import { warn } from '../key/warnings.ts';
 export class Upgrading {
   readonly argument: Record<string, unknown> = {};
   readonly #before: Readonly<Record<string, unknown>>;
-  readonly #uses = new Map<string, number>();
+  readonly #used = new Set<string>();
 
   constructor(stored: object) {
     this.#before = { ...stored };
@@ -20,13 +20,12 @@ export class Upgrading {
     Object.defineProperty(this.argument, inspect.custom, { value: shown });
     // A proxy could not be given to `structuredClone`.
     for (const name of Object.keys(stored)) {
-      const use = (): unknown => this.#uses.set(name, (this.#uses.get(name) ?? 0) + 1);
       const get = (): unknown => {
-        use();
+        this.#used.add(name);
         return values[name];
       };
       const set = (next: unknown): void => {
-        use();
+        this.#used.add(name);
         values[name] = next;
       };
       Object.defineProperty(this.argument, name, { get, set, enumerable: true, configurable: true });
@@ -38,7 +37,7 @@ export class Upgrading {
     const defaults = life.definition.options.state as Record<string, unknown>;
     warnOfResets(life, this.#before, after);
     const isLost = (name: string): boolean =>
-      !this.#uses.has(name) && Object.hasOwn(this.argument, name) && !Object.hasOwn(defaults, name);
+      !this.#used.has(name) && Object.hasOwn(this.argument, name) && !Object.hasOwn(defaults, name);
     const lost = Object.keys(this.#before).filter(
       (name) => isLost(name) && !Object.hasOwn(after, name) && (this.#before[name] ?? null) !== null,
     );
@@ -51,11 +50,7 @@ export class Upgrading {
         what: `has lost the values of ${lost.join(', ')}, which upgrade has not read, and has got none for ${unset.join(', ')}`,
         cure: 'If a field was renamed, let upgrade copy it. Otherwise, return the defaults of the new fields',
       });
-    strictChecksOf(life.process.system)?.afterUpgrade(life, {
-      before: this.#before,
-      after,
-      uses: this.#uses,
-    });
+    strictChecksOf(life.process.system)?.afterUpgrade(life, { before: this.#before, after });
   }
 }
 

@@ -67,8 +67,7 @@ class StrictBody implements BodyChecks {
   readonly #body: CheckedBody;
   readonly #life: Life;
   readonly #fail: Fail;
-  /** The places of the calls of `sleep` and `until`. */
-  readonly #pauses = new WeakMap<StepRecord, Site>();
+  readonly #sleeps = new WeakMap<StepRecord, Site>();
   /** The lines that have begun waits in scopes that were not cancelled. */
   readonly #usualLines = new Set<string | undefined>();
 
@@ -91,7 +90,7 @@ class StrictBody implements BodyChecks {
     const { kind, beganMs, dueMs = Infinity } = step;
     if (kind === 'update') return;
     const site = here();
-    if (kind === 'sleep' || kind === 'until') this.#pauses.set(step, site);
+    if (kind === 'sleep') this.#sleeps.set(step, site);
     if (isNew && isTimestamp(dueMs - beganMs, beganMs))
       this.refuse(
         `gives "${labelOf(step)}" the timestamp ${dueMs - beganMs}`,
@@ -118,10 +117,11 @@ class StrictBody implements BodyChecks {
   }
 
   returned(unawaited: readonly StepRecord[]): void {
-    const pause = unawaited.find((step) => this.#pauses.has(step));
-    if (pause === undefined) return;
-    const cure = `Write await ${pause.kind}(…), or call it only where it is needed`;
-    this.refuse(`has never awaited "${labelOf(pause)}"`, this.#pauses.get(pause)!, cure, pause);
+    // An `until` that begins before a loop of races is rightly never awaited if that loop is empty.
+    const sleep = unawaited.find(({ kind }) => kind === 'sleep');
+    if (sleep === undefined) return;
+    const cure = 'Write await sleep(…), or call it only where it is needed';
+    this.refuse(`has never awaited "${labelOf(sleep)}"`, this.#sleeps.get(sleep)!, cure, sleep);
   }
 }
 

@@ -8,10 +8,10 @@ type Fields = Upgrade['before'];
 const isFields = (value: unknown): value is Fields => isPlain(value);
 
 /** Returns a text that follows the name of the key. */
-export function mistakeOf({ before, after, uses }: Upgrade, defaults: Fields): string | undefined {
-  const onlyCopied = Object.keys(before).filter(
-    (name) => uses.get(name) === 1 && Object.hasOwn(after, name) && !Object.hasOwn(defaults, name),
-  );
+export function mistakeOf({ before, after }: Upgrade, defaults: Fields): string | undefined {
+  // Beside another change, such a field is more likely an optional one.
+  const isUnchanged = isDeepStrictEqual(before, { ...after });
+  const onlyCopied = Object.keys(before).filter((name) => isUnchanged && !Object.hasOwn(defaults, name));
   const unset = Object.keys(defaults).filter(
     (name) => !Object.hasOwn(before, name) && !Object.hasOwn(after, name),
   );

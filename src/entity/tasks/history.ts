@@ -64,12 +64,11 @@ function hasSucceeded(step: StepRecord): boolean {
 
 /** @param earlier - the history before this run */
 function inputOf({ head: { run, args, context }, steps }: Run, earlier: readonly EndedRun[]): KeptInput {
-  const done = steps.filter(hasSucceeded);
-  // A forced rerun may have failed before it repeated anything. The effects of the run before it remain.
-  const succeeded =
-    done.length > 0
-      ? { steps: done.slice(0, NAMED_STEPS).map(labelOf), count: done.length }
-      : earlier.find(({ rerunAs }) => rerunAs === run)?.input?.succeeded;
+  // A forced rerun may have failed before it repeated all effects of the run before it, and those remain.
+  const before = earlier.find(({ rerunAs }) => rerunAs === run)?.input?.succeeded;
+  const all = [...new Set([...(before?.steps ?? []), ...steps.filter(hasSucceeded).map(labelOf)])];
+  const count = Math.max(all.length, before?.count ?? 0);
+  const succeeded = count > 0 && { steps: all.slice(0, NAMED_STEPS), count };
   return { args, ...(context && { context }), ...(succeeded && { succeeded }) };
 }
 

@@ -60,7 +60,11 @@ function* unawaitedWaits(analysis: Analysis): Findings {
     const isForgotten = bodies.isPause(call)
       ? isNeverAwaited(analysis, call)
       : parentOf(call)?.type === 'ExpressionStatement' && beginsWait(analysis, call);
-    if (isForgotten) yield [call, 'The body goes on without waiting. Write await before this call.'];
+    if (isForgotten)
+      yield [
+        call,
+        'The body goes on without waiting. Write await before this call, or void if that is meant.',
+      ];
   }
 }
 

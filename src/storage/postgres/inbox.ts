@@ -70,7 +70,7 @@ function takenOf({ args, context, ...row }: Taken['sends'][number], nowMs: numbe
     ...(context !== '{}' && { context }),
     sinceMs: row.sinceMs ?? nowMs,
     isFirst: row.sinceMs === undefined,
-    bytes: args.length + context.length,
+    bytes: row.key.length + args.length + context.length,
     flaw: changed && `JavaScript would change the number ${changed.slice(0, 80)}, so it must be cast to text`,
   };
 }
@@ -118,7 +118,10 @@ export class SendsTable implements InboxTable {
     this.#run = run;
     this.#claims += Number(isClaim);
     const revives = this.#claims > this.#coveredClaims;
-    return { delivers, ...(delivers && !this.#looksInPool && { revives }) };
+    const looks = delivers && !this.#looksInPool;
+    // If this renewal gets no answer, its look may be the cause. So only `#found` lets the next one look.
+    if (looks) this.#looksInPool = true;
+    return { delivers, ...(looks && { revives }) };
   }
 
   renewed(look: Look | null): void {

@@ -159,13 +159,13 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     'rerun repeats all steps under new idempotency keys. If a step had succeeded, rerun names it, and needs --force.',
     'rerun ENTITY --all never forces: it lists the runs that need --force, and then exits with 1. It skips cancelled runs.',
-    'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends, alarms and queued runs alone.',
+    'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
     "With overlap: 'replace', cancel without --force also drops the run that waits.",
     'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
     'The step "room in trip > book" is in the scope book, which is in the scope trip. show lists each open scope with its timeout.',
     'A step or alarm that keeps ending its OS process is stuck too. An alarm is the TASK alarm:NAME; cancel skips this time of it.',
     'Failed sends are the TASK outbox:ENTITY/KEY; retry sends the first one again, and cancel drops it. outbox:* stands for all other receivers, but its count and its retry can include the listed ones.',
-    'Failed sends from SQL are the TASK inbox:sql of their receiver; retry repeats the first one under a new idempotency key, and cancel drops it.',
+    'Failed sends from SQL are the TASK inbox:sql of their receiver; retry repeats the first one, after a refusal under a new idempotency key, and cancel drops it.',
   ],
   async run(input, io) {
     const args = [...input.positionals];

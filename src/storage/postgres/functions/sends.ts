@@ -178,7 +178,8 @@ $$;
  * search has stopped, unless it has reached the end.
  *
  * 1. Retries that are due become ready. With `revives`, so do the sends in the host's shards that another
- *    start has given up. `revives` in the result says that more of those may be left.
+ *    start has given up. `revives` in the result says that more of those may be left. `IS TRUE` makes
+ *    PostgreSQL hash the shards, instead of comparing each row with each shard.
  * 2. The loop takes one index step for each lane with a ready send, however long that lane is, and one for
  *    each shard that another host delivers to. A head gets its `since` before its first attempt.
  * 3. If the head has failed, up to `holds` sends behind it are held. A lane without ready sends costs no
@@ -208,7 +209,7 @@ BEGIN
   IF r->'revives' THEN
     UPDATE entity_sends SET turn = lane, due = NULL, stuck_at = NULL, stuck_by = NULL WHERE ctid = ANY (ARRAY(
       SELECT ctid FROM entity_sends WHERE due = 'infinity' AND entity = wanted AND stuck_by <> r->>'host'
-        AND substr(lane, 1, 2) = ANY (ARRAY(SELECT int2send(shard) FROM shards WHERE entity = wanted AND host = own))
+        AND (substr(lane, 1, 2) IN (SELECT int2send(shard) FROM shards WHERE entity = wanted AND host = own)) IS TRUE
       LIMIT 1000 FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS revived = ROW_COUNT;
   END IF;
@@ -240,7 +241,7 @@ BEGIN
         ${SEND_JSON} || jsonb_build_object('args', s.args::text, 'context', s.context::text));
       room := room - 1;
       retries := retries - least(s.failures, 1);
-      bytes := bytes - octet_length(s.args::text) - octet_length(s.context::text);
+      bytes := bytes - octet_length(s.key) - octet_length(s.args::text) - octet_length(s.context::text);
     END IF;
   END LOOP;
   RETURN jsonb_build_object('sends', sends, 'after', encode(place, 'hex'), 'revives', revived = 1000);

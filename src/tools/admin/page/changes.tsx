@@ -10,6 +10,10 @@ export interface Change {
   readonly label: string;
   /** Says what will happen. */
   readonly warning: string;
+  /**
+   * Names what the change applies to, if that can vary while the question is open. The question then goes.
+   */
+  readonly subject?: string;
   /** Returns what has happened. */
   readonly run: () => Promise<string>;
 }
@@ -41,7 +45,9 @@ interface ChangesProps {
 
 /** A button for each change. Before a change begins, the user must confirm it. */
 export function Changes({ changes, refusal = 'Cancel' }: ChangesProps) {
-  const [asked, ask] = useState<Change | undefined>();
+  const [last, ask] = useState<Change | undefined>();
+  const isCurrent = last?.subject === undefined || changes.some(({ subject }) => subject === last.subject);
+  const asked = isCurrent ? last : undefined;
   const [result, setResult] = useState<Result | undefined>();
   const [isRunning, setRunning] = useState(false);
   const run = async ({ run }: Change): Promise<void> => {

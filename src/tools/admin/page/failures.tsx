@@ -34,9 +34,17 @@ export function Failures({ canWrite, open }: { readonly canWrite: boolean; reado
     runs.length > 0
       ? bulkChange('rerun', `${runs.length} selected`, WARNING, { runs })
       : // Runs that fail while the question is open are not included.
-        bulkChange('rerun', `all ${countText(data.rerunnable)}`, WARNING, {
-          filter: { ...filter, until: String(data.latestAt) },
-        });
+        bulkChange(
+          'rerun',
+          `all ${countText(data.rerunnable)}`,
+          WARNING,
+          {
+            filter: { ...filter, until: String(data.latestAt) },
+          },
+          filter,
+        );
+  // The count of all lacks the runs of an entity that could not be listed.
+  const canRerun = isCurrent && data.rerunnable > 0 && (runs.length > 0 || data.failed.length === 0);
   const field = (name: keyof typeof typed, title: string, type: string) => (
     <label class={type === 'search' ? 'grow' : ''}>
       {title}
@@ -54,7 +62,7 @@ export function Failures({ canWrite, open }: { readonly canWrite: boolean; reado
         {field('match', 'Key, task, code or error contains', 'search')}
         {field('since', 'From', 'datetime-local')}
         {field('until', 'Until', 'datetime-local')}
-        {canWrite && <Changes changes={isCurrent && data.rerunnable > 0 ? [rerun] : []} refusal="No" />}
+        {canWrite && <Changes changes={canRerun ? [rerun] : []} refusal="No" />}
       </div>
       <ListProblems problem={error ?? data.problem} failed={data.failed} />
       {data.cutOff.map((entity) => (

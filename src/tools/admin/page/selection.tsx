@@ -43,9 +43,11 @@ export const bulkChange = (
   which: string,
   warning: string,
   wish: object,
+  subject: object = wish,
 ): Change => ({
   label: `${command === 'rerun' ? 'Rerun' : 'Cancel'} ${which}`,
   warning,
+  subject: JSON.stringify(subject),
   run: async () => {
     const report = await change<BulkReport>(`${command}-tasks`, wish);
     const text = bulkLines(report, command).map(clipped).join('\n');

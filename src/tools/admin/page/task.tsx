@@ -261,11 +261,16 @@ function Step({
 }
 
 /** Only a question that names the steps that had succeeded leads to a forced rerun. */
-const rerunOf = ({ entity, key, task }: Timeline, { run, succeeded }: RunRow): Change => ({
+const rerunOf = ({ entity, key, task, status }: Timeline, { run, succeeded }: RunRow): Change => ({
   label: succeeded ? 'Rerun and repeat steps' : 'Rerun',
-  warning: succeeded
-    ? `These steps have already succeeded, or have started a child: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
-    : 'A new run starts with this input, under new idempotency keys. No step had succeeded, but one that has timed out or was cancelled may have had its effect.',
+  warning: (hasEnded({ status })
+    ? ''
+    : "Another run is open. With overlap: 'replace', a rerun cancels that run. "
+  ).concat(
+    succeeded
+      ? `These steps have already succeeded, or have started a child: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
+      : 'A new run starts with this input, under new idempotency keys. No step had succeeded, but one that has timed out or was cancelled may have had its effect.',
+  ),
   run: async () =>
     (await change<TaskAnswer>('rerun-task', { entity, key, task, run, force: succeeded !== undefined }))
       .outcome,
