@@ -189,6 +189,15 @@ describe('a rerun', () => {
     });
   });
 
+  it('needs force if a step was still running when the run failed', async () => {
+    const charge = () => new Promise(() => {});
+    await using w = await world(({ step }: Any) =>
+      Promise.all([step('charge', charge), step('ship', declineCard)]),
+    );
+    await w.start('1');
+    await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject({ data: { steps: ['charge'] } });
+  });
+
   it('is possible after a cancellation', async () => {
     await using w = await world(({ sleep }: Any) => sleep('rest', DAY));
     await w.start('1');

@@ -69,8 +69,8 @@ export interface ListedTask {
    * repeats all steps under new idempotency keys. Resolves with false if this run was rerun before, or if the
    * option `overlap` skips the new run.
    *
-   * @throws ReplyError with the code `RerunNeedsForce` if a step, call or update had succeeded, or a child
-   *   had begun, unless `force` is set. `data.steps` names the first 20 of them
+   * @throws ReplyError with the code `RerunNeedsForce` if a step, call or update had succeeded, or a step or
+   *   child was under way, unless `force` is set. `data.steps` names the first 20 of them
    * @throws ReplyError with the code `RerunImpossible` if the run has not failed, or its input was not kept
    */
   rerun(options?: { readonly force?: boolean | undefined }): Promise<boolean>;

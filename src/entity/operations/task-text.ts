@@ -132,7 +132,7 @@ export const succeededText = ({ steps, count }: Succeeded): string =>
 export function rerunText({ outcome, succeeded }: RerunOutcome): string {
   if (outcome === 'started') return 'has a new run with the input of the failed one';
   if (outcome !== 'needs force') return NO_RERUN[outcome];
-  return `was not rerun, because the new run would repeat what has succeeded: ${succeededText(succeeded!)}`;
+  return `was not rerun, because the new run would repeat what has succeeded or may have: ${succeededText(succeeded!)}`;
 }
 
 /** Says why a rerun of many runs leaves this one out. Somebody has wanted a cancelled run to end. */

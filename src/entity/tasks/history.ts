@@ -15,7 +15,7 @@ import type { Feeds } from '../state/feeds.ts';
 import type { PastRun } from './interface.ts';
 import type { Run } from './run.ts';
 import type { Head } from './run-machine.ts';
-import { hasAttempts, mayHaveChild } from './step-machine.ts';
+import { hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
 
 /** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
@@ -55,11 +55,13 @@ export function remember(feeds: Feeds, record: Run, finished: Head, keep: number
   else feeds.append(historyOf(name), ended, keep);
 }
 
-/** Whether a step has had its effect, or is a call whose receiver may have had one. */
+/** Whether a step has had its effect, or may have had one without an outcome in the record. */
 function hasSucceeded(step: StepRecord): boolean {
   // A step with `unstored` has succeeded before, and is open again because its result was not stored.
   if (step.unstored !== undefined || step.hadChild || mayHaveChild(step)) return true;
-  return (hasAttempts(step.kind) || step.kind === 'update') && step.end?.outcome === 'value';
+  // The end of the run has aborted this step, as after an error beside it in `Promise.all`.
+  if (step.end === undefined) return mayBeInterrupted(step);
+  return (hasAttempts(step.kind) || step.kind === 'update') && step.end.outcome === 'value';
 }
 
 /** @param earlier - the history before this run */

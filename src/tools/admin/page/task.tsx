@@ -268,7 +268,7 @@ const rerunOf = ({ entity, key, task, status }: Timeline, { run, succeeded }: Ru
     : "Another run is open. With overlap: 'replace', a rerun cancels that run. "
   ).concat(
     succeeded
-      ? `These steps have already succeeded, or have started a child: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
+      ? `These steps have already succeeded, or were under way: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
       : 'A new run starts with this input, under new idempotency keys. No step had succeeded, but one that has timed out or was cancelled may have had its effect.',
   ),
   run: async () =>
