@@ -78,13 +78,11 @@ it(
     await press('Close');
     await press('order/1043');
     await press('Rerun and repeat steps');
-    expect(await panel.getByRole('alert').innerText()).toContain(
-      'succeeded, or have started a child: "charge"',
-    );
+    expect(await panel.getByRole('alert').innerText()).toContain('succeeded, or were under way: "charge"');
     await checkLooks(page);
     await press('No');
     const wish = { entity: 'order', key: '1043', task: 'fulfil', force: false };
-    expect((await change(node, 'rerun-task', wish)).error).toContain('has succeeded: "charge"');
+    expect((await change(node, 'rerun-task', wish)).error).toContain('or may have: "charge"');
     expect(store.world.charged).toEqual(['1043', '1042']);
     await press('Rerun and repeat steps');
     await press('Yes, rerun and repeat steps');
