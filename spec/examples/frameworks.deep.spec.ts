@@ -10,8 +10,8 @@ import { answers, WebApp } from '../support/web-app.ts';
 
 const ADD_ONE = '++self.state.count';
 const ADD_TEN = '(self.state.count += 10)';
-/** A line of the node's log that asks somebody to act. */
-const COMPLAINT = /^(\S+ )?(warn|error) \S+@/m;
+/** A line of the node's log that asks somebody to act. The tests run production builds under `strict` on purpose. */
+const COMPLAINT = /^(\S+ )?(warn|error) \S+@(?!.*\[STRICT_IN_PRODUCTION\])/m;
 
 /** Opens a page in two browsers that share nothing. The test fails if the code of a page throws. */
 async function openTwice(url: string): Promise<[Page, Page]> {
