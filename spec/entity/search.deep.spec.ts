@@ -44,9 +44,9 @@ describe('three hosts with one key', () => {
     },
   );
 
-  for (const [at, { foundBy, ...bug }] of BUGS.entries())
+  for (const { foundBy, ...bug } of BUGS)
     it(`break a promise with this bug: ${bug.bug}`, async () => {
-      const changed = await moduleWith('spec/entity/search/search.ts', bug, `search ${at}`);
+      const changed = await moduleWith('spec/entity/search/search.ts', bug);
       expect((changed.search as typeof search)(foundBy).problem).toEqual(expect.any(String));
     });
 });

@@ -1,8 +1,11 @@
-import { mkdirSync, readFileSync } from 'node:fs';
-import { join } from 'node:path';
+import { execFile } from 'node:child_process';
+import { randomUUID } from 'node:crypto';
+import { mkdirSync, readFileSync, rmSync } from 'node:fs';
+import { basename, join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
+import { onTestFinished } from 'vitest';
 import { bundleInto } from '../../support/bundle.ts';
-import type { Property } from '../common.ts';
 import type { Mutant } from './list.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
@@ -20,30 +23,17 @@ export function sourceWith({ bug, file, find, replace }: Change): string {
   );
 }
 
-/** Builds the properties together with the source code. */
-export async function propertiesWith(
-  mutant: Mutant | undefined,
-  id: string,
-): Promise<Readonly<Record<string, Property>>> {
-  const module = await moduleWith('spec/properties/properties.ts', mutant, id);
-  return { ...(module.PROPERTIES as object), ...(module.RUN_RULES as object) };
-}
-
-/** Builds a module together with the source code, and imports it. */
-export async function moduleWith(
-  entry: string,
-  mutant: Change | undefined,
-  id: string,
-): Promise<Readonly<Record<string, unknown>>> {
+/** Builds a module together with the source code, and returns the path of the built file. */
+async function build(entry: string, mutant: Change | undefined): Promise<string> {
   mkdirSync(OUT, { recursive: true });
-  const outfile = join(OUT, `${process.pid}-${id}.mjs`);
+  const outfile = join(OUT, `${randomUUID()}.mjs`);
   let isReplaced = false;
   await bundleInto(outfile, join(ROOT, entry), [
     {
       name: 'mutant',
       setup({ onLoad }) {
         if (mutant === undefined) return;
-        onLoad({ filter: /\.ts$/ }, ({ path }) => {
+        onLoad({ filter: new RegExp(`${basename(mutant.file)}$`) }, ({ path }) => {
           if (path !== join(ROOT, 'src', mutant.file)) return undefined;
           isReplaced = true;
           return { contents: sourceWith(mutant), loader: 'ts' };
@@ -51,20 +41,28 @@ export async function moduleWith(
       },
     },
   ]);
+  onTestFinished(() => rmSync(outfile));
   if (mutant !== undefined && !isReplaced) throw new Error(`${entry} does not use src/${mutant.file}`);
-  return (await import(pathToFileURL(outfile).href)) as Record<string, unknown>;
+  return outfile;
 }
 
+/** Builds a module together with the source code, and imports it. */
+export async function moduleWith(entry: string, mutant: Change): Promise<Readonly<Record<string, unknown>>> {
+  return await import(pathToFileURL(await build(entry, mutant)).href);
+}
+
+/**
+ * Runs a property with each seed, and returns the first failure. Each mutant gets an OS process of its own. In a shared one, the async
+ * contexts of all earlier mutants would stay enabled, and slow down each promise.
+ */
 export async function firstFailure(
-  property: Property,
-  seeds: number,
-  likelySeed = 1,
-): Promise<{ readonly seed: number; readonly message: string } | undefined> {
-  for (const seed of new Set([likelySeed, ...Array.from({ length: seeds }, (_, at) => at + 1)]))
-    try {
-      await property(seed);
-    } catch (error) {
-      return { seed, message: error instanceof Error ? error.message : String(error) };
-    }
-  return undefined;
+  mutant: Change | undefined,
+  property: string,
+  seeds: readonly number[],
+  signal: AbortSignal,
+): Promise<{ readonly seed: number; readonly message: string } | null> {
+  const program = await build('spec/properties/mutants/first-failure.ts', mutant);
+  const args = [program, property, ...seeds.map(String)];
+  const { stdout } = await promisify(execFile)(process.execPath, args, { signal, maxBuffer: 2 ** 28 });
+  return JSON.parse(stdout.slice(stdout.lastIndexOf('\n')));
 }
