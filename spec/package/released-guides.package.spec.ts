@@ -25,6 +25,7 @@ import { extract, hasCommit, needsCommit } from '../support/releases/earlier.ts'
 const RELEASES = [
   { commit: '12f086f1', guides: 'examples', blocks: 54, compiled: 44, run: 36, compared: 24 },
   { commit: 'bcbbec1e', guides: 'docs', blocks: 35, compiled: 35, run: 27, compared: 17 },
+  { commit: '216e35e3', guides: 'docs', blocks: 33, compiled: 33, run: 23, compared: 13 },
 ];
 
 /** The guides whose programs run at the same time: the sections to follow (or all), and the languages of their blocks. */
@@ -51,7 +52,7 @@ const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, b
 
 /** These are parts of a project that has other packages, or that the reader makes. */
 const IN_PROJECTS =
-  /^examples\/assistant\/|^docs\/(guides\/(nestjs|nextjs|pools|react|vite)|erlang-elixir\/(from-nodejs|live-view)|testing\/(fault-injection|services))\.md/;
+  /^examples\/assistant\/|^docs\/(guides\/(nestjs|nextjs|pools|react|servers|vite)|erlang-elixir\/(from-nodejs|live-view)|testing\/(fault-injection|services))\.md/;
 
 /** The options of `tsconfig.json` that the example files rely on. */
 const EXAMPLE_OPTIONS = ['--noUncheckedIndexedAccess', '--lib', 'es2023,esnext.disposable'];
@@ -69,7 +70,7 @@ let user: string;
 beforeAll(async () => {
   user = mkdtempSync(join(tmpdir(), 'beamish-released-'));
   await unpackInto(user);
-  linkModules(user, 'tsx', 'vite', 'vitest', 'pg', '@types/pg', 'jpeg-js');
+  linkModules(user, 'tsx', 'vite', 'vitest', 'pg', '@types/pg', 'jpeg-js', 'zod');
 });
 afterAll(() => rmSync(user, { recursive: true, force: true }));
 
@@ -92,7 +93,10 @@ for (const { commit, guides, ...counts } of RELEASES)
     const blocks = hasCommit(commit) ? releasedBlocks(commit, guides) : [];
     // A block without imports is a fragment. Most are excerpts of the example files, which are compiled too.
     const programs = blocks.filter(({ code }) => /^import /m.test(code));
-    const alone = standalone(programs).filter(({ code }) => !code.includes(PGLITE));
+    // The test of the tutorial is meant to fail at first.
+    const alone = standalone(programs).filter(
+      ({ code, file }) => !code.includes(PGLITE) && !file.endsWith('tutorial/check.ts'),
+    );
     const folder = () => join(user, commit);
 
     beforeAll(async () => {
