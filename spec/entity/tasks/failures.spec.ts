@@ -47,6 +47,32 @@ describe('a failed attempt', () => {
     expect((await stepsOf(job))[0]).not.toHaveProperty('stack');
   });
 
+  it('stores no frames of Node.js or of the installed package', async () => {
+    const frames = [
+      'at Client.call (file:///shop/node_modules/beamish/dist/shared/node.js:9:1)',
+      'at process.processTicksAndRejections (node:internal/process/task_queues:95:5)',
+      'at node:internal/deps/undici/undici:13:1',
+      'at async Pool.query (/shop/node_modules/pg-pool/index.js:45:11)',
+      'at async charge (file:///shop/beamish/pay.js:3:14)',
+      'at async C:\\shop\\node_modules\\beamish\\dist\\shared\\node.js:99:46',
+    ];
+    const stack = ['Error: locked', ...frames].join('\n    ');
+    using job = await world(({ step }) =>
+      step('pay', () => Promise.reject(Object.assign(new Error('locked'), { stack }))),
+    );
+    await job.call('start');
+    await job.advance(100);
+    expect((await stepsOf(job))[0].stack.split('\n')).toEqual(frames.slice(3, 5));
+  });
+
+  it('shows the fields of a thrown object that is no error', async () => {
+    using job = await world(({ step }) => step('pay', () => Promise.reject({ status: 503 }), { retries: 0 }));
+    await job.call('start');
+    await job.advance(100);
+    expect((await stepsOf(job))[0].error).toBe('{"status":503}');
+    expect((await job.look()).error).toBe('the step "pay" has failed in attempt 1: {"status":503}');
+  });
+
   it('gives a StepFailedError its name and message, also in a replay', async () => {
     const seen: unknown[] = [];
     const program: Program = async ({ step, sleep }) => {

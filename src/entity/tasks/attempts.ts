@@ -26,7 +26,7 @@ import { COMPOSED_FORMAT } from '../../storage/appended.ts';
 import { labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { whyStuck } from '../key/deaths/work.ts';
 import type { Slot } from '../key/steps.ts';
-import { mayBeCommitted, short, sinceAfter, textOf } from '../outbox/retry.ts';
+import { mayBeCommitted, short, sinceAfter } from '../outbox/retry.ts';
 import { Attempt } from './attempt.ts';
 import { cancellation } from './cancellation.ts';
 import { attemptOfCall, cancelChild, otherReceiver, STARTED } from './children.ts';
@@ -44,7 +44,7 @@ import { stepKeyOf } from './step-keys.ts';
 import { mayBeInterrupted, mayHaveChild, phaseOf } from './step-machine.ts';
 import { StepPermits } from './step-permits.ts';
 import { StepSlots } from './step-slots.ts';
-import { thrownOf } from './thrown.ts';
+import { textOfThrown, thrownOf } from './thrown.ts';
 
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
 const STARTED_WITHOUT =
@@ -356,7 +356,7 @@ export class Attempts {
     const mayHaveRun = mayHaveChild(before) && mayBeCommitted(error, isFirst);
     const step = run.changeStep(index, {
       type: 'failure',
-      error: textOf(error),
+      error: textOfThrown(error),
       thrown: thrownOf(error, plan),
       retryAtMs: parts.nowMs + (pauseMs ?? 0),
       isLost: kind === 'lost',

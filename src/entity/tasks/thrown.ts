@@ -4,7 +4,7 @@
  */
 import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from '../../errors.ts';
 import { labelOf, type StepRecord, type Thrown } from '../../storage/stored-tasks.ts';
-import { cut } from '../../term/print.ts';
+import { cut, toText } from '../../term/print.ts';
 import { short, textOf } from '../outbox/retry.ts';
 import { isCancellation } from './cancellation.ts';
 import type { AttemptPlan } from './definition.ts';
@@ -14,7 +14,10 @@ import type { RunEnd } from './run-machine.ts';
 
 const FRAMES = 5;
 const LINE_CHARACTERS = 200;
+const OBJECT_CHARACTERS = 1_000;
 const FRAME = /^\s+at /;
+/** A frame of Node.js or of the installed package. In a bundle, our frames look like the user's, and stay. */
+const INTERNAL = /[ (]node:|[\\/]node_modules[\\/]beamish[\\/]/;
 
 const line = (text: string): string => cut(text.trim(), LINE_CHARACTERS).toWellFormed();
 
@@ -24,12 +27,18 @@ function codeOf(error: Error): Thrown['code'] {
   return typeof code === 'string' ? line(code) : typeof code === 'number' ? code : undefined;
 }
 
-/** Returns the first frames of an error's stack, one in each line. Undefined if it has none. */
+/** Returns the text to store for what the user's code has thrown. Some libraries throw plain objects. */
+export function textOfThrown(thrown: unknown): string {
+  const text = textOf(thrown);
+  return text === '[object Object]' && !isError(thrown) ? short(toText(thrown, OBJECT_CHARACTERS)) : text;
+}
+
+/** Returns the first frames of the user's code and its libraries, one in each line. Undefined without any. */
 export function framesOf(error: Error): string | undefined {
   const lines = stackOf(error).split('\n');
   return (
     lines
-      .filter((one) => FRAME.test(one))
+      .filter((one) => FRAME.test(one) && !INTERNAL.test(one))
       .slice(0, FRAMES)
       .map(line)
       .join('\n') || undefined
