@@ -64,6 +64,18 @@ describe('a drain', () => {
     expect([again !== undefined, await cluster.run(addAll())]).toEqual([true, Array(8).fill(2)]);
   });
 
+  it('does not count a report to a frozen coordinator as unfinished work', async () => {
+    await using cluster = new SimCluster({ seed: 1 });
+    const options = { entities: [Plain], discovery: hosts([HOST, PEER]) };
+    await cluster.start(HOST, options);
+    const peer = await cluster.start(PEER, options);
+    await cluster.advance(5_000);
+    cluster.pause(HOST);
+    await cluster.run(peer.stop({ drain: 1_000 }));
+    expect(String(cluster.timeline)).toContain(`waited for ${HOST},`);
+    expect(String(cluster.timeline)).not.toContain('stopping before all work is done');
+  });
+
   it('warns of nothing if all nodes answer', async () => {
     expect(await warningsOfDrain(() => {})).toEqual([]);
   });

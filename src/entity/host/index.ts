@@ -469,6 +469,7 @@ export class Entities {
     this.#isStopped = true;
     this.#endConsulting?.();
     this.#core.step({ type: 'stop' });
+    this.#core.peers.stop();
     this.router.stop();
     for (const timer of [this.#timer, this.#asking, this.#settling])
       this.#core.system.clock.clearTimeout(timer);

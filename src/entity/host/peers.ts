@@ -1,12 +1,16 @@
 /** The other Beamish nodes, as one host sees them: which of them answer, and requests to their service. */
 import { type Clock, upkeepOf } from '../../platform/clock.ts';
-import { At, type ProcessSystem } from '../../process/index.ts';
+import { At, type Caller, type ProcessSystem, stoppedError } from '../../process/index.ts';
 import { holderOf } from '../../storage/copies/keeper.ts';
 import { atom } from '../../term/atom.ts';
 import type { EntitiesSnapshot } from '../operations/entity-view.ts';
+import { callerOn } from '../outbox/delivery.ts';
 import type { FailureDetector } from '../placement/failure-detector.ts';
 import { ANSWER_MS } from '../placement/host-machine.ts';
 import { checkAnswer, ENTITIES, type HostMethod } from './protocol.ts';
+
+/** A host makes these requests periodically, so a drain must not wait for them as for unfinished work. */
+const ROUTINE: ReadonlySet<HostMethod> = new Set(['report', 'reportAgain', 'wallMs']);
 
 export class Peers {
   readonly connected: () => readonly string[];
@@ -15,12 +19,15 @@ export class Peers {
   readonly #detector: FailureDetector;
   /** Nodes that have not answered yet whether they host entities. */
   readonly #asked = new Set<string>();
+  /** The caller of routine requests. After `stop` it is `system.outside`, whose calls end with the node. */
+  #routineCaller: Caller;
 
   constructor(system: ProcessSystem, detector: FailureDetector, connected: () => readonly string[]) {
     this.connected = connected;
     this.#system = system;
     this.#upkeep = upkeepOf(system.clock);
     this.#detector = detector;
+    this.#routineCaller = callerOn(system);
   }
 
   answering(): string[] {
@@ -65,7 +72,8 @@ export class Peers {
   ): Promise<unknown> {
     const system = this.#system;
     const options = { timeout, cancels: false };
-    const answer = await system.ask(system.outside, new At(node, atom(ENTITIES)), method, args, options);
+    const caller = ROUTINE.has(method) ? this.#routineCaller : system.outside;
+    const answer = await system.ask(caller, new At(node, atom(ENTITIES)), method, args, options);
     try {
       checkAnswer(method, args, answer);
     } catch (error) {
@@ -73,5 +81,12 @@ export class Peers {
       throw error;
     }
     return answer;
+  }
+
+  /** Fails the routine requests that are under way. Call this once, when the host has stopped. */
+  stop(): void {
+    const { calls, node, outside } = this.#system;
+    calls.pending.rejectAllOf(this.#routineCaller, stoppedError(node));
+    this.#routineCaller = outside;
   }
 }
