@@ -376,14 +376,14 @@ export const KEY_WARNINGS = {
    */
   CRASH_IN_STEP_OR_ALARM: ['warn', 'process', 'minute'],
   /**
-   * The OS process has died repeatedly within a minute of the start of these steps or alarms. To find the one
-   * that causes it, Beamish now starts them in groups, and then singly. Look for an uncaught error, an exit
-   * or too much memory in them. A restart without `node.stop()` counts too, so use the option
+   * The OS process has crashed repeatedly within a minute of the start of these steps or alarms. To find the
+   * one that causes it, Beamish now starts them in groups, and then one at a time. Look for an uncaught
+   * error, an exit or too much memory in them. A restart without `node.stop()` counts too, so use the option
    * `stopOnSignals`.
    */
   CRASH_LOOP_SUSPECTED: ['warn', 'process', 'always'],
   /**
-   * The OS process has died five times within a minute of the start of this step or alarm, so Beamish no
+   * The OS process has crashed five times within a minute of the start of this step or alarm, so Beamish no
    * longer starts it. Look for an uncaught error, an exit or too much memory there. A restart without
    * `node.stop()` counts too, so use the option `stopOnSignals`. A deploy does not resume the work: run
    * `beamish tasks retry`.

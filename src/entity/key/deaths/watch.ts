@@ -13,7 +13,7 @@ import type { Endings } from '../../../platform/index.ts';
 import type { About } from '../../../platform/logger.ts';
 import type { ProcessSystem } from '../../../process/index.ts';
 import { CLEARED_MS, FATAL_DEATHS, LAST_RANK, type SuspectEvent, Suspects } from './rules.ts';
-import { describeWork, OTHER_CAUSE, type Work } from './work.ts';
+import { describeWork, type Work } from './work.ts';
 
 /**
  * Names the step or alarm that gets the blame if code in its async context throws an uncaught error. A socket
@@ -46,8 +46,11 @@ const NAMED_SUSPECTS = 3;
 const NAMED_STUCK = 100;
 /** The two ends of a log line: a death does not count against the work, or it does. */
 const UNCOUNTED =
-  'It has succeeded or began over a minute ago, so such deaths never make it stuck. Fix that code';
-const COUNTED = `After ${FATAL_DEATHS} deaths of the OS process, it is stuck until \`beamish tasks retry\``;
+  'It has succeeded or began over a minute ago, so such crashes never make it stuck. Fix that code';
+const COUNTED = `After ${FATAL_DEATHS} crashes of the OS process, it is stuck until \`beamish tasks retry\``;
+/** A node that starts cannot tell a crash from a deliberate kill. */
+const OTHER_CAUSE =
+  'A restart without node.stop() counts as a crash, as by Ctrl+C, kill -9 or process.exit(): use the option stopOnSignals';
 
 const blames = new AsyncLocalStorage<Blame>();
 
@@ -100,16 +103,16 @@ class Turns {
     const { blame, deaths, rank } = group[0]!;
     const names = group.slice(0, NAMED_SUSPECTS).map(({ blame }) => describeWork(blame.work, blame.fullKey));
     const more = group.length > NAMED_SUSPECTS ? ` and ${group.length - NAMED_SUSPECTS} more` : '';
-    const rest =
-      waiting > 0 ? `, and ${waiting} other ${waiting === 1 ? 'suspect waits' : 'suspects wait'}` : '';
+    const others = waiting === 1 ? 'step or alarm waits' : 'steps and alarms wait';
+    const rest = waiting > 0 ? `, and ${waiting} other ${others}` : '';
     const how =
       rank === LAST_RANK
         ? 'runs alone, so new steps and alarms wait for up to two minutes'
-        : 'now begins singly';
+        : 'now begins again';
     const next = group.length === 1 ? `It ${how}${rest}. ${COUNTED}` : `They now begin as a group${rest}`;
     blame.watch.system.logger.report(
       'CRASH_LOOP_SUSPECTED',
-      `the OS process has died ${deaths} times within a minute of the start of ${names.join(', ')}${more}. ${next}. ${OTHER_CAUSE}`,
+      `the OS process has crashed ${deaths} times within a minute of the start of ${names.join(', ')}${more}. ${next}. ${OTHER_CAUSE}`,
       group.length === 1 ? about(blame.work, blame.fullKey) : {},
     );
   }
@@ -194,7 +197,7 @@ export class DeathWatch {
     // `per` gives each name its own rate limit in the log. That is safe, because there are few names.
     if (this.#namedStuck.has(name))
       return void logger.report('CRASH_LOOP_STUCK', line, { ...about(work, fullKey), per: name });
-    const more = `more than ${NAMED_STUCK} steps and alarms are stuck by deaths of the OS process. \`beamish tasks --status stuck\` lists all`;
+    const more = `more than ${NAMED_STUCK} steps and alarms are stuck because of crash loops. \`beamish tasks --status stuck\` lists all`;
     logger.report('CRASH_LOOP_MANY_STUCK', more);
   }
 

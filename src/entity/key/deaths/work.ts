@@ -98,11 +98,10 @@ export const describeWork = (work: Work, fullKey: string): string =>
 const quoted = (text: string): string =>
   /^[\w/:.@-]+$/.test(text) ? text : `'${text.replaceAll("'", "'\\''")}'`;
 
-/** A hint for log lines: a node that starts cannot tell a crash from a deliberate kill. */
-export const OTHER_CAUSE =
-  'A restart without node.stop() is a death too, as by Ctrl+C, kill -9 or process.exit(): use the option stopOnSignals';
-
+/** This text is stored, and is the field `error` of `beamish tasks --json`, so scripts may match it. */
 export function whyStuck(work: Work, fullKey: string): string {
   const task = 'alarm' in work ? taskOfAlarm(work.alarm) : work.task;
-  return `the OS process has died ${FATAL_DEATHS} times within a minute of the start of ${nameOf(work)}. Look for an uncaught error, an exit or too much memory there. ${OTHER_CAUSE}. A deploy does not resume it: run \`beamish tasks retry ${quoted(fullKey)} ${quoted(task)}\``;
+  const otherCause =
+    'A restart without node.stop() is a death too, as by Ctrl+C, kill -9 or process.exit(): use the option stopOnSignals';
+  return `the OS process has died ${FATAL_DEATHS} times within a minute of the start of ${nameOf(work)}. Look for an uncaught error, an exit or too much memory there. ${otherCause}. A deploy does not resume it: run \`beamish tasks retry ${quoted(fullKey)} ${quoted(task)}\``;
 }
