@@ -70,7 +70,7 @@ export class LeaseStatus {
         ({ isRival, row, renewedMs }) => isRival && row.formerPort !== undefined && renewedMs === undefined,
       );
     return former === undefined
-      ? 'it reaches too few of the nodes that keep these entities in its database. Check the network, the cookie and the option discovery'
+      ? 'it reaches too few of the nodes that keep these entities in its database. Check the network, the cookie and the option discovery, and whether nodes are overloaded'
       : `the database lists ${former.row.node} from before it was restored, copied or restarted. This node waits for that lease to end, which needs no action`;
   }
 

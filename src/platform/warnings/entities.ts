@@ -209,9 +209,9 @@ export const ENTITY_WARNINGS = {
   DATABASE_OF_OTHER_CLUSTER: ['warn', 'process', 'minute'],
   /**
    * This node reaches the database, but too few of the other nodes that keep the same entities there, so it
-   * gets no keys. Check the network, the cookie and the option `discovery`. After a restore, a copy or a
-   * restart, the database may also list nodes that no longer run. The line then says so, and that wait ends
-   * by itself.
+   * gets no keys. Check the network, the cookie and the option `discovery`, and whether nodes are too busy to
+   * exchange heartbeats. After a restore, a copy or a restart, the database may also list nodes that no
+   * longer run. The line then says so, and that wait ends by itself.
    */
   HOST_ISOLATED: ['warn', 'process', 'minute'],
 
