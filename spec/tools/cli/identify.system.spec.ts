@@ -97,6 +97,19 @@ it('a frozen node prevents a change, but a stale registration does not', async (
   expect(await run(cancel)).toMatchObject({ code: 0 });
 });
 
+it('a frozen node prevents a change with TLS too, but a node without TLS does not', async () => {
+  const production = await start('production', { entities: [Order], storage: memory(), tls: 'cookie' });
+  await production.client(Order('1')).place();
+  const frozen = await registerSilent('drill');
+  const cancel = ['tasks', 'cancel', 'order/1', '--tls', 'cookie', '--timeout', '2000'];
+  expect(await run(cancel)).toMatchObject({
+    code: 2,
+    err: expect.stringContaining(`[drill@127.0.0.1] and [${production.name}]`),
+  });
+  frozen.close();
+  expect(await run(cancel)).toMatchObject({ code: 0 });
+});
+
 it('a hidden node belongs to the cluster that it is connected to', async () => {
   await (await start('hidden', { hidden: true })).connect(shop.name);
   expect(await run(['names'])).toMatchObject({ code: 0, err: '' });

@@ -21,6 +21,9 @@ export interface Identity {
   readonly isSilent?: boolean;
 }
 
+/** With TLS, a frozen node is silent before the handshake of the nodes. `cluster/dial.ts` reports that. */
+const NO_TLS_ANSWER = 'no answer from';
+
 /**
  * Finds out the full name of a registered node. The port mapper knows only the part before the `@`, so we
  * connect to the node, which says its name in the handshake.
@@ -40,7 +43,8 @@ export async function identify(
       const actual = actualName(error);
       if (actual !== undefined && actual !== fullName) return await connect(actual, at);
       const problem = explainHandshake(fullName, error) ?? messageOf(error);
-      return { name: fullName, problem, ...(problem.includes(NO_ANSWER) && { isSilent: true }) };
+      const isSilent = [NO_ANSWER, NO_TLS_ANSWER].some((text) => problem.includes(text));
+      return { name: fullName, problem, ...(isSilent && { isSilent }) };
     }
   };
   for (const at of addressesOf(host)) {
