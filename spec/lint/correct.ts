@@ -110,6 +110,12 @@ export const CORRECT: readonly string[] = [
   inSetup(
     "self.task('a', (task) => tell(task, parts(self))); function tell({ update }, { feed }) { update('a', () => void feed.push(1)); update('b', () => { feed.push(2); }); }",
   ),
+  ...["self.feed('a')", 'parts.feed'].map((feed) =>
+    inSetup(
+      `self.task('a', (task) => tell(task, { feed: ${feed} })); function tell({ update }, { feed }) { update('a', () => void feed.push(1)); update('b', () => { feed.push(2); }); }`,
+    ),
+  ),
+  inMethod('feeds.a.push(x);', "const feeds = { a: self.feed('a') }"),
   inSetup('let a = { ...a, next: tree }; while (a) a = a.next ?? a.left;'),
 ];
 

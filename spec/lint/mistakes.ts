@@ -54,6 +54,7 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
       inBody("const seen = new Set(), run = step; await run('a', () => seen.add(1)); return seen;"),
       inBody("let n = 0; const count = () => n++; await step('a', count); return n;"),
       inBody("const order = await step('a', f); await step('b', () => { order.id = 1; }); return order;"),
+      inBody("const { all } = { all: [] }; update('a', () => { all.push(1); }); return all;"),
       `const add = (list) => list.push(1); ${inBody("const all = []; await step('a', () => add(all)); return all;")}`,
     ],
   ],

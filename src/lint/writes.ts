@@ -1,4 +1,5 @@
 /** Finds the assignments of a file, and its calls that change an array, a map or a set. */
+import { SELF } from './names.ts';
 import type { Source } from './source.ts';
 import { type Call, isCall, isDropped, type Node, nameOf, receiverOf, rootOf, unwrap } from './syntax.ts';
 import type { Value, Values } from './values.ts';
@@ -34,6 +35,7 @@ function changedBy(values: Values, call: Call): Node | undefined {
   if (values.calls(call, 'Object.assign')) return call.arguments[0];
   if (values.functions(call.callee).length > 0) return undefined;
   const [name, receiver] = [nameOf(call), receiverOf(call)];
+  if (values.makers(receiver, `${SELF}.feed`).length > 0) return undefined;
   if (/^(push|pop|shift|unshift|splice)$/.test(name)) return receiver;
   if (/^(sort|reverse|fill)$/.test(name) && isDropped(call)) return receiver;
   // Clients of databases have methods with these names too.

@@ -105,7 +105,8 @@ function* skippedAssignments({ source, values, flow, bodies, writes }: Analysis)
     // `git.push()` changes no array.
     if (isCall(node) && !isDropped(node) && !(made && isCollection(values, made))) continue;
     // In an update, a `push()` on a value of unknown origin may be that of a feed from another file.
-    if (isCall(node) && !made && nameOf(node) === 'push' && flow.isIn(node, 'update')) continue;
+    const isUnknown = values.nodes(root).every(({ type }) => /^(Identifier|MemberExpression)$/.test(type));
+    if (isCall(node) && isUnknown && nameOf(node) === 'push' && flow.isIn(node, 'update')) continue;
     const isShared = made && (isCollection(values, made) || !flow.isIn(made, 'body'));
     const home = isShared && others.length === 0 ? made : source.declaration(root);
     if (!home || !flow.isIn(home, 'body')) continue;
