@@ -117,11 +117,11 @@ it('the page reruns selected runs or all that it has shown, and forces none', SL
   await checkLooks(page);
   await expect.poll(() => store.world.shipped).toEqual(['a']);
   await page.getByLabel('contains').fill('declined');
-  await press('Rerun all 2');
+  await press('Rerun all (up to 2)');
   store.world.isFixed = false;
   await store.place(node, { late: 'charge' });
   store.world.isFixed = true;
-  await press('Yes, rerun all 2');
+  await press('Yes, rerun all (up to 2)');
   await page.getByText('Reran 2 runs.').waitFor();
   await expect.poll(() => store.world.charged.toSorted()).toEqual([...'abcde']);
   await page.getByLabel('Until').fill('2020-01-01T00:00');

@@ -38,10 +38,11 @@ export function Failures({ canWrite, open }: { readonly canWrite: boolean; reado
   const { runs } = selection;
   // Runs that fail while the question is open are not included.
   const shown = { ...filter, until: String(data.latestAt) };
+  // Only the owner of a key knows whether a rerun needs force, so the count of all is an upper bound.
   const rerun =
     runs.length > 0
       ? bulkChange('rerun', `${runs.length} selected`, WARNING, { runs })
-      : bulkChange('rerun', `all ${countText(data.rerunnable)}`, WARNING, { filter: shown }, filter);
+      : bulkChange('rerun', `all (up to ${countText(data.rerunnable)})`, WARNING, { filter: shown }, filter);
   // The count of all lacks the runs of an entity that could not be listed.
   const canRerun = isCurrent && data.rerunnable > 0 && (runs.length > 0 || data.failed.length === 0);
   const field = (name: keyof typeof typed, title: string, type: string) => (
