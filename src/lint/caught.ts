@@ -23,7 +23,7 @@ const SUPERCLASSES = ['Error', 'BeamishError'];
 const FIELDS = ['code', 'name', 'message'];
 
 /** Whether a node is the class or the code of a cancellation. */
-export function namesCancellation({ values }: Analysis, node: Node): boolean {
+function namesCancellation({ values }: Analysis, node: Node): boolean {
   const names = [nameOf(node), ...values.names(node), ...values.nodes(node).map(nameOf)];
   return names.some((name) => name.endsWith('TaskCancelledError'));
 }

@@ -13,7 +13,7 @@ export interface Value extends Partial<Omit<Snapshot, 'value'>> {
 /** What a caller reads: the head alone, also the events and receipts, or also the rows. */
 export type Needs = 'head' | 'lists' | 'rows';
 
-export const lacksRows = (envelope: Envelope | undefined): boolean =>
+const lacksRows = (envelope: Envelope | undefined): boolean =>
   envelope?.lists?.tables !== undefined && envelope.lists.rows === undefined;
 
 /** @param hasLists - as in `KeyHead` */
