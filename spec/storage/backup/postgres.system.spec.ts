@@ -110,24 +110,41 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     );
   });
 
-  it("the printed restore refuses a schema that has the app's own tables or types", async () => {
-    const { url, run } = await shellFor('shared');
-    const saved = states(postgres(url, { schema: 'public' }));
-    await saved.put('cart/ada', 1);
-    await saved.backup('dump').catch((error) => run(commandIn(error)));
-    for (const [kind, definition] of [
-      ['TABLE', '(id int)'],
-      ['TYPE', "AS ENUM ('paid')"],
-      ['SEQUENCE', ''],
-    ]) {
-      await server.query(`CREATE ${kind} mine ${definition}`, [], url);
-      await expect(saved.restore('dump').catch((error) => run(commandIn(error)))).rejects.toMatchObject({
-        stderr: expect.stringContaining('the schema has objects of your own'),
-      });
-      // This fails if the restore has dropped the object.
-      await server.query(`DROP ${kind} mine`, [], url);
-    }
-  });
+  it.each(['beamish', 'public'])(
+    "the printed restore of %s drops none of the app's objects",
+    async (schema) => {
+      const { url, run } = await shellFor(`shared_${schema}`);
+      const saved = states(postgres(url, { schema }));
+      const restore = () => saved.restore('dump').catch((error) => run(commandIn(error)));
+      await saved.put('cart/ada', 1);
+      await saved.backup('dump').catch((error) => run(commandIn(error)));
+      await saved.put('cart/ben', 1);
+      await server.query('CREATE SCHEMA app', [], url);
+      for (const [object, definition] of [
+        [`FUNCTION ${schema}.mine()`, 'RETURNS int RETURN 1'],
+        [`FUNCTION ${schema}.send(mine int)`, 'RETURNS int RETURN 1'],
+        [`TABLE ${schema}.mine`, '(id int)'],
+        [`TYPE ${schema}.mine`, "AS ENUM ('paid')"],
+        [`SEQUENCE ${schema}.mine`, ''],
+        ['VIEW app.mine', `AS SELECT key FROM ${schema}.states`],
+        ['TABLE app.mine', `(archived ${schema}.states)`],
+        ['FUNCTION app.mine()', `RETURNS void BEGIN ATOMIC SELECT ${schema}.send('cart', 'ada', 'add'); END`],
+      ]) {
+        await server.query(`CREATE ${object} ${definition}`, [], url);
+        await expect(restore(), object).rejects.toMatchObject({
+          stderr: expect.stringMatching(/would drop objects of your own.*DETAIL: .*(mine|send)/s),
+        });
+        // This fails if the restore has dropped the object.
+        await server.query(`DROP ${object}`, [], url);
+      }
+      expect(await saved.list()).toEqual(['cart/ada', 'cart/ben']);
+      await restore();
+      expect(await saved.list()).toEqual(['cart/ada']);
+      await server.query(`DROP SCHEMA ${schema} CASCADE`, [], url);
+      await restore();
+      expect(await saved.list()).toEqual(['cart/ada']);
+    },
+  );
 
   it('the printed commands work for an unusual schema and path', async () => {
     const { url, run } = await shellFor('unusual');

@@ -1,17 +1,33 @@
 /** The shell commands that back up and restore one schema. docs/operations/backups.md has the same ones. */
 import type pg from 'pg';
 import type { BackupCommands } from '../reader.ts';
-import { literal, quoted } from './schema.ts';
+import { ALL_FUNCTIONS, FUNCTIONS, SIGNATURES } from './functions/index.ts';
+import { quoted, TABLES } from './schema.ts';
 import { configOf, serverOf } from './source.ts';
 
 /** The parameters of a URL that PostgreSQL's own programs know too, and that are not secret. */
 const PARAMETERS = /(?<=[?&])ssl(?:mode|rootcert|cert|key)=[^&#]*/g;
 
-const TABLES =
-  '{beamish_version,hosts,shards,states,absent,events,receipts,index_terms,index_places,entity_tables,entity_rows,entity_sends}';
-
 const word = (text: string): string =>
   /^[\w./:@%-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+
+const TRIGGER_FUNCTIONS = ALL_FUNCTIONS.filter((name) => !FUNCTIONS.includes(name));
+
+/**
+ * Returns PL/pgSQL, without its END, that drops our objects and then the schema. Without CASCADE, PostgreSQL
+ * refuses if the app has anything in the schema, or anything that depends on our objects. The error is
+ * replaced, because its hint recommends CASCADE.
+ */
+const dropSchema = (schema: string): string =>
+  [
+    `DECLARE own text; BEGIN SET LOCAL search_path = ${schema};`,
+    `DROP TABLE IF EXISTS beamish_version, ${TABLES.join(', ')};`,
+    `DROP FUNCTION IF EXISTS ${[...SIGNATURES, ...TRIGGER_FUNCTIONS].join(', ')};`,
+    `DROP SCHEMA IF EXISTS ${schema};`,
+    'EXCEPTION WHEN dependent_objects_still_exist THEN GET STACKED DIAGNOSTICS own = PG_EXCEPTION_DETAIL;',
+    'RAISE $m$this would drop objects of your own. Remove them first, or restore the whole database$m$',
+    'USING DETAIL = own;',
+  ].join(' ');
 
 /** @param source - the first argument of `postgres()` */
 export function backupCommands(source: unknown, schemaName: string, path: string): BackupCommands {
@@ -21,19 +37,7 @@ export function backupCommands(source: unknown, schemaName: string, path: string
   const schema = schemaName === 'beamish' ? schemaName : quoted(schemaName);
   // Without quotes, pg_dump would take the name for a pattern.
   const pattern = /^[a-z\d_]+$/.test(schemaName) ? schemaName : schema;
-  const tag = schemaName.includes('$') ? '$check$' : '$$';
-  const check = (condition: string): string =>
-    `-c ${word(`DO ${tag} BEGIN ASSERT ${condition}; END ${tag}`)}`;
-  // The app may have its own tables, types or extensions in a schema such as `public`. The restore would turn
-  // those back or drop them, together with the columns that use them.
-  const foreign = [
-    `SELECT FROM pg_depend WHERE refclassid = 'pg_namespace'::regclass AND refobjid = to_regnamespace(${literal(quoted(schemaName))})`,
-    "classid NOT IN ('pg_proc'::regclass, 'pg_default_acl'::regclass)",
-    `objid NOT IN (SELECT oid FROM pg_class WHERE relname = ANY ('${TABLES}'))`,
-    // The sequence of an identity column is a part of its table.
-    "objid NOT IN (SELECT objid FROM pg_depend WHERE deptype = 'i')",
-  ].join(' AND ');
-  const refusal = 'the schema has objects of your own, which this would replace. Restore the whole database';
+  const block = (code: string): string => `-c ${word(`DO $$ ${code} END $$`)}`;
   return {
     backup: `pg_dump --format=custom --schema=${word(pattern)} --file=${partial} ${url} && mv ${partial} ${dump}`,
     // `pg_restore --clean` fails on the tables of a later migration.
@@ -41,9 +45,8 @@ export function backupCommands(source: unknown, schemaName: string, path: string
     restore: [
       `pg_restore --file=${script} ${dump} &&`,
       'psql -X --quiet --single-transaction -v ON_ERROR_STOP=1',
-      ...(schemaName === 'beamish' ? [] : [check(`NOT EXISTS (${foreign}), '${refusal}'`)]),
-      `-c ${word(`DROP SCHEMA IF EXISTS ${schema} CASCADE`)} -f ${script}`,
-      `${check(`EXISTS (TABLE ${schema}.beamish_version)`)} ${url} &&`,
+      `${block(dropSchema(schema))} -f ${script}`,
+      `${block(`BEGIN ASSERT EXISTS (TABLE ${schema}.beamish_version);`)} ${url} &&`,
       `rm ${script}`,
     ].join(' '),
   };
