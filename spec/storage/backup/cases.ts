@@ -139,6 +139,18 @@ export function backupCases(kind: Kind, rounds: number): void {
     expect(await contentOf(backup)).toEqual(OLD);
   });
 
+  it("a backup beside the states in the storage's folder survives a restore, and enters no later backup", async () => {
+    const { data, saved } = await prepared(kind);
+    const [first, second] = [join(data, 'backups/first'), join(data, 'second')];
+    await saved.backup(first);
+    await saved.put('cart/eve', 5);
+    await saved.backup(second);
+    expect(fs.readdirSync(second)).not.toContain('backups');
+    await saved.restore(first);
+    for (const folder of [data, first]) expect(await contentOf(folder)).toEqual(PRESENT);
+    expect(await contentOf(second)).toEqual({ ...PRESENT, 'cart/eve': 5 });
+  });
+
   it.each<[string, (file: string) => void]>([
     ['missing', (file) => fs.rmSync(file)],
     ['empty', (file) => fs.truncateSync(file)],
