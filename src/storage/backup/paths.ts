@@ -3,10 +3,9 @@ import { existsSync, lstatSync, realpathSync, statSync } from 'node:fs';
 import { basename, dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../errors.ts';
 import { simulated } from '../../platform/simulated.ts';
+import type { Kind } from '../local-folder.ts';
 import type { OnDisk } from '../on-disk.ts';
 import { whyNotShared } from '../sqlite/sharing.ts';
-
-export type Kind = 'SQLite' | 'files';
 
 /** In a backup of files, beside `keys`. It has the `Totals`, so that a restore notices what is missing. */
 export const MANIFEST = 'backup.json';

@@ -11,7 +11,7 @@ import { OptionsError } from '../../errors.ts';
 import { JOURNAL_MARK, ORIGIN } from '../files/alarm-files.ts';
 import { isCode, isDone, list, sync, write } from '../files/disk.ts';
 import { textOf } from '../files/names.ts';
-import { livingHosts } from '../hosts/index.ts';
+import { livingHosts, nameOfHost } from '../hosts/index.ts';
 import type { OnDisk } from '../on-disk.ts';
 import { copyFiles, namesIn, type Totals } from './files.ts';
 import { checkNotForeign } from './foreign.ts';
@@ -96,7 +96,7 @@ async function checkNotLive(source: string): Promise<void> {
   if (host !== undefined)
     throw new OptionsError(
       'path',
-      `nothing was restored, because ${source} is the live data of ${host.node} (process ${host.pid} on ${host.machine}). ${ORDER}`,
+      `nothing was restored, because ${source} is the live data of ${nameOfHost(host)}. ${ORDER}`,
     );
 }
 

@@ -4,12 +4,11 @@
  */
 import { accessSync, constants } from 'node:fs';
 import { Worker } from 'node:worker_threads';
-import { COLUMNS, checkTables, hasLog, isLocked, load } from '../sqlite/file.ts';
+import { COLUMNS, checkTables, hasLog, isLocked, load, USER_TABLES } from '../sqlite/file.ts';
 import { fromText } from '../sqlite/key-text.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
 const BUSY_MS = 10_000;
-const BUILT_IN_TABLE = /^(sqlite_.*|entities|entity_(events|receipts|tables|rows|terms|places))$/;
 
 /** A string, so that it needs no file of its own in a bundle. */
 const PROGRAM = `
@@ -91,8 +90,4 @@ export async function entitiesInDatabase(file: string): Promise<string[]> {
   return (await query(file, sql)).map(fromText);
 }
 
-/** Returns the tables that neither SQLite nor Beamish has made. */
-export async function userTablesIn(file: string): Promise<unknown[]> {
-  const tables = await query(file, "SELECT name FROM sqlite_master WHERE type = 'table'");
-  return tables.filter((name) => !BUILT_IN_TABLE.test(String(name)));
-}
+export const userTablesIn = (file: string): Promise<unknown[]> => query(file, USER_TABLES);

@@ -60,7 +60,7 @@ export function compareOpenings([one, oneNode]: Opening, [other, otherNode]: Ope
   return oneNode < otherNode ? -1 : Number(oneNode > otherNode);
 }
 
-export function newestFirst(one: Copy, other: Copy): number {
+function newestFirst(one: Copy, other: Copy): number {
   return compareOpenings(other.opening, one.opening) || other.count - one.count;
 }
 

@@ -7,7 +7,7 @@ import { OptionsError } from '../../errors.ts';
 import { onlyReadable } from '../abilities.ts';
 import type { Storage } from '../index.ts';
 import { isOf, listing, type Reader } from '../reader.ts';
-import { fromText, toText } from '../sqlite/reader.ts';
+import { fromText, toText } from '../sqlite/key-text.ts';
 import { Database } from './database.ts';
 import { Failure } from './failure.ts';
 import { checkName, quoted } from './schema.ts';

@@ -79,20 +79,16 @@ export function prepareTables(database: Database, file: string): void {
   if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
 }
 
-/** Whether the database has tables that neither SQLite nor Beamish has made. */
-function hasUserTables(database: Database): boolean {
-  return database
-    .prepare("SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT LIKE 'sqlite_%'")
-    .all()
-    .some(({ name }) => !['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES].includes(name));
-}
+/** Selects the tables that neither SQLite nor Beamish has made. */
+export const USER_TABLES = `SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'
+  AND name NOT IN ('${['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES].join("', '")}')`;
 
 /** @throws OptionsError if the database has another format, or belongs to another program */
 export function checkTables(
   database: Database,
   file: string,
 ): { readonly hasStates: boolean; readonly needsFormat: boolean } {
-  const isOurs = !hasUserTables(database);
+  const isOurs = database.prepare(USER_TABLES).all().length === 0;
   const version = Number(database.prepare('PRAGMA user_version').get()!.user_version);
   if (isOurs && version > FORMAT)
     throw new OptionsError(

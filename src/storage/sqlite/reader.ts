@@ -9,8 +9,6 @@ import { connectToRead, explained } from './file.ts';
 import { toText } from './key-text.ts';
 import { type FoundRows, TableRows } from './rows.ts';
 
-export { fromText, toText } from './key-text.ts';
-
 /** Only a save gives a row a shard. */
 const IS_SAVED = '(state IS NOT NULL OR shard IS NOT NULL)';
 

@@ -80,7 +80,7 @@ const SAMPLE = 1_000;
 /** "0" comes directly after "/", so the keys of an entity are between `name/` and `name0`. */
 const OF_SIGNATURE = `FROM entities WHERE signature = $signature AND key > $after AND key < $entity || '0'`;
 
-export const TERM_STATEMENTS = {
+const TERM_STATEMENTS = {
   save: `UPDATE entities SET state = ?, shard = ?, alarm = ?, token = ?, indexed_saves = indexed_saves + 1
     WHERE key = ? AND token BETWEEN ? AND ?`,
   // Not a part of `save`, because SQLite writes the index of a column that is set, also to the same value.
