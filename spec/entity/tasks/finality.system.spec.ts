@@ -108,6 +108,21 @@ describe('a call that gives up', () => {
   });
 });
 
+describe('a cancelled call that its receiver may have forgotten', () => {
+  const transfer = (c: Any) => c.tell(c.supplier().order(9 * SECOND));
+  const faults = { crash: 2 * SECOND, downMs: 2 * DAY, cancel: 2 * DAY + MINUTE };
+
+  it('makes the run stuck, and throws nothing into the body', async () => {
+    const { story, codes } = await play(transfer, faults);
+    expect([story, codes]).toEqual(['stuck', ['TASK_STUCK', 'CANCELLED_CHILD_MISSING']]);
+  });
+
+  it('throws the cancellation after a retry, and does not run the method', async () => {
+    const { story } = await play(transfer, { ...faults, retry: 2 * DAY + HOUR });
+    expect(story).toBe('TaskCancelledError done');
+  });
+});
+
 describe('two branches that wait for one deposit', () => {
   const hasFunds = ({ cents }) => cents >= 100;
   const pay = (state) => (state.cents -= 100);

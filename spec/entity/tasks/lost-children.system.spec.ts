@@ -59,13 +59,13 @@ async function world({
   };
   await cluster.run(client().start());
   await cluster.advance(1_000);
+  const command = (name: string) =>
+    cluster.run(cluster.node(PARENTS).rpc(PARENTS, 'beamish', 'commandTask', ['parent', '1', 'work', name]));
   return {
     ...{ cluster, log, seen, stored, start, after },
     cancel: () => cluster.run(client().cancel()),
-    retry: () =>
-      cluster.run(
-        cluster.node(PARENTS).rpc(PARENTS, 'beamish', 'commandTask', ['parent', '1', 'work', 'retry']),
-      ),
+    retry: () => command('retry'),
+    force: () => command('end'),
     async restart(name: string, options?: Any, meanwhile?: () => Promise<unknown>) {
       await cluster.stop(name);
       if (meanwhile !== undefined) await cluster.run(meanwhile());
@@ -100,7 +100,7 @@ it('a retry finds a child that was restored meanwhile', async () => {
 
 it.each([
   ['retry', /^done/, 2],
-  ['cancel', /^failed/, 1],
+  ['force', /^failed/, 1],
 ] as const)(
   'a parent from a backup, whose child has ended since, is stuck until %s',
   async (how, end, calls) => {
@@ -134,13 +134,28 @@ it('a retry for another failure runs no lost child again', async () => {
   ]);
 });
 
-it('a cancellation ends although the child is lost before it arrives', { tags: 'slow' }, async () => {
+it.each([
+  ['retry', /^failed: the task "work" was cancelled/],
+  ['force', /^failed: .*--force/],
+] as const)('a parent whose child is lost stays stuck after cancel(), until %s', async (how, end) => {
+  await using w = await world();
+  await w.restart(CHILDREN, { storage: memory() });
+  expect(await w.after(HOUR)).toMatch(/^stuck/);
+  await w.cancel();
+  expect(await w.after(MINUTE)).toMatch(/^stuck: "child" is cancelled, but child\/1 cannot say/);
+  await w.restart(PARENTS);
+  expect(await w.after(MINUTE)).toMatch(/^stuck: "child" is cancelled/);
+  await w[how]();
+  expect([await w.after(MINUTE), w.seen.calls]).toEqual([expect.stringMatching(end), 1]);
+});
+
+it('a parent is stuck if its child is lost before the cancellation arrives', { tags: 'slow' }, async () => {
   await using w = await world();
   await w.cluster.stop(CHILDREN);
   await w.cancel();
   await w.cluster.advance(2 * HOUR);
   await w.start(CHILDREN, { storage: memory() });
-  expect(await w.after(2 * MINUTE)).toMatch(/^failed/);
+  expect(await w.after(2 * MINUTE)).toMatch(/^stuck: "child" is cancelled/);
 });
 
 it('a parent is stuck while the result exceeds frameBytes, and then goes on by itself', {
@@ -153,7 +168,7 @@ it('a parent is stuck while the result exceeds frameBytes, and then goes on by i
   expect([await w.after(2 * MINUTE), w.seen.calls]).toEqual(['done: undefined', 1]);
 });
 
-it('a parent whose storage refuses the result is stuck, and can be cancelled', { tags: 'slow' }, async () => {
+it('a parent whose storage refuses the result is stuck until force', { tags: 'slow' }, async () => {
   const { open, remove, due, keys, save } = memory() as Any;
   const refusing = (...args: Any[]) =>
     JSON.stringify(args[1]).length > 10_000 ? Promise.reject(new Error('too large')) : save(...args);
@@ -161,8 +176,9 @@ it('a parent whose storage refuses the result is stuck, and can be cancelled', {
   await using w = await world({ result: 'x'.repeat(20_000), storage });
   expect(await w.after(HOUR + 10 * MINUTE)).toMatch(/^stuck.*child\/1 cannot deliver its outcome/);
   await w.cancel();
-  expect(await w.after(10 * MINUTE)).toMatch(/^failed/);
-  expect(w.log.join()).toMatch(/is cancelled without the outcome of "child"/);
+  expect(await w.after(10 * MINUTE)).toMatch(/^stuck.*cannot deliver its outcome.*--force/);
+  await w.force();
+  expect(await w.after(MINUTE)).toMatch(/^failed/);
   expect(w.seen.starts).toBeLessThan(200);
 });
 

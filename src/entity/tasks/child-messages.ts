@@ -10,6 +10,7 @@
  * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
  * outbox directly, which nothing can undo, so they must not throw after a change.
  */
+import type { WarningCode } from '../../platform/logger.ts';
 import { Once, OWN_METHOD } from '../../process/index.ts';
 import type { Parent, StoredSend } from '../../storage/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
@@ -25,7 +26,7 @@ import type { TaskParts } from './owner.ts';
 import type { Problem } from './results.ts';
 import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
-import { cancellerOf, isCancelled } from './scope-machine.ts';
+import { isCancelled } from './scope-machine.ts';
 import { awaitsChild, mayHaveChild } from './step-machine.ts';
 import type { Task } from './task.ts';
 import type { Tasks } from './tasks.ts';
@@ -80,7 +81,8 @@ function isTooOld({ life }: Parts, sinceMs: number): boolean {
  * | another receipt, or none | the refusal |
  *
  * @param parent - null if the parent waits for no outcome
- * @param sinceMs - since when this key may have the call. Release 0.2.0 does not send it
+ * @param sinceMs - since when this key may have the call, or the earliest possible time if the parent knows
+ *   that it had. Release 0.2.0 does not send it
  */
 async function onCancelChild(
   parts: Parts,
@@ -163,44 +165,53 @@ function takeOutcome(task: Task, step: StepRecord, { outcome, value, wasCancelle
   if (task.isActive) run.changeHead({ type: 'run' });
 }
 
-/** No outcome will come. The run becomes stuck, which leaves it to an operator, unless it is cancelled. */
+/**
+ * No outcome will come. The run becomes stuck, which leaves it to an operator. That holds for a cancelled run
+ * too, whose body would otherwise compensate a call that may have had its effect.
+ */
 function onChildLost(parts: Parts, name: string, index: number, callId: string, loss: Loss): void {
   const task = parts.tasks?.named(name);
   const [run, step] = [task?.run, task?.run?.steps[index]];
   // A late message may be about an earlier run, or about the call before a retry. Its call id then differs.
   if (!task || !run || !step || !awaitsChild(step) || callId !== callIdOf(run.head, step)) return;
-  // `cancel()` is how an operator ends such a run. But after a scope, the body might do the child's work
-  // again.
-  if (cancellerOf(run, step) === 'run') {
-    const text = `is cancelled without the outcome of "${labelOf(step)}", although its child in ${step.to} may have done its work. Check that key`;
-    warnOfRun(task.owner, run, 'CANCELLED_CHILD_MISSING', text, step);
-    takeOutcome(task, step, { outcome: 'cancelled' });
-    return;
-  }
   // After an `error`, the outcome may still come, so the step goes on awaiting it.
   if ('child' in loss) run.changeStep(index, { type: 'child lost', how: loss.child });
   // Whatever resumes the stuck run, the run then asks its children again at once.
   run.changeHead({ type: 'plan question', atMs: parts.nowMs });
   // A run that is stuck already keeps its reason.
-  if (task.isActive) task.markStuck(problemOf(step, loss));
+  if (task.isActive) task.markStuck(problemOf(run, step, loss));
 }
 
 const LOSSES = {
   unknown:
-    'knows nothing of it: that key was removed by a tool, was not copied, has forgotten the call after its idempotencyTtl, or one of the two comes from a backup. The child may have done its work. Restore it, or a retry runs the method again, like that of each other lost child',
+    'knows nothing of it: that key was removed by a tool, was not copied, has forgotten the call after its idempotencyTtl, or one of the two comes from a backup. The call may have had its effect. Restore that key, or a retry runs the method again, like that of each other lost child',
   ended:
     'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run, and a retry runs the method again, like that of each other lost child',
 };
 
 const LOSS_CODES = { unknown: 'CHILD_RUN_MISSING', ended: 'CHILD_OUTCOME_MISSING' } as const;
 
-function problemOf(step: StepRecord, loss: Loss): Problem {
-  const why =
-    'child' in loss
-      ? LOSSES[loss.child]
-      : `cannot deliver its outcome. If that is too large, raise limits.frameBytes or the limit of this storage, or cancel the run: ${loss.error}`;
-  const code = 'child' in loss ? LOSS_CODES[loss.child] : 'CHILD_OUTCOME_UNDELIVERABLE';
-  return { text: `"${labelOf(step)}" waits for a child, but ${step.to} ${why}`, step: labelOf(step), code };
+const USE_FORCE = '`beamish tasks cancel --force` ends the run without compensation';
+
+function problemOf(run: Run, step: StepRecord, loss: Loss): Problem {
+  const problem = (code: WarningCode, text: string): Problem => ({
+    text: `"${labelOf(step)}" ${text}`,
+    step: labelOf(step),
+    code,
+  });
+  if ('error' in loss)
+    return problem(
+      'CHILD_OUTCOME_UNDELIVERABLE',
+      `waits for a child, but ${step.to} cannot deliver its outcome. If that is too large, raise limits.frameBytes or the limit of this storage. ${USE_FORCE}: ${loss.error}`,
+    );
+  // A retry makes the step due, and a cancelled step that is due gets its cancellation instead of an attempt.
+  if (isCancelled(run, step))
+    return problem(
+      'CANCELLED_CHILD_MISSING',
+      `is cancelled, but ${step.to} cannot say how that call has ended: the call is older than its idempotencyTtl, or its record is lost. Check that key. If the call has had no effect, a retry lets the cancellation go on. Otherwise ${USE_FORCE}`,
+    );
+  const what = step.givesUp ? 'asks whether its call has committed' : 'waits for a child';
+  return problem(LOSS_CODES[loss.child], `${what}, but ${step.to} ${LOSSES[loss.child]}`);
 }
 
 function logUnreachable({ life, fullKey }: KeyParts, { to }: StoredSend, error: unknown): void {

@@ -13,7 +13,7 @@
  *
  * A tool or a restored backup can take the child or its outcome away. So a run that waits asks its children
  * now and then. Only a receiver that cannot give an outcome answers. That child is then *lost*, and the run
- * is stuck. The body gets no error, because the child may have done its work.
+ * is stuck. The body gets no error, not even a cancellation, because the child may have done its work.
  */
 import { ReplyError } from '../../errors.ts';
 import { addressOf, Once, OWN_METHOD } from '../../process/index.ts';
@@ -122,12 +122,20 @@ export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: stri
 }
 
 /**
+ * Returns the `sinceMs` for a question. A receiver without a record of a recent call would say that the call
+ * has not committed. If a child has started, that is wrong, so the call counts as too old for this answer.
+ */
+const sinceOfQuestion = (step: StepRecord): number =>
+  step.hadChild ? Number.MIN_SAFE_INTEGER : step.sinceMs!;
+
+/**
  * Cancels the child of a call, or makes the receiver refuse that call if it has not arrived yet.
  * @param awaits - whether the step goes on waiting, for the child's outcome or a confirmation
  */
 export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, awaits: boolean): void {
   const parent = awaits ? parentOf(parts.fullKey, head, step) : null;
-  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent, step.sinceMs]);
+  const sinceMs = awaits ? sinceOfQuestion(step) : step.sinceMs;
+  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent, sinceMs]);
 }
 
 /**
@@ -156,13 +164,16 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): v
   if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
   // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
   const method = step.givesUp || isCancelled(run, step) ? CANCEL_CHILD : ASK_CHILD;
-  const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step), step.sinceMs];
+  const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step), sinceOfQuestion(step)];
   // The outbox may drop the question after a few failures, because the run will ask again.
   const isOptional = true;
   outbox.addSystemMessage(step.to!, method, args, isOptional);
 }
 
-/** For `beamish tasks retry`: repeats each call whose receiver has said that no outcome will come. */
+/**
+ * For `beamish tasks retry`: repeats each call whose receiver has said that no outcome will come. A cancelled
+ * call gets its cancellation instead.
+ */
 export function retryLostChildren(run: Run, nowMs: number): void {
   const lost = Array.from(run.children, (index) => run.steps[index]!).filter(
     (step) => phaseOf(step) === 'child lost',

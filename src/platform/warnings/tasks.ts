@@ -236,31 +236,32 @@ export const TASK_WARNINGS = {
    */
   CHILD_UNREACHABLE: ['warn', 'process', 'minute'],
   /**
-   * A run is stuck, because the key of its child has no record of the child run. That key was removed by a
-   * tool or was not copied to a new storage, or one of the two keys comes from a backup. The child may
-   * already have done its work. Restore its key, or run `beamish tasks retry`, which runs the methods of all
-   * missing children again.
+   * A run is stuck, because the receiver of its `call()` has no record of that call or its child run. That
+   * key was removed by a tool, was not copied to a new storage, or has forgotten the call after its
+   * `idempotencyTtl`. Or one of the two keys comes from a backup. The call may have had its effect. Restore
+   * the key, or run `beamish tasks retry`, which runs the methods of all such calls again.
    */
   CHILD_RUN_MISSING: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because its child has ended, and the child's key no longer has the outcome. The outcome
    * was dropped by force, or the parent's key comes from a backup or an older copy. `beamish tasks retry`
-   * runs the methods of all missing children again. If the work must not happen twice, cancel the run
-   * instead.
+   * runs the methods of all missing children again. If the work must not happen twice, use
+   * `beamish tasks cancel --force` instead.
    */
   CHILD_OUTCOME_MISSING: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because the outcome of its child cannot be delivered to it. The line ends with the error.
    * If the outcome is too large, raise `limits.frameBytes` or the limit of the parent's storage. Otherwise
-   * fix that error, or cancel the run.
+   * fix that error. `beamish tasks cancel --force` ends the run without compensation.
    */
   CHILD_OUTCOME_UNDELIVERABLE: ['warn', 'process', 'minute'],
   /**
-   * A cancelled run has waited for a child run whose record or outcome is missing, or cannot be delivered.
-   * The cancellation goes on without that outcome. The child may have done its work, so check its key, and
-   * undo the work if needed.
+   * A run is stuck, because the receiver of a cancelled `call()` cannot say how that call has ended. The call
+   * is older than the receiver's `idempotencyTtl`, or its child run is lost. Check the receiver. If the call
+   * has had no effect, `beamish tasks retry` lets the cancellation go on, so the body can compensate.
+   * Otherwise `beamish tasks cancel --force` ends the run without compensation.
    */
-  CANCELLED_CHILD_MISSING: ['warn', 'process', 'hour'],
+  CANCELLED_CHILD_MISSING: ['warn', 'process', 'minute'],
 
   // ---- The outbox and limiters ----
 
