@@ -63,10 +63,6 @@ export class StepPermits {
     return this.#held.size > 0;
   }
 
-  get hasArrivals(): boolean {
-    return this.#arrived.size > 0;
-  }
-
   of(index: number): Permit | undefined {
     return this.#held.get(index);
   }
