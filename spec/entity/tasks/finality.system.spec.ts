@@ -123,6 +123,30 @@ describe('a cancelled call that its receiver may have forgotten', () => {
   });
 });
 
+describe('a call whose method has committed without an answer', () => {
+  const ONCE = { retries: 0, onExhausted: 'throw', timeout: SECOND };
+
+  it.each(['defer', 'crashLate'])('is stuck if it gives up (%s)', async (method) => {
+    const { story, lines } = await play((c) => c.tell(c.supplier(ONCE)[method](1)));
+    expect(story).toBe('stuck');
+    expect(lines).toContainEqual(expect.stringMatching(/supplier\/plain has committed/));
+  });
+
+  it.each(['defer', 'crashLate'])('is stuck if it is cancelled, until a retry (%s)', async (method) => {
+    const body = (c: Any) => c.tell(c.supplier()[method](1));
+    const { story, codes } = await play(body, { cancel: 5 * SECOND });
+    expect(story).toBe('stuck');
+    expect(codes).toContain('CANCELLED_CHILD_MISSING');
+    expect((await play(body, { cancel: 5 * SECOND, retry: MINUTE })).story).toBe('TaskCancelledError done');
+  });
+
+  it('differs from a deferred call that has changed nothing, which throws', async () => {
+    const wait = (options?: object) => (c: Any) => c.tell(c.supplier(options).defer(0));
+    expect((await play(wait(), { cancel: 5 * SECOND })).story).toBe('TaskCancelledError done');
+    expect((await play(wait(ONCE))).story).toBe('StepFailedError done');
+  });
+});
+
 describe('two branches that wait for one deposit', () => {
   const hasFunds = ({ cents }) => cents >= 100;
   const pay = (state) => (state.cents -= 100);

@@ -66,6 +66,15 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
       ship: (ms: number) => ship.run(ms),
       order: (ms: number) => w.pause(ms).then(() => ++self.state.orders),
       crash: () => Promise.reject(new Error('bug')),
+      defer(orders: number) {
+        self.state.orders += orders;
+        return self.deferReply();
+      },
+      async crashLate() {
+        self.state.orders++;
+        await self.save();
+        throw new Error('bug');
+      },
     };
   });
   const program = (context: Any) => body(wordsOf(context));

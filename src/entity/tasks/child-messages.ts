@@ -20,7 +20,7 @@ import { textOf } from '../outbox/retry.ts';
 import type { Asker, SystemSender } from '../outbox/system-messages.ts';
 import type { KeyParts } from '../state/index.ts';
 import { DAY_MS, Keyed } from '../state/receipts.ts';
-import { CHILD_ENDED, cancelled, HAS_RUN, outcomeIn, type RunOutcome } from './callers.ts';
+import { CHILD_ENDED, cancelled, outcomeIn, type RunOutcome } from './callers.ts';
 import { ASK_CHILD, CANCEL_CHILD, callIdOf } from './children.ts';
 import type { TaskParts } from './owner.ts';
 import type { Problem } from './results.ts';
@@ -75,7 +75,7 @@ function isTooOld({ life }: Parts, sinceMs: number): boolean {
  * | This key has | A parent that waits gets |
  * |---|---|
  * | an open or queued child | the outcome of that child, when the cancellation has ended it |
- * | the receipt of an ended child (`HAS_RUN`) | what `onAskChild` sends |
+ * | the receipt of an ended child, or of a method that has committed without an answer | what `onAskChild` sends |
  * | the receipt of a method that has answered without a run | that answer |
  * | no receipt, but one may have expired | what `onAskChild` sends |
  * | another receipt, or none | the refusal |
@@ -95,11 +95,12 @@ async function onCancelChild(
   const open = callers.find(callId);
   if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
   const receipt = await parts.receiptOf(callId);
-  // The child has ended, and its outcome is in the outbox, has arrived, or is lost.
-  const hasRun = receipt?.value === HAS_RUN && receipt.outcome === 'begun';
+  // A child has ended, and its outcome is in the outbox, has arrived, or is lost. Or the method has
+  // committed, and has then failed or deferred its reply.
+  const hasBegun = receipt?.outcome === 'begun';
   // This key cannot say that such an old call has not committed. A late copy is refused for its age.
   const mayBeForgotten = receipt === undefined && isTooOld(parts, sinceMs);
-  if (hasRun || mayBeForgotten) return isAwaited ? await onAskChild(parts, callId, parent) : undefined;
+  if (hasBegun || mayBeForgotten) return isAwaited ? await onAskChild(parts, callId, parent) : undefined;
   const refusal = cancelled(`the call was cancelled before it had a result in ${parts.fullKey}`);
   // The refusal must outlast any late copy of the call.
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
@@ -208,7 +209,12 @@ function problemOf(run: Run, step: StepRecord, loss: Loss): Problem {
   if (isCancelled(run, step))
     return problem(
       'CANCELLED_CHILD_MISSING',
-      `is cancelled, but ${step.to} cannot say how that call has ended: the call is older than its idempotencyTtl, or its record is lost. Check that key. If the call has had no effect, a retry lets the cancellation go on. Otherwise ${USE_FORCE}`,
+      `is cancelled, but ${step.to} cannot say how that call has ended: the call is older than its idempotencyTtl, its record is lost, or its method has committed without an answer. Check that key. If the call has had no effect, a retry lets the cancellation go on. Otherwise ${USE_FORCE}`,
+    );
+  if (step.givesUp && loss.child === 'ended')
+    return problem(
+      LOSS_CODES.ended,
+      `has no retries left, but ${step.to} has committed that call, and has no answer for it. A retry runs the method again. ${USE_FORCE}`,
     );
   const what = step.givesUp ? 'asks whether its call has committed' : 'waits for a child';
   return problem(LOSS_CODES[loss.child], `${what}, but ${step.to} ${LOSSES[loss.child]}`);

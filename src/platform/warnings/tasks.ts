@@ -116,14 +116,15 @@ export const TASK_WARNINGS = {
    */
   IDEMPOTENCY_KEY_REUSED: ['warn', 'process', 'minute'],
   /**
-   * A run is done, but its body has never awaited one of its calls of `sleep()` or `until()`. Add `await`, or
-   * make the call only where the wait is needed.
+   * A run is done, but its body has never awaited one of its calls of `sleep()`, `until()` or `scope()`. Add
+   * `await`, or make the call only where the wait is needed.
    */
   WAIT_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
-   * `sleep()` or `until()` has got a timestamp instead of a duration, so the run waits for decades. Cancel
-   * this run. In the code, subtract the current time in an `update()`, and pass its result. If a
-   * `RetryAfterError` has got the timestamp, subtract the current time there, and use `beamish tasks retry`.
+   * `sleep()`, `until()` or `scope()` has got a timestamp instead of a duration, so the run can wait for
+   * decades. Cancel this run. In the code, subtract the current time in an `update()`, and pass its result.
+   * If a `RetryAfterError` has got the timestamp, subtract the current time there, and use
+   * `beamish tasks retry`.
    */
   WAIT_DURATION_IS_TIMESTAMP: ['warn', 'process', 'hour'],
   /**
@@ -244,9 +245,9 @@ export const TASK_WARNINGS = {
   CHILD_RUN_MISSING: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because its child has ended, and the child's key no longer has the outcome. The outcome
-   * was dropped by force, or the parent's key comes from a backup or an older copy. `beamish tasks retry`
-   * runs the methods of all missing children again. If the work must not happen twice, use
-   * `beamish tasks cancel --force` instead.
+   * was dropped by force, or the parent's key comes from a backup or an older copy. Or a `call()` has no
+   * retries left, and its method has committed without an answer. `beamish tasks retry` runs the methods of
+   * all such calls again. If the work must not happen twice, use `beamish tasks cancel --force` instead.
    */
   CHILD_OUTCOME_MISSING: ['warn', 'process', 'minute'],
   /**
@@ -257,9 +258,10 @@ export const TASK_WARNINGS = {
   CHILD_OUTCOME_UNDELIVERABLE: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because the receiver of a cancelled `call()` cannot say how that call has ended. The call
-   * is older than the receiver's `idempotencyTtl`, or its child run is lost. Check the receiver. If the call
-   * has had no effect, `beamish tasks retry` lets the cancellation go on, so the body can compensate.
-   * Otherwise `beamish tasks cancel --force` ends the run without compensation.
+   * is older than the receiver's `idempotencyTtl`, its child run is lost, or its method has committed and then
+   * failed or deferred its reply. Check the receiver. If the call has had no effect, `beamish tasks retry`
+   * lets the cancellation go on, so the body can compensate. Otherwise `beamish tasks cancel --force` ends
+   * the run without compensation.
    */
   CANCELLED_CHILD_MISSING: ['warn', 'process', 'minute'],
 
