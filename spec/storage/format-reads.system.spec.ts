@@ -61,7 +61,7 @@ async function expectUnchanged(folder: string): Promise<void> {
   expect(contentsOf(folder)).toEqual(before);
 }
 
-it.each([1, 2, 3, '3-tasks', 4, 5, 6])('reading leaves files of format %s as they are', async (format) => {
+it.each([1, 2, 3, '3-tasks', 4, 5, 6, 7])('reading leaves files of format %s as they are', async (format) => {
   const folder = newFolder();
   const { files } = JSON.parse(readFileSync(golden(`files-${format}.json`), 'utf8'));
   for (const [path, content] of Object.entries<string | null>(files)) {
@@ -72,7 +72,7 @@ it.each([1, 2, 3, '3-tasks', 4, 5, 6])('reading leaves files of format %s as the
 });
 
 describe('reading SQLite', needsSqlite, () => {
-  it.each([1, 3, 5, 6])('leaves a database of format %i as it is', async (format) => {
+  it.each([1, 3, 5, 6, 7])('leaves a database of format %i as it is', async (format) => {
     const folder = newFolder();
     copyFileSync(golden(`sqlite-format-${format}.db`), join(folder, 'keys'));
     await expectUnchanged(folder);
@@ -93,13 +93,15 @@ describe('reading PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
   const run = (program: string, ...args: string[]): string =>
     execFileSync(join(running.server.bin, program), [...args, running.server.url], { encoding: 'utf8' });
 
-  it.each([1, 2, 3, 4, 5, 6, 7])(
+  it.each([1, 2, 3, 4, 5, 6, 7, 8])(
     'leaves schema %i as it is, and needs no right to write',
     async (version) => {
       const [{ server }, schema] = [running, `golden${version === 1 ? '' : version}`];
       run('psql', '-X', '-v', 'ON_ERROR_STOP=1', '-f', golden(`postgres-${version}.sql`));
       await server.query(`CREATE ROLE ${schema} LOGIN; ALTER ROLE ${schema} SET default_transaction_read_only = on;
       GRANT USAGE ON SCHEMA ${schema} TO ${schema}; GRANT SELECT ON ALL TABLES IN SCHEMA ${schema} TO ${schema}`);
+      // A copy is refused while sends from SQL wait.
+      if (version >= 8) await server.query(`DELETE FROM ${schema}.entity_sends`);
       // Expired replies make the lists long enough to be read in pages.
       const { length } = await server.query(
         `INSERT INTO ${schema}.receipts SELECT id, int4send(n), -1, $1

@@ -48,6 +48,12 @@ describe('the versions of the schema', needs('PostgreSQL', 'PgBouncer'), () => {
       expect(await catalog(await released(version))).toEqual(await catalog(schema));
     });
 
+  // Nodes replace no function of a schema that has their version, so each change needs a new version.
+  it('a new schema equals the golden dump of its version', async () => {
+    expect(RELEASED_VERSIONS).toContain(VERSION);
+    expect(await catalog(await madeBy(schemaScript))).toEqual(await catalog(await released(VERSION)));
+  });
+
   it('the script has each function once', () => {
     const created = schemaScript('beamish').matchAll(/CREATE (?:OR REPLACE )?FUNCTION "beamish"\.(\w+)/g);
     expect(Array.from(created, ([, name]) => name)).toEqual(ALL_FUNCTIONS);
