@@ -23,6 +23,7 @@ import {
   type GivenName,
   Inbound,
   isListening,
+  LostNodes,
   NodeEvents,
   Outbound,
   PeerAddresses,
@@ -123,6 +124,7 @@ export class Runtime {
   creation = 0;
   /** Returns the functions that answer questions of other nodes. Can be called when the processes exist. */
   readonly viewOf: () => NodeView;
+  readonly #lostNodes: LostNodes;
   #cookieTls: CookieTls | undefined;
   #epmd: EpmdKeeper;
   /** Whether the system process `epmd` has taken over `#epmd`. */
@@ -157,6 +159,15 @@ export class Runtime {
       usesMapper: options.epmd.mode !== 'off',
       maxDiscovered: options.limits.connectQueueNames,
       lookup: (alive, host, wait) => this.#epmd.lookup(alive, host, wait),
+    });
+    this.#lostNodes = new LostNodes({
+      env,
+      addresses: this.addresses,
+      lookupMs: options.limits.setupMs,
+      stopping: this.#stopping.signal,
+      discovery: () => this.discovery,
+      isStarting: () => this.global.whyStarting !== undefined,
+      unsynced: () => this.global.unsynced,
     });
   }
 
@@ -519,7 +530,7 @@ export class Runtime {
         hasDiscovery && this.discovery === undefined
           ? 'discovery has not started'
           : this.discovery?.whyUnsettled,
-      connecting: () => [...found(), ...siblings.connecting],
+      connecting: () => [...found(), ...siblings.connecting, ...this.#lostNodes.unjoined],
     });
   }
 
@@ -806,7 +817,7 @@ export class Runtime {
     });
     this.inbound.set(connection, inbound);
     connection.attach(inbound);
-    void this.#findPort(connection);
+    this.#lostNodes.nodeUp(connection);
     this.#tree?.linkUp(connection);
     this.telemetry.emit('nodeup', () => ({ ...info }));
     this.logger.debug('connection', () => `nodeup ${info.name}`);
@@ -826,31 +837,10 @@ export class Runtime {
     this.spawner.nodeDown(name);
     this.processes.nodeDown(name, atom(reason), hidden);
     this.discovery?.nodeDown(name, reason);
-    void this.discovery?.forgetIfGone(name, {
-      isAwaited: () => this.global.whyStarting !== undefined,
-      isGone: () => this.#isGone(connection),
-      signal: this.#stopping.signal,
-    });
+    this.#lostNodes.nodeDown(connection);
     this.events.nodeDown(name, reason);
     this.entities.nodeDown(name);
     if (name === this.options.namedBy) this.#nameLost(name);
-  }
-
-  /**
-   * Whether the peer has said that it stops, or its port refuses connections. A port mapper cannot tell,
-   * because the mapper may have died or restarted alone.
-   */
-  async #isGone({ goodbye, listensAt: at }: Connection): Promise<boolean> {
-    if (goodbye === 'stopped') return true;
-    return at !== undefined && !(await isListening(this.env.streams, this.env.clock, at.host, at.port));
-  }
-
-  /** Finds the port for `#isGone` if the peer's connection came before discovery had dialled the peer. */
-  async #findPort(connection: Connection): Promise<void> {
-    const { peerName, listensAt } = connection;
-    if (listensAt || !this.discovery?.isTrying(peerName) || this.global.whyStarting === undefined) return;
-    const wait = { signal: this.#stopping.signal, timeoutMs: this.options.limits.setupMs };
-    connection.listensAt = await this.addresses.find(peerName, wait).catch(() => undefined);
   }
 
   /**

@@ -29,6 +29,7 @@
  * | batches, buffers, high-water mark, backpressure | `send-buffer.ts`, `backpressure.ts` |
  * | move a connection to a socket that the receiver of long messages opens | `reversals.ts`, `switching-stream.ts` |
  * | TLS | `tls.ts` with certificates, `cookie-tls.ts` with the cookie |
+ * | whether a node that a starting node has lost still runs | `lost-nodes.ts` |
  * | `nodeup` and `nodedown` | `node-events.ts` |
  */
 export { AllowedNodes } from './allowed-nodes.ts';
@@ -39,6 +40,7 @@ export { CookieTls } from './cookie-tls.ts';
 export { Cookies, checkOwnCookies, warningFor } from './cookies.ts';
 export { Inbound } from './inbound.ts';
 export { isListening } from './is-listening.ts';
+export { LostNodes } from './lost-nodes.ts';
 export { NodeEvents, peerInfo } from './node-events.ts';
 export { Outbound } from './outbound.ts';
 export { PeerAddresses } from './peer-addresses.ts';

@@ -15,9 +15,9 @@ import type { Telemetry } from '../platform/events.ts';
 import type { Env, TimerHandle } from '../platform/index.ts';
 import { DEFAULT_LIMITS, type Limits } from '../platform/limits.ts';
 import type { Logger } from '../platform/logger.ts';
-import { atMost, delay } from '../platform/wait.ts';
+import { atMost } from '../platform/wait.ts';
 import { Answers } from './answers.ts';
-import { AWAY_BACKOFF_MS, ConnectQueue, FIRST_BACKOFF_MS, type MissingNode } from './connect-queue.ts';
+import { AWAY_BACKOFF_MS, ConnectQueue, type MissingNode } from './connect-queue.ts';
 import { isAway, isOtherName, kindOf, OTHER_COOKIE, UNRESOLVED } from './failures.ts';
 import { watchOwnHost } from './own-host.ts';
 import { GIVE_UP_MS, Settling } from './settling.ts';
@@ -51,13 +51,6 @@ export interface DiscoveryOptions {
   readonly isHidden?: StrategyContext['isHidden'];
   readonly peers?: StrategyContext['peers'];
   readonly cookies?: StrategyContext['cookies'];
-}
-
-interface GoneCheck {
-  isAwaited(): boolean;
-  /** True only if the node or its machine says so. Silence is no answer. */
-  isGone(): Promise<boolean>;
-  readonly signal: AbortSignal;
 }
 
 /**
@@ -215,17 +208,16 @@ export class Discovery {
   }
 
   /**
-   * A node whose connection has ended within `STABLE_MS` stays in `missing()` without an error, so a starting
-   * node waits for it. That is right while the node runs, because it may hold a lock. But a node that has
-   * stopped sends no more heartbeats, so no attempt would ever fail. This asks the node's machine instead.
+   * Whether a node that has sent a heartbeat has lost its connection within `STABLE_MS`, and was not found
+   * since. Such a node stays in `missing()` without an error until `forgetLost` is called.
    */
-  async forgetIfGone(nodeName: string, { isAwaited, isGone, signal }: GoneCheck): Promise<void> {
-    if (this.#queue.originOf(nodeName)?.whereabouts?.from === undefined) return;
-    const isLost = (): boolean => this.#running && isAwaited() && this.#queue.isLost(nodeName);
-    while (isLost() && !signal.aborted) {
-      if ((await isGone()) && isLost()) this.#queue.forget(nodeName);
-      else await delay(this.#clock, FIRST_BACKOFF_MS, signal).catch(() => {});
-    }
+  isLost(nodeName: string): boolean {
+    const hasSent = this.#queue.originOf(nodeName)?.whereabouts?.from !== undefined;
+    return this.#running && hasSent && this.#queue.isLost(nodeName);
+  }
+
+  forgetLost(nodeName: string): void {
+    if (this.isLost(nodeName)) this.#queue.forget(nodeName);
   }
 
   isTrying(nodeName: string): boolean {

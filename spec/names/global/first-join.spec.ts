@@ -179,6 +179,47 @@ describe.each([
   });
 });
 
+describe('a starting node that loses a connection which the holder has opened', () => {
+  /** A finds nobody by itself. Returns before the names are exchanged. */
+  async function meet(): Promise<Node> {
+    const b = await holder(B, { discovery: {} });
+    const a = await start(A);
+    await cluster.run(b.connect(A));
+    await cluster.until(() => a.nodes().includes(B), { withinMs: 5_000 });
+    return a;
+  }
+
+  it('gets neither the name nor the lock, and goes on when the holder is back', async () => {
+    const a = await meet();
+    cluster.reset(A, B);
+    const named = a.global.register('list', a.spawn(List), { ifTaken: 'false' });
+    const locked = a.global.setLock('migration', { retries: 0 });
+    await cluster.advance(30_000);
+    await cluster.run(cluster.node(B).connect(A));
+    expect(await cluster.run(Promise.all([named, locked]))).toEqual([false, false]);
+    expect(warnings.join()).not.toContain('GLOBAL_JOIN_TIMEOUT');
+  });
+
+  it.each([
+    ['has stopped', () => cluster.stop(B)],
+    ['was killed', () => cluster.crash(B, { silently: false })],
+    ['has lost its machine', () => [cluster.reset(A, B), cluster.crash(B, { silently: true })]],
+    [
+      'is killed later',
+      async () => {
+        cluster.reset(A, B);
+        await cluster.advance(10_000);
+        await cluster.crash(B, { silently: false });
+      },
+    ],
+  ])('does not wait for a holder that %s', async (_, end) => {
+    const a = await meet();
+    await end();
+    expect(await cluster.run(a.global.setLock('migration', { retries: 0 }))).toBe(true);
+    expect(warnings.join()).not.toContain('GLOBAL_JOIN_TIMEOUT');
+  });
+});
+
 it.each([
   ['stops', 100, (name: string) => cluster.stop(name)],
   ['is killed', 200, (name: string) => cluster.crash(name, { silently: false })],

@@ -19,7 +19,7 @@ const CHECK_MS = 50;
 export interface Search {
   /** Why the first lookup has not ended, as a clause. */
   whyUnsettled(): string | undefined;
-  /** The nodes that were found, while the first attempt to connect to them is under way. */
+  /** The nodes whose first connection is under way, or was lost while they may still run. */
   connecting(): readonly string[];
 }
 
