@@ -166,13 +166,13 @@ export class Inbound implements ControlSink {
 
   call(from: Pid, target: Pid | Atom, ref: Ref, request: unknown, time?: CallTime): void {
     this.received++;
-    const { answers, signals } = this.#processes;
+    const { answers, outside, signals } = this.#processes;
     if (!(request instanceof Unreadable)) {
       answers.callFrom(from, target, ref, request, time);
       return;
     }
     signals.monitorFrom(from, target, ref);
-    signals.refuse(from, ref, this.#reason(request));
+    answers.refuseUnbegun(outside, from, ref, this.#reason(request));
   }
 
   reply(ref: Ref, value: unknown): void {

@@ -478,7 +478,9 @@ export class Calls {
     const ref = tag instanceof ImproperList ? tag.tail : tag;
     const call = ref instanceof Ref ? this.pendingCallOf(ref) : undefined;
     if (call === undefined) return false;
-    this.pending.reject(call, error);
+    const isRequest = from !== undefined;
+    // Only an earlier attempt may have run.
+    this.pending.reject(call, isRequest ? ofCall(error, call.once?.mayHaveRun === true) : error);
     return true;
   }
 
