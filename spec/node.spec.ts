@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import {
   actor,
   at,
@@ -17,6 +17,7 @@ import {
   type Self,
   startNode,
 } from '../src/index.ts';
+import { runtimeOf } from '../src/node.ts';
 import type { Clock } from '../src/platform/index.ts';
 import { platformEnv } from '../src/platform/node/index.ts';
 import { SimCluster } from '../src/testing/index.ts';
@@ -455,6 +456,16 @@ describe('ping() with a timeout', () => {
     const signal = AbortSignal.abort(new Error('enough'));
     await expect(a.ping('nobody@127.0.0.1', { signal })).rejects.toThrow('enough');
   });
+});
+
+it('connect() ends at its signal while it waits for a host of the same folder', async () => {
+  const [a, b] = [await nodes.start(), await nodes.start()];
+  const controller = new AbortController();
+  vi.spyOn(runtimeOf(a).entities.siblings, 'connectedByHand').mockImplementation(() => {
+    controller.abort(new Error('enough'));
+    return new Promise(() => {});
+  });
+  await expect(a.connect(b.name, { signal: controller.signal })).rejects.toThrow('enough');
 });
 
 it('encodeLocal gives each process its own copy of a message', async () => {

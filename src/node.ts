@@ -574,7 +574,8 @@ export class Node {
     try {
       const address = resolveAddress(options);
       if (address !== undefined) addresses.set(node, address);
-      return connections.connect(node, options.signal).then(() => entities.siblings.connectedByHand(node));
+      const share = () => within([options.signal], () => entities.siblings.connectedByHand(node));
+      return connections.connect(node, options.signal).then(share);
     } catch (error) {
       return Promise.reject(error);
     }
