@@ -837,7 +837,7 @@ export class Runtime {
     this.spawner.nodeDown(name);
     this.processes.nodeDown(name, atom(reason), hidden);
     this.discovery?.nodeDown(name, reason);
-    this.#lostNodes.nodeDown(connection);
+    this.#lostNodes.nodeDown(connection, reason);
     this.events.nodeDown(name, reason);
     this.entities.nodeDown(name);
     if (name === this.options.namedBy) this.#nameLost(name);

@@ -52,10 +52,13 @@ export class LostNodes {
   }
 
   /** Call this after discovery has heard of the loss, and before the name server handles it. */
-  nodeDown(connection: Connection): void {
+  nodeDown(connection: Connection, reason: string): void {
     const { discovery, isStarting, unsynced } = this.#o;
     if (discovery() === undefined || !isStarting()) return;
-    if (unsynced().includes(connection.peerName)) this.#unjoined.set(connection.peerName, connection);
+    // After `disconnect()` on either side, the peer would not come back.
+    const isWanted = reason === 'disconnect' || connection.goodbye === 'disconnected';
+    if (!isWanted && unsynced().includes(connection.peerName))
+      this.#unjoined.set(connection.peerName, connection);
     void this.#watch(connection);
   }
 

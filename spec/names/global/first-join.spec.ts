@@ -203,6 +203,8 @@ describe('a starting node that loses a connection which the holder has opened', 
   it.each([
     ['has stopped', () => cluster.stop(B)],
     ['was killed', () => cluster.crash(B, { silently: false })],
+    ['has disconnected', () => cluster.node(B).disconnect(A)],
+    ['it has disconnected', () => cluster.node(A).disconnect(B)],
     ['has lost its machine', () => [cluster.reset(A, B), cluster.crash(B, { silently: true })]],
     [
       'is killed later',
