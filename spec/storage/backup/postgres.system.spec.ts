@@ -140,7 +140,10 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
       expect(await saved.list()).toEqual(['cart/ada', 'cart/ben']);
       await restore();
       expect(await saved.list()).toEqual(['cart/ada']);
-      await server.query(`DROP SCHEMA ${schema} CASCADE`, [], url);
+      const empty = `DROP SCHEMA ${schema} CASCADE`;
+      await server.query(`${empty}; CREATE SCHEMA ${schema}; CREATE TABLE ${schema}.events ()`, [], url);
+      await expect(restore()).rejects.toMatchObject({ stderr: expect.stringMatching(/DETAIL: .*events/s) });
+      await server.query(empty, [], url);
       await restore();
       expect(await saved.list()).toEqual(['cart/ada']);
     },

@@ -21,9 +21,11 @@ const TRIGGER_FUNCTIONS = ALL_FUNCTIONS.filter((name) => !FUNCTIONS.includes(nam
 const dropSchema = (schema: string): string =>
   [
     `DECLARE own text; BEGIN SET LOCAL search_path = ${schema};`,
+    // Without this table, a table with one of our names, such as `events`, is the app's.
+    'IF to_regclass($m$beamish_version$m$) IS NOT NULL THEN',
     `DROP TABLE IF EXISTS beamish_version, ${TABLES.join(', ')};`,
     `DROP FUNCTION IF EXISTS ${[...SIGNATURES, ...TRIGGER_FUNCTIONS].join(', ')};`,
-    `DROP SCHEMA IF EXISTS ${schema};`,
+    `END IF; DROP SCHEMA IF EXISTS ${schema};`,
     'EXCEPTION WHEN dependent_objects_still_exist THEN GET STACKED DIAGNOSTICS own = PG_EXCEPTION_DETAIL;',
     'RAISE $m$this would drop objects of your own. Remove them first, or restore the whole database$m$',
     'USING DETAIL = own;',
