@@ -22,7 +22,7 @@ const WORKERS: Readonly<Record<Suite, number>> = {
   quick: CORES,
   system: 2 * CORES,
   package: CORES + 1,
-  deep: CORES + 1,
+  deep: 2 * CORES,
 };
 
 /** Simulations make much short-lived garbage. With more room for it, they take a tenth less time. */
