@@ -137,7 +137,15 @@ describe('a call whose method has committed without an answer', () => {
     const { story, codes } = await play(body, { cancel: 5 * SECOND });
     expect(story).toBe('stuck');
     expect(codes).toContain('CANCELLED_CHILD_MISSING');
-    expect((await play(body, { cancel: 5 * SECOND, retry: MINUTE })).story).toBe('TaskCancelledError done');
+    expect((await play(body, { cancel: 5 * SECOND, retry: HOUR })).story).toBe('TaskCancelledError done');
+  });
+
+  it('gets a deferred reply that comes after it was cancelled or has given up', async () => {
+    const order = (c: Any, options?: object) => c.supplier(options).defer(1, 30 * SECOND);
+    const timed = (c: Any) => c.scope('order', () => order(c), { timeout: 2 * SECOND });
+    expect((await play((c) => c.tell(order(c)), { cancel: SECOND })).story).toBe('ok done');
+    expect((await play((c) => c.tell(order(c, ONCE)))).story).toBe('ok done');
+    expect((await play((c) => c.tell(timed(c)))).story).toBe('ok done');
   });
 
   it('differs from a deferred call that has changed nothing, which throws', async () => {

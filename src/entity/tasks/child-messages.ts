@@ -10,6 +10,7 @@
  * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
  * outbox directly, which nothing can undo, so they must not throw after a change.
  */
+import { ReplyError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';
 import { Once, OWN_METHOD } from '../../process/index.ts';
 import type { Parent, StoredSend } from '../../storage/stored-sends.ts';
@@ -41,6 +42,9 @@ const CHILD_LOST = `${OWN_METHOD}lost`;
 type Loss = { readonly child: 'unknown' | 'ended' } | { readonly error: string };
 
 type Parts = TaskParts & { readonly tasks: Tasks | undefined };
+
+/** How long after a call its parent waits for a deferred reply. After that, an operator decides. */
+const DEFERRED_MS = 600_000;
 
 // ---- At the child's key ----
 
@@ -75,6 +79,7 @@ function isTooOld({ life }: Parts, sinceMs: number): boolean {
  * | This key has | A parent that waits gets |
  * |---|---|
  * | an open or queued child | the outcome of that child, when the cancellation has ended it |
+ * | a method that has committed, and may still give its deferred reply | a failure, so the parent asks again |
  * | the receipt of an ended child, or of a method that has committed without an answer | what `onAskChild` sends |
  * | the receipt of a method that has answered without a run | that answer |
  * | no receipt, but one may have expired | what `onAskChild` sends |
@@ -94,10 +99,15 @@ async function onCancelChild(
   const isAwaited = parent !== null;
   const open = callers.find(callId);
   if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
+  // The reply may come during the read of the receipt, which would then be out of date.
+  const isDeferred = parts.life.hasDeferred(callId);
   const receipt = await parts.receiptOf(callId);
   // A child has ended, and its outcome is in the outbox, has arrived, or is lost. Or the method has
   // committed, and has then failed or deferred its reply.
   const hasBegun = receipt?.outcome === 'begun';
+  const isRecent = Number.isFinite(sinceMs) && parts.nowMs < sinceMs + DEFERRED_MS;
+  if (hasBegun && isAwaited && isRecent && isDeferred)
+    throw new ReplyError('the method has committed, and has not given its deferred reply yet');
   // This key cannot say that such an old call has not committed. A late copy is refused for its age.
   const mayBeForgotten = receipt === undefined && isTooOld(parts, sinceMs);
   if (hasBegun || mayBeForgotten) return isAwaited ? await onAskChild(parts, callId, parent) : undefined;

@@ -258,10 +258,10 @@ export const TASK_WARNINGS = {
   CHILD_OUTCOME_UNDELIVERABLE: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because the receiver of a cancelled `call()` cannot say how that call has ended. The call
-   * is older than the receiver's `idempotencyTtl`, its child run is lost, or its method has committed and then
-   * failed or deferred its reply. Check the receiver. If the call has had no effect, `beamish tasks retry`
-   * lets the cancellation go on, so the body can compensate. Otherwise `beamish tasks cancel --force` ends
-   * the run without compensation.
+   * is older than the receiver's `idempotencyTtl`, its child run is lost, or its method has committed and
+   * then failed or deferred its reply. Check the receiver. If the call has had no effect,
+   * `beamish tasks retry` lets the cancellation go on, so the body can compensate. Otherwise
+   * `beamish tasks cancel --force` ends the run without compensation.
    */
   CANCELLED_CHILD_MISSING: ['warn', 'process', 'minute'],
 
