@@ -203,7 +203,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   hasDeferred(id: string): boolean {
-    return this.state.progress?.deferred.includes(id) === true;
+    return this.state.hasDeferred?.(id) === true;
   }
 
   /** Whether a caller waits for a deferred reply. Other answers at the output gate do not count. */

@@ -219,19 +219,26 @@ export class Keyed {
 /** The calls with keys whose replies are deferred. Their repetitions wait here until there is an answer. */
 export class Unanswered {
   readonly #process: Process;
-  readonly #open = new Map<string, { readonly untilMs: number; readonly waiting: PendingCall[] }>();
+  readonly #open = new Map<
+    string,
+    { readonly keyed: Keyed; readonly untilMs: number; readonly waiting: PendingCall[] }
+  >();
 
   constructor(process: Process) {
     this.#process = process;
   }
 
-  begin({ id, untilMs }: Keyed): void {
+  begin(keyed: Keyed): void {
     // The entity may never answer.
     for (const [oldest, open] of this.#open) {
       if (open.untilMs > this.#process.system.clock.wallMs()) break;
       this.end(oldest);
     }
-    this.#open.set(id, { untilMs, waiting: [] });
+    this.#open.set(keyed.id, { keyed, untilMs: keyed.untilMs, waiting: [] });
+  }
+
+  hasBegun(id: string): boolean {
+    return this.#open.get(id)?.keyed.hasBegun === true;
   }
 
   get ids(): string[] {

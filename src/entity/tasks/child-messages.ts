@@ -99,15 +99,14 @@ async function onCancelChild(
   const isAwaited = parent !== null;
   const open = callers.find(callId);
   if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
-  // The reply may come during the read of the receipt, which would then be out of date.
-  const isDeferred = parts.life.hasDeferred(callId);
+  const isRecent = Number.isFinite(sinceMs) && parts.nowMs < sinceMs + DEFERRED_MS;
+  // This must throw before any await. Otherwise the undo would reach what timers have done meanwhile.
+  if (isAwaited && isRecent && parts.life.hasDeferred(callId))
+    throw new ReplyError('the method has committed, and has not given its deferred reply yet');
   const receipt = await parts.receiptOf(callId);
   // A child has ended, and its outcome is in the outbox, has arrived, or is lost. Or the method has
   // committed, and has then failed or deferred its reply.
   const hasBegun = receipt?.outcome === 'begun';
-  const isRecent = Number.isFinite(sinceMs) && parts.nowMs < sinceMs + DEFERRED_MS;
-  if (hasBegun && isAwaited && isRecent && isDeferred)
-    throw new ReplyError('the method has committed, and has not given its deferred reply yet');
   // This key cannot say that such an old call has not committed. A late copy is refused for its age.
   const mayBeForgotten = receipt === undefined && isTooOld(parts, sinceMs);
   if (hasBegun || mayBeForgotten) return isAwaited ? await onAskChild(parts, callId, parent) : undefined;
@@ -244,7 +243,7 @@ function logUnanswered(parts: KeyParts, { to, args, failures }: StoredSend, erro
   const task = (parts as Parts).tasks?.named(parent.task);
   const step = task?.run?.head.run === parent.run ? task.run.steps[parent.index] : undefined;
   if (step === undefined || !awaitsChild(step)) return;
-  const text = `gives up its call "${labelOf(step)}", and waits until ${to} says whether that call has committed. Check that a node hosts that key, and that none of its methods hangs: ${textOf(error)}`;
+  const text = `gives up its call "${labelOf(step)}", and waits until ${to} says how that call has ended. Check that a node hosts that key, and that its methods answer: ${textOf(error)}`;
   warnOfRun(task!.owner, task!.run!, 'CALL_AWAITS_CONFIRMATION', text, step);
 }
 

@@ -219,10 +219,10 @@ export const TASK_WARNINGS = {
    */
   CALL_OUTCOME_UNKNOWN: ['warn', 'process', 'minute'],
   /**
-   * A `call()` was cancelled or has no retries left, and its receiver does not say whether it has committed.
+   * A `call()` was cancelled or has no retries left, and its receiver does not say how the call has ended.
    * The run waits for that answer, because a compensation could otherwise undo what never happened. Start a
-   * node that hosts the receiver, or end the method that blocks it. `beamish tasks cancel --force` ends the
-   * run without the answer.
+   * node that hosts the receiver, end the method that blocks it, or let the method give its deferred reply.
+   * `beamish tasks cancel --force` ends the run without the answer.
    */
   CALL_AWAITS_CONFIRMATION: ['warn', 'process', 'hour'],
   /**
