@@ -163,7 +163,7 @@ describe.each(KINDS)('work of the kind %s', (kind) => {
     expect([w.seen.deaths, await w.stuck()]).toEqual([5, ['bad']]);
     const what =
       kind === 'step' ? 'the step "work" of the task "main" of job/bad' : 'the alarm "work" of job/bad';
-    expect(w.seen.log[0]).toContain(`died 2 times within a minute of the start of ${what}`);
+    expect(w.seen.log[0]).toContain(`crashed 2 times within a minute of the start of ${what}`);
     const cure = `beamish tasks retry job/bad ${kind === 'step' ? 'main' : 'alarm:work'}`;
     expect(w.seen.log.filter((line) => line.includes(cure))).toHaveLength(1);
     expect(await w.cluster.run(runtimeOf(w.running.get(w.all[0]!)!).entities.tasks.counts())).toMatchObject([
@@ -253,7 +253,7 @@ describe.each(KINDS)('work of the kind %s', (kind) => {
       await w.live(SECOND);
     }
     expect([w.seen.begun.length, await w.stuck()]).toEqual([8, []]);
-    expect(w.seen.log.filter((line) => line.includes('died'))).toEqual([]);
+    expect(w.seen.log.filter((line) => line.includes('OS process has'))).toEqual([]);
   });
 });
 
@@ -270,7 +270,7 @@ describe.each(['alarm', 'onSave'] as const)('an alarm of the kind %s that only t
       await w.restart(how);
     }
     await w.live(SECOND);
-    expect([await w.stuck(), w.seen.log.filter((line) => line.includes('died'))]).toEqual([[], []]);
+    expect([await w.stuck(), w.seen.log.filter((line) => line.includes('OS process has'))]).toEqual([[], []]);
   });
 
   it('does not become stuck beside the guilty one', async () => {
@@ -291,7 +291,7 @@ describe('a step', () => {
       await w.live(5 * SECOND);
     }
     expect(w.seen.begun.length).toBeGreaterThan(40);
-    expect(w.seen.log.filter((line) => line.includes('died'))).toEqual([]);
+    expect(w.seen.log.filter((line) => line.includes('OS process has'))).toEqual([]);
   });
 
   it('gets the deaths of the nodes that it has left by a move', async () => {
@@ -330,7 +330,7 @@ describe('a step', () => {
       await w.cluster.advance(8 * SECOND);
     }
     expect(w.seen.begun.length).toBeGreaterThan(8);
-    expect(w.seen.log.filter((line) => line.includes('died'))).toEqual([]);
+    expect(w.seen.log.filter((line) => line.includes('OS process has'))).toEqual([]);
   });
 
   if (isDeep)
