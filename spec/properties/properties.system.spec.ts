@@ -50,6 +50,8 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   actorGuaranteesHold: [731_000_004, 731_000_034, 811_000_949, 811_001_299],
   namesAndGroupsAgree: [24, 731_000_285, 811_000_171, 815_001_510],
   locksAreFreed: [814_000_239],
+  simultaneousDialsConnect: [846_031_076],
+  replayedGossipChangesNothing: [846_031_074],
   entitiesKeepTheirPromises: [
     5_102, 17_022, 60_111, 5_000_161, 6_000_047, 46_368_928, 106_282_668, 140_435_082, 250_054_128,
     811_001_100, 821_000_200, 730_004, 240_579_598,

@@ -136,8 +136,9 @@ async function simultaneousDialsConnect(seed: number): Promise<void> {
   const [one, two] = names(2) as [string, string];
   const latencyMs = random.between(5, 50);
   using cluster = simulate(seed, { latencyMs });
-  const a = await cluster.start(one);
-  const b = await cluster.start(two);
+  // With discovery, a starting node probes the port of a peer that it has lost, which looks like another connection.
+  const a = await cluster.start(one, { discovery: {} });
+  const b = await cluster.start(two, { discovery: {} });
   for (let round = 0; round < 5; round++) {
     const startMs = cluster.nowMs;
     const attempts = [a.connect(two)];

@@ -12,6 +12,11 @@ import { isListening } from './is-listening.ts';
 import type { PeerAddresses } from './peer-addresses.ts';
 
 const PROBE_PAUSE_MS = 500;
+/**
+ * After `disconnect()`, nobody may dial the peer again. After a tick timeout, the other nodes have given the
+ * peer up too, and have freed its locks and names.
+ */
+const FINAL_REASONS: readonly string[] = ['disconnect', 'net_tick_timeout'];
 
 /** What discovery knows of the nodes that it has found. */
 interface FoundNodes {
@@ -55,9 +60,8 @@ export class LostNodes {
   nodeDown(connection: Connection, reason: string): void {
     const { discovery, isStarting, unsynced } = this.#o;
     if (discovery() === undefined || !isStarting()) return;
-    // After `disconnect()` on either side, the peer would not come back.
-    const isWanted = reason === 'disconnect' || connection.goodbye === 'disconnected';
-    if (!isWanted && unsynced().includes(connection.peerName))
+    const isFinal = FINAL_REASONS.includes(reason) || connection.goodbye === 'disconnected';
+    if (!isFinal && unsynced().includes(connection.peerName))
       this.#unjoined.set(connection.peerName, connection);
     void this.#watch(connection);
   }
