@@ -463,6 +463,8 @@ function usedBytes(): number {
 async function costsAreBounded(seed: number): Promise<void> {
   const MINUTES = 5;
   const callbacks: number[] = [];
+  // The first cluster of an OS process also pays for the code that V8 compiles.
+  await nodesThatStartTogetherConnect(seed);
   for (const count of [3, 6, 12]) {
     const members = names(count);
     const emptyBytes = usedBytes();
