@@ -50,6 +50,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   actorGuaranteesHold: [731_000_004, 731_000_034, 811_000_949, 811_001_299],
   namesAndGroupsAgree: [24, 731_000_285, 811_000_171, 815_001_510],
   locksAreFreed: [814_000_239],
+  crashedNodesAreRemoved: [510_447_023],
   simultaneousDialsConnect: [846_031_076],
   replayedGossipChangesNothing: [846_031_074],
   entitiesKeepTheirPromises: [

@@ -215,15 +215,15 @@ async function crashedNodesAreRemoved(seed: number): Promise<void> {
   // Lossy links may still deliver old packets of the node for some seconds.
   await cluster.until(converged, { withinMs: TICK_MS * 1.25 + 15_000 });
   const before = cluster.timeline.events.length;
-  const failures = (): number[] =>
-    cluster.nodes().map((one) => one.inspect().counters['discovery.connect_failed'] ?? 0);
+  const lastDials = (): string =>
+    cluster
+      .nodes()
+      .map(({ name }) => cluster.network.lastDial(name, crashed)?.atMs)
+      .join();
   await cluster.advance(100_000);
-  const failed = failures();
+  const dialled = lastDials();
   await cluster.advance(100_000);
-  assert(
-    failures().join() === failed.join(),
-    () => `a node still tries to connect to ${crashed}, which crashed`,
-  );
+  assert(lastDials() === dialled, () => `a node still tries to connect to ${crashed}, which crashed`);
   const seen = cluster.timeline.events
     .slice(before)
     .find(({ event, peer }) => event === 'nodeup' && peer === crashed);
