@@ -97,7 +97,10 @@ export function backupCases(kind: Kind, rounds: number): void {
     const restore = () => states(local(backup)).restore(data);
     await expect(restore()).rejects.toThrow('is itself a backup');
     expect(await contentOf(backup)).toEqual(OLD);
-    await (await startHost(backup)).stop();
+    // A node that stops at once may not have touched the folder yet.
+    const host = await startHost(backup);
+    await host.client(Cart('ada')).add();
+    await host.stop();
     await restore();
     await restore();
     expect(await contentOf(backup)).toEqual(PRESENT);
