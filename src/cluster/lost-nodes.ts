@@ -13,8 +13,8 @@ import type { PeerAddresses } from './peer-addresses.ts';
 
 const PROBE_PAUSE_MS = 500;
 /**
- * After `disconnect()`, nobody may dial the peer again. After a tick timeout, the other nodes have given the
- * peer up too, and have freed its locks and names.
+ * After `disconnect()`, nobody may dial the peer again. After a tick timeout, a running node gives the
+ * peer up too, and frees its locks and names, even if the cause is a network partition.
  */
 const FINAL_REASONS: readonly string[] = ['disconnect', 'net_tick_timeout'];
 

@@ -140,6 +140,23 @@ describe('a call whose method has committed without an answer', () => {
     expect((await play(body, { cancel: 5 * SECOND, retry: HOUR })).story).toBe('TaskCancelledError done');
   });
 
+  it('is left alone by a retry of all stuck tasks if it is cancelled, also by a timeout', async () => {
+    const order = (c: Any) => c.supplier().defer(1);
+    const timed = (c: Any) => c.scope('order', () => order(c), { timeout: 2 * SECOND });
+    const error = expect.stringMatching(/^job\/1 was not changed.*may have committed in supplier\/plain/);
+    const left = { story: 'stuck', report: { retried: 0, failed: [{ key: '1', error }] } };
+    expect(await play((c) => c.tell(order(c)), { cancel: SECOND, retryAll: HOUR })).toMatchObject(left);
+    expect(await play((c) => c.tell(timed(c)), { retryAll: HOUR })).toMatchObject(left);
+    const { report } = await play((c) => c.tell(c.supplier(ONCE).defer(1)), { retryAll: HOUR });
+    expect(report).toEqual({ retried: 1, unchanged: 0, failed: [] });
+  });
+
+  it('tells the operator that a retry runs the method again', async () => {
+    const { story, lines } = await play((c) => c.tell(c.supplier().crashLate()));
+    expect(story).toBe('stuck');
+    expect(lines.at(-1)).toMatch(/left no answer.*`beamish tasks retry`, runs the method again/);
+  });
+
   it('gets a deferred reply that comes after it was cancelled or has given up', async () => {
     const order = (c: Any, options?: object) => c.supplier(options).defer(1, 30 * SECOND);
     const timed = (c: Any) => c.scope('order', () => order(c), { timeout: 2 * SECOND });
@@ -152,6 +169,59 @@ describe('a call whose method has committed without an answer', () => {
     const wait = (options?: object) => (c: Any) => c.tell(c.supplier(options).defer(0));
     expect((await play(wait(), { cancel: 5 * SECOND })).story).toBe('TaskCancelledError done');
     expect((await play(wait(ONCE))).story).toBe('StepFailedError done');
+  });
+});
+
+describe('a deferred call that waits in a list of its receiver', () => {
+  async function waitingList() {
+    const Stock = entity('stock', { state: { listed: 0, reserved: 0 } }, (self) => {
+      let restock: () => void;
+      const restocked = new Promise<void>((resolve) => (restock = resolve));
+      let waiting: Any;
+      return {
+        reserve(listed: number) {
+          self.state.listed += listed;
+          waiting = self.deferReply();
+          void restocked.then(() => waiting.reply('ok'));
+          return waiting;
+        },
+        hand(reserved: number) {
+          self.state.reserved += reserved;
+          waiting.reply('ok');
+        },
+        restock: () => restock(),
+        count: (ms: number) => w.pause(ms),
+      };
+    });
+    const program = ({ call }: Any, listed: number) => call('reserve', Stock('1')).reserve(listed);
+    const w = await world(program, { more: [Stock], nodeOptions: {} });
+    return Object.assign(w, { stock: w.node.client(Stock('1')) });
+  }
+
+  it.each([
+    ['is logged if a change answers it after its cancellation', true, 1, ['CANCELLED_CALL_ANSWERED']],
+    ['is not logged if its late answer changes nothing', true, 0, []],
+    ['is not logged if it was not cancelled', false, 1, []],
+  ])('%s', async (_, cancels, reserved, codes) => {
+    using w = await waitingList();
+    await w.call('start', 0);
+    await w.advance(SECOND);
+    if (cancels) await w.call('cancel');
+    await w.advance(SECOND);
+    await w.cluster.run(w.stock.hand(reserved));
+    await w.advance(SECOND);
+    expect(w.lines).toEqual(codes.map((code) => expect.stringMatching(`stock/1 .*reserve\\(\\).*${code}`)));
+  });
+
+  it('gets a reply that is given just as the cancellation arrives, and nothing is undone', async () => {
+    using w = await waitingList();
+    await w.call('start', 1);
+    await w.advance(SECOND);
+    const ahead = Promise.all([w.stock.count(2 * SECOND), w.stock.restock()]);
+    await w.call('cancel');
+    await w.cluster.run(ahead);
+    await w.advance(MINUTE);
+    expect([(await w.look()).status, ...w.lines]).toEqual(['done']);
   });
 });
 

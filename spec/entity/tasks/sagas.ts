@@ -1,4 +1,5 @@
 /** Short words for the bodies in the tests of scopes, and a way to run such a body through faults. */
+import { ClusterTasks, type RetryReport } from '../../../src/entity/operations/cluster-tasks.ts';
 import { entity, limiter, memory, ReplyError, TaskCancelledError } from '../../../src/index.ts';
 import { type Any, MINUTE, SECOND, world } from './world.ts';
 
@@ -12,6 +13,7 @@ export interface Faults {
   crash?: number;
   deploy?: number;
   retry?: number;
+  retryAll?: number;
   /** How long the node is down in the crash. */
   downMs?: number;
 }
@@ -84,11 +86,15 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
   const { downMs, ...times } = faults;
   await w.call('start');
   const startMs = w.cluster.nowMs;
+  let report: RetryReport | undefined;
+  const retryAll = async () =>
+    (await ClusterTasks.at({ node: w.node, timeoutMs: 5_000 }, w.node.name)).retryStuck('job', undefined);
   for (const [fault, atMs] of Object.entries(times).sort(([, one], [, other]) => one - other)) {
     await w.advance(Math.max(0, startMs + atMs - w.cluster.nowMs));
     isNew ||= fault === 'deploy';
     if (fault === 'cancel') await w.call('cancel');
     else if (fault === 'retry') await w.command('retry');
+    else if (fault === 'retryAll') report = await w.cluster.run(retryAll());
     else await w.deploy(program, 'crash', downMs);
     if (fault === 'deploy') await w.look();
   }
@@ -101,5 +107,5 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
   }
   const codes = new Set(w.lines.map((line) => /\[([A-Z_]+)\]/.exec(line)?.[1]));
   codes.delete('STEP_FAILED');
-  return { story: [...effects.values(), status].join(' '), codes: [...codes], lines: w.lines };
+  return { story: [...effects.values(), status].join(' '), codes: [...codes], lines: w.lines, report };
 }

@@ -208,6 +208,15 @@ export class Call implements MethodCall {
     });
   }
 
+  #warnOfLateReply(): void {
+    warn(this.#owner.parts.life, {
+      code: 'CANCELLED_CALL_ANSWERED',
+      per: this.method,
+      what: `has changed its state and given the deferred reply of ${this.method}(), but the calling run has cancelled that call, and counts it as not committed`,
+      cure: `If the change belongs to that call, undo the change, and let ${this.method}() return task.run() instead`,
+    });
+  }
+
   /** Senders that wait read this time, to tell a busy key from a hung one. */
   #noteProgress(): void {
     this.#owner.answeredMs = this.#owner.parts.life.process.system.clock.nowMs();
@@ -365,6 +374,7 @@ export class Call implements MethodCall {
           // anything, its commit point is not durable yet, so the gate is `writing`. An unrelated write
           // counts too, which only costs a needless receipt.
           const mayHaveChanged = parts.gate.phase === 'writing';
+          if (keyed.isWithdrawn && mayHaveChanged && 'value' in outcome) this.#warnOfLateReply();
           this.#record(outcome, mayHaveChanged);
           unanswered.end(keyed.id);
         },

@@ -219,10 +219,6 @@ export class CommittedState implements KeyState {
     return this.actor?.progress;
   }
 
-  hasDeferred(id: string): boolean {
-    return this.actor?.unanswered.hasBegun(id) === true;
-  }
-
   get nextAlarmMs(): number | undefined {
     return this.#key.store.withWakesOfParts(this.#key.alarms.nextMs);
   }

@@ -48,7 +48,7 @@ import { Handlers } from '../state/handlers.ts';
 import type { WorkingPart } from '../state/index.ts';
 import { KeptLists } from '../state/kept-lists.ts';
 import { Views } from '../state/latest.ts';
-import { Receipts } from '../state/receipts.ts';
+import { Receipts, type Unanswered } from '../state/receipts.ts';
 import { Rows } from '../state/rows.ts';
 import type { Shadow } from '../state/shadow.ts';
 import { tableIn } from '../state/table.ts';
@@ -80,6 +80,7 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   tasks: Tasks | undefined;
   /** The readers of `self.latest()`. */
   views: Views | undefined;
+  unanswered: Unanswered | undefined;
   /**
    * A limiter sets these three: to keep its process from being idle, to set its alarm anew, and for a pause.
    */

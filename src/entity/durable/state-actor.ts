@@ -59,7 +59,6 @@ export class StateActor extends ActorBehaviour implements CallOwner {
   answeredMs: number | undefined;
   /** The base class makes it before the setup, and so before any message. */
   #self: GatedSelf | undefined;
-  #unanswered: Unanswered | undefined;
 
   /** @param hasSetup - false for a key that does not exist, and only does work of Beamish */
   constructor(parts: ActorParts, hasSetup: boolean) {
@@ -96,15 +95,15 @@ export class StateActor extends ActorBehaviour implements CallOwner {
 
   /** The calls with idempotency keys whose replies are deferred. Their repetitions wait there. */
   get unanswered(): Unanswered {
-    this.#unanswered ??= new Unanswered(this.#process);
-    return this.#unanswered;
+    this.parts.unanswered ??= new Unanswered(this.#process);
+    return this.parts.unanswered;
   }
 
   /** Lets a sender that waits tell a busy key from a hung one. */
   get progress(): Progress {
     const sinceAnswerMs =
       this.answeredMs === undefined ? undefined : this.#process.system.clock.nowMs() - this.answeredMs;
-    return { sinceAnswerMs, deferred: this.#unanswered?.ids ?? [] };
+    return { sinceAnswerMs, deferred: this.parts.unanswered?.ids ?? [] };
   }
 
   // ---- Calls, casts and messages ----
@@ -185,7 +184,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       return caller.isCancelled ? this.takeCaller().fail(SHUTDOWN) : run(receipt);
     };
     // If `holds` returns true, it has kept the call, and queues it again when the earlier one is over.
-    if (this.#unanswered?.holds(caller)) {
+    if (this.parts.unanswered?.holds(caller)) {
       this.parts.life.defers(caller);
       return this.#leaveUnanswered();
     }

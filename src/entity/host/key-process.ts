@@ -202,10 +202,6 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     this.#deferred.set(call, this.process.system.clock.nowMs());
   }
 
-  hasDeferred(id: string): boolean {
-    return this.state.hasDeferred?.(id) === true;
-  }
-
   /** Whether a caller waits for a deferred reply. Other answers at the output gate do not count. */
   get owesReply(): boolean {
     return this.owesReplyOf(Number.MAX_VALUE);

@@ -91,8 +91,6 @@ export interface KeyState {
   readonly tasks?: { readonly waiter: Waiter; readonly delaysDrain: boolean; wake(): void } | undefined;
   /** For senders that wait. See `../outbox/backpressure.ts`. */
   readonly progress?: Progress | undefined;
-  /** See `Life`. */
-  hasDeferred?(id: string): boolean;
   /** Whether answers wait for a write. `flush` sends them. */
   readonly holdsAnswers?: boolean;
   /** Calls `weighs` of its `Life`. */

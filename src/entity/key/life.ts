@@ -84,8 +84,6 @@ export interface Life {
   readonly waits: Waits;
   /** Notes a call whose reply the user's code has deferred. */
   defers(call: object): void;
-  /** Whether the call with this idempotency key has committed, and still waits for its deferred reply. */
-  hasDeferred(id: string): boolean;
   /** Tells how much heap the key takes, as an estimate. */
   weighs(bytes: number): void;
   readonly weight: number;

@@ -6,6 +6,7 @@ import type { Access } from './access/index.ts';
 import type { AccessOwner } from './access/rules.ts';
 import type { Feeds } from './feeds.ts';
 import type { KeptLists } from './kept-lists.ts';
+import type { Unanswered } from './receipts.ts';
 
 export interface KeyParts extends AccessOwner {
   readonly owner: StateOwner;
@@ -14,6 +15,8 @@ export interface KeyParts extends AccessOwner {
   /** These two are made at their first use. */
   readonly feeds: Feeds;
   readonly kept: KeptLists;
+  /** Undefined until a call with an idempotency key has deferred its reply. */
+  unanswered: Unanswered | undefined;
   readonly key: string;
   readonly fullKey: string;
   /** In milliseconds since 1970. */

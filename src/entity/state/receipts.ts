@@ -152,6 +152,8 @@ export class Keyed {
   hasBegun = false;
   /** For a deferred reply. */
   isAnswered = false;
+  /** For a deferred reply: the calling run has cancelled the call, and counts it as not committed. */
+  isWithdrawn = false;
   readonly id: string;
   readonly #once: Once;
   readonly #call: string;
@@ -237,8 +239,8 @@ export class Unanswered {
     this.#open.set(keyed.id, { keyed, untilMs: keyed.untilMs, waiting: [] });
   }
 
-  hasBegun(id: string): boolean {
-    return this.#open.get(id)?.keyed.hasBegun === true;
+  find(id: string): Keyed | undefined {
+    return this.#open.get(id)?.keyed;
   }
 
   get ids(): string[] {

@@ -89,20 +89,24 @@ function isTooOld({ life }: Parts, sinceMs: number): boolean {
  * @param sinceMs - since when this key may have the call, or the earliest possible time if the parent knows
  *   that it had. Release 0.2.0 does not send it
  */
-async function onCancelChild(
+function onCancelChild(parts: Parts, callId: string, parent: Parent | null, sinceMs = Infinity): unknown {
+  const isAwaited = parent !== null;
+  const open = parts.callers.find(callId);
+  if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
+  const isRecent = Number.isFinite(sinceMs) && parts.nowMs < sinceMs + DEFERRED_MS;
+  // A rejected promise would also undo what other code of this key has done meanwhile, so this throws.
+  if (isAwaited && isRecent && parts.unanswered?.find(callId)?.hasBegun)
+    throw new ReplyError('the method has committed, and has not given its deferred reply yet');
+  return cancelByReceipt(parts, callId, parent, sinceMs);
+}
+
+async function cancelByReceipt(
   parts: Parts,
   callId: string,
   parent: Parent | null,
-  sinceMs = Infinity,
+  sinceMs: number,
 ): Promise<void> {
-  const { callers } = parts;
   const isAwaited = parent !== null;
-  const open = callers.find(callId);
-  if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
-  const isRecent = Number.isFinite(sinceMs) && parts.nowMs < sinceMs + DEFERRED_MS;
-  // This must throw before any await. Otherwise the undo would reach what timers have done meanwhile.
-  if (isAwaited && isRecent && parts.life.hasDeferred(callId))
-    throw new ReplyError('the method has committed, and has not given its deferred reply yet');
   const receipt = await parts.receiptOf(callId);
   // A child has ended, and its outcome is in the outbox, has arrived, or is lost. Or the method has
   // committed, and has then failed or deferred its reply.
@@ -115,11 +119,13 @@ async function onCancelChild(
   const untilMs = parts.nowMs + (parts.life.definition.options.idempotencyTtl ?? 0) + DAY_MS;
   if (receipt === undefined)
     parts.write({ id: callId, untilMs, call: '', outcome: 'error', value: refusal.value });
+  const deferred = parts.unanswered?.find(callId);
+  if (deferred !== undefined) deferred.isWithdrawn = true;
   if (!isAwaited) return;
   // `call` is the hash of the method and its arguments. A receipt without one is the refusal above, from an
   // earlier copy of this message, and must not reach the parent as an error of the method.
   const answer = receipt?.call ? outcomeIn(receipt) : undefined;
-  callers.tell(parent, callId, answer ?? refusal);
+  parts.callers.tell(parent, callId, answer ?? refusal);
 }
 
 // ---- At the parent's key ----
@@ -218,7 +224,7 @@ function problemOf(run: Run, step: StepRecord, loss: Loss): Problem {
   if (isCancelled(run, step))
     return problem(
       'CANCELLED_CHILD_MISSING',
-      `is cancelled, but ${step.to} cannot say how that call has ended: the call is older than its idempotencyTtl, its record is lost, or its method has committed without an answer. Check that key. If the call has had no effect, a retry lets the cancellation go on. Otherwise ${USE_FORCE}`,
+      `is cancelled, but ${step.to} cannot say how that call has ended: the call is older than its idempotencyTtl, its record is lost, or its method has committed without an answer. Check that key. If the call has had no effect, a retry lets the cancellation go on. Otherwise ${USE_FORCE}, and you must finish or undo its work by hand`,
     );
   if (step.givesUp && loss.child === 'ended')
     return problem(

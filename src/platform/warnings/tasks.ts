@@ -226,6 +226,13 @@ export const TASK_WARNINGS = {
    */
   CALL_AWAITS_CONFIRMATION: ['warn', 'process', 'hour'],
   /**
+   * A method has deferred its reply without changing anything, so the calling run could cancel that `call()`
+   * or give it up. The entity has now given the reply together with a change of its state. If that change
+   * belongs to the call, such as a reserved item, the run knows nothing of the change. Undo the change, and
+   * let the method return `task.run()` of a task that waits with `until`, which the cancellation reaches.
+   */
+  CANCELLED_CALL_ANSWERED: ['warn', 'process', 'minute'],
+  /**
    * A run has ended after the error of one step, and so cancels a child run that may be half done.
    * `Promise.all()` has this effect. Unless you want it, let all children end, for example with
    * `Promise.allSettled()`.
@@ -261,7 +268,8 @@ export const TASK_WARNINGS = {
    * is older than the receiver's `idempotencyTtl`, its child run is lost, or its method has committed and
    * then failed or deferred its reply. Check the receiver. If the call has had no effect,
    * `beamish tasks retry` lets the cancellation go on, so the body can compensate. Otherwise
-   * `beamish tasks cancel --force` ends the run without compensation.
+   * `beamish tasks cancel --force` ends the run without compensation, and you must finish or undo its work by
+   * hand. `beamish tasks retry --all` leaves such a run alone.
    */
   CANCELLED_CHILD_MISSING: ['warn', 'process', 'minute'],
 

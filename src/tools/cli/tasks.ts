@@ -397,5 +397,7 @@ async function retryAll({ input, io, cluster, args: [entity = '', task] }: Conte
   );
   print(input, io, report, retryLines);
   if (report.failed.length > 0)
-    throw new Error(`${report.failed.length} of the retries failed. Run it again`);
+    throw new Error(
+      `${report.failed.length} of the retries failed. Run it again, unless the error says otherwise`,
+    );
 }
