@@ -151,10 +151,19 @@ describe('a call whose method has committed without an answer', () => {
     expect(report).toEqual({ retried: 1, unchanged: 0, failed: [] });
   });
 
+  it('stays stuck after a retry that was meant for another call', async () => {
+    const order = (c: Any, options?: object) => c.supplier(options).defer(1);
+    const two = (c: Any) => Promise.all([c.tell(order(c)), c.tell(order(c))]);
+    expect((await play(two, { cancel: SECOND, retry: HOUR })).story).toBe('stuck');
+    expect((await play(two, { cancel: SECOND, retry: HOUR, retryAgain: 2 * HOUR })).story).toBe(
+      'TaskCancelledError TaskCancelledError done',
+    );
+  });
+
   it('tells the operator that a retry runs the method again', async () => {
     const { story, lines } = await play((c) => c.tell(c.supplier().crashLate()));
     expect(story).toBe('stuck');
-    expect(lines.at(-1)).toMatch(/left no answer.*`beamish tasks retry`, runs the method again/);
+    expect(lines.at(-1)).toMatch(/left no answer.*`beamish tasks retry`.* runs the method again/);
   });
 
   it('gets a deferred reply that comes after it was cancelled or has given up', async () => {

@@ -13,6 +13,7 @@ export interface Faults {
   crash?: number;
   deploy?: number;
   retry?: number;
+  retryAgain?: number;
   retryAll?: number;
   /** How long the node is down in the crash. */
   downMs?: number;
@@ -93,7 +94,7 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
     await w.advance(Math.max(0, startMs + atMs - w.cluster.nowMs));
     isNew ||= fault === 'deploy';
     if (fault === 'cancel') await w.call('cancel');
-    else if (fault === 'retry') await w.command('retry');
+    else if (fault === 'retry' || fault === 'retryAgain') await w.command('retry');
     else if (fault === 'retryAll') report = await w.cluster.run(retryAll());
     else await w.deploy(program, 'crash', downMs);
     if (fault === 'deploy') await w.look();

@@ -104,7 +104,7 @@ const isAtCancelledCall = ({ awaits, isCancelled, scopes = [] }: TaskRow): boole
 
 const notInBulk = (row: TaskRow): Error =>
   new Error(
-    `${addressText(row)} was not changed, because its cancelled call may have committed in ${row.to}. Check that key, and then retry this run alone, or cancel it by force`,
+    `${addressText(row)} was not changed, because its cancelled call may have committed in ${row.to}. Check that key. If the call has had no effect, retry this run alone. Otherwise cancel it by force`,
   );
 
 /** An object serves one command or request, because it asks only once who hosts what. */

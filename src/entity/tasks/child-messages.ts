@@ -94,7 +94,7 @@ function onCancelChild(parts: Parts, callId: string, parent: Parent | null, sinc
   const open = parts.callers.find(callId);
   if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
   const isRecent = Number.isFinite(sinceMs) && parts.nowMs < sinceMs + DEFERRED_MS;
-  // A rejected promise would also undo what other code of this key has done meanwhile, so this throws.
+  // This function must not be async: a later failure would also undo what other code has done meanwhile.
   if (isAwaited && isRecent && parts.unanswered?.find(callId)?.hasBegun)
     throw new ReplyError('the method has committed, and has not given its deferred reply yet');
   return cancelByReceipt(parts, callId, parent, sinceMs);

@@ -180,6 +180,9 @@ export function retryLostChildren(run: Run, nowMs: number): void {
   );
   // If the run is stuck for another reason, the operator has not been told of the lost children. So they are
   // not repeated now. The run asks them again, and becomes stuck with that reason.
-  if (!lost.some((step) => labelOf(step) === run.head.step)) return;
-  for (const { index } of lost) run.changeStep(index, { type: 'retry child', nowMs });
+  const isNamed = (step: StepRecord): boolean => labelOf(step) === run.head.step;
+  if (!lost.some(isNamed)) return;
+  // A retry says that a cancelled call has had no effect, which the operator has checked only for one call.
+  for (const { index } of lost.filter((step) => isNamed(step) || !isCancelled(run, step)))
+    run.changeStep(index, { type: 'retry child', nowMs });
 }

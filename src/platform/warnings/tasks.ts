@@ -229,7 +229,7 @@ export const TASK_WARNINGS = {
    * A method has deferred its reply without changing anything, so the calling run could cancel that `call()`
    * or give it up. The entity has now given the reply together with a change of its state. If that change
    * belongs to the call, such as a reserved item, the run knows nothing of the change. Undo the change, and
-   * let the method return `task.run()` of a task that waits with `until`, which the cancellation reaches.
+   * let the method return `task.run()` of a task that has `overlap: 'queue'` and waits with `until`.
    */
   CANCELLED_CALL_ANSWERED: ['warn', 'process', 'minute'],
   /**

@@ -160,6 +160,7 @@ export const tasks: Command = {
     'NODE may be any Beamish node of the cluster. The key of a singleton is its name.',
     'TASK may be left out if the key has only one task that has not ended.',
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
+    'retry ENTITY --all refuses a run that is stuck at a cancelled call, because that call may have committed.',
     'rerun repeats all steps under new idempotency keys. If a step had succeeded or was under way, in that run or in another run of the same task and key, rerun names it, and needs --force.',
     'rerun ENTITY --all never forces: it lists the runs that need --force. It skips cancelled runs, and exits with 1 if one of the others cannot be rerun.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
@@ -398,6 +399,6 @@ async function retryAll({ input, io, cluster, args: [entity = '', task] }: Conte
   print(input, io, report, retryLines);
   if (report.failed.length > 0)
     throw new Error(
-      `${report.failed.length} of the retries failed. Run it again, unless the error says otherwise`,
+      `${report.failed.length} of the retries failed or were refused. Repeat those that failed`,
     );
 }
