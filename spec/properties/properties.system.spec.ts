@@ -47,7 +47,7 @@ const SEEDS: Readonly<Record<string, number>> = {
  */
 const FOUND: Readonly<Record<string, readonly number[]>> = {
   membershipConverges: [586_206_614, 686_174_967, 906_100_103],
-  actorGuaranteesHold: [731_000_004, 731_000_034, 811_000_949, 811_001_299],
+  actorGuaranteesHold: [731_000_004, 731_000_034, 811_000_949, 811_001_299, 8_217_697],
   namesAndGroupsAgree: [24, 731_000_285, 811_000_171, 815_001_510],
   locksAreFreed: [814_000_239],
   crashedNodesAreRemoved: [510_447_023],

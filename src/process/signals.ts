@@ -331,7 +331,9 @@ export class Signals {
   }
 
   watcherOf(watcher: Pid, ref: Ref): Monitor | undefined {
-    return this.#peers.get(watcher.node)?.watchers.get(watchKey(watcher, ref));
+    const monitor = this.#peers.get(watcher.node)?.watchers.get(watchKey(watcher, ref));
+    // A node that has restarted numbers its calls from 1 again, while its old calls may still be open here.
+    return monitor?.ref.creation === ref.creation ? monitor : undefined;
   }
 
   /** MONITOR_P_EXIT: a process on another node has ended. One of our processes monitors or calls it. */
@@ -374,18 +376,16 @@ export class Signals {
    * the caller has no monitor, or if its node does not understand REPLY.
    */
   reply(from: Pid, caller: Pid, ref: Ref, value: unknown): boolean {
-    if (this.#peers.get(caller.node)?.watchers.has(watchKey(caller, ref)) !== true) return false;
+    if (this.watcherOf(caller, ref) === undefined) return false;
     if (this.#system.sink.sendReply?.(from, caller, ref, value) !== true) return false;
     this.#removeWatcher(caller, ref);
     return true;
   }
 
   #removeWatcher(watcher: Pid, ref: Ref): Monitor | undefined {
-    const watchers = this.#peers.get(watcher.node)?.watchers;
-    const key = watchKey(watcher, ref);
-    const monitor = watchers?.get(key);
+    const monitor = this.watcherOf(watcher, ref);
     if (monitor === undefined) return undefined;
-    watchers!.delete(key);
+    this.#peers.get(watcher.node)!.watchers.delete(watchKey(watcher, ref));
     monitor.target!.removeWatcher(monitor);
     return monitor;
   }
