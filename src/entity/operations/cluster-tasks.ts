@@ -98,13 +98,13 @@ const statusesIn = (part: Cursor['part'], statuses: readonly ListedStatus[]): Li
 
 const nodesOf = ({ nodes, withStuckAlarms }: Hosts): string[] => [...new Set([...nodes, ...withStuckAlarms])];
 
-/** Whether a stuck run waits for a cancelled call. A retry says that this call has had no effect. */
+/** Whether a run is stuck at a call during a cancellation. A retry says that this call has had no effect. */
 const isAtCancelledCall = ({ awaits, isCancelled, scopes = [] }: TaskRow): boolean =>
   awaits === true && (isCancelled || scopes.some(({ isCancelling }) => isCancelling));
 
 const notInBulk = (row: TaskRow): Error =>
   new Error(
-    `${addressText(row)} was not changed, because its cancelled call may have committed in ${row.to}. Check that key. If the call has had no effect, retry this run alone. Otherwise cancel it by force`,
+    `${addressText(row)} was not changed, because it is being cancelled, and its call may have committed in ${row.to}. Check that key. If the call has had no effect, retry this run alone. Otherwise cancel it by force`,
   );
 
 /** An object serves one command or request, because it asks only once who hosts what. */

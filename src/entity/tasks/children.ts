@@ -172,7 +172,7 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): v
 
 /**
  * For `beamish tasks retry`: repeats each call whose receiver has said that no outcome will come. A cancelled
- * call gets its cancellation instead.
+ * call gets its cancellation instead, but only if the run is stuck at that call.
  */
 export function retryLostChildren(run: Run, nowMs: number): void {
   const lost = Array.from(run.children, (index) => run.steps[index]!).filter(
@@ -180,9 +180,9 @@ export function retryLostChildren(run: Run, nowMs: number): void {
   );
   // If the run is stuck for another reason, the operator has not been told of the lost children. So they are
   // not repeated now. The run asks them again, and becomes stuck with that reason.
-  const isNamed = (step: StepRecord): boolean => labelOf(step) === run.head.step;
-  if (!lost.some(isNamed)) return;
+  const isStuckAt = (step: StepRecord): boolean => labelOf(step) === run.head.step;
+  if (!lost.some(isStuckAt)) return;
   // A retry says that a cancelled call has had no effect, which the operator has checked only for one call.
-  for (const { index } of lost.filter((step) => isNamed(step) || !isCancelled(run, step)))
+  for (const { index } of lost.filter((step) => isStuckAt(step) || !isCancelled(run, step)))
     run.changeStep(index, { type: 'retry child', nowMs });
 }
