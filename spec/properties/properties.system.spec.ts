@@ -55,7 +55,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   replayedGossipChangesNothing: [846_031_074],
   entitiesKeepTheirPromises: [
     5_102, 17_022, 60_111, 5_000_161, 6_000_047, 46_368_928, 106_282_668, 140_435_082, 250_054_128,
-    811_001_100, 821_000_200, 730_004, 240_579_598,
+    811_001_100, 821_000_200, 730_004, 379_917_862, 240_579_598,
   ],
   splitEntitiesMerge: [106_282_651, 686_174_959, 686_174_984],
   plannedMovesFailNoCall: [9, 813_000_083],
