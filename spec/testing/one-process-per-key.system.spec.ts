@@ -55,31 +55,6 @@ it.each<[string, Faults, number]>([
   },
 );
 
-it.each([
-  ['with both at once', 0, 0],
-  ['with one of them two seconds earlier', 2_000, 8],
-])('two nodes may run a key twice only as guaranteed if a third reconnects %s', async (_, lagMs, seconds) => {
-  await using cluster = new SimCluster({ seed: 1, latencyMs: 1 });
-  for (const name of [A, B, C]) await cluster.start(name, { discovery: hosts([A, B, C]) });
-  await cluster.advance(1_000);
-  const check = oneProcessPerKey(Room);
-  for (const [cutOff, ms] of [
-    [[A, B], 2_000],
-    [[B], lagMs],
-  ] as const) {
-    cluster.heal();
-    cluster.partition([C], [...cutOff]);
-    check(cluster);
-    await cluster.advance(ms);
-  }
-  cluster.heal();
-  const healedMs = cluster.nowMs;
-  for (const name of [A, B])
-    vi.spyOn(runtimeOf(cluster.node(name)).entities, 'running').mockReturnValue(['tea']);
-  while (check(cluster) === true && cluster.nowMs < 60_000) await cluster.advance(500);
-  expect(Math.floor((cluster.nowMs - healedMs) / 1_000)).toBe(seconds);
-});
-
 /** B starts beside A, and both run one key. Returns how many seconds after they connect the check complains. */
 async function afterStart(
   discovery,

@@ -39,8 +39,7 @@ const APART: Pair = { ...TOGETHER, state: 'apart' };
  * Returns a predicate for `cluster.always`: no key has a process on two connected nodes. Only if the
  * simulated network or a pause has kept the two nodes apart, both may run the key, until 10 s after they have
  * connected, or 15 s after one of them has lost another node in these 10 s: it has ended, or was out of reach
- * for a second. The same holds for other nodes that connect in this time, such as a new one, and for two
- * nodes of which a third reconnects with one first, and with the other over a second later. Lost datagrams
+ * for a second. The same holds for other nodes that connect in this time, such as a new one. Lost datagrams
  * keep a node apart if it finds no other in the 2 s after its start. Make a new predicate for each cluster.
  *
  * ```ts
@@ -77,21 +76,14 @@ export function oneProcessPerKey(entity: AnyEntity): Predicate {
       const { state, excusedUntilMs } = pairs.get(idOf(two)) ?? TOGETHER;
       return state === 'apart' || nowMs <= losses.extend(two, excusedUntilMs);
     });
-    const connected = all.filter((two) => {
+    return all.flatMap((two): [string, string, number][] => {
       const [one, other] = two;
       const isConnected = peers.get(one)!.has(other.name) && peers.get(other)!.has(one.name);
       const known = isSplit && !isConnected && !isCut(two) ? APART : (pairs.get(idOf(two)) ?? TOGETHER);
       const pair = nextPair(known, isCut(two), isConnected, nowMs);
       pairs.set(idOf(two), pair);
-      return isConnected && pair.state === 'together';
-    });
-    const pairOf = (one: Node, other: Node): Pair => pairs.get(idOf(ordered(one, other)))!;
-    return connected.map((two) => {
-      const [one, other] = two;
-      const thirds = nodes.filter((third) => !two.includes(third));
-      const ends = thirds.map((third) => excuseThrough(pairOf(one, third), pairOf(other, third)));
-      const untilMs = Math.max(pairOf(one, other).excusedUntilMs, ...ends);
-      return [one.name, other.name, losses.extend(two, untilMs)];
+      if (!isConnected || pair.state === 'apart') return [];
+      return [[one.name, other.name, losses.extend(two, pair.excusedUntilMs)]];
     });
   };
   const holds: Predicate = (cluster) => {
@@ -127,20 +119,8 @@ function nextPair(known: Pair, isCut: boolean, isConnected: boolean, nowMs: numb
   return { state: 'together', sinceMs: nowMs, excusedUntilMs: isShort ? excusedUntilMs : nowMs + AGREED_MS };
 }
 
-/**
- * Takes the pairs of two nodes with a third one. If the third reconnects with one node long before the other,
- * it can pass a key to the first while the other still has its own process of that key.
- */
-function excuseThrough(one: Pair, other: Pair): number {
-  const isLate = (late: Pair, first: Pair): boolean =>
-    first.state === 'together' && (late.state === 'apart' || late.sinceMs >= first.sinceMs + SHORT_PAUSE_MS);
-  return isLate(other, one) ? one.excusedUntilMs : isLate(one, other) ? other.excusedUntilMs : NEVER;
-}
-
 /** Ordered by name. After a restart, a node is another object. */
 type Two = readonly [Node, Node];
-
-const ordered = (one: Node, other: Node): Two => (one.name < other.name ? [one, other] : [other, one]);
 
 const idOf = ([one, other]: Two): string => `${one.name} ${other.name}`;
 
@@ -163,7 +143,9 @@ class Starts {
     const isOver = (node: Node): boolean => this.#searches.get(node) === 'over';
     const alone = nodes.filter((node) => this.#misses(node, cluster.network.spoiledDatagrams));
     return alone.flatMap((one) =>
-      nodes.filter((other) => other !== one && isOver(other)).map((other) => ordered(one, other)),
+      nodes
+        .filter((other) => other !== one && isOver(other))
+        .map((other): Two => (one.name < other.name ? [one, other] : [other, one])),
     );
   }
 

@@ -69,6 +69,23 @@ describe('if two hosts run the same keys', () => {
     expect([ordersAt(two, A, 1), ordersAt(two, B, 1), ordersAt(two, B, 6_000)]).toEqual([[], [A], [A]]);
   });
 
+  it('a new coordinator moves them only after the loser has given them up', () => {
+    const C = 'c@c.sim';
+    const coordinator = new Coordinator('id', 0);
+    let number = 0;
+    const orders = (host: string, room: object, isLeaving = false) => {
+      const entities = { room: { shards: 1, version: 1, owned: [], giving: [], given: [], ...room } };
+      const around = { nowMs: 100_000, heard: [A, B, C], lostAtMs: -LOST_MS, mayGrow: false };
+      return coordinator.renew(report(host, ++number, { entities, isLeaving }), around)!.give;
+    };
+    orders(A, { owned: [0] });
+    orders(B, {});
+    orders(C, { giving: [[0, A]] });
+    expect(orders(A, { owned: [0] }, true)).toEqual([]);
+    orders(C, { given: [[0, A]] });
+    expect(orders(A, { owned: [0] }, true)).toMatchObject([{ shard: 0, isConflict: false }]);
+  });
+
   it('no host starts them anew if the winner has meanwhile given them to the loser', () => {
     const around = { nowMs: 100_000, heard: [A, B], lostAtMs: -LOST_MS, mayGrow: false };
     const coordinator = new Coordinator('id', 0);

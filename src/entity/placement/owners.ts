@@ -22,7 +22,7 @@ export class Owners {
   private readonly expected = new Map<number, number>();
   /**
    * Shards that more than one host has run, each with the hosts that must still stop running it. Such a shard
-   * must not move.
+   * must not move. A host that still reports a move to the owner counts too, even if that move was planned.
    */
   private readonly disputed = new Map<number, Set<string>>();
 
@@ -111,12 +111,14 @@ export class Owners {
       if (owner === host) {
         if ((expected.get(shard) ?? 0) <= nowMs) this.release(shard);
       } else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
-      else if (!giving.some(([moved]) => moved === shard)) {
+      // An earlier coordinator may have decided this conflict. The shard must stay until the loser has ended.
+      else if (giving.some(([moved]) => moved === shard)) this.dispute(shard, host);
+      else {
         const isKept = keeps(
           owner,
           [...(disputed.get(shard) ?? [])].some((rival) => rival !== host),
         );
-        disputed.set(shard, (disputed.get(shard) ?? new Set<string>()).add(isKept ? owner : host));
+        this.dispute(shard, isKept ? owner : host);
         if (isKept) this.own(shard, host);
         else lost.push([shard, owner]);
       }
@@ -156,6 +158,10 @@ export class Owners {
     this.expected.delete(shard);
     if (this.moving.get(shard) === owner || owner === undefined) this.moving.delete(shard);
     this.hasChanged = true;
+  }
+
+  private dispute(shard: number, loser: string): void {
+    this.disputed.set(shard, (this.disputed.get(shard) ?? new Set<string>()).add(loser));
   }
 
   /** Called when `host` has stopped running a disputed shard, or owns it again. */
