@@ -69,21 +69,36 @@ describe('if two hosts run the same keys', () => {
     expect([ordersAt(two, A, 1), ordersAt(two, B, 1), ordersAt(two, B, 6_000)]).toEqual([[], [A], [A]]);
   });
 
-  it('a new coordinator moves them only after the loser has given them up', () => {
+  describe('and a new coordinator takes over while the loser gives them up', () => {
     const C = 'c@c.sim';
-    const coordinator = new Coordinator('id', 0);
-    let number = 0;
-    const orders = (host: string, room: object, isLeaving = false) => {
-      const entities = { room: { shards: 1, version: 1, owned: [], giving: [], given: [], ...room } };
+    const WINNER = [A, { owned: [0] }] as const;
+    const LOSER = [C, { giving: [[0, A]], losing: [0] }] as const;
+
+    /** After these reports, the winner leaves. Returns the hosts to which it must give the keys. */
+    function receivers(...reports: (readonly [string, object])[]): string[] {
+      const coordinator = new Coordinator('id', 0);
       const around = { nowMs: 100_000, heard: [A, B, C], lostAtMs: -LOST_MS, mayGrow: false };
-      return coordinator.renew(report(host, ++number, { entities, isLeaving }), around)!.give;
-    };
-    orders(A, { owned: [0] });
-    orders(B, {});
-    orders(C, { giving: [[0, A]] });
-    expect(orders(A, { owned: [0] }, true)).toEqual([]);
-    orders(C, { given: [[0, A]] });
-    expect(orders(A, { owned: [0] }, true)).toMatchObject([{ shard: 0, isConflict: false }]);
+      let number = 0;
+      const orders = (host: string, room: object, more = {}) => {
+        const entities = { room: { shards: 1, version: 1, owned: [], giving: [], given: [], ...room } };
+        return coordinator.renew(report(host, ++number, { entities, ...more }), around)!.give;
+      };
+      for (const [host, room] of [...reports, [B, {}] as const]) orders(host, room);
+      return orders(...WINNER, { isLeaving: true, neighbours: [B] }).map(({ to }) => to);
+    }
+
+    it('they stay with the winner, whichever host reports first', () => {
+      expect(receivers(WINNER, LOSER)).toEqual([]);
+      expect(receivers(LOSER, WINNER)).toEqual([]);
+    });
+
+    it('they move once the loser has ended', () => {
+      expect(receivers(WINNER, LOSER, [C, { given: [[0, A]] }])).toEqual([B]);
+    });
+
+    it('they move at once if the other move was planned', () => {
+      expect(receivers(WINNER, [C, { giving: [[0, A]] }])).toEqual([B]);
+    });
   });
 
   it('no host starts them anew if the winner has meanwhile given them to the loser', () => {

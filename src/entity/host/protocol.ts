@@ -94,6 +94,7 @@ const report = fields<Report>({
       pausing: optional(shards),
       owned: shards,
       giving: moves,
+      losing: optional(shards),
       given: moves,
     }),
   ),

@@ -52,6 +52,8 @@ export interface EntityReport extends StepsReport {
   readonly unreadable?: readonly number[] | undefined;
   readonly owned: readonly number[];
   readonly giving: readonly Move[];
+  /** The shards in `giving` that the other host has run too. Only after release 0.2.0. */
+  readonly losing?: readonly number[] | undefined;
   /** Shards that other hosts have taken over since this host last got an answer to a report. */
   readonly given: readonly Move[];
 }
@@ -77,6 +79,8 @@ export class Holdings {
    * here.
    */
   readonly giving = new Map<number, string>();
+  /** Those of them that this host has lost in a conflict. */
+  readonly losing = new Set<number>();
   /** Moves that have ended, and that the coordinator does not know yet. */
   given: Move[] = [];
   /** Shards of which this host has refused a key, because newer code has stored it. */
@@ -141,6 +145,7 @@ export class Holdings {
       ...(pausing.length > 0 && { pausing }),
       owned: [...this.owned],
       giving: [...this.giving],
+      ...(this.losing.size > 0 && { losing: [...this.losing] }),
       // A copy, because moves that end while the report is sent belong to the next report.
       given: [...this.given],
     };

@@ -13,6 +13,7 @@ export function beginMoves(entities: Entities, orders: readonly Give[]): Group[]
     const holdings = entities.get(entity);
     if (holdings?.owned.delete(shard) !== true) continue;
     holdings.giving.set(shard, to);
+    if (isConflict) holdings.losing.add(shard);
     const id = `${entity} ${to} ${isConflict}`;
     if (!groups.has(id)) groups.set(id, { entity, to, isConflict, shards: [] });
     groups.get(id)!.shards.push(shard);
@@ -26,6 +27,7 @@ export function endMove(entities: Entities, { entity, shards, to }: Group, taken
   const isTaken = new Set(taken);
   for (const shard of shards) {
     holdings.giving.delete(shard);
+    holdings.losing.delete(shard);
     if (isTaken.has(shard)) holdings.given.push([shard, to]);
     else holdings.owned.add(shard);
   }

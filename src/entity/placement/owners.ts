@@ -22,7 +22,7 @@ export class Owners {
   private readonly expected = new Map<number, number>();
   /**
    * Shards that more than one host has run, each with the hosts that must still stop running it. Such a shard
-   * must not move. A host that still reports a move to the owner counts too, even if that move was planned.
+   * must not move.
    */
   private readonly disputed = new Map<number, Set<string>>();
 
@@ -76,7 +76,7 @@ export class Owners {
    */
   claim(
     host: string,
-    { shards, owned, giving, given }: EntityReport,
+    { shards, owned, giving, given, losing = [] }: EntityReport,
     nowMs: number,
     keeps: (owner: string, hasRivals: boolean) => boolean,
     isMember: (name: string) => boolean,
@@ -111,9 +111,7 @@ export class Owners {
       if (owner === host) {
         if ((expected.get(shard) ?? 0) <= nowMs) this.release(shard);
       } else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
-      // An earlier coordinator may have decided this conflict. The shard must stay until the loser has ended.
-      else if (giving.some(([moved]) => moved === shard)) this.dispute(shard, host);
-      else {
+      else if (!giving.some(([moved]) => moved === shard)) {
         const isKept = keeps(
           owner,
           [...(disputed.get(shard) ?? [])].some((rival) => rival !== host),
@@ -123,6 +121,8 @@ export class Owners {
         else lost.push([shard, owner]);
       }
     }
+    // An earlier coordinator may have decided these conflicts.
+    for (const shard of losing) this.dispute(shard, host);
     return lost;
   }
 
