@@ -376,18 +376,23 @@ export class Signals {
    * the caller has no monitor, or if its node does not understand REPLY.
    */
   reply(from: Pid, caller: Pid, ref: Ref, value: unknown): boolean {
-    if (this.watcherOf(caller, ref) === undefined) return false;
+    const monitor = this.watcherOf(caller, ref);
+    if (monitor === undefined) return false;
     if (this.#system.sink.sendReply?.(from, caller, ref, value) !== true) return false;
-    this.#removeWatcher(caller, ref);
+    this.#dropWatcher(caller, monitor);
     return true;
   }
 
   #removeWatcher(watcher: Pid, ref: Ref): Monitor | undefined {
     const monitor = this.watcherOf(watcher, ref);
-    if (monitor === undefined) return undefined;
-    this.#peers.get(watcher.node)!.watchers.delete(watchKey(watcher, ref));
-    monitor.target!.removeWatcher(monitor);
+    if (monitor !== undefined) this.#dropWatcher(watcher, monitor);
     return monitor;
+  }
+
+  /** Does nothing if the loss of the connection has removed the monitor meanwhile. */
+  #dropWatcher(watcher: Pid, monitor: Monitor): void {
+    if (this.#peers.get(watcher.node)?.watchers.delete(watchKey(watcher, monitor.ref)))
+      monitor.target!.removeWatcher(monitor);
   }
 
   // ---- The end of a process ----
