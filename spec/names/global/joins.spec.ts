@@ -24,6 +24,12 @@ function joining(): SingleServer {
   return a;
 }
 
+/** The changes in the last message `resolved` that the name server has sent. */
+function decisionsOf(server: SingleServer) {
+  const messages = server.messages.map((message) => readMessage(message, () => {}));
+  return messages.findLast((message) => message?.type === 'resolved')?.ops;
+}
+
 describe('a name server that joins with a node', () => {
   it('starts again if the answer of the node has the tag of another join', () => {
     const a = joining();
@@ -74,6 +80,23 @@ describe('a name server that joins with a node', () => {
   });
 });
 
+// An Erlang node would keep such a name. When the lost member joins that node later, both have the name, so no other member hears of it.
+describe('a name of a member that is lost while two nodes exchange their names', () => {
+  it('is taken back in the decisions, and the names of the remaining members are not', () => {
+    const a = joining();
+    a.table.add({ name: 'of a', pid: pid(9), resolver: RANDOM_EXIT });
+    a.table.add({ name: 'of b', pid: internPid('b@h', 9, 0, 1), resolver: RANDOM_EXIT });
+    a.wait();
+    a.answer();
+    a.answer();
+    a.step({ type: 'message', message: tuple(atom('lock_set'), locker('n@h'), true, [], 2) });
+    expect(a.sent().at(-1)).toBe('exchange to n@h');
+    a.step({ type: 'nodedown', node: 'b@h' });
+    a.step({ type: 'message', message: exchange('n@h', [], 2) });
+    expect(decisionsOf(a)).toEqual([{ name: 'of b' }]);
+  });
+});
+
 // The node with the smaller name decides a conflict from the names that the other node has sent. If it says nothing about the name, as
 // Erlang nodes do when the other node's process wins, the other node must not take the loser.
 describe('a name whose process ends while two nodes exchange their names', () => {
@@ -114,8 +137,16 @@ describe('a name whose process ends while two nodes exchange their names', () =>
     const a = exchanging('n@h');
     a.step({ type: 'down', pid: pid(9) });
     a.step({ type: 'message', message: exchange('n@h', [leaderOn('n@h')], 2) });
+    expect(decisionsOf(a)).toEqual([]);
     a.step({ type: 'message', message: resolved('n@h', [], [], 8, [], 2) });
     expect(a.table.get('leader')).toEqual(leaderOn('n@h'));
+  });
+
+  it('is taken back in the decisions if the peer does not have that name', () => {
+    const a = exchanging('n@h');
+    a.step({ type: 'down', pid: pid(9) });
+    a.step({ type: 'message', message: exchange('n@h', [], 2) });
+    expect(decisionsOf(a)).toEqual([{ name: 'leader' }]);
   });
 
   it('is not left to the loser on an Erlang node, because this node also says when the process of the peer wins', () => {

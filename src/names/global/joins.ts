@@ -357,10 +357,23 @@ export class Joins {
     const { members, actions, table } = this.#o;
     const { node, hello } = join;
     const external = [...table.external.values()];
-    const message = resolved(members.self, peerOps, members.list(), members.vsn(node), external, hello!.tag);
+    const changes = [...peerOps, ...this.#retractions(join)];
+    const message = resolved(members.self, changes, members.list(), members.vsn(node), external, hello!.tag);
     actions.cast('server', node, message);
     join.ops = ops;
     this.#finish(join);
+  }
+
+  /**
+   * Deletes the names that the peer has only from this node, and that this node has lost since it sent them.
+   * An Erlang node would keep the name of a lost member. When that member joins it later, both have the name,
+   * so the Erlang node would not pass the name on to the other members.
+   */
+  #retractions({ sent, names }: Join): NameOp[] {
+    const lost = new TermMap<NameOp>();
+    for (const name of sent.keys()) if (this.#o.table.get(name) === undefined) lost.set(name, { name });
+    for (const { name } of names!) lost.delete(name);
+    return [...lost.values()];
   }
 
   resolved(message: Resolved): void {
