@@ -1,5 +1,5 @@
 /**
- * `npm run test:chaos`. The two plans for the cluster are in `rounds.ts`, the plan for saved states is in
+ * `npm run test:chaos`. The plans for the cluster are in `rounds.ts`, the plan for saved states is in
  * `data/main.ts`, and the plan for PostgreSQL as the arbiter is in `postgres/main.ts`. `local/main.ts`
  * has three processes on one folder.
  */

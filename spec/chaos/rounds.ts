@@ -4,8 +4,9 @@
  * names and groups again (`problems.ts` has all checks). The exit code is 1 if one of the rounds failed. Needs root, Linux, `erl` and
  * `nft`.
  *
- * `--plan frozen` repeats one plan: an Erlang node is suspended while a Beamish node is suspended, killed and started again. The seed
- * decides the faults and their times, but not how the machine schedules the members.
+ * `--plan frozen` repeats one plan: an Erlang node is suspended while a Beamish node is suspended, killed and started again.
+ * `--plan one-way` repeats another: one host stops hearing a second host, whose Beamish node restarts meanwhile. Members are then lost in
+ * the middle of joins. The seed decides the faults and their times, but not how the machine schedules the members.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -31,8 +32,6 @@ const { values } = parseArgs({
 const [rounds, seed] = [Number(values.rounds), Number(values.seed)];
 if (!Number.isInteger(rounds) || rounds < 1 || !Number.isInteger(seed))
   throw new Error(`--rounds and --seed: expected whole numbers, got ${values.rounds} and ${values.seed}`);
-if (values.plan !== 'random' && values.plan !== 'frozen')
-  throw new Error(`--plan: expected random or frozen, got ${values.plan}`);
 
 const say = (line: string): void => console.log(`${new Date().toISOString().slice(11, 19)} ${line}`);
 const cluster = new ChaosCluster();
@@ -73,6 +72,26 @@ const frozenPlan: Plan = async (random) => {
   await Promise.all(lasting);
   return ['freeze b', 'freeze a twice', killed];
 };
+
+const oneWayPlan: Plan = async (random) => {
+  const ms = random.between(5_500, 7_500);
+  const cut = cluster.cut(2, 0, ms);
+  await sleep(random.between(50, 400));
+  cluster.kill('z');
+  await sleep(1_500);
+  cluster.start('z');
+  await cut;
+  return [`cut host 3 -> host 1 for ${ms} ms`, 'kill z and start it'];
+};
+
+const PLANS = new Map([
+  ['random', randomPlan],
+  ['frozen', frozenPlan],
+  ['one-way', oneWayPlan],
+]);
+const chosenPlan = PLANS.get(values.plan);
+if (chosenPlan === undefined)
+  throw new Error(`--plan: expected one of ${[...PLANS.keys()].join(', ')}, got ${values.plan}`);
 
 async function killAndStart(id: MemberId, random: SeededRandom): Promise<string> {
   const ms = random.between(0, 1_500);
@@ -152,7 +171,6 @@ let recovered = 0;
 await cluster.open();
 await startAll();
 say(`${MEMBERS.length} members are a cluster; ${rounds} rounds of the plan ${values.plan}, seed ${seed}`);
-for (let number = 1; number <= rounds; number++)
-  if (await round(number, values.plan === 'random' ? randomPlan : frozenPlan)) recovered += 1;
+for (let number = 1; number <= rounds; number++) if (await round(number, chosenPlan)) recovered += 1;
 say(`${recovered} of ${rounds} rounds recovered`);
 process.exit(recovered === rounds ? 0 : 1);

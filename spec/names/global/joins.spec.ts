@@ -82,18 +82,37 @@ describe('a name server that joins with a node', () => {
 
 // An Erlang node would keep such a name. When the lost member joins that node later, both have the name, so no other member hears of it.
 describe('a name of a member that is lost while two nodes exchange their names', () => {
-  it('is taken back in the decisions, and the names of the remaining members are not', () => {
+  const entry = (name: string, node: string) => ({
+    name,
+    pid: internPid(node, 9, 0, 1),
+    resolver: RANDOM_EXIT,
+  });
+
+  /** Returns the name server of a@h, which has sent its names, and has then lost the member b@h. */
+  function afterLoss(...entries: ReturnType<typeof entry>[]): SingleServer {
     const a = joining();
-    a.table.add({ name: 'of a', pid: pid(9), resolver: RANDOM_EXIT });
-    a.table.add({ name: 'of b', pid: internPid('b@h', 9, 0, 1), resolver: RANDOM_EXIT });
+    for (const one of entries) a.table.add(one);
     a.wait();
     a.answer();
     a.answer();
     a.step({ type: 'message', message: tuple(atom('lock_set'), locker('n@h'), true, [], 2) });
     expect(a.sent().at(-1)).toBe('exchange to n@h');
     a.step({ type: 'nodedown', node: 'b@h' });
+    return a;
+  }
+
+  it('is taken back, unlike the names of this node and of a hidden node, which other members may still have', () => {
+    const hidden = entry('of hidden', 'hidden@h');
+    const a = afterLoss(entry('of a', 'a@h'), entry('of b', 'b@h'), hidden);
+    a.step({ type: 'down', pid: hidden.pid });
     a.step({ type: 'message', message: exchange('n@h', [], 2) });
     expect(decisionsOf(a)).toEqual([{ name: 'of b' }]);
+  });
+
+  it.each(['n@h', 'b@h'])('is not taken back if the peer has it too, for a process on %s', (node) => {
+    const a = afterLoss(entry('leader', 'b@h'));
+    a.step({ type: 'message', message: exchange('n@h', [entry('leader', node)], 2) });
+    expect(decisionsOf(a)).toEqual([]);
   });
 });
 
@@ -137,16 +156,8 @@ describe('a name whose process ends while two nodes exchange their names', () =>
     const a = exchanging('n@h');
     a.step({ type: 'down', pid: pid(9) });
     a.step({ type: 'message', message: exchange('n@h', [leaderOn('n@h')], 2) });
-    expect(decisionsOf(a)).toEqual([]);
     a.step({ type: 'message', message: resolved('n@h', [], [], 8, [], 2) });
     expect(a.table.get('leader')).toEqual(leaderOn('n@h'));
-  });
-
-  it('is taken back in the decisions if the peer does not have that name', () => {
-    const a = exchanging('n@h');
-    a.step({ type: 'down', pid: pid(9) });
-    a.step({ type: 'message', message: exchange('n@h', [], 2) });
-    expect(decisionsOf(a)).toEqual([{ name: 'leader' }]);
   });
 
   it('is not left to the loser on an Erlang node, because this node also says when the process of the peer wins', () => {

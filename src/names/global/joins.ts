@@ -73,6 +73,7 @@ interface Join {
   lock: Lock | undefined;
   /** The processes of the names that this node has sent to the peer. Some may have ended since. */
   readonly sent: TermMap<Pid>;
+  membersAtLock: readonly string[];
   /** The peer's names. */
   names: readonly NameEntry[] | undefined;
   /** Names that both sides had for different processes when the peer's names arrived. */
@@ -146,6 +147,7 @@ export class Joins {
       hello: undefined,
       lock: undefined,
       sent: new TermMap(),
+      membersAtLock: [],
       names: undefined,
       conflicts: [],
       undecided: undefined,
@@ -271,6 +273,7 @@ export class Joins {
     const join = this.#current(node, myTag);
     if (join === undefined) return;
     join.lock = lock;
+    join.membersAtLock = [...members.known.keys()];
     for (const { name, pid } of table.all()) join.sent.set(name, pid);
     actions.cast('server', node, exchange(members.self, table.all(), join.hello!.tag));
     if (join.names !== undefined) this.#compare(join, join.names);
@@ -365,15 +368,16 @@ export class Joins {
   }
 
   /**
-   * Deletes the names that the peer has only from this node, and that this node has lost since it sent them.
-   * An Erlang node would keep the name of a lost member. When that member joins it later, both have the name,
-   * so the Erlang node would not pass the name on to the other members.
+   * Takes back the sent names of members that this node has lost since. An Erlang peer would keep such a name.
+   * When the member joins that peer later, both have the name, so the peer would not tell the other members.
+   * The peer applies deletions last, and whatever the process is, so the names in its own list must stay.
    */
-  #retractions({ sent, names }: Join): NameOp[] {
-    const lost = new TermMap<NameOp>();
-    for (const name of sent.keys()) if (this.#o.table.get(name) === undefined) lost.set(name, { name });
-    for (const { name } of names!) lost.delete(name);
-    return [...lost.values()];
+  #retractions({ sent, membersAtLock, names }: Join): NameOp[] {
+    const gone = new Set(membersAtLock.filter((node) => !this.#o.members.known.has(node)));
+    const ops = new TermMap<NameOp>();
+    for (const name of sent.keys()) if (gone.has(sent.get(name)!.node)) ops.set(name, { name });
+    for (const { name } of names!) ops.delete(name);
+    return [...ops.values()];
   }
 
   resolved(message: Resolved): void {
