@@ -611,6 +611,17 @@ describe('a cluster after any sequence of events', () => {
         { do: 'disconnect', node: 0, on: 1 },
       ],
     ],
+    // A join brings a name for the process of an old member, and only that member hears of the join.
+    [
+      175397924,
+      [
+        { do: 'connect', node: 1, on: 2 },
+        { do: 'register', node: 3, name: 0, on: 1 },
+        { do: 'suspend', node: 4, before: 0, after: 58 },
+        { do: 'run', steps: 9 },
+        { do: 'split', parts: [false, true, true, false, false] },
+      ],
+    ],
   ];
 
   it('has equal tables of names, live processes for them, and no lock', () => {

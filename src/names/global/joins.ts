@@ -445,7 +445,13 @@ export class Joins {
    * second partition.
    */
   newNodes({ ops, external, members: nodes, lock }: NewNodes): void {
-    const { members, writer, locker, table, actions } = this.#o;
+    const { members, writer, locker, table, actions, repair } = this.#o;
+    // The sender may be lost before it has told all members. The names of the new nodes then come with a later
+    // join, but a name that the second partition had for a process of our partition does not.
+    const ofOldMembers = ops.filter(({ name, insert }) => {
+      if (insert === undefined || table.get(name)?.pid === insert.pid) return false;
+      return insert.pid.node === members.self || members.known.has(insert.pid.node);
+    });
     const added = members.add(nodes);
     for (const node of added) this.#greet(node);
     // The first node is the peer of the join. If it is a member already, the sender has joined with it again,
@@ -458,6 +464,10 @@ export class Joins {
       return [{ name, pids: insert === undefined ? [held.pid] : [held.pid, insert.pid] }];
     });
     writer.apply(ops, external, { lock });
+    for (const { name } of ofOldMembers) {
+      const entry = table.get(name);
+      if (entry !== undefined) repair(entry);
+    }
     for (const { name, pids } of conflicts)
       actions.add({ type: 'conflict', name, pids, winner: table.get(name)?.pid });
     locker.addKnown(added);
