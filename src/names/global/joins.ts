@@ -73,6 +73,7 @@ interface Join {
   lock: Lock | undefined;
   /** The processes of the names that this node has sent to the peer. Some may have ended since. */
   readonly sent: TermMap<Pid>;
+  /** The members of this node's partition when it sent its names. */
   membersAtLock: readonly string[];
   /** The peer's names. */
   names: readonly NameEntry[] | undefined;
@@ -370,7 +371,7 @@ export class Joins {
   /**
    * Takes back the sent names of members that this node has lost since. An Erlang peer would keep such a name.
    * When the member joins that peer later, both have the name, so the peer would not tell the other members.
-   * The peer applies deletions last, and whatever the process is, so the names in its own list must stay.
+   * A deletion wins over an insert and ignores the pid, so the names in the peer's own list are spared.
    */
   #retractions({ sent, membersAtLock, names }: Join): NameOp[] {
     const gone = new Set(membersAtLock.filter((node) => !this.#o.members.known.has(node)));
