@@ -79,7 +79,7 @@ export class Holdings {
    * here.
    */
   readonly giving = new Map<number, string>();
-  /** Those of them that this host has lost in a conflict. */
+  /** The shards in `giving` that this host has lost in a conflict. */
   readonly losing = new Set<number>();
   /** Moves that have ended, and that the coordinator does not know yet. */
   given: Move[] = [];

@@ -375,6 +375,7 @@ export class Joins {
    */
   #retractions({ sent, membersAtLock, names }: Join): NameOp[] {
     const gone = new Set(membersAtLock.filter((node) => !this.#o.members.known.has(node)));
+    if (gone.size === 0) return [];
     const ops = new TermMap<NameOp>();
     for (const name of sent.keys()) if (gone.has(sent.get(name)!.node)) ops.set(name, { name });
     for (const { name } of names!) ops.delete(name);
