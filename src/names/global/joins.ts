@@ -370,7 +370,8 @@ export class Joins {
 
   /**
    * Takes back the sent names of members that are lost by now. An Erlang peer would keep such a name.
-   * When the member joins that peer later, both have the name, so the peer would not tell the other members.
+   * When the member joins that peer later, both have the name, so the peer would not tell the nodes that have
+   * deleted the name with the lost member.
    * A deletion wins over an insert and ignores the pid, so the names in the peer's own list are spared.
    */
   #retractions({ sent, membersAtLock, names }: Join): NameOp[] {
@@ -449,7 +450,8 @@ export class Joins {
   newNodes({ ops, external, members: nodes, lock }: NewNodes): void {
     const { members, writer, locker, table, actions, repair } = this.#o;
     // The sender may be lost before it has told all members. The names of the new nodes then come with a
-    // later join, but a name that the second partition had for a process of our partition does not.
+    // later join, but a name that the second partition had for a process of our partition does not. So this
+    // node sends such a name to all members again.
     const ofOldMembers = ops.filter(({ name, insert }) => {
       if (insert === undefined || table.get(name)?.pid === insert.pid) return false;
       return insert.pid.node === members.self || members.known.has(insert.pid.node);
