@@ -24,12 +24,15 @@ async function visit(node: Node): Promise<string> {
 async function check(): Promise<void> {
   const fc = await import('fast-check');
   const { checkConvergence, converged, faultPlan, namesAgree } = await import('beamish/testing');
-  const recovers = fc.asyncProperty(faultPlan({ nodes: 3, steps: [1, 8] }), (plan) =>
+  // With `weather`, the links would still lose packets after the faults, and the last visit could time out.
+  const recovers = fc.asyncProperty(faultPlan({ nodes: 3, steps: [1, 8], weather: false }), (plan) =>
     checkConvergence(plan, {
       node: options,
       // During the faults, a visit may fail.
       started: (node) => void visit(node).catch(() => {}),
       eventually: [converged, namesAgree],
+      // The visits of restarted nodes end in this time.
+      quietMs: 20_000,
       finally: (cluster) => cluster.run(visit(cluster.nodes()[0]!)),
     }),
   );

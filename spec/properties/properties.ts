@@ -6,6 +6,7 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { gossip, hosts } from '../../src/index.ts';
+import { noStreamIsStuck } from '../../src/simulation/predicates.ts';
 import {
   all,
   checkConvergence,
@@ -67,17 +68,6 @@ function calmLinks({ nodes, link }: FaultPlan): Predicate {
     return true;
   };
 }
-
-/** After a partition, TCP may send lost bytes again so late that a connection which still stands runs into its tick time. */
-const noStreamIsStuck: Predicate = (cluster) => {
-  const up = cluster.nodes().map(({ name }) => name);
-  const stuck = up.flatMap((one) =>
-    up
-      .filter((other) => one < other && cluster.network.isStuck(one, other))
-      .map((other) => `${one} and ${other}`),
-  );
-  return stuck.length === 0 || `bytes are stuck between ${stuck[0]}`;
-};
 
 /**
  * Packet loss can delay a message by over 12 s. If that message is global's request to disconnect after the last fault,

@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { OptionsError } from '../../src/index.ts';
+import { actor, OptionsError } from '../../src/index.ts';
 import {
   ConvergenceError,
   checkConvergence,
@@ -133,6 +133,37 @@ describe('checkConvergence', () => {
     await expect(checkConvergence(plan, { sometimes: [] } as never)).rejects.toThrow(
       'unknown option sometimes',
     );
+  });
+
+  describe('after a partition that the connection has survived', () => {
+    const plan: FaultPlan = {
+      seed: 6,
+      nodes: ['a@a.sim', 'b@b.sim'],
+      link: {},
+      steps: [
+        { fault: 'heal', thenMs: 23_000 },
+        { fault: 'partition', from: ['a@a.sim'], to: ['b@b.sim'], thenMs: 39_000 },
+      ],
+    };
+
+    it('calls `finally` when calls get through again, however short `withinMs` is', async () => {
+      const Echo = actor('echo', () => ({ echo: (text) => text }));
+      let answer = '';
+      await checkConvergence(plan, {
+        node: { actors: [Echo] },
+        withinMs: 1,
+        finally: async (cluster) => {
+          const [one, other] = cluster.nodes();
+          const pid = await cluster.run(one.spawnOn(other.name, Echo, [], { timeout: 1_000 }));
+          answer = await cluster.run(one.client(Echo, pid).echo('hello'));
+        },
+      });
+      expect(answer).toBe('hello');
+    });
+
+    it('does not end the quiet time in the tick timeout that follows', async () => {
+      await expect(checkConvergence(plan, { quietMs: 13_100 })).resolves.toBeUndefined();
+    });
   });
 
   it('calls `started` for every node, also after a restart', async () => {

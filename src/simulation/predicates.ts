@@ -102,6 +102,16 @@ function checkConnections(cluster: SimCluster): true | string {
   return true;
 }
 
+/** Holds if no bytes between two nodes wait for their link, or for TCP to send them again. */
+export function noStreamIsStuck(cluster: SimCluster): true | string {
+  const names = cluster.nodes().map(({ name }) => name);
+  for (const one of names)
+    for (const other of names)
+      if (one < other && cluster.network.isStuck(one, other))
+        return `bytes are stuck between ${one} and ${other}`;
+  return true;
+}
+
 /**
  * Holds if connected nodes know the same global names (`node.global`), each with the same living process.
  * Ignores paused nodes.

@@ -7,7 +7,14 @@ import { ConvergenceError } from '../simulation/convergence-error.ts';
 import { onStandstill, STANDSTILL } from '../simulation/functions/index.ts';
 import { LINK_DEFAULTS } from '../simulation/links.ts';
 import type { SimNodeOptions } from '../simulation/member.ts';
-import { all, converged, findReason, nameOf, type Predicate } from '../simulation/predicates.ts';
+import {
+  all,
+  converged,
+  findReason,
+  nameOf,
+  noStreamIsStuck,
+  type Predicate,
+} from '../simulation/predicates.ts';
 import type { FaultPlan, FaultStep } from './plan.ts';
 
 /** Options of `checkConvergence`. */
@@ -64,13 +71,16 @@ const KNOWN: readonly (keyof CheckOptions)[] = [
  * longer than it takes to notice that a node is dead.
  */
 const WITHIN_MS = 200_000;
+/** The time for late bytes to arrive, and for the nodes to act on them. */
+const ARRIVAL_MS = 1_000;
 
 /**
  * Runs a new cluster through a plan of faults, then checks that it recovers.
  *
  * First the faults happen, one after the other. Then the network heals, paused nodes continue and stopped
  * nodes start again; the link settings of the plan (`plan.link`) stay. At the latest `withinMs` after that,
- * `eventually` must hold.
+ * `eventually` must hold. Before `quietMs` and `finally`, the check also waits until TCP has delivered the
+ * bytes that the faults held up, and until `eventually` holds again.
  *
  * ```ts
  * import * as fc from 'fast-check';
@@ -127,8 +137,13 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
       if (step.awaitsConnection) await nextConnection(cluster);
       await cluster.advance(step.thenMs);
     }
+    const isBacklogged = noStreamIsStuck(cluster) !== true;
     await endFaults(cluster, plan, whenUp);
     await cluster.until(eventually, { withinMs });
+    if (isBacklogged && (quietMs > 0 || options.finally !== undefined)) {
+      await deliverBacklog(cluster);
+      await cluster.until(eventually, { withinMs: Math.max(withinMs, WITHIN_MS) });
+    }
     if (quietMs > 0) {
       await cluster.advance(quietMs);
       const reason = findReason(eventually, cluster);
@@ -149,6 +164,16 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
     moves();
     cluster.dispose();
   }
+}
+
+/**
+ * After a long partition, TCP waits for up to two minutes before it sends lost bytes again. Until then, the
+ * nodes look connected, but no call gets through, and the connection can still run into its tick time. The
+ * late bytes can also tell a node to disconnect.
+ */
+async function deliverBacklog(cluster: SimCluster): Promise<void> {
+  await cluster.until(noStreamIsStuck, { withinMs: WITHIN_MS });
+  await cluster.advance(ARRIVAL_MS);
 }
 
 /** A callback may be written as a predicate, instead of with assertions. */
