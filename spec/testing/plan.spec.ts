@@ -1,6 +1,6 @@
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
-import { actor, OptionsError } from '../../src/index.ts';
+import { actor, OptionsError, type Pid } from '../../src/index.ts';
 import {
   ConvergenceError,
   checkConvergence,
@@ -136,6 +136,7 @@ describe('checkConvergence', () => {
   });
 
   describe('after a partition that the connection has survived', () => {
+    // The first step lets the nodes connect. 13 s after the partition, the tick time ends before TCP has sent anything again.
     const plan: FaultPlan = {
       seed: 6,
       nodes: ['a@a.sim', 'b@b.sim'],
@@ -159,6 +160,36 @@ describe('checkConvergence', () => {
         },
       });
       expect(answer).toBe('hello');
+    });
+
+    it('calls `finally` when the bytes have arrived, also if the link loses them again', async () => {
+      const Log = actor('log', () => {
+        let isMarked = false;
+        return { mark: () => (isMarked = true), isMarked: () => isMarked };
+      });
+      const [wait, partition] = plan.steps;
+      for (let seed = 1; seed <= 10; seed++) {
+        let pid: Pid | undefined;
+        await checkConvergence(
+          {
+            ...plan,
+            seed,
+            link: { loss: 0.5 },
+            steps: [
+              { ...wait, thenMs: 60_000 },
+              { ...partition, thenMs: 8_000 },
+            ],
+          },
+          {
+            started: (node, cluster) => {
+              if (node.name === 'b@b.sim') pid = node.spawn(Log);
+              else cluster.clock.setTimeout(() => node.cast(pid, 'mark'), 61_000);
+            },
+            finally: async (cluster) =>
+              expect(await cluster.run(cluster.node('b@b.sim').call(pid, 'isMarked'))).toBe(true),
+          },
+        );
+      }
     });
 
     it('does not end the quiet time in the tick timeout that follows', async () => {

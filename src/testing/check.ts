@@ -137,11 +137,13 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
       if (step.awaitsConnection) await nextConnection(cluster);
       await cluster.advance(step.thenMs);
     }
+    // This comes before the heal, which sends held bytes on their way at once.
     const isBacklogged = noStreamIsStuck(cluster) !== true;
     await endFaults(cluster, plan, whenUp);
     await cluster.until(eventually, { withinMs });
     if (isBacklogged && (quietMs > 0 || options.finally !== undefined)) {
       await deliverBacklog(cluster);
+      // The user's limit has been kept. It may be too short for the reconnect that late bytes can cause.
       await cluster.until(eventually, { withinMs: Math.max(withinMs, WITHIN_MS) });
     }
     if (quietMs > 0) {
@@ -173,7 +175,13 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
  */
 async function deliverBacklog(cluster: SimCluster): Promise<void> {
   await cluster.until(noStreamIsStuck, { withinMs: WITHIN_MS });
-  await cluster.advance(ARRIVAL_MS);
+  // A lossy link can lose the bytes again.
+  const names = cluster.nodes().map(({ name }) => name);
+  const links = names.flatMap((from) =>
+    names.filter((to) => to !== from).map((to) => cluster.network.link(from, to)),
+  );
+  const lateMs = Math.max(0, ...links.map((link) => link.retransmitsUntilMs - cluster.nowMs));
+  await cluster.advance(lateMs + ARRIVAL_MS);
 }
 
 /** A callback may be written as a predicate, instead of with assertions. */
