@@ -63,8 +63,14 @@ const page = (first: number) =>
     { WebSocket },
   );
 
-/** Follows the feed without end. A page that reloads begins again with its position after that many events. */
+/**
+ * Follows the feed without end. A page that reloads begins again with its position after that many events.
+ *
+ * A stale process sends the reader back, and the next resume can skip forward to the position of the call.
+ * `missed` tells of both jumps. The reader keeps what it has got, so only an event that never came leaves a hole.
+ */
 async function read(first: number, reloadAfter: number, got: string[]): Promise<void> {
+  let next = 0;
   for (let position: FeedPosition | undefined; ; await sleep(100)) {
     const live = page(first);
     // Only the first call of a feed can fail.
@@ -77,10 +83,11 @@ async function read(first: number, reloadAfter: number, got: string[]): Promise<
       for await (const event of events ?? []) {
         position = events!.position;
         if (events!.missed > missed)
-          if (run.hasStaleRead) got.splice(Number.parseInt(String(position), 10) - 1);
-          else got.push('missed');
+          if (run.hasStaleRead) next = Number.parseInt(String(position), 10) - 1;
+          else got[next++] = 'missed';
         missed = events!.missed;
-        if (got.push(event) % reloadAfter === 0) break;
+        got[next++] = event;
+        if (next % reloadAfter === 0) break;
       }
     } finally {
       live.close();
@@ -105,7 +112,7 @@ async function client() {
 }
 
 it('no event is lost, doubled or out of order', { tags: 'slow' }, async () => {
-  const seeds = seedsFor(25, [240_579_591]);
+  const seeds = seedsFor(25, [240_579_591, 686_279_744]);
   let events = 0;
   onTestFinished(() => void vi.unstubAllEnvs());
   await overSeeds(seeds, async (seed) => {
