@@ -66,11 +66,12 @@ const page = (first: number) =>
 /**
  * Follows the feed without end. A page that reloads begins again with its position after that many events.
  *
- * A stale process sends the reader back, and the next resume can skip forward to the position of the call.
- * `missed` tells of both jumps. The reader keeps what it has got, so only an event that never came leaves a hole.
+ * A stale process rewinds the reader. The next resume repeats `events(position)`, and cannot begin before that
+ * position, so it can skip events that the reader already has. `missed` tells of both jumps. The reader keeps
+ * what it has got, so only an event that never came leaves a hole.
  */
 async function read(first: number, reloadAfter: number, got: string[]): Promise<void> {
-  let next = 0;
+  let nextIndex = 0;
   for (let position: FeedPosition | undefined; ; await sleep(100)) {
     const live = page(first);
     // Only the first call of a feed can fail.
@@ -82,12 +83,14 @@ async function read(first: number, reloadAfter: number, got: string[]): Promise<
     try {
       for await (const event of events ?? []) {
         position = events!.position;
-        if (events!.missed > missed)
-          if (run.hasStaleRead) next = Number.parseInt(String(position), 10) - 1;
-          else got[next++] = 'missed';
+        if (events!.missed > missed) {
+          // A position begins with the number of its event, counted from 1.
+          if (run.hasStaleRead) nextIndex = Number.parseInt(String(position), 10) - 1;
+          else got[nextIndex++] = 'missed';
+        }
         missed = events!.missed;
-        got[next++] = event;
-        if (next % reloadAfter === 0) break;
+        got[nextIndex++] = event;
+        if (nextIndex % reloadAfter === 0) break;
       }
     } finally {
       live.close();
