@@ -1,33 +1,84 @@
 import { describe, expect, it } from 'vitest';
 import { checkSchedule, nextTime } from '../../../src/entity/key/cron.ts';
-import { type EntitySelf, entity } from '../../../src/index.ts';
+import { type EntitySelf, entity, singleton } from '../../../src/index.ts';
 import { mergeAlarms } from '../../../src/storage/stored-alarms.ts';
 import { simulate } from '../../properties/common.ts';
 import { SEED } from '../../support/seeds.ts';
 import { controlled } from '../controlled.ts';
 
 const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
 
 describe('the times of a schedule', () => {
-  const times = (cron: string, from: string, count: number) => {
-    let atMs = Date.parse(from);
-    return Array.from({ length: count }, () => {
-      atMs = nextTime({ cron, timeZone: 'Europe/Berlin' }, atMs)!;
-      return new Date(atMs).toISOString().slice(5, 16);
+  /** The times in the 24 hours from `from`, as the clocks show them, each with its offset. */
+  function times(cron: string, timeZone: string, from: string) {
+    const format = new Intl.DateTimeFormat('en-GB', {
+      timeZone,
+      ...{ hour: '2-digit', minute: '2-digit', second: '2-digit', timeZoneName: 'shortOffset' },
     });
-  };
+    const next = (afterMs: number) => nextTime({ cron, timeZone }, afterMs)!;
+    const fromMs = Date.parse(from);
+    const all: number[] = [];
+    for (let atMs = next(fromMs); atMs <= fromMs + 24 * HOUR; atMs = next(atMs)) all.push(atMs);
+    // A node may start at any moment, also within the repeated hour.
+    for (let nowMs = fromMs + 1; nowMs < all.at(-1)!; nowMs += 25 * MINUTE)
+      expect(next(nowMs)).toBe(all.find((atMs) => atMs > nowMs));
+    return all.map((atMs) => format.format(atMs).replace(/(:00)? GMT/, ''));
+  }
 
-  it('have a time that daylight saving leaves out at the end of the gap', () => {
-    expect(times('30 2 * * *', '2027-03-27T00:00Z', 3)).toEqual([
-      '03-27T01:30',
-      '03-28T01:00',
-      '03-29T00:30',
-    ]);
+  it.each([
+    ['30 2 * * *', '03:00+2', '02:30+2'],
+    ['30 2,14 * * *', '03:00+2 14:30+2', '02:30+2 14:30+1'],
+    ['30 1-3 * * *', '01:30+1 03:00+2 03:30+2', '01:30+2 02:30+2 03:30+1'],
+    ['0 2,3 * * *', '03:00+2', '02:00+2 03:00+1'],
+    ['30 2-14/12 * * *', '03:00+2 14:30+2', '02:30+2 14:30+1'],
+    ['*/20 2 * * *', '03:00+2', '02:00+2 02:20+2 02:40+2'],
+    ['10,40 30 2 * * *', '03:00+2', '02:30:10+2 02:30:40+2'],
+    ['*/30 30 2 * * SUN', '03:00+2', '02:30+2 02:30:30+2'],
+  ])('%s has each time once when the clocks change in Berlin', (cron, spring, autumn) => {
+    expect(times(cron, 'Europe/Berlin', '2027-03-27T20:00Z').join(' ')).toBe(spring);
+    expect(times(cron, 'Europe/Berlin', '2027-10-30T20:00Z').join(' ')).toBe(autumn);
   });
 
-  it('have a daily time once when the clocks go back, and each full hour', () => {
-    expect(times('30 2 * * *', '2027-10-30T12:00Z', 2)).toEqual(['10-31T00:30', '11-01T01:30']);
-    expect(times('0 * * * *', '2027-10-30T23:30Z', 3)).toEqual(['10-31T00:00', '10-31T01:00', '10-31T02:00']);
+  it.each([
+    ['15,45 2 * * *', 'Australia/Lord_Howe', '2024-10-05T12:00Z', '02:30+11 02:45+11'],
+    ['15,45 1 * * *', 'Australia/Lord_Howe', '2024-04-06T12:00Z', '01:15+11 01:45+11'],
+    ['0 */12 * * *', 'America/Santiago', '2024-09-08T00:00Z', '01:00-3 12:00-3'],
+    ['30 11,23 * * *', 'America/Santiago', '2024-04-07T00:00Z', '23:30-3 11:30-4'],
+    ['0 0,12 * * *', 'America/Havana', '2024-11-03T00:00Z', '00:00-4 12:00-5'],
+    ['30 23 * * SAT', 'America/Nuuk', '2024-03-30T12:00Z', '00:00-1'],
+  ])('%s has each time once in %s after %s', (cron, timeZone, from, expected) => {
+    expect(times(cron, timeZone, from).join(' ')).toBe(expected);
+  });
+
+  it.each([
+    ['*/15 * * * *', 96],
+    ['30 0-23 * * *', 24],
+    ['@hourly', 24],
+  ])('%s keeps its rhythm when the clocks change', (cron, count) => {
+    expect(times(cron, 'Europe/Berlin', '2027-03-27T20:00Z')).toHaveLength(count);
+    expect(times(cron, 'Europe/Berlin', '2027-10-30T20:00Z')).toHaveLength(count);
+  });
+
+  it('are not repeated by a node that restarts within the repeated hour', async () => {
+    using cluster = simulate(SEED, { record: false });
+    const rings: string[] = [];
+    const Report = singleton('report', { state: {} }, async (self) => {
+      self.onAlarm(() => void rings.push(new Date(cluster.clock.wallMs()).toISOString().slice(11, 16)));
+      await self.alarm({ cron: '30 2,3 * * *', timeZone: 'Europe/Berlin' });
+      return {};
+    });
+    const options = { entities: [Report], storage: controlled().storage };
+    const until = (time: string) =>
+      cluster.advance(Date.parse(`2027-10-31T${time}Z`) - cluster.clock.wallMs());
+    await until('00:25');
+    const node = await cluster.start('a@a.sim', options);
+    await until('00:35');
+    cluster.crash(node.name);
+    await until('01:25');
+    await cluster.start('a@a.sim', options);
+    await until('02:35');
+    expect(rings).toEqual(['00:30', '02:30']);
   });
 
   it.each([
