@@ -52,7 +52,9 @@ const Room = entity('room', (self, key, saved?: FeedState<string>) => {
 });
 const Clock = actor('clock', () => ({ now: () => 12 }));
 
-type Options = Partial<ServeOptions<Record<string, unknown>, string>>;
+const authorize = () => true;
+
+type Options = Partial<ServeOptions<Record<string, unknown>, string | boolean>>;
 
 async function start(
   options: Options = {},
@@ -61,7 +63,7 @@ async function start(
   const node = await nodes.start(nodeOptions);
   const server = createServer(async (incoming, response) => response.end(`page ${await text(incoming)}`));
   const actors = { room: Room, clock: node.spawn(Clock) };
-  const serving = serve(node, server, { ...options, actors });
+  const serving = serve(node, server, { authorize, ...options, actors });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const { port } = server.address() as AddressInfo;
@@ -134,34 +136,32 @@ it('nothing is reachable that is not listed or not allowed', async () => {
   await expect(page().room('Ada').who()).rejects.toMatchObject({ code: 'unauthorized' });
 });
 
-it('pages of other sites are refused, and without authorize all that do not look local', async () => {
+it('pages of other sites are refused', async () => {
   const { url, port } = await start({ origins: ['https://app.example.com'] });
   for (const origin of [`http://127.0.0.1:${port}`, 'https://app.example.com'])
     expect(await upgrade(url, { origin })).toBe('open');
-  for (const headers of [
-    { origin: 'https://other.example' },
-    { origin: 'null' },
-    { 'x-forwarded-for': '10.0.0.1' },
-    { host: 'other.example', origin: 'http://other.example' },
-  ])
-    expect(await upgrade(url, headers as never)).toContain('403');
+  for (const headers of [{ origin: 'https://other.example' }, { origin: 'null' }])
+    expect(await upgrade(url, headers)).toContain('403');
   await nodes.logged(/add it to the option origins/);
 });
 
-it('serve() warns once at the start if authorize is left out, and says what to write', async () => {
-  const warnings = () => nodes.log.filter(({ message }) => message.includes('authorize'));
-  await (await start({ authorize: () => 'Ada' })).page().clock().now();
-  expect(warnings()).toEqual([]);
-  const { page } = await start();
-  const atStart = warnings();
-  expect(atStart).toMatchObject([
-    {
-      level: 'warn',
-      message: expect.stringMatching(/deprecated.*nginx, any script.*authorize: \(\) => true/),
-    },
-  ]);
-  for (const live of [page(), page()]) await live.clock().now();
-  expect(warnings()).toEqual(atStart);
+it('serve() without authorize throws before it touches the server, and shows the line to add', async () => {
+  const [node, server] = [await nodes.start(), createServer()];
+  const events = server.eventNames();
+  const refusal = expect.objectContaining({
+    name: 'OptionsError',
+    message: expect.stringMatching(
+      /^authorize: .*\n {2}authorize: \(request.*\n {2}authorize: \(\) => true,/,
+    ),
+  });
+  // @ts-expect-error: authorize is required
+  expect(() => serve(node, server, { actors: {} })).toThrow(refusal);
+  const given = (authorize: unknown) => () => serve(node, server, { actors: {}, authorize } as never);
+  for (const nothing of [undefined, null, false]) expect(given(nothing)).toThrow(refusal);
+  expect(given(true)).toThrow('authorize: expected a function');
+  expect(server.eventNames()).toEqual(events);
+  // The path is still free.
+  serve(node, server, { actors: {}, authorize });
 });
 
 it('each limit has a clear error, and counts for each user', async () => {
@@ -260,11 +260,13 @@ it('when a node drains, its pages go on at another node, and no call fails and n
 
 it('wrong options are refused', async () => {
   const node = await nodes.start();
-  expect(() => serve(node, (() => {}) as never, { actors: {} })).toThrow('server: expected an HTTP server');
-  expect(() => serve(node, createServer(), { actors: { clock: Clock as never } })).toThrow(
+  expect(() => serve(node, (() => {}) as never, { actors: {}, authorize })).toThrow(
+    'server: expected an HTTP server',
+  );
+  expect(() => serve(node, createServer(), { actors: { clock: Clock as never }, authorize })).toThrow(
     'actors.clock: expected an entity',
   );
-  expect(() => serve(node, createServer(), { actors: {}, origins: ['*'] })).toThrow(
+  expect(() => serve(node, createServer(), { actors: {}, origins: ['*'], authorize })).toThrow(
     'origins: expected sites',
   );
 });
@@ -294,7 +296,6 @@ it('disconnect() reaches a node with any payload, and passes by aroundCall', asy
 it('a list of methods is checked, by TypeScript also against its actor', async () => {
   const node = await nodes.start();
   const clock = node.spawn(Clock);
-  const authorize = () => true;
   const unknown = { room: { actor: Room, methods: ['say'] } };
   serve(node, createServer(), { actors: unknown, authorize });
   serve(node, createServer(), {
@@ -314,7 +315,9 @@ it('a list of methods is checked, by TypeScript also against its actor', async (
     [{ actor: Room, method: ['say'] }, 'unknown option actors.room.method'],
     [{ actor: Clock, methods: ['now'] }, 'actors.room.actor: expected an entity'],
   ])
-    expect(() => serve(node, createServer(), { actors: { room: room as never } })).toThrow(text as string);
+    expect(() => serve(node, createServer(), { actors: { room: room as never }, authorize })).toThrow(
+      text as string,
+    );
 });
 
 it('no value from a page keeps an entity from saving', async () => {

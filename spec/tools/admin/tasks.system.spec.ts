@@ -117,7 +117,7 @@ it('a browser that uses serve() can neither retry nor cancel a task', async () =
   await cases.place(node, { a: 'stuck' });
   cases.world.isBankUp = true;
   const server = createServer();
-  serve(node, server, { actors: { order: cases.Order } });
+  serve(node, server, { actors: { order: cases.Order }, authorize: () => true });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   type Any = Record<string, (key: string) => Record<string, (...args: unknown[]) => Promise<unknown>>>;
   const live = connect(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, { WebSocket });
