@@ -9,9 +9,19 @@ export function wrongOption(option: string, expected: string, got: string | numb
   return new OptionsError(option, `${option}: expected ${expected}, got ${got}`);
 }
 
-/** Shows only the type of an object, since its content may be secret. */
+/** Each private key is longer, in any encoding. */
+const MAX_SHOWN_CHARACTERS = 60;
+const WITH_PASSWORD = /:\/\/.*@|password\s*=/is;
+
+/**
+ * Describes a wrong value for an error. A secret may have been put in the wrong place, so this shows only the
+ * type of an object, and only the length of a long string or of a connection string.
+ */
 export function show(value: unknown): string {
-  if (typeof value === 'string') return JSON.stringify(value.length > 60 ? `${value.slice(0, 60)}…` : value);
+  if (typeof value === 'string')
+    return value.length > MAX_SHOWN_CHARACTERS || WITH_PASSWORD.test(value)
+      ? conceal(value)
+      : JSON.stringify(value);
   if (typeof value === 'bigint') return `${value}n`;
   if (Array.isArray(value)) return `an array of ${value.length}`;
   if (typeof value === 'function') return 'a function';
@@ -21,6 +31,11 @@ export function show(value: unknown): string {
   if (typeof name !== 'string' || name === '' || name === 'Object')
     return 'an object with a prototype of its own';
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`;
+}
+
+/** Like `show`, for a place where even a short string may be a secret. */
+export function conceal(value: unknown): string {
+  return typeof value === 'string' && value !== '' ? `a string of length ${value.length}` : show(value);
 }
 
 /**
@@ -41,7 +56,7 @@ export function checkOptions<T>(path: string, value: T, known: readonly string[]
 
 export function checkPlain<T>(path: string, value: T): T {
   if (isPlain(value)) return value;
-  throw new OptionsError(path, `${path || 'options'}: expected an object, got ${show(value)}`);
+  throw new OptionsError(path, `${path || 'options'}: expected an object, got ${conceal(value)}`);
 }
 
 /**
@@ -87,7 +102,9 @@ export function checkBoolean(option: string, value: boolean): boolean {
 
 export function checkOneOf<const T extends string>(option: string, value: string, allowed: readonly T[]): T {
   if (allowed.includes(value as T)) return value as T;
-  throw wrongOption(option, `one of ${allowed.join(', ')}`, show(value));
+  // A longer value is no mistyped choice. It may be the cookie itself, in place of the word 'cookie'.
+  const isNear = allowed.some((choice) => typeof value !== 'string' || value.length <= choice.length + 2);
+  throw wrongOption(option, `one of ${allowed.join(', ')}`, isNear ? show(value) : conceal(value));
 }
 
 export function checkSignal(option: string, value: AbortSignal | undefined): AbortSignal | undefined {

@@ -71,6 +71,17 @@ describe('two nodes with certificates of the same certificate authority', () => 
     expect(await b.ping(a.name)).toBe('pong');
   });
 
+  it('can have PEM text with the quotes and escaped line ends of an environment variable', async () => {
+    const { cert, key } = good();
+    const typed = {
+      cert: cert.replaceAll('\n', '\\r\\n'),
+      key: JSON.stringify(key),
+      ca: `'${authority.cert}'`,
+    };
+    const [a, b] = await Promise.all([start('a', typed), start('b', tls(good()))]);
+    expect(await a.ping(b.name)).toBe('pong');
+  });
+
   it('can read their certificates and an encrypted key from files', async () => {
     const files = new Files();
     nodes.atEnd(() => files.remove());

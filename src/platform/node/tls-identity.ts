@@ -1,6 +1,6 @@
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
-import { show, wrongOption } from '../../checks.ts';
+import { conceal, wrongOption } from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
 import type { TlsIdentity, TlsMaterial, TlsVersion } from '../streams.ts';
 
@@ -67,6 +67,10 @@ export function secure(material: TlsMaterial, unusable: (error: Error) => void):
   return new Identity(material, unusable);
 }
 
+/** The quotes and escaped line ends with which PEM text often stands in an environment variable. */
+const FROM_VARIABLE = /(?:\\r)?\\n|["']/g;
+const PEM_FILE = /\.(?:pem|crt|cer|key)$/i;
+
 const isPemText = (given: string): boolean => given.includes('-----BEGIN');
 
 function stampOf({ cert, key, ca = [] }: TlsMaterial): string {
@@ -103,15 +107,24 @@ function read(material: TlsMaterial): Content {
 }
 
 function readPem(option: string, given: string, label: string): string {
-  let text = given;
-  if (!isPemText(given))
-    try {
-      text = readFileSync(given, 'utf8');
-    } catch (cause) {
-      const got = `${show(given)}, which cannot be read: ${messageOf(cause)}`;
-      throw wrongOption(option, 'PEM text or the path of a PEM file', got);
-    }
-  if (!new RegExp(`-----BEGIN [A-Z ]*${label}-----`).test(text))
-    throw wrongOption(option, `PEM with a ${label}`, isPemText(given) ? 'text without one' : show(given));
-  return text;
+  const text = isPemText(given) ? given.replace(FROM_VARIABLE, '\n') : readFile(option, given);
+  if (new RegExp(`-----BEGIN [A-Z ]*${label}-----`).test(text)) return text;
+  throw wrongOption(
+    option,
+    `PEM with a ${label}`,
+    isPemText(given) ? 'text without one' : JSON.stringify(given),
+  );
+}
+
+/** The path may be a key in another encoding, or a passphrase. So the system's error, which quotes it, is dropped. */
+function readFile(option: string, path: string): string {
+  try {
+    return readFileSync(path, 'utf8');
+  } catch (error) {
+    const problem = `which cannot be read: ${(error as NodeJS.ErrnoException).code}`;
+    const got = PEM_FILE.test(path)
+      ? `${JSON.stringify(path)}, ${problem}`
+      : `${conceal(path)}, ${problem}. If it is Base64, decode it first`;
+    throw wrongOption(option, 'PEM text or the path of a PEM file', got);
+  }
 }
