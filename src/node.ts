@@ -318,11 +318,9 @@ export class Node {
    *
    * If the package `@opentelemetry/api` is installed and a span is active here, the method runs in a child
    * span, also on another Beamish node. No option is needed. The span has the attributes `rpc.system.name`,
-   * `rpc.method` (such as `take`), `error.type`, and the older `rpc.system` and `rpc.service`. With
-   * `OTEL_SEMCONV_STABILITY_OPT_IN=rpc/dup`, `rpc.method` is `stock/take`, as in the conventions after 1.37.
-   * The value `rpc` also omits the older attributes. The span of a task's step has `beamish.node`,
-   * `beamish.entity`, `beamish.key`, `beamish.task`, `beamish.step` and `beamish.attempt`, and that of an
-   * entity's method the first three.
+   * `rpc.method` (such as `stock/take`) and `error.type`, as in OpenTelemetry's conventions for remote
+   * procedure calls. The span of a task's step has `beamish.node`, `beamish.entity`, `beamish.key`,
+   * `beamish.task`, `beamish.step` and `beamish.attempt`, and that of an entity's method the first three.
    *
    * A browser's call begins a trace. Other calls without an active span start none, and neither do `send` and
    * `cast`.

@@ -18,10 +18,6 @@ const VARIABLES = [
   ['NODE_ENV', 'Tells [`appNode()`](nodes.md#appnode) whether it runs in `production`.'],
   ['DATABASE_URL', 'The database that [`beamish doctor`](commands.md#beamish-doctor) checks.'],
   ['NO_COLOR', 'Turns off the colours of the command line.'],
-  [
-    'OTEL_SEMCONV_STABILITY_OPT_IN',
-    'With `rpc/dup`, the span attribute `rpc.method` is `actor/method` instead of `method`. With `rpc`, spans also omit `rpc.system` and `rpc.service`.',
-  ],
   ['BEAMISH_SIM_SEED', 'Replaces the seed of every [`SimCluster`](simulation.md#simcluster).'],
   ['BEAMISH_SIM_FAULTS', 'The faults that [`explore()`](fault-injection.md#explore) replays, as JSON.'],
 ];

@@ -5,7 +5,7 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, entity, memory, type Node, type NodeOptions } from '../../../src/index.ts';
 import { Nodes } from '../../support/nodes.ts';
 
@@ -96,18 +96,14 @@ describe('with the SDK of OpenTelemetry', () => {
     expect(inHandler).toBe(idOf(handlers()[0]));
   });
 
-  const name = { 'rpc.system.name': 'beamish' };
-  const old = { 'rpc.system': 'beamish', 'rpc.service': 'stock' };
-  it.each([
-    [undefined, { ...name, ...old, 'rpc.method': 'take' }],
-    ['http, rpc/dup', { ...name, ...old, 'rpc.method': 'stock/take' }],
-    ['rpc', { ...name, 'rpc.method': 'stock/take' }],
-  ])('with OTEL_SEMCONV_STABILITY_OPT_IN=%s, a span has the attributes %j', async (optIn, attributes) => {
-    vi.stubEnv('OTEL_SEMCONV_STABILITY_OPT_IN', optIn);
-    onTestFinished(() => void vi.unstubAllEnvs());
+  it("a span has the attributes of OpenTelemetry's conventions for remote procedure calls", async () => {
     const b = await another();
     await inSpan(() => a.call(at<typeof Stock>(b.name, 'stock'), 'take'));
-    expect(handlers()[0]?.attributes).toEqual({ ...attributes, 'beamish.node': b.name });
+    expect(handlers()[0]?.attributes).toEqual({
+      'rpc.system.name': 'beamish',
+      'rpc.method': 'stock/take',
+      'beamish.node': b.name,
+    });
   });
 
   it.each([

@@ -33,16 +33,8 @@ class OpenTelemetryTracing implements Tracing {
   // would be slower.
   readonly #context: OpenTelemetry.ContextAPI;
   readonly #root: Context;
-  /**
-   * Which attributes the program wants, from a variable of OpenTelemetry. Until version 1.37 of its
-   * conventions for remote procedure calls, `rpc.method` did not contain the service. A span cannot have both
-   * values, so by default it keeps the old one.
-   */
-  readonly #optIn: 'rpc/dup' | 'rpc' | undefined;
 
   constructor(api: typeof OpenTelemetry) {
-    const names = process.env.OTEL_SEMCONV_STABILITY_OPT_IN?.split(',').map((name) => name.trim());
-    this.#optIn = (['rpc/dup', 'rpc'] as const).find((name) => names?.includes(name));
     this.#api = api;
     this.#context = api.context;
     this.#root = api.ROOT_CONTEXT;
@@ -64,8 +56,7 @@ class OpenTelemetryTracing implements Tracing {
     const name = `${actor}/${method}`;
     const attributes = {
       'rpc.system.name': 'beamish',
-      'rpc.method': this.#optIn === undefined ? method : name,
-      ...(this.#optIn !== 'rpc' && { 'rpc.system': 'beamish', 'rpc.service': actor }),
+      'rpc.method': name,
       'beamish.node': node,
       ...(key !== undefined && { 'beamish.entity': actor, 'beamish.key': key }),
     };
