@@ -11,6 +11,7 @@ import { encode } from '../../src/browser/protocol.ts';
 import { actor, entity, memory, topic } from '../../src/index.ts';
 import { type PageLimits, serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { HELLO } from './connected.ts';
 
 let nodes: Nodes;
 let typed: unknown[];
@@ -160,6 +161,7 @@ it('a server that has never seen a method repeats a lost call only if that chang
   const socket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`);
   nodes.atEnd(() => socket.terminate());
   await once(socket, 'message');
+  socket.send(HELLO);
   const repeat = async (method: string) => {
     socket.send(
       encode(['call', 1, 'shop', 'a', method, [], undefined, undefined, undefined, { isRepeat: true }]),

@@ -6,6 +6,9 @@ import { connect, type Live } from '../../src/browser/index.ts';
 import type { Node } from '../../src/index.ts';
 import { type ServedActors, serve } from '../../src/web/index.ts';
 
+/** The first message of a client. */
+export const HELLO = '["hello",{"binary":false}]';
+
 /** Serves the actors on loopback. Returns a client, and a function that breaks its connection. */
 export async function connected<Actors extends ServedActors>(
   nodes: { atEnd(end: () => void): void },

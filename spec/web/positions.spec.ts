@@ -12,6 +12,7 @@ import { RELAYS } from '../../src/process/options.ts';
 import { Floor, Link } from '../../src/process/streams/index.ts';
 import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { HELLO } from './connected.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -101,6 +102,7 @@ async function open(url: string, ...calls: unknown[][]) {
     }
   };
   await next('hello');
+  socket.send(HELLO);
   for (const [id, call] of calls.entries()) socket.send(JSON.stringify(['call', id, 'room', ...call]));
   const [, id, { position }, ticket] = await next('stream');
   const read = async () => {
@@ -108,7 +110,11 @@ async function open(url: string, ...calls: unknown[][]) {
     const [, , value, { missed }] = await next('item');
     return [value, missed];
   };
-  return { position, ticket, read };
+  const users = async () => {
+    socket.send(JSON.stringify(['more', id, 1]));
+    return (await next('users')).slice(2);
+  };
+  return { position, ticket, read, users };
 }
 
 it('no forged position gives a browser an event before the position that the method chose', async () => {
@@ -158,7 +164,11 @@ it('a browser gains nothing by asking for items before its position is checked',
 
 it('a position changes nothing for a list of users', async () => {
   const { url } = await start();
-  expect(await (await open(`${url}?Ben`, ['tea', 'people', [], '0'])).read()).toEqual([['Ben'], 0]);
+  expect(await (await open(`${url}?Ben`, ['tea', 'people', [], '0'])).users()).toEqual([
+    null,
+    ['Ben'],
+    { missed: 0 },
+  ]);
 });
 
 it('a ticket holds only for its user and its call, and only back to the event at which it was issued', async () => {

@@ -61,6 +61,7 @@ async function raw(user: unknown = 'ada', { host = 'a', protocols = offer(user),
   await new Promise<void>((resolve) => {
     socket.on('message', (data) => {
       const message = JSON.parse(String(data));
+      if (message[0] === 'hello') client.send('hello', { binary: false });
       if (message[0] === 'tick') client.send('tick');
       else got.push(message);
       resolve();
@@ -382,7 +383,7 @@ describe('limits.callsPerSecond', () => {
   it('counts for a user over all connections, and admits the pace that hello names', () =>
     play({ limits }, async () => {
       const [first, second] = [await raw(), await raw()];
-      expect(first.got[0]![4]).toEqual({ version: 2, callsPerUser: 200, callsPerSecond: 3 });
+      expect(first.got[0]![4]).toEqual({ callsPerUser: 200, callsPerSecond: 3 });
       for (const client of [first, second, first]) expect(await client.ask('1', 'who')).toBe('ada');
       for (const { socket } of [first, second]) socket.close();
       await sleep(20);

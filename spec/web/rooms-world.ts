@@ -81,8 +81,6 @@ export interface ReadOptions {
   readonly user?: string;
   readonly at?: string;
   readonly actor?: 'room' | 'hall';
-  /** Whether it speaks the protocol of 12f086f1. */
-  readonly isOld?: boolean;
   /** How many items it asks for at first. Without it, it asks for more as they arrive. */
   readonly wants?: number | undefined;
   readonly from?: string;
@@ -105,7 +103,7 @@ export class Reader {
   #isEager = false;
 
   constructor(method: string, args: unknown[], options: ReadOptions) {
-    const { user = 'ada', at = 'web', actor = 'room', isOld, wants, from } = options;
+    const { user = 'ada', at = 'web', actor = 'room', wants, from } = options;
     this.socket = new WebSocket(`ws://${at}.sim/live?${user}`);
     this.socket.on('error', () => {});
     this.socket.on('close', () => (this.end ??= 'closed'));
@@ -115,7 +113,7 @@ export class Reader {
       this.kinds.add(kind);
       if (kind === 'tick') this.#send('tick');
       else if (kind === 'hello') {
-        if (!isOld) this.#send('hello', { binary: false });
+        this.#send('hello', { binary: false });
         this.#send('call', 7 + user.length, actor, 'tea', method, args, ...(from ? [from] : []));
         this.#id = 7 + user.length;
       } else if (kind === 'stream' || kind === 'at') {

@@ -157,7 +157,7 @@ describe('a feed', () => {
     using world = await worldOf(SEED, ['host', 'web']);
     const readers = await crowd(world, count, 'all', [], { actor: 'hall' });
     for (const load of [0, 'code', 0, 'deep', 0, 'code']) await world.call('say', ['', 1, load], 'hall');
-    readers.push(await world.read('all', [], { actor: 'hall', isOld: true }));
+    readers.push(await world.read('all', [], { actor: 'hall' }));
     await world.cluster.advance(500);
     for (const { numbers, missedAt, progress, end } of readers)
       expect([numbers, missedAt, progress.missed, end]).toEqual([[1, 3, 5], [0, 1, 2], 3, undefined]);
@@ -166,21 +166,19 @@ describe('a feed', () => {
 });
 
 describe('a list of users', () => {
-  it('travels as changes, and whole to clients of 12f086f1', async () => {
+  it('travels as changes', async () => {
     using world = await worldOf(SEED, ['host', 'web']);
     const [reader] = await crowd(world, 12, 'people', [1_000]);
-    const old = await world.read('people', [1_000], { user: 'old', isOld: true });
+    const late = await world.read('people', [1_000], { user: 'late' });
     await world.cluster.advance(500);
-    const before = [bytesFromHost(world), reader!.bytes, old.bytes] as const;
+    const before = [bytesFromHost(world), reader!.bytes] as const;
     await world.read('people', [1_000], { user: 'new' });
     await world.cluster.advance(500);
     expect(bytesFromHost(world) - before[0]).toBeLessThan(2_000);
     expect(reader!.bytes - before[1]).toBeLessThan(1_200);
-    expect(old.bytes - before[2]).toBeGreaterThan(14_000);
-    expect(old.kinds).not.toContain('users');
     const list = await world.call('list');
     expect(list).toHaveLength(14);
-    expect([reader!.list, old.list]).toEqual([list, list]);
+    expect([reader!.list, late.list]).toEqual([list, list]);
   });
 
   it.each([
@@ -192,10 +190,10 @@ describe('a list of users', () => {
     using world = await worldOf(SEED, ['host', 'web']);
     const readers = await crowd(world, 2, 'people', [], { actor });
     await world.read('people', [load], { actor, user: 'eve' });
-    readers.push(await world.read('people', [], { actor, user: 'old', isOld: true }));
+    readers.push(await world.read('people', [], { actor, user: 'late' }));
     await world.cluster.advance(500);
     for (const { list, progress, end } of readers)
-      expect([list, progress.missed, end]).toEqual([['u1', 'u2', 'old'], 1, undefined]);
+      expect([list, progress.missed, end]).toEqual([['u1', 'u2', 'late'], 1, undefined]);
   });
 
   it('stays right in a large room where many come and go, for slow readers too', {
@@ -218,7 +216,7 @@ describe('a list of users', () => {
         gone!.socket.terminate();
         if (step % 30 === 0) slow[0]!.more(1);
       });
-      readers.push(await world.read('people', [], { user: `u${dice.roll(200)}`, isOld: step % 5 === 0 }));
+      readers.push(await world.read('people', [], { user: `u${dice.roll(200)}` }));
     }
     await world.cluster.advance(500);
     await world.act(() => slow.map((reader) => reader.more()));
@@ -280,7 +278,7 @@ async function play(seed: number): Promise<void> {
 
   const follow = async (): Promise<void> => {
     const user = `u${'x'.repeat(dice.roll(8))}`;
-    const options = { user, at: dice.pick([webs[0]!, ...webs]), isOld: dice.roll(4) === 0 };
+    const options = { user, at: dice.pick([webs[0]!, ...webs]) };
     const feed = dice.pick(['red', 'red', 'blue'] as const);
     const method = dice.pick(['all', 'fresh', 'sinceJoin', 'people', 'people']);
     const id = String(followers.length);

@@ -10,6 +10,7 @@ import { actor, entity, type FeedState, memory, type NodeOptions, ReplyError } f
 import { type ServeOptions, serve } from '../../src/web/index.ts';
 import { Authority } from '../support/certificates.ts';
 import { Nodes } from '../support/nodes.ts';
+import { HELLO } from './connected.ts';
 
 let nodes: Nodes;
 let log: string[];
@@ -193,6 +194,7 @@ it('a page that asks for items and does not read them makes the generator wait',
   const { url, page, serving } = await start();
   const socket = new WebSocket(url);
   await once(socket, 'message');
+  socket.send(HELLO);
   socket.send(JSON.stringify(['call', 1, 'room', 'tea', 'flood', []]));
   await once(socket, 'message');
   socket.pause();
@@ -223,6 +225,31 @@ it.each([
   socket.send(message);
   expect((await once(socket, 'close'))[0]).toBe(1008);
   expect(await page().clock().now()).toBe(12);
+});
+
+it('a client that does not begin with hello is refused for good, and its call does not run', async () => {
+  const socket = new WebSocket((await start()).url);
+  await once(socket, 'message');
+  for (const message of ['["call",1,"room","tea","flood",[]]', HELLO, '["call",2,"room","tea","flood",[]]'])
+    socket.send(message);
+  const [code, reason] = await once(socket, 'close');
+  expect([code, String(reason), made]).toEqual([4401, expect.stringContaining('Reload the page'), 0]);
+});
+
+it('a call with too long a name or key, or too many arguments, fails alone', async () => {
+  const { page, serving } = await start();
+  // biome-ignore lint/suspicious/noExplicitAny: calls what the types forbid
+  const live: any = page();
+  const calls = [
+    live.room('k'.repeat(1_001)).who(),
+    live.room('a').who(...Array(256)),
+    live.room('a')['two words'](),
+    live['r'.repeat(1_001)]('a').who(),
+  ].map((call) => call.catch((error: unknown) => error));
+  expect(await Promise.all(calls)).toMatchObject(
+    ['OptionsError', 'OptionsError', 'unknown', 'unknown'].map((code) => ({ code, mayHaveRun: false })),
+  );
+  expect(serving.pages).toBe(1);
 });
 
 it('the server answers other requests as before, also those that offer an upgrade', async () => {

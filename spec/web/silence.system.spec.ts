@@ -8,6 +8,7 @@ import { connect } from '../../src/browser/index.ts';
 import { entity } from '../../src/index.ts';
 import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { HELLO } from './connected.ts';
 
 const Room = entity('room', (self) => {
   const people = self.presence<unknown>();
@@ -29,6 +30,7 @@ it('a silent page leaves the list of users', { tags: 'slow' }, async () => {
   const page = connect<typeof actors>(`${url}?Ada`, { WebSocket });
   nodes.atEnd(() => page.close());
   expect(await page.room('tea').who()).toBe('Ada');
+  socket.send(HELLO);
   socket.send(JSON.stringify(['call', 1, 'room', 'tea', 'people', []]));
   socket.on('message', (data) => String(data).includes('stream') && socket.send('["more",1,64]'));
   await once(socket, 'close');

@@ -85,7 +85,7 @@ async function stranger(seed: number): Promise<number> {
       socket = new WebSocket(`${URL}?eve`, { autoPong: dice.roll(2) === 0 });
       socket.on('error', () => {}).on('message', () => answers++);
       await once(socket, 'open');
-      if (dice.roll(2) === 0) socket.send('["hello",{"binary":true}]');
+      if (dice.roll(10) > 0) socket.send(JSON.stringify(['hello', { binary: dice.roll(2) === 0 }]));
     }
     const frame = frameOf(dice, id);
     const odd = dice.roll(40);

@@ -210,7 +210,7 @@ describe('bytes', () => {
         const socket = new WebSocket(URL);
         socket.binaryType = 'arraybuffer';
         await once(socket, 'message');
-        if (binary) socket.send('["hello",{"binary":true}]');
+        socket.send(JSON.stringify(['hello', { binary }]));
         const frames: (string | ArrayBuffer)[] = [];
         socket.addEventListener('message', ({ data }) => frames.push(data as string));
         socket.send('["call",1,"doc","plan","file",[100000]]');

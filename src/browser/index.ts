@@ -39,8 +39,8 @@ export interface LiveOptions {
   /** Called when the connection opens or is lost. With it, the client connects at once where it can. */
   readonly onStatus?: (status: LiveStatus) => void;
   /**
-   * Called when the function for the credentials or the address throws, or takes over 10 seconds. The client
-   * then tries again. @default console.error
+   * Called when the function for the credentials or the address throws or takes over 10 seconds, or when
+   * the server speaks another protocol. The client then tries again. @default console.error
    */
   readonly onError?: (error: unknown) => void;
   /** The WebSocket class. On Node.js 20, pass that of the package `ws`. @default that of the platform */
@@ -133,7 +133,7 @@ type OrBlobs<Args> = Extract<
   unknown[]
 >;
 
-/** `Uint8Array<ArrayBuffer>`, which older compilers cannot write. */
+/** `Uint8Array<ArrayBuffer>`, which TypeScript before 5.7 cannot write. */
 type Bytes = ReturnType<Uint8Array['slice']>;
 
 type Answering<To> = To extends { readonly __answers?: (type: never) => infer T } ? T : unknown;

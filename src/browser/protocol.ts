@@ -1,8 +1,9 @@
 /**
  * The messages between a page and `beamish/web`. Each is one text frame of a WebSocket, with a JSON array.
- * The page gives each call an id, which also names its stream.
+ * The server begins with `hello`, and the page answers with its own before anything else. The page gives each
+ * call an id, which also names its stream.
  *
- * If both sides have said so in `hello`, a message may also be *packed*: the length of its JSON in four
+ * If the page has said so in `hello`, a message may also be *packed*: the length of its JSON in four
  * bytes, the JSON, and then the bytes that its values contain. A page sends that as one binary frame. The
  * server sends it in *pieces*, between which other messages can pass: each begins with its kind and the id of
  * its call.
@@ -36,9 +37,7 @@ export type LiveErrorCode =
   | 'invalid'
   /** The server lists no such actor, or the actor has no such method. */
   | 'unknown'
-  /**
-   * The actor or the server does not take `idempotencyKey` and `retry`, or the key belongs to another call.
-   */
+  /** The actor does not take `idempotencyKey` and `retry`, or the key belongs to another call. */
   | 'OptionsError'
   /** The `code` that a `ReplyError` was given. */
   | (string & {});
@@ -57,20 +56,19 @@ export interface Failure {
   readonly retryAfterMs?: number;
 }
 
-/** What a server says about itself. Those of version 1 say nothing. */
-export interface Features {
-  readonly version: 2;
+/** The limits of a server by which a page paces its calls. */
+export interface CallLimits {
   readonly callsPerUser: number;
   readonly callsPerSecond?: number | undefined;
 }
 
-/** What a call tells a server of version 2 besides. */
+/** What a call tells the server about its earlier attempts. */
 export interface Marks {
   /** After a limit has refused a call, the server refuses the later ones of its round. */
   readonly round?: number | undefined;
   /** A loop repeats a call that may have run, and does not know whether its stream resumes. */
   readonly isRepeat?: boolean | undefined;
-  /** For a repeat with a key: the time since the first attempt that may have run. 0.1.0 ignores it. */
+  /** For a repeat with a key: the time since the first attempt that may have run. */
   readonly ageMs?: number;
 }
 
@@ -91,35 +89,33 @@ export type FromPage =
       marks?: Marks | undefined,
     ]
   | readonly ['more', id: number, count: number]
-  /** With `asks`, the answer is `stopped`, or else the call's own end. Only if `hello` had `scope`. */
+  /** With `asks`, the answer is `stopped`, or else the call's own end. */
   | readonly ['cancel', id: number, asks?: boolean]
   /** The answer to `tick`. */
   | readonly ['tick']
-  /** The answer to `features`, before the first call. */
+  /** The first message. Without it, the server refuses the page. */
   | readonly ['hello', { readonly binary: boolean }]
-  /** Asks for a `tick` now. Only after `hello`. */
+  /** Asks for a `tick` now. */
   | readonly ['ping'];
 
 export type ToPage =
   /**
-   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. An older server would
-   * ignore an idempotency key, and lacks `knowsOnce`. `user` stands for the user's `id`, alike on all
-   * nodes, and is empty without one. `scope` stands for the scope of idempotency keys. 0.1.0 lacks both.
+   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. A page may check
+   * `takesKeys` before it sends an idempotency key. `user` stands for the user's `id`, alike on all nodes,
+   * and is empty without one. `scope` stands for the scope of idempotency keys.
    */
   | readonly [
       'hello',
       silentMs: number,
       messageBytes: number,
-      knowsOnce?: boolean,
-      features?: Features,
-      user?: string,
-      scope?: string,
+      takesKeys: true,
+      limits: CallLimits,
+      user: string,
+      scope: string,
     ]
   | readonly ['tick']
   | readonly ['result', id: number, value: unknown]
-  /**
-   * The answer is the result of a run. With `ticket`, the call only waits for it. Needs `scope` in `hello`.
-   */
+  /** The answer is the result of a run. With `ticket`, the call only waits for it. */
   | readonly ['started', id: number, ticket: string]
   /**
    * The answer is a stream. With `progress`, the browser repeats the call after a lost connection. `ticket`
@@ -129,7 +125,7 @@ export type ToPage =
   | readonly ['item', id: number, value: unknown, progress?: FeedProgress | undefined]
   /**
    * An item that is a list of users, as a change of the last one: the indexes of those who have left, and
-   * those who are added at the end. With `null`, `came` is the whole list. Only after the page's `hello`.
+   * those who are added at the end. With `null`, `came` is the whole list.
    */
   | readonly [
       'users',

@@ -1,28 +1,8 @@
-/** What a call asks for: its checks, the copy of its arguments, and the reading of its blobs. */
-import type { LiveErrorCode } from './protocol.ts';
+/** What a call asks for: the copy of its arguments, and the reading of its blobs. */
 
 export type Request = readonly [actor: string, key: string, method: string, args: readonly unknown[]];
 
-const MAX_KEY = 1_000;
-const MAX_ARGS = 255;
 const MAX_DEPTH = 64;
-const METHOD = /^[\p{ID_Continue}$]{1,100}$/u;
-
-/** A server of version 1 closes the connection after such a call. */
-export function mistakeIn(
-  [actor, key, method, args]: Request,
-  once: unknown,
-): [code: LiveErrorCode, why: string] | undefined {
-  if (actor.length > MAX_KEY) return ['unknown', 'the server lists no such actor'];
-  if (!METHOD.test(method)) return ['unknown', 'the name of a method has 1 to 100 letters, digits, _ or $'];
-  if (key.length > MAX_KEY)
-    return ['OptionsError', `its key has ${key.length} characters. Use at most ${MAX_KEY}`];
-  if (args.length > MAX_ARGS)
-    return ['OptionsError', `it has ${args.length} arguments. Pass at most ${MAX_ARGS}, or an array`];
-  if (once !== undefined && (typeof once !== 'string' || once === '' || once.length > MAX_KEY))
-    return ['OptionsError', 'idempotencyKey must be a string of 1 to 1,000 characters'];
-  return undefined;
-}
 
 /**
  * Returns a copy in which `swap` has replaced each blob. `structuredClone` would refuse the proxies of

@@ -83,11 +83,6 @@ export class Outbox {
     return underWay < this.#window && this.#socket.bufferedAmount < this.#window;
   }
 
-  /** How many bytes wait for their turn. */
-  get waitingBytes(): number {
-    return this.#waitingBytes;
-  }
-
   /**
    * @param id - the lane
    * @param isItem - whether it waits for the window also if it is small

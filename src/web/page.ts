@@ -40,11 +40,10 @@ export interface PageOptions {
 export class Page {
   readonly options: PageOptions;
   readonly outbox: Outbox;
-  /** Whether its client knows version 2 of the protocol. */
-  isNew = false;
   readonly #calls: Calls;
   readonly #streams = new Map<number, PageStream>();
   #phase: 'open' | 'leaving' | 'closed' = 'open';
+  #hasGreeted = false;
   /** How many ticks have passed since the browser's script has sent something. */
   #silentTicks = 0;
   #heardBytes = 0;
@@ -200,7 +199,22 @@ export class Page {
     if (message === undefined || (message[0] === 'call' && this.#isInUse(message[1]))) {
       this.options.log.closed('it has sent a malformed message');
       socket.close(CLOSE.malformed, 'this is no message of beamish/browser');
-    } else this.#handle(message, () => (typeof data === 'string' ? data : encode(read(data)!)));
+    } else if (!this.#hasGreeted) this.#greet(message);
+    else this.#handle(message, () => (typeof data === 'string' ? data : encode(read(data)!)));
+  }
+
+  /** After `unauthorized`, a client fails its calls with the reason, and does not connect again by itself. */
+  #greet(message: FromPage): void {
+    if (message[0] === 'hello') {
+      this.#hasGreeted = true;
+      this.outbox.takesBinary = message[1].binary === true;
+      return;
+    }
+    this.options.log.closed('it has not begun with hello, so it speaks another protocol');
+    this.options.socket.close(
+      CLOSE.unauthorized,
+      'this client speaks another protocol. Reload the page, or update Beamish in it',
+    );
   }
 
   /** A browser may repeat the call of a stream as soon as it has got its last message. */
@@ -228,12 +242,6 @@ export class Page {
       }
       case 'more':
         this.#streams.get(message[1])?.more(message[2]);
-        break;
-      case 'hello':
-        // A message that is under way keeps its form.
-        if (!this.isNew && this.outbox.waitingBytes === 0)
-          this.outbox.takesBinary = message[1].binary === true;
-        this.isNew = true;
         break;
       case 'ping':
         this.send(['tick']);

@@ -1,6 +1,6 @@
 /**
  * The relay of a list of users. It gets the changes, and keeps the list. A member gets what has changed since
- * its last message, or the whole list if its client does not take changes.
+ * its last message.
  */
 
 import type { TimerHandle } from '../platform/clock.ts';
@@ -40,7 +40,7 @@ export class PresenceRelay extends Relay {
   /** The version that each member has got. 0 after it has entered. */
   readonly #seen = new Map<Member, number>();
   /** The messages for the present version, by the version that they build on. */
-  readonly #frames = new Map<number | 'list', Frame | undefined>();
+  readonly #frames = new Map<number, Frame | undefined>();
   #pause: TimerHandle;
   #workMs = 0;
 
@@ -57,7 +57,7 @@ export class PresenceRelay extends Relay {
     if (!this.#isComplete || (seen > 0 && seen >= this.#announced) || !this.#present.has(link.userId!))
       return;
     this.#seen.set(member, this.#version);
-    const frame = this.#frameFor(!member.takesChanges ? 'list' : seen < this.#oldest ? 0 : seen);
+    const frame = this.#frameFor(seen < this.#oldest ? 0 : seen);
     const missed = this.#unsendable.reduce((sum, { came }) => sum + Number(came > seen), 0);
     link.pass(PROGRESS, missed + Number(frame === undefined));
     if (frame === undefined) this.#seen.set(member, 0);
@@ -65,9 +65,8 @@ export class PresenceRelay extends Relay {
     this.#workMs += 1 / MESSAGES_PER_MS + (frame?.bytes ?? 0) / BYTES_PER_MS;
   }
 
-  #frameFor(base: number | 'list'): Frame | undefined {
-    if (this.#frames.has(base)) return this.#frames.get(base);
-    const since = base === 'list' ? 0 : base;
+  #frameFor(since: number): Frame | undefined {
+    if (this.#frames.has(since)) return this.#frames.get(since);
     const [left, came]: [number[], unknown[]] = [[], []];
     let index = 0;
     for (const entry of this.#entries) {
@@ -78,12 +77,14 @@ export class PresenceRelay extends Relay {
         index += 1;
       } else if (isPresent) came.push(entry.user);
     }
-    const frame = frameOrSkip(
-      this.system,
-      this.what,
-      base === 'list' ? ['item', 0, came, PROGRESS] : ['users', 0, base === 0 ? null : left, came, PROGRESS],
-    );
-    this.#frames.set(base, frame);
+    const frame = frameOrSkip(this.system, this.what, [
+      'users',
+      0,
+      since === 0 ? null : left,
+      came,
+      PROGRESS,
+    ]);
+    this.#frames.set(since, frame);
     return frame;
   }
 

@@ -23,8 +23,6 @@ export interface Member {
   readonly link: Link;
   /** How many items it can take now. */
   readonly room: number;
-  /** Whether its client takes the changes of a list. */
-  readonly takesChanges: boolean;
   /** Sends an item with the progress of the link. */
   give(frame: Frame): void;
   /** Sends the progress of the link. */

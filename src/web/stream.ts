@@ -67,10 +67,6 @@ export class PageStream implements Sink, Member {
     return this.hasEnded ? 0 : Math.min(this.#wanted, this.#mostAhead - this.#ahead);
   }
 
-  get takesChanges(): boolean {
-    return this.#page.isNew;
-  }
-
   /** Whether the browser goes on with it after a lost connection. */
   get resumes(): boolean {
     return this.link.progress !== undefined && !this.hasEnded;
