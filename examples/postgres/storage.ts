@@ -53,9 +53,18 @@ export function postgres(pool: Pool): Storage {
     return await run(sql, [...values]);
   }
 
+  /** A save in a transaction that the app has left open would never commit. Closing the connection rolls that transaction back. */
+  async function connect() {
+    for (;;) {
+      const client = await pool.connect();
+      if (client.getTransactionStatus() === 'I') return client;
+      client.release(true);
+    }
+  }
+
   /** Closes the connection after an error, and if the database does not answer. Such a connection would wait for many minutes. */
   async function run(sql: string, values?: unknown[]) {
-    const client = await pool.connect();
+    const client = await connect();
     // The statement fails with the same error.
     const ignore = (): void => {};
     client.on('error', ignore);
@@ -67,6 +76,9 @@ export function postgres(pool: Pool): Storage {
     let isBroken = true;
     try {
       const result = await Promise.race([client.query(sql, values), late]);
+      // A BEGIN of the app may have been under way. Then this statement has not committed.
+      if (client.getTransactionStatus() !== 'I')
+        throw new Error('the app has released a client inside a transaction');
       isBroken = false;
       return result;
     } finally {

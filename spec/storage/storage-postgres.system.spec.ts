@@ -88,6 +88,21 @@ describe('examples/postgres, with a server', needs('PostgreSQL'), () => {
     expect((await storage.open('restart/1')).state).toBe(2);
   });
 
+  it('acknowledges no save inside a transaction that the app has left on a client', async () => {
+    const storage = postgres(pool);
+    const { token } = await storage.open('shared/1');
+    const stored = () => server.query("SELECT FROM entities WHERE key = 'shared/1' AND state IS NOT NULL");
+    const busy = await pool.connect();
+    void busy.query('BEGIN; SELECT pg_sleep(0.1)');
+    busy.release();
+    await expect(storage.save('shared/1', 1, token, DETAILS)).rejects.toThrow('inside a transaction');
+    const idle = await pool.connect();
+    await idle.query('BEGIN');
+    idle.release();
+    await storage.save('shared/1', 2, token, DETAILS);
+    expect(await stored()).toHaveLength(1);
+  });
+
   it('gives up a connection that has gone silent, and refuses what arrives late', async () => {
     const network = await Network.open(join(server.folder, `.s.PGSQL.${server.port}`));
     const far = new Pool({ host: '127.0.0.1', port: network.port, user: 'postgres', max: 1 });

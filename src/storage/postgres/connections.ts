@@ -1,8 +1,14 @@
-/** A pool of `pg`, with time limits on our side. It knows nothing about the schema. */
+/**
+ * A pool of `pg`, with time limits on our side. It knows nothing about the schema.
+ *
+ * If the user has given us the app's pool, a *spare* pool of our own stands in whenever that one cannot serve:
+ * while the app's queries fill it, and if it hands out a client that the app has left in a query or in a
+ * transaction. No statement on the app's pool may be a COMMIT, which would commit what the app has abandoned.
+ */
 import type { Pool, PoolClient } from 'pg';
-import { Failure, isOfPreparedStatement, READ_ONLY, Unanswered } from './failure.ts';
+import { Failure, isOfPreparedStatement, Occupied, READ_ONLY, Unanswered } from './failure.ts';
 import { mayLeaveSocket, tryLogin } from './login.ts';
-import { RoundTrip, type Row, type Statement } from './statement.ts';
+import { RoundTrip, type Row, type Statement, type TripOptions } from './statement.ts';
 
 export const ignore = (): void => {};
 
@@ -48,16 +54,19 @@ function checkOut(pool: Pool): Promise<PoolClient> {
 const isFull = (pool: Pool): boolean =>
   pool.totalCount >= pool.options.max && pool.waitingCount >= pool.idleCount;
 
+const isBusy = (client: PoolClient): boolean =>
+  (client as { readyForQuery?: boolean }).readyForQuery === false;
+
 const checkIn = (client: PoolClient): void => client.off('error', ignore).release();
 
-function run(client: PoolClient, statements: readonly Statement[], isPrepared: boolean): Promise<Row[]> {
+function run(client: PoolClient, statements: readonly Statement[], options: TripOptions): Promise<Row[]> {
   return new Promise((resolve, reject) => {
     // If somebody cancels the wait for a synchronous replica, the server only warns, and reports success.
     const notice = (message: { readonly routine?: string | undefined }): void => {
       if (message.routine === 'SyncRepWaitForLSN')
         reject(new Error('the wait for the synchronous replica was canceled, so a failover may lose this'));
     };
-    const trip = new RoundTrip(statements, isPrepared, (error, rows) => {
+    const trip = new RoundTrip(statements, options, (error, rows) => {
       client.off('notice', notice);
       if (error) reject(error);
       else resolve(rows!);
@@ -82,7 +91,7 @@ export class Connections {
   /** Set while logins fail in the way that `login.ts` describes. */
   #badLogin: { trial?: Promise<void> | undefined } | undefined;
 
-  /** @param given - the user's pool. Then one of ours is made only if the app's queries fill that pool */
+  /** @param given - the app's pool */
   constructor(newPool: () => Pool, place: string, connectMs: number, given?: Pool) {
     this.#newPool = newPool;
     this.#given = given;
@@ -97,14 +106,8 @@ export class Connections {
 
   /** Runs the statements in one transaction, and returns the rows of the last one. @throws Failure */
   send(statements: readonly Statement[], timeoutMs: number, how: Sending = {}): Promise<Row[]> {
-    const pool = this.#pool();
-    const atGiven = Number(pool === this.#given);
-    const result = this.#send(pool, statements, timeoutMs, how);
-    const forget = (): void => {
-      this.#running.delete(result);
-      this.#atGiven -= atGiven;
-    };
-    this.#atGiven += atGiven;
+    const result = this.#sendToEither(statements, timeoutMs, how);
+    const forget = (): void => void this.#running.delete(result);
     this.#running.add(result);
     result.then(forget, forget);
     return result;
@@ -118,7 +121,26 @@ export class Connections {
     await pool?.end();
   }
 
+  async #sendToEither(statements: readonly Statement[], timeoutMs: number, how: Sending): Promise<Row[]> {
+    if (this.#given !== undefined && !this.#isTakenByApp(this.#given)) {
+      this.#atGiven += 1;
+      try {
+        return await this.#send(this.#given, statements, timeoutMs, how);
+      } catch (error) {
+        if (!((error as Error).cause instanceof Occupied)) throw error;
+      } finally {
+        this.#atGiven -= 1;
+      }
+    }
+    this.#own ??= this.#newPool();
+    return await this.#send(this.#own, statements, timeoutMs, how);
+  }
+
   async #send(pool: Pool, statements: readonly Statement[], timeoutMs: number, how: Sending): Promise<Row[]> {
+    // The pool reports here that an idle connection was lost. Without a listener, that would end the program.
+    if (pool.listenerCount('error') === 0) pool.on('error', ignore);
+    // The app's listeners for `connect` also run on the spare connections.
+    const isShared = this.#given !== undefined;
     for (let idle = pool.idleCount; ; idle -= 1) {
       const client = await this.#connect(pool);
       const sentMs = performance.now();
@@ -126,7 +148,11 @@ export class Connections {
       const isPrepared = how.isPrepared === true && this.keepsPrepared;
       this.#inUse += 1;
       try {
-        const rows = await within(run(client, statements, isPrepared), timeoutMs, () => 'answer');
+        const rows = await within(
+          run(client, statements, { isPrepared, isShared }),
+          timeoutMs,
+          () => 'answer',
+        );
         checkIn(client);
         return rows;
       } catch (error) {
@@ -137,21 +163,13 @@ export class Connections {
           client.release(true);
         } else checkIn(client);
         const wasStale = failure.code === undefined && idle > 0 && performance.now() - sentMs < STALE_MS;
+        if (error instanceof Occupied) throw failure;
         if (isPrepared && isOfPreparedStatement(failure)) this.keepsPrepared = false;
         else if (!(how.repeats && wasStale)) throw failure;
       } finally {
         this.#inUse -= 1;
       }
     }
-  }
-
-  #pool(): Pool {
-    const given = this.#given && !this.#isTakenByApp(this.#given) ? this.#given : undefined;
-    if (given === undefined) this.#own ??= this.#newPool();
-    const pool = given ?? this.#own!;
-    // The pool reports here that an idle connection was lost. Without a listener, that would end the program.
-    if (pool.listenerCount('error') === 0) pool.on('error', ignore);
-    return pool;
   }
 
   /** A save that waits behind the app's queries times out, and the step whose result it has runs again. */
@@ -184,13 +202,16 @@ export class Connections {
 
   async #connect(pool: Pool): Promise<PoolClient> {
     const isQueued = isFull(pool);
-    const connecting = this.#checkOut(pool, isQueued || pool.idleCount > 0);
+    const isReused = isQueued || pool.idleCount > 0;
+    const connecting = this.#checkOut(pool, isReused);
     try {
       const client = await within(connecting, this.#connectMs, () =>
         isQueued ? 'free connection' : 'connection',
       );
       if (client.connection === undefined || (client as { pipeline?: boolean }).pipeline)
         throw new Error('the Pool uses pg-native or the option pipeline. Pass the URL instead');
+      // The app's query may take any time, and is left to finish. A new client runs only the app's preparation.
+      if (pool === this.#given && isReused && isBusy(client)) throw new Occupied();
       return client;
     } catch (error) {
       connecting.then(checkIn, ignore);

@@ -34,7 +34,7 @@ export interface Snapshots {
 
 /** We wait this much longer than the server, so that we usually learn that a statement has not committed. */
 const GRACE_MS = 1_000;
-/** How many connections we open beside a pool of the user, while the app's own queries fill that pool. */
+/** How many connections we open beside the app's pool, for when that cannot serve us (`connections.ts`). */
 const SPARE_CONNECTIONS = 3;
 const NO_TRANSACTION = '25P01';
 const MAX_MS = 3_600_000;

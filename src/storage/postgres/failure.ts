@@ -52,6 +52,13 @@ const ADVICE_IF_UNANSWERED = {
 /** The password function of the user's `Pool` has thrown. */
 export class PasswordFailure extends Error {}
 
+/** The app has left a query or a transaction on the connection. Nothing of ours was committed there. */
+export class Occupied extends Error {
+  constructor() {
+    super('the app has left a client of its Pool in a query or a transaction');
+  }
+}
+
 /** One of our own time limits has passed. */
 export class Unanswered extends Error {
   readonly what: keyof typeof ADVICE_IF_UNANSWERED;
@@ -88,12 +95,13 @@ const reasonOf = (cause: unknown): string =>
 function adviceFor(cause: unknown, code: string | undefined): string | undefined {
   if (cause instanceof Unanswered) return ADVICE_IF_UNANSWERED[cause.what];
   if (cause instanceof PasswordFailure) return 'Check where that function gets the password';
+  if (cause instanceof Occupied) return 'End each transaction that you begin, or pass the URL instead';
   const subject = `${code ?? fieldsOf(cause).code ?? ''} ${reasonOf(cause)}`;
   return ADVICE.find(([pattern]) => pattern.test(subject))?.[1];
 }
 
 /** The classes 08 and 57P end the connection, possibly after a commit. */
-function refusalOf(error: unknown): string | undefined {
+export function refusalOf(error: unknown): string | undefined {
   const { code, severity } = fieldsOf(error);
   return severity === undefined || severity === 'FATAL' || /^08|^57P/.test(code ?? '08') ? undefined : code;
 }

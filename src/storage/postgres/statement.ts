@@ -8,21 +8,32 @@
  * A trip may use *prepared statements*, which the server parses and plans once for each connection. A pooler
  * may lose them, or show those of other clients. So the name of a statement is the hash of its text: the
  * server runs the right statement, or refuses the trip, and `connections.ts` then sends it without names.
+ *
+ * A trip commits at its end, unless the connection is inside a BEGIN. The app may have left one on a client of
+ * its pool. The server's last message, ReadyForQuery, tells that, so it takes no round trip to find out.
  */
 import { hash } from 'node:crypto';
+import { Occupied, refusalOf } from './failure.ts';
 
 export type Row = Record<string, unknown>;
 export type Statement = readonly [sql: string, values?: readonly unknown[]];
 
 /** The parts of the `Connection` of `pg` that we use. */
 interface Wire {
-  readonly stream: { cork?(): void; uncork?(): void };
+  readonly stream: { cork?(): void; uncork?(): void; destroy(): void };
+  prependOnceListener(event: 'readyForQuery', listener: (message: { status: string }) => void): void;
   close(message: { type: 'S'; name: string }): void;
   parse(message: { name: string; text: string }): void;
   bind(message: { statement: string; values: readonly unknown[] }): void;
   describe(message: { type: 'P' }): void;
   execute(message: object): void;
   sync(): void;
+}
+
+export interface TripOptions {
+  readonly isPrepared: boolean;
+  /** Whether the app has had the connection too. Then the trip fails with `Occupied` inside a transaction. */
+  readonly isShared: boolean;
 }
 
 interface Field {
@@ -63,11 +74,14 @@ export class RoundTrip {
   #fields: readonly Field[] = [];
   #rows: Row[] = [];
   readonly #isPrepared: boolean;
+  readonly #isShared: boolean;
   #names: Map<string, string> | undefined;
+  #error: unknown;
 
-  constructor(statements: readonly Statement[], isPrepared: boolean, callback: RoundTrip['callback']) {
+  constructor(statements: readonly Statement[], options: TripOptions, callback: RoundTrip['callback']) {
     this.callback = callback;
-    this.#isPrepared = isPrepared;
+    this.#isPrepared = options.isPrepared;
+    this.#isShared = options.isShared;
     this.text = statements.at(-1)![0];
     this.#statements = statements.map(([sql, values = []]) => [sql, values.map(parameterOf)]);
   }
@@ -76,6 +90,7 @@ export class RoundTrip {
     const statements = this.#statements;
     if (this.#isPrepared && !preparedAt.has(wire)) preparedAt.set(wire, new Map());
     if (this.#isPrepared) this.#names = preparedAt.get(wire);
+    if (this.#isShared) wire.prependOnceListener('readyForQuery', ({ status }) => this.#ended(wire, status));
     wire.stream.cork?.();
     for (const statement of statements) {
       wire.bind({ statement: this.#parse(wire, statement[0]), values: statement[1]! });
@@ -118,11 +133,23 @@ export class RoundTrip {
   handleError(error: unknown): void {
     // The server has skipped all messages after the error.
     this.#names?.clear();
-    this.callback(error);
+    // The app's transaction may be the cause, as when it has failed or is read-only. So `#ended` decides.
+    if (this.#isShared && refusalOf(error) !== undefined) this.#error = error;
+    else this.callback(error);
+  }
+
+  /** Runs before `handleReadyForQuery`, and also after an error, when `pg` no longer calls that. */
+  #ended(wire: Wire, status: string): void {
+    if (status !== 'I') {
+      // This rolls back the app's work and ours, before `pg` can send a COMMIT that waits behind this trip.
+      wire.stream.destroy();
+      this.#error = new Occupied();
+    }
+    if (this.#error !== undefined) this.callback(this.#error);
   }
 
   handleReadyForQuery(): void {
-    this.callback(null, this.#rows);
+    if (this.#error === undefined) this.callback(null, this.#rows);
   }
 }
 
