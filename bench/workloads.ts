@@ -180,7 +180,7 @@ export const FEED_BYTES: Workload = {
 
 export const LIST_BYTES: Workload = {
   name: 'Bytes of a step',
-  method: `A run has one step for each of 2,000 items of 100 bytes, with \`compatibleWith: '0.3'\`. The bytes are all that the
+  method: `A run has one step for each of 2,000 items of 100 bytes. The bytes are all that the
 process writes with \`local()\`.`,
   isCount: true,
   systems: {

@@ -130,10 +130,11 @@ const OUTSIDE_FILES = [
   'storage/backup/restore.ts',
   'storage/backup/sqlite.ts',
   'storage/backup/staging.ts',
+  'storage/earlier/files-format-1.ts',
   'storage/files/alarm-files.ts',
   'storage/files/disk.ts',
   'storage/files/fence.ts',
-  'storage/files/format-1.ts',
+
   'storage/files/index.ts',
   'storage/files/inspection.ts',
   'storage/files/key-files.ts',
@@ -289,7 +290,7 @@ describe('the layers of src', () => {
         imports.filter((path) => folderOf(path) === 'process' && path !== 'process/index.ts'),
       );
     // Lower this number when an import goes. Never raise it: export the name from the index instead.
-    expect(bypassing).toHaveLength(89);
+    expect(bypassing).toHaveLength(88);
   });
 
   it('importing the package does not load folders that only some options need', () => {

@@ -1,11 +1,10 @@
 /**
- * Lets two copies of this package work together in one program: two versions in `node_modules`, or one in a
- * bundle and one that is installed. The copies share objects under `Symbol.for` keys of `globalThis`: what
- * must exist only once, such as the table of atoms, and a prototype for each class that `instanceof` must
- * recognise.
+ * Lets two copies of this package work together in one program, such as one in a bundle and one that is
+ * installed. The copies share objects under `Symbol.for` keys of `globalThis`: what must exist only once,
+ * such as the table of atoms, and a prototype for each class that `instanceof` must recognise.
  */
 
-/** The copy that is loaded first creates the object, so other versions must be able to use it. */
+/** The copy that is loaded first creates the object. */
 export function shared<T extends object>(name: string, make: () => T): T {
   const key = Symbol.for(`beamish.${name}`);
   const slots = globalThis as { [key: symbol]: unknown };

@@ -143,7 +143,7 @@ async function list({ isArgument }) {
     });
     return { run: (given) => task.run(given) };
   });
-  const node = await startHost([Batch], local(newFolder()), { compatibleWith: '0.3' });
+  const node = await startHost([Batch], local(newFolder()));
   const written = () => Number(/wchar: (\d+)/.exec(readFileSync('/proc/self/io', 'utf8'))[1]);
   const before = written();
   await node.client(Batch('all'), PATIENT).run(isArgument ? items : undefined);

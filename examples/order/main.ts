@@ -30,7 +30,6 @@ const db = DATABASE_URL ? (await import('beamish/postgres')).postgres(DATABASE_U
 const node = await startNode({
   entities: [Order, Stock, Nightly],
   storage: db ?? local('orders'),
-  compatibleWith: '0.3',
   ...(db && { discovery: db.discovery() }),
   stopOnSignals: { drain: 10_000 },
 });

@@ -20,7 +20,6 @@ const EXPECTED = {
 test('money and stock are right, wherever a node crashes', async () => {
   await explore(() => ({
     entities: [Order, Stock],
-    node: { compatibleWith: '0.3' },
     programs: { provider: () => void fakeProvider().listen(80) },
     client: async (node) => {
       for (const id of Object.keys(EXPECTED)) await node.client(Order(id), PATIENT).place();

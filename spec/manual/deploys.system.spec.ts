@@ -1,11 +1,8 @@
 /** Runs the fragments of docs/operations/deploys.md. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { expect, it, onTestFinished } from 'vitest';
-import { entity, memory, type NodeOptions } from '../../src/index.ts';
-import { newShell } from '../storage/backup/manual.ts';
+import { expect, it } from 'vitest';
 import { compiled } from '../support/compiled.ts';
-import { Nodes } from '../support/nodes.ts';
 
 it('SIGTERM lets the running step finish, begins no other, and ends the OS process', async () => {
   const program = `
@@ -35,30 +32,5 @@ it('SIGTERM lets the running step finish, begins no other, and ends the OS proce
   ).rejects.toMatchObject({
     signal: 'SIGTERM',
     stdout: 'charged\n',
-  });
-});
-
-it("only with compatibleWith: '0.3' does `beamish tasks --json` mark an open run with format 7", async () => {
-  const Order = entity('order', { state: {} }, (self) => {
-    const fulfil = self.task('fulfil', ({ until }) => until('packed', () => false));
-    return { place: () => fulfil.start() };
-  });
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
-  const startNode = (options: NodeOptions) => nodes.start({ name: 'shop@127.0.0.1', ...options });
-  const [entities, storage] = [[Order], memory()];
-  const before = await startNode({ entities, storage });
-  await before.client(Order('old')).place();
-  await before.stop();
-
-  const node = await startNode({ entities, storage, compatibleWith: '0.3' });
-  await node.client(Order('new')).place();
-
-  const { run } = await newShell({ BEAMISH_COOKIE: nodes.cookie, ERL_EPMD_PORT: String(nodes.epmdPort) });
-  const listed = await run('npx beamish tasks --json --timeout 60000');
-  const tasks: { key: string; format?: number }[] = JSON.parse(listed).tasks;
-  expect(Object.fromEntries(tasks.map(({ key, format }) => [key, format]))).toStrictEqual({
-    old: undefined,
-    new: 7,
   });
 });

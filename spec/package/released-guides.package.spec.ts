@@ -22,23 +22,13 @@ import { linkModules, unpackInto } from '../support/packed.ts';
 import { extract, hasCommit, needsCommit } from '../support/releases/earlier.ts';
 
 /** How many TypeScript blocks the guides have, and how many of them are compiled, run alone, and compared with a `text` block. */
-const RELEASES = [
-  { commit: '12f086f1', guides: 'examples', blocks: 54, compiled: 44, run: 36, compared: 24 },
-  { commit: 'bcbbec1e', guides: 'docs', blocks: 35, compiled: 35, run: 27, compared: 17 },
-  { commit: '216e35e3', guides: 'docs', blocks: 33, compiled: 33, run: 23, compared: 13 },
-];
+const RELEASES = [{ commit: 'c50cede7', guides: 'docs', blocks: 33, compiled: 33, run: 23, compared: 13 }];
 
 /** The guides whose programs run at the same time: the sections to follow (or all), and the languages of their blocks. */
 const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, blocks: string][]> = {
-  '12f086f1': [
-    ['examples/first-actor/README.md', undefined, 'ts sh ts sh sh sh'],
-    ['examples/shop/README.md', ['1. The stock', '2. The server', '3. Try it'], 'ts ts sh sh sh sh sh'],
-    ['examples/erlang/README.md', undefined, 'js sh erlang elixir elixir js sh'],
-    ['examples/values/README.md', ["JSON instead of Erlang's terms"], 'ts elixir'],
-    ['examples/supervision/README.md', ['From Elixir'], 'ts elixir elixir elixir'],
-  ],
-  bcbbec1e: [
-    ['docs/getting-started/tutorial.md', undefined, 'ts sh ts sh sh sh ts sh sh'],
+  c50cede7: [
+    ['docs/getting-started/tutorial.md', undefined, 'ts sh sh ts ts sh sh ts sh diff sh sh sh'],
+    ['docs/getting-started/actors.md', undefined, 'ts sh ts sh sh sh'],
     [
       'docs/getting-started/cluster.md',
       ['1. The entity', '2. The server', '3. Run two nodes'],
@@ -46,7 +36,7 @@ const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, b
     ],
     ['docs/erlang-elixir/calls.md', undefined, 'js sh erlang elixir elixir js sh'],
     ['docs/erlang-elixir/serialization.md', ['JSON values'], 'ts elixir'],
-    ['docs/concepts/supervision.md', ['Supervision from Elixir'], 'ts elixir elixir elixir'],
+    ['docs/erlang-elixir/supervision.md', undefined, 'ts elixir elixir elixir'],
   ],
 };
 

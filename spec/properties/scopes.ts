@@ -154,7 +154,6 @@ export async function scopesOwnTheirWork(seed: number): Promise<void> {
       entities,
       storage: database?.storageOf(name) ?? states,
       discovery: hosts(all),
-      compatibleWith: pick(random, ['0.2', '0.3']),
       log: { debug() {}, info() {}, warn() {}, error },
     });
   const ask = (key: string, method: string) =>

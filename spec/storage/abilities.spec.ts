@@ -1,6 +1,16 @@
 /** What each kind of wrapper keeps of the abilities of each built-in storage. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { copies, entity, files, local, memory, type Storage, sqlite } from '../../src/index.ts';
+import {
+  copies,
+  entity,
+  files,
+  local,
+  memory,
+  type Storage,
+  sqlite,
+  startNode,
+  states,
+} from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
@@ -9,17 +19,14 @@ import { SimCluster } from '../../src/testing/index.ts';
 const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   memory: [memory, []],
   copies: [copies, ['onNode']],
-  files: [() => files('unused'), ['realName', 'format', 'health', 'onDisk']],
-  local: [
-    () => local('unused'),
-    ['realName', 'format', 'prepare', 'takeCodedWarning', 'takeWarning', 'health', 'onDisk'],
-  ],
+  files: [() => files('unused'), ['realName', 'health', 'onDisk']],
+  local: [() => local('unused'), ['realName', 'prepare', 'takeWarning', 'health', 'onDisk']],
   postgres: [
     () => postgres('postgres://app@127.0.0.1/unused'),
-    ['realName', 'takeCodedWarning', 'takeWarning', 'arbiter', 'keyWithSend'],
+    ['realName', 'takeWarning', 'arbiter', 'keyWithSend'],
   ],
   ...(process.getBuiltinModule?.('node:sqlite') && {
-    sqlite: [() => sqlite('unused.db'), ['realName', 'takeCodedWarning', 'takeWarning', 'health', 'onDisk']],
+    sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],
   }),
 };
 const EXCLUSIVE = ['appends', 'inspection'];
@@ -50,26 +57,16 @@ const WRAPPERS: [name: string, keeps: 'all' | 'inherited' | 'no', wrap: Wrap][] 
 const namesIn = (abilities: object) =>
   Object.entries(abilities).flatMap(([name, value]) => (value ? name : []));
 
-/** How the releases up to 0.1.0 read a storage, and so how they write one. */
-const asReleased = (storage) => ({
-  realName: storage[Symbol.for('beamish.storage.real')],
-  format: storage.format,
-  takeWarning: storage.takeWarning,
-  arbiter: storage[Symbol.for('beamish.storage.arbiter')],
-  onNode: storage[Symbol.for('beamish.storage.onNode')],
-  appends: Object.hasOwn(storage, Symbol.for('beamish.storage.appends')) || undefined,
-  inspection: Object.getOwnPropertyDescriptor(storage, Symbol.for('beamish.storage.inspection'))?.value,
-});
-
 describe.each(WRAPPERS)('%s', (_name, keeps, wrap) => {
-  it.each(Object.keys(STORAGES))(`keeps ${keeps} abilities of %s(), also for an earlier release`, (name) => {
+  it.each(Object.keys(STORAGES))(`keeps ${keeps} abilities of %s()`, (name) => {
     const [make, inherited] = STORAGES[name]!;
     const wrapper = wrap(make(), async () => {});
     // The nodes have the sweepers of `copies()`.
     const exclusive = name === 'copies' ? EXCLUSIVE : [...EXCLUSIVE, 'sweeper'];
-    const kept = { all: [...inherited, ...exclusive], inherited, no: [] }[keeps];
+    const kept = { all: ['format', ...inherited, ...exclusive], inherited: ['format', ...inherited], no: [] }[
+      keeps
+    ];
     expect(namesIn(abilitiesOf(wrapper))).toEqual(kept);
-    expect(abilitiesOf(wrapper)).toMatchObject(asReleased(wrapper));
   });
 
   it(`gets ${keeps === 'all' ? 'only the new events' : 'whole values'} in its save`, async () => {
@@ -93,4 +90,14 @@ it('a second copy of the package sees the same abilities', async () => {
   expect(second.abilitiesOf).not.toBe(abilitiesOf);
   for (const storage of Object.values(STORAGES).map(([make]) => make()))
     expect(second.abilitiesOf(storage)).toEqual(abilitiesOf(storage));
+});
+
+it('a node, an entity and states() refuse a storage that another release has made', async () => {
+  // 0.3.0 declares its abilities under the same symbols, and names no format.
+  const { open, save, remove, due, keys } = memory();
+  const storage = { open, save, remove, due, keys, [Symbol.for('beamish.storage.appends')]: true };
+  const refusal = 'storage was made by another release of Beamish';
+  await expect(startNode({ storage })).rejects.toThrow(refusal);
+  expect(() => entity('room', { state: {}, storage }, () => ({}))).toThrow(refusal);
+  expect(() => states(storage)).toThrow(refusal);
 });

@@ -1,4 +1,5 @@
 /** With `copies()`, a removal reaches every old copy of its key. */
+
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { copies, entity } from '../../src/index.ts';
 import { inspectionOf } from '../../src/storage/abilities.ts';
@@ -6,6 +7,7 @@ import type { Copy } from '../../src/storage/copies/copy.ts';
 import { holderOf } from '../../src/storage/copies/keeper.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { copyKeepers } from './storage-backends.ts';
+import { wholeValue } from './whole-value.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 
@@ -69,7 +71,7 @@ it('a removed key leaves the memory when its receipts have expired, without anot
   await cluster.advance(3_000);
   const keys = ['ada', 'ben', 'cy', 'dan'];
   const reader = inspectionOf(storage)!.reader();
-  const stored = () => cluster.run(Promise.all(keys.map((key) => reader.read(`cart/${key}`))));
+  const stored = () => cluster.run(Promise.all(keys.map((key) => wholeValue(reader, `cart/${key}`))));
   for (const key of keys)
     await cluster.run(cluster.node(A).client(Cart(key), { idempotencyKey: 'once' }).remove());
   cluster.crash(A);

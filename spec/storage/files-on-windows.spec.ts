@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { beforeEach, expect, it } from 'vitest';
-import { migrate } from '../../src/storage/files/format-1.ts';
+import { migrate } from '../../src/storage/earlier/files-format-1.ts';
 
 let root: string;
 let outer: string;

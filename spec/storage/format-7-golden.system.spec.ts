@@ -108,12 +108,16 @@ it('only the golden keys with scopes, named idempotency keys or a pause have for
   );
 });
 
-// If this fails, 0.3.0 must be able to ignore the change, or the change needs a new format.
-it('this release stores the same fields as 0.3.0', async () => {
+it('this release writes format 8 for all that work, and names the idempotency keys of each run', async () => {
   const [nodes, storage] = [await Nodes.open(), memory()];
   onTestFinished(() => nodes.close());
   await fillTrips(nodes, () => storage);
-  expect(await shapesIn(storage)).toEqual(await shapesIn(goldenFolder()));
+  const shapes = Object.values(await shapesIn(storage));
+  expect(shapes.map((shape) => shape[MARK])).toEqual(Array(21).fill(8));
+  const runs = shapes
+    .flatMap(({ tasks }) => tasks)
+    .filter(({ status }) => !['done', 'failed'].includes(status));
+  expect(runs.map(({ hasNamedKeys }) => hasNamedKeys)).toEqual(Array(17).fill(true));
 });
 
 it('files() opens a folder of format 7, and its work goes on', () => expectGoldenTrips(goldenFolder()));

@@ -1,4 +1,4 @@
-/** The entity of the golden files of format 5. An earlier release gets it without its tables. */
+/** The entity of the golden files of format 5. */
 import { expect } from 'vitest';
 import * as current from '../../src/index.ts';
 import { Nodes } from '../support/nodes.ts';

@@ -1,4 +1,4 @@
-/** The entities of the golden files of format 6. An earlier release gets them too, and cannot compose. */
+/** The entities of the golden files of format 6. */
 import { expect } from 'vitest';
 import * as current from '../../src/index.ts';
 import type { Any } from '../entity/state/lab.ts';

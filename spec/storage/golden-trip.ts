@@ -203,7 +203,7 @@ export function tripsOf(recording?: { readonly gate: Promise<void> }) {
         };
       },
     );
-  /** A node without `compatibleWith` has begun the runs of `trip`, and one with `'0.3'` those of `order`. */
+  /** In the golden files, the steps of `trip` have positional idempotency keys, and those of `order` named ones. */
   const [Trip, Order] = [entityOf('trip'), entityOf('order')];
   return { Trip, Order, Bank, Log, Quota, attempts };
 }
@@ -250,15 +250,6 @@ export function startBehind(nodes: Nodes, options: NodeOptions): Promise<Node> {
   return nodes.start({ env: { ...env, clock }, log: 'silent', ...options });
 }
 
-/** Made the golden backups, which have only this key. */
-export async function fillNamed(nodes: Nodes, storage: Storage): Promise<void> {
-  const { Order } = tripsOf({ gate: Promise.resolve() });
-  const node = await startBehind(nodes, { entities: [Order], storage, compatibleWith: '0.3' });
-  await (node.client(Order('named'), SOON) as Any).start(LARGE_ARGUMENT);
-  await expect.poll(() => node.tasks(Order, { status: 'waiting' }), SOON).toHaveLength(1);
-  await node.stop();
-}
-
 /** Made the golden files. */
 export async function fillTrips(nodes: Nodes, storageOf: () => Storage): Promise<void> {
   let answer!: () => void;
@@ -268,7 +259,6 @@ export async function fillTrips(nodes: Nodes, storageOf: () => Storage): Promise
   const named = await startBehind(nodes, {
     entities: [Order, Quota],
     storage: storageOf(),
-    compatibleWith: '0.3',
   });
   await named.connect(plain.name);
   await Promise.all([plain.joined(SOON), named.joined(SOON)]);
@@ -367,7 +357,7 @@ export async function expectGoldenNamed(storage: Storage): Promise<void> {
 }
 
 /**
- * Lets all runs of `fillTrips` end, on a node without `compatibleWith`.
+ * Lets all runs of `fillTrips` end.
  * @param more - checks more with that node
  */
 export async function expectGoldenTrips(

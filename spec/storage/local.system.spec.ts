@@ -18,7 +18,6 @@ import { files, local, states } from '../../src/index.ts';
 import { storageCases } from '../../src/testing/index.ts';
 import { compiled } from '../support/compiled.ts';
 import { needsSqlite } from '../support/needs.ts';
-import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 import { sweepCases } from './sweep-cases.ts';
 
@@ -94,20 +93,5 @@ describe('local() with SQLite', needsSqlite, () => {
     expect(existsSync(join(folder, 'keys-wal'))).toBe(true);
     await storage.save('k/own', 1, token, { shard: 1, alarm: undefined });
     expect(await states(local(folder)).list('k')).toHaveLength(2);
-  });
-
-  describe.each(['02954b5f', '12f086f1', 'bcbbec1e'])('files() of commit %s', (commit) => {
-    it('fails on the folder, and leaves it as it is', needsCommit(commit), async () => {
-      const built = await EarlierRelease.build(commit);
-      onTestFinished(() => built.remove());
-      const folder = newRoot();
-      await states(local(folder)).put('order/1', 1);
-      const storage = (await built.load()).files(folder);
-      for (const key of ['order/1', 'clock'])
-        await expect(storage.open(key)).rejects.toThrow(/EEXIST|ENOTDIR/);
-      if (commit === 'bcbbec1e') await expect(storage.keys('order')).rejects.toThrow('ENOTDIR');
-      expect(readdirSync(folder)).toContain('keys');
-      expect(await states(local(folder)).show('order/1')).toMatchObject({ state: 1 });
-    });
   });
 });

@@ -9,11 +9,7 @@ import { Nodes } from '../support/nodes.ts';
 
 const SOON = { timeout: 30_000 };
 
-async function paidAfterRestore(
-  how: 'step' | 'call' | 'child',
-  compatibleWith: '0.2' | '0.3',
-  restoresBank = false,
-) {
+async function paidAfterRestore(how: 'step' | 'call' | 'child', restoresBank = false) {
   const [nodes, folder] = [await Nodes.open(), mkdtempSync(join(tmpdir(), 'beamish-restored-'))];
   onTestFinished(() => nodes.close().then(() => rmSync(folder, { recursive: true })));
   const [live, backup] = [join(folder, 'live'), join(folder, 'backup')];
@@ -53,7 +49,7 @@ async function paidAfterRestore(
     };
   });
   async function start() {
-    const node = await nodes.start({ entities: [Payout, Bank], storage: files(live), compatibleWith });
+    const node = await nodes.start({ entities: [Payout, Bank], storage: files(live) });
     const payout = node.client(Payout('1'), SOON);
     const awaited = async () => {
       const [run] = await runtimeOf(node).entities.tasks.timelines('payout', '1', 1);
@@ -82,15 +78,10 @@ async function paidAfterRestore(
   return [...paid.values()];
 }
 
-it.each(['step', 'call', 'child'] as const)(
-  'with compatibleWith 0.3, a %s pays each customer once despite a restore',
-  async (how) => expect(await paidAfterRestore(how, '0.3')).toEqual(['ada', 'ben']),
+it.each(['step', 'call', 'child'] as const)('a %s pays each customer once despite a restore', async (how) =>
+  expect(await paidAfterRestore(how)).toEqual(['ada', 'ben']),
 );
 
-it('with compatibleWith 0.2, a restore swaps the keys of steps, as the manual warns', async () => {
-  expect(await paidAfterRestore('step', '0.2')).toEqual(['ada', 'ada']);
-});
-
 it('a child that began after the backup pays again if its key is restored too, as the manual warns', async () => {
-  expect((await paidAfterRestore('child', '0.3', true)).sort()).toEqual(['ada', 'ada', 'ben']);
+  expect((await paidAfterRestore('child', true)).sort()).toEqual(['ada', 'ada', 'ben']);
 });

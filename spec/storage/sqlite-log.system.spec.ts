@@ -1,4 +1,5 @@
 /** What `sqlite()` does for its write-ahead log: checkpoints, and the repair of lost locks and files. */
+
 import { execFileSync, spawnSync } from 'node:child_process';
 import {
   closeSync,
@@ -21,6 +22,7 @@ import { load } from '../../src/storage/sqlite/file.ts';
 import { openLockWatch } from '../../src/storage/sqlite/locks.ts';
 import { Transactions } from '../../src/storage/sqlite/transactions.ts';
 import { needsSqlite } from '../support/needs.ts';
+import { wholeValue } from './whole-value.ts';
 
 const onLinux = { skip: process.platform !== 'linux' };
 
@@ -236,11 +238,11 @@ describe('the log of sqlite()', needsSqlite, () => {
     async () => {
       const { file, storage, errors } = await started();
       const reader = inspectionOf(storage)!.reader();
-      await reader.read('n/first');
+      await wholeValue(reader, 'n/first');
       copyInsideApp(file);
       await save(storage, 'n/next', 2);
       expect(logBytes(file)).toBe(0);
-      expect(await reader.read('n/next')).toBe(2);
+      expect(await wholeValue(reader, 'n/next')).toBe(2);
       await reader.close!();
       vi.advanceTimersByTime(1_000);
       await save(storage, 'n/next');

@@ -1,4 +1,5 @@
 /** `local()` runs SQLite on a thread, and `sqlite()` does not. */
+
 import { execFile } from 'node:child_process';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -22,6 +23,7 @@ import { bundleInto } from '../support/bundle.ts';
 import { compiled } from '../support/compiled.ts';
 import { needs, needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
+import { wholeValue } from './whole-value.ts';
 
 const DETAILS = { shard: 1, alarm: undefined };
 
@@ -258,7 +260,7 @@ describe('the thread of SQLite', needsLocalSqlite, () => {
     rmSync(file);
     const reader = inspectionOf(storage)!.reader();
     onTestFinished(() => reader.close!());
-    await expect(reader.read('n/1')).rejects.toThrow(MissingStorageError);
+    await expect(wholeValue(reader, 'n/1')).rejects.toThrow(MissingStorageError);
     writeFileSync(file, 'garbage '.repeat(1_000));
     await expect(storage.open('n/1')).rejects.toMatchObject({
       cause: { code: 'ERR_SQLITE_ERROR', errcode: 26 },
@@ -284,7 +286,7 @@ describe('the thread of SQLite', needsLocalSqlite, () => {
     other.exec('PRAGMA busy_timeout = 10000; BEGIN IMMEDIATE');
     const saved = save(storage, 'n/1', 'new');
     const reader = inspectionOf(storage)!.reader();
-    expect(await reader.read('n/1')).toBe('old');
+    expect(await wholeValue(reader, 'n/1')).toBe('old');
     await save(closing(onThread(newFile())), 'n/2');
     other.close();
     await Promise.all([saved, reader.close!()]);

@@ -1,4 +1,5 @@
 /** What the sweep of each built-in backend must do, and what it must leave alone. */
+
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { FencedError, type Storage } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
@@ -7,6 +8,7 @@ import type { Appended, AppendingStorage } from '../../src/storage/appended.ts';
 import { pack } from '../../src/storage/envelope.ts';
 import type { SweepingHost } from '../../src/storage/sweeper.ts';
 import { once, Room, startRooms } from './storage-appends.ts';
+import { wholeValue } from './whole-value.ts';
 
 export const DAY_MS = 86_400_000;
 export const DETAILS = { shard: 0, alarm: undefined };
@@ -50,7 +52,7 @@ export async function sweep(storage: Storage, host: SweepingHost): Promise<numbe
 
 export async function stored(storage: Storage, key: string): Promise<Appended> {
   const reader = abilitiesOf(storage).inspection!.reader();
-  return (await reader.read(key).finally(() => reader.close?.())) as Appended;
+  return (await wholeValue(reader, key).finally(() => reader.close?.())) as Appended;
 }
 
 export const receiptsOf = async (storage: Storage, key: string): Promise<number[]> =>

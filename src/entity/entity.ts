@@ -21,8 +21,8 @@ import {
   EntityAddress,
   type MethodsOf,
 } from '../process/index.ts';
-import { abilitiesOf } from '../storage/abilities.ts';
-import { checkStorage, type Storage } from '../storage/index.ts';
+import { abilitiesOf, checkStorage } from '../storage/abilities.ts';
+import type { Storage } from '../storage/index.ts';
 import { copyOf } from '../term/copy.ts';
 import type { StateSelf } from './durable/state-self.ts';
 import {

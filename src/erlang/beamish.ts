@@ -3,7 +3,7 @@ import { show } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
 import { addressOf, isOfProgram, type ProcessSystem, Self } from '../process/index.ts';
-import { pausedWork, workOf } from '../process/late-calls.ts';
+import { workOf } from '../process/late-calls.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { text as textOf } from '../term/binary.ts';
 import { Pid } from '../term/identifiers.ts';
@@ -186,7 +186,7 @@ function processFunctions(view: NodeView) {
       if (process !== undefined) return { work: workOf(process) };
       const { router } = processes;
       const to = addressOf(String(text));
-      return router?.isHolding(to) ? { work: pausedWork(router.whyWaiting(to), 0) } : undefined;
+      return router?.isHolding(to) ? { work: { paused: router.whyWaiting(to), waiting: 0 } } : undefined;
     },
     pid: (text: unknown) => findProcess(processes, String(text))?.pid,
     titles: (pids: unknown) =>

@@ -13,13 +13,13 @@ export interface CallNumbers {
   /** How long all these calls took together. */
   totalMs: number;
   longestMs: number;
-  /** How many of the calls are in `methodMs` and `storageMs`. Release 0.1.0 sends none of these five. */
-  dividedCalls?: number;
-  methodMs?: number;
-  storageMs?: number;
+  /** How many of the calls are in `methodMs` and `storageMs`. */
+  dividedCalls: number;
+  methodMs: number;
+  storageMs: number;
   /** How many of the calls are in `queuedMs`. The arrival of a cast, for example, is unknown. */
-  queuedCalls?: number;
-  queuedMs?: number;
+  queuedCalls: number;
+  queuedMs: number;
 }
 
 export interface MethodNumbers extends CallNumbers {
@@ -35,7 +35,7 @@ export interface KeyNumbers extends CallNumbers {
   missed: number;
 }
 
-export const noCalls = (): Required<CallNumbers> => ({
+export const noCalls = (): CallNumbers => ({
   calls: 0,
   failed: 0,
   totalMs: 0,
@@ -47,7 +47,7 @@ export const noCalls = (): Required<CallNumbers> => ({
   queuedMs: 0,
 });
 
-export function addCall(sum: Required<CallNumbers>, timing: CallTiming, hasFailed: boolean): void {
+export function addCall(sum: CallNumbers, timing: CallTiming, hasFailed: boolean): void {
   const { totalMs, queuedMs } = timing;
   sum.calls += 1;
   if (hasFailed) sum.failed += 1;
@@ -77,7 +77,7 @@ function sumBy<T extends CallNumbers>(
       sums.set(idOf(one), { ...one });
       continue;
     }
-    for (const name of SUMMED) (sum as CallNumbers)[name] = (sum[name] ?? 0) + (one[name] ?? 0);
+    for (const name of SUMMED) (sum as CallNumbers)[name] += one[name];
     sum.longestMs = Math.max(sum.longestMs, one.longestMs);
     addRest?.(sum, one);
   }

@@ -1,6 +1,6 @@
 /**
  * The form in which the argument of a supervisor's `startChild` goes to another node. Code cannot be sent, so
- * the term has only the name of the actor. A supervisor of 0.2.0 refuses the term with `invalid_child_spec`.
+ * the term has only the name of the actor.
  */
 import { Atom, atom } from '../term/atom.ts';
 import { Tuple, tuple } from '../term/tuple.ts';

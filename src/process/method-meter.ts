@@ -34,8 +34,8 @@ export interface MeasuredMethods {
   /** How long the node has counted. */
   readonly forMs: number;
   readonly methods: readonly MethodNumbers[];
-  /** The busiest and the slowest keys. Absent in release 0.1.0. */
-  readonly keys?: readonly KeyNumbers[];
+  /** The busiest and the slowest keys. */
+  readonly keys: readonly KeyNumbers[];
 }
 
 class Period {

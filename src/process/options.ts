@@ -48,8 +48,7 @@ export interface ClientOptions extends CallOptions {
    * then run again. The entity remembers the key for a day: see its option `idempotencyTtl`.
    *
    * If the method has committed without a reply, as after `self.save()` and an error, the repetition fails
-   * with `mayHaveRun: true`. An entity without `state`, or a host with an older release of Beamish, refuses
-   * the call without running it.
+   * with `mayHaveRun: true`. An entity without `state` refuses the call without running it.
    */
   readonly idempotencyKey?: string | undefined;
   /**

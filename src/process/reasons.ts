@@ -227,11 +227,11 @@ export function asRefusal(error: ReplyError): ReplyError {
   return error;
 }
 
-/** In Erlang's format, and from releases up to 0.1.0, a `hookError` has only its own mark. */
+/** In Erlang's format, a `hookError` has only its own mark. */
 export const isRefusal = (error: unknown): error is ReplyError =>
   isHookError(error) ? error.isFromHook : error instanceof ReplyError && 'isRefusal' in error;
 
-/** What a `ReplyError` keeps everywhere. It is stored, and 0.1.0 reads only `message` and `data`. */
+/** What a `ReplyError` keeps everywhere. It is stored too. */
 export interface ReplyParts {
   readonly message: string;
   readonly data: unknown;
@@ -259,7 +259,7 @@ export function replyFrom({ message, data, name, code, isFromHook }: ReplyParts)
   return isFromHook === undefined ? error : Object.defineProperty(error, 'isFromHook', { value: isFromHook });
 }
 
-/** The `Name` in a `replyReason`. Releases up to 0.1.0 only compare it with `HOOK_ERROR`. */
+/** The `Name` in a `replyReason`. */
 function nameInReason(error: ReplyError): unknown {
   if (isHookError(error)) return HOOK_ERROR;
   const { code = 'ReplyError' } = partsOfReply(error);

@@ -2,7 +2,6 @@
  * Where entities keep their state. Users can write their own storage, for any database. `abilities.ts` lists
  * what the built-in ones can do beyond this contract.
  */
-import { show, wrongOption } from '../checks.ts';
 
 /** A saved state, and the token with which it can be changed. */
 export interface Opened {
@@ -68,11 +67,4 @@ export interface Storage {
    * use the backend, so a later call of another method opens them again.
    */
   close?(): Promise<void>;
-}
-
-const STORAGE = ['open', 'save', 'remove', 'due', 'keys'] as const;
-
-export function checkStorage(option: string, storage: Storage): Storage {
-  if (STORAGE.every((method) => typeof storage?.[method] === 'function')) return storage;
-  throw wrongOption(option, `an object with the methods ${STORAGE.join(', ')}`, show(storage));
 }

@@ -1,5 +1,5 @@
 /**
- * A value of format 3 as bytes that grow at their end, for `memory()`, `copies()` and `files()`. Each write
+ * A value with lists as bytes that grow at their end, for `memory()`, `copies()` and `files()`. Each write
  * adds a head, and then its events, receipts and rows. Each of these entries has a kind (1 byte), the length
  * of its content (4), a tag (4), a number (8, a float), and the content. Numbers are big-endian.
  *

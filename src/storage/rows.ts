@@ -1,5 +1,5 @@
 /**
- * Format 5: the ordered rows of a key, for its tables and paged feeds. `../entity/state/rows.ts` tells how a
+ * The ordered rows of a key, for its tables and paged feeds. `../entity/state/rows.ts` tells how a
  * process uses them.
  *
  * The head of a key lists its tables, each with a random id, and rows belong to that id. A table that a write

@@ -5,10 +5,10 @@ export interface SavedAlarms {
   readonly alarms: Readonly<Record<string, number>>;
   /**
    * The alarms that `alarms` cannot contain: those with the names `__proto__` or half of a surrogate pair,
-   * and a second time of the same name. Each name is written as JSON. The first release ignores this field.
+   * and a second time of the same name. Each name is written as JSON.
    */
   readonly moreAlarms?: readonly (readonly [name: string, atMs: number])[];
-  /** The alarms that repeat. Each name is written as JSON. Only format 3 has them. */
+  /** The alarms that repeat. Each name is written as JSON. */
   readonly schedules?: readonly (readonly [name: string, cron: string, timeZone: string])[];
 }
 

@@ -8,12 +8,12 @@
  * process when the last receipt has expired, only to delete the key. A sweeper with `deletesFinished` deletes
  * the key with that receipt instead, unless the key was opened again. Its token stays valid as that of a
  * blank row. The stored alarm stays too, but is `FINISHED_GRACE_MS` late. So a process still deletes each key
- * that no such sweep has taken, for example after a rollback to 0.2.0.
+ * that no such sweep has taken.
  *
  * **The rows of dropped tables** go at the next pass.
  *
  * **A blank row** holds only the token of a key without a value. The host releases it when the key's process
- * has ended. What a crash or an earlier release has left goes after `BLANK_MS`. A token whose row is gone is
+ * has ended. What a crash has left goes after `BLANK_MS`. A token whose row is gone is
  * invalid, so a sweep lets no stale writer in. If the process still runs, its host restores the row.
  */
 

@@ -16,7 +16,6 @@ function scenario(item: string, expected: string[]) {
   const Customer = customerWith(provider);
   return {
     entities: [Customer],
-    node: { compatibleWith: '0.3' } as const,
     client: (node: Node) => node.client(Customer('ada'), { retry: true, timeout: 60_000 }).order(item),
     check: () => assert.deepEqual([...effects.values()], expected),
   };

@@ -32,8 +32,6 @@ const Customer = customerWith(fakeProvider);
 const node = await startNode({
   entities: [Customer],
   storage: db ?? local('data'),
-  // A new app never rolls back to an earlier release of Beamish, so it can use the newest storage format.
-  compatibleWith: '0.3',
   // Nodes on one folder find each other without discovery.
   ...(db && { discovery: db.discovery() }),
   // `strict` turns mistakes that would show only after a restart into errors. `admin` serves the dashboard.

@@ -13,7 +13,7 @@ import {
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { statesIn } from '../../../src/entity/operations/states/index.ts';
@@ -109,14 +109,28 @@ for (const { name, make, needs } of BACKENDS)
       expect(() => make({ joins: false })).toThrow('joins');
     });
 
-    if (name !== 'local()')
-      it('go on with an error if they cannot join', async () => {
-        await till(await start({ storage: make() })).add();
-        expect(await till(await start({ storage: make(), ...OTHER_COOKIE })).add()).toBe(2);
-        expect(nodes.log.filter(({ level }) => level === 'error').map(({ message }) => message)).toEqual([
-          expect.stringMatching(`^process ${process.pid} .* cookie.* steps can run twice`),
-        ]);
-      });
+    it('leave the keys to the earlier host if they cannot join, until that host ends', async () => {
+      const first = await start({ storage: make() });
+      await till(first).add();
+      const second = await start({ storage: make(), ...OTHER_COOKIE });
+      const reason = new RegExp(`process ${process.pid} .* cannot be joined: .*cookie`);
+      await nodes.logged(reason);
+      await expect(till(second, 'a', 300).add()).rejects.toThrow(reason);
+      expect(await till(first).add()).toBe(2);
+      await first.stop();
+      expect(await till(second).add()).toBe(3);
+    });
+
+    it('take no keys until they can list themselves', async () => {
+      const list = name === 'sqlite()' ? join(root, '.data-hosts') : join(data, '.keys-hosts');
+      mkdirSync(dirname(list), { recursive: true });
+      symlinkSync(list, list);
+      const node = await start({ storage: make() });
+      await nodes.logged(/^cannot use the list of hosts in .*ELOOP/);
+      await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot list itself in .*ELOOP/);
+      unlinkSync(list);
+      expect(await till(node, 'b').add()).toBe(1);
+    });
   });
 
 describe('a newcomer', () => {
@@ -184,16 +198,6 @@ describe('a newcomer', () => {
     rmSync(join(data, '.keys-hosts'), { recursive: true });
     const second = await start();
     await expect.poll(() => first.nodes()).toEqual([second.name]);
-  });
-
-  it('takes no keys until it can read the list', async () => {
-    mkdirSync(data);
-    symlinkSync('.keys-hosts', join(data, '.keys-hosts'));
-    const node = await start();
-    await nodes.logged(/^cannot use the list of hosts in .*ELOOP/);
-    await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot read .*ELOOP/);
-    unlinkSync(join(data, '.keys-hosts'));
-    expect(await till(node, 'b').add()).toBe(1);
   });
 });
 

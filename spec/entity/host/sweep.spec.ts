@@ -1,9 +1,11 @@
 /** How hosts drive the sweep. `spec/storage/sweep-cases.ts` has what each backend deletes. */
+
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { copies, entity, hosts, memory, type Storage } from '../../../src/index.ts';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
 import type { Appended } from '../../../src/storage/appended.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { wholeValue } from '../../storage/whole-value.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const [MINUTE, DAY] = [60_000, 86_400_000];
@@ -25,7 +27,7 @@ function simulate() {
     cluster.run(cluster.node(A).client(Order(key), { idempotencyKey: 'once' }).add());
   const replies = async (storage: Storage) => {
     const reader = abilitiesOf(storage).inspection!.reader();
-    const values = await cluster.run(Promise.all(KEYS.map((key) => reader.read(`order/${key}`))));
+    const values = await cluster.run(Promise.all(KEYS.map((key) => wholeValue(reader, `order/${key}`))));
     return values.flatMap((value) => (value as Appended).receipts).length;
   };
   return { cluster, Order, starts, warnings, start, pay, replies };

@@ -2,7 +2,6 @@
 import { expect, it, vi } from 'vitest';
 import { entity, hosts, limiter, memory } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { COMPOSED_FORMAT } from '../../../src/storage/appended.ts';
 import { explore } from '../../../src/testing/index.ts';
 import { simulate } from '../../properties/common.ts';
 import { ONE_SEED, PATIENT } from '../../testing/explore/support.ts';
@@ -233,14 +232,11 @@ it('a rate alone does not limit how many slow steps run', async () => {
   expect(w.running.size).toBe(6);
 });
 
-it('a host with older code is loud: it has no such limiter, or cannot load a step that waits', async () => {
+it('a host with older code says that it has no such limiter', async () => {
   using w = await world([entity('model', { state: {} }, () => ({}))]);
   await w.add(0, '1');
   await w.cluster.advance(5 * SECOND);
   expect(w.lines.join()).toMatch(/model is no limiter there/);
-  expect((await w.read('job', '1')).lists.tasks).toContainEqual(
-    expect.objectContaining({ name: 'work', format: COMPOSED_FORMAT }),
-  );
 });
 
 it('a limiter may be of a second copy of the package', async () => {

@@ -3,7 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
-const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
+const A = 'a@a.sim';
 
 let cluster: SimCluster;
 beforeEach(() => {
@@ -63,24 +63,4 @@ describe.each([
       1,
     ]);
   });
-});
-
-it('keys stay on the hosts whose storage has the newer format', async () => {
-  const states = memory();
-  const hostWith = (format: number) =>
-    entity('account', (self: EntitySelf<number>) => ({ where: () => self.node }), {
-      storage: Object.assign({ ...states }, { format }),
-    });
-  const Account = hostWith(2);
-  const keys = Array.from({ length: 20 }, (_, i) => `k${i}`);
-  const hostsOf = async () =>
-    new Set(await cluster.run(Promise.all(keys.map((key) => cluster.node(B).call(Account(key), 'where')))));
-  await cluster.start(B, { entities: [Account] });
-  expect(await hostsOf()).toEqual(new Set([B]));
-  await cluster.start(A, { entities: [hostWith(1)] });
-  await cluster.advance(30_000);
-  expect(await hostsOf()).toEqual(new Set([B]));
-  await cluster.start(C, { entities: [Account] });
-  await cluster.advance(30_000);
-  expect(await hostsOf()).toEqual(new Set([B, C]));
 });

@@ -24,8 +24,6 @@ export class ArbiterDatabase {
   readonly deaf = new Set<string>();
   /** The nodes that can renew their leases, and do nothing else. */
   readonly unable = new Set<string>();
-  /** The nodes whose rows look like those of 0.1.0. */
-  readonly earlier = new Set<string>();
   isDown = false;
   /** When the server has started. Rows from before have another stamp. */
   startedMs = Number.NEGATIVE_INFINITY;
@@ -71,12 +69,11 @@ export class ArbiterDatabase {
       table.rows.map((row) => {
         const { atMs, leaseMs, cookies } = this.#declared.get(row.run)!;
         const sharesCookie = own && cookies?.some((one) => own.all().includes(one));
-        const declared = this.earlier.has(row.node) ? undefined : leaseMs;
         const ports = atMs < this.startedMs && { port: undefined, formerPort: row.port };
         return {
           ...row,
           ...ports,
-          leaseMs: declared,
+          leaseMs,
           sharesCookie,
           ageMs: cluster.nowMs - atMs + this.skewMs,
         };

@@ -10,7 +10,7 @@ import { Term } from '../../../src/entity/placement/term.ts';
 import { Voter } from '../../../src/entity/placement/voter.ts';
 import { noticingAssertions } from '../../properties/assertions.ts';
 
-const ONE_SHARD = { shards: 1, version: { version: 1, format: 1 } };
+const ONE_SHARD = { shards: 1, version: 1 };
 const AROUND: Around = {
   nowMs: 0,
   wallMs: 0,

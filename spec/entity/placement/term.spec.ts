@@ -22,7 +22,7 @@ function run(seed: number): number {
   let nowMs = 0;
   let ids = 0;
   const start = (name: string) => {
-    const holdings = new Holdings({ shards: 1, version: { version: 1, format: 1 }, members: names.length });
+    const holdings = new Holdings({ shards: 1, version: 1, members: names.length });
     // Clocks differ by up to a tenth.
     const rate = pick([0.955, 1, 1.045]);
     const clock = () => nowMs * rate;

@@ -8,7 +8,7 @@ import { SeededRandom } from '../../../src/testing/index.ts';
 import { runs, SEED } from '../../support/seeds.ts';
 
 function start(name: string) {
-  const holdings = new Holdings({ shards: 1, version: { version: 1, format: 1 }, members: 3 });
+  const holdings = new Holdings({ shards: 1, version: 1, members: 3 });
   const voter = new Voter(new Map([['lock', holdings]]), 0);
   return { name, holdings, voter, term: new Term(`term of ${name}`, name), isLeaving: false };
 }

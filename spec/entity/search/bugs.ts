@@ -68,13 +68,6 @@ export const BUGS = [
     foundBy: { depth: 1, hasStorage: false, latencyMs: 5, before: MOVING },
   },
   {
-    bug: 'a process stops awaiting its state when the connection to the old host is lost for a moment',
-    file: 'entity/key/key-machine.ts',
-    find: 'this.update(event.from, { wasDisconnected: true });',
-    replace: 'return this.arrive(event.from, undefined, around);',
-    foundBy: { depth: 1, hasStorage: false, latencyMs: 5, before: MOVING },
-  },
-  {
     bug: 'a host takes free keys before each node that it finds has answered',
     file: 'entity/placement/coordinator.ts',
     find: '      !mayGrow &&\n',

@@ -170,10 +170,7 @@ export class World {
 
   private start(name: Name): void {
     this.starts += 1;
-    const holdings = new Holdings(
-      { shards: 1, version: { version: 1, format: 1 }, members: undefined },
-      this.database !== undefined,
-    );
+    const holdings = new Holdings({ shards: 1, version: 1, members: undefined }, this.database !== undefined);
     const arbitration = this.database && new Arbitration(`${name}${this.starts}`, this.nowMs);
     arbitration?.entities.set(ENTITY, holdings);
     const options = { node: name, creation: this.starts, weight: 1, nowMs: this.nowMs, port };

@@ -106,7 +106,7 @@ describe.each(['msgpack', 'etf'] as const)('with the payload %s', (payload) => {
   });
 });
 
-it('a stored error has the fields of 0.1.0 unless it has more, and keeps its text from browsers', () => {
+it('a stored error has only a message and data unless it has more, and keeps its text from browsers', () => {
   expect(partsOfReply(new ReplyError('no', { data: 1 }))).toStrictEqual({ message: 'no', data: 1 });
   expect(isHookError(replyFrom(partsOfReply(hookError('the password is wrong'))))).toBe(true);
 });

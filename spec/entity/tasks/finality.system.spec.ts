@@ -363,11 +363,11 @@ it('the log names a step with only a catch() that the return of its scope cancel
   ]);
 });
 
-it("with compatibleWith '0.3', the steps of a loop have different idempotency keys", async () => {
+it('the steps of a loop have different idempotency keys', async () => {
   const body = async ({ step, effect }: Any) => {
     for (const who of ['ada', 'ben', 'cy']) await step('pay', effect(who));
   };
-  using w = await world(body, { nodeOptions: { compatibleWith: '0.3' } });
+  using w = await world(body);
   await w.call('result');
   expect([w.done, w.keys[0]]).toEqual([['ada', 'ben', 'cy'], expect.stringMatching(/-[\da-f]{16}$/)]);
 });

@@ -5,7 +5,6 @@ import { Slots } from '../../../src/entity/host/slots.ts';
 import { beginMoves, endMove } from '../../../src/entity/placement/moves.ts';
 import { entity, hosts, limiter, memory } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { COMPOSED_FORMAT, MARK, SCOPES_FORMAT } from '../../../src/storage/appended.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { type Any, sleep } from '../state/lab.ts';
 import { MINUTE, SECOND, warnings } from './world.ts';
@@ -245,8 +244,6 @@ describe('with perNode', () => {
 });
 
 describe('a paused limiter', () => {
-  const formatOf = async ({ storage }: Any) => (await storage.open('quota/acme')).state?.[MARK];
-
   it('lets running steps finish, and waiting ones go on after resume()', async () => {
     await using w = await world(limited, { retries: 0, timeout: MINUTE });
     await w.each('start', keys(8));
@@ -260,21 +257,18 @@ describe('a paused limiter', () => {
     expect([w.begun.toSorted(), w.lines]).toEqual([keys(9), []]);
   });
 
-  it('stays paused without waiters and through a crash, and has format 7 only until resume()', async () => {
+  it('stays paused without waiters and through a crash', async () => {
     await using w = await world(limited, {});
     await w.quota('pause');
     await w.cluster.advance(10 * MINUTE);
     w.cluster.crash(A);
-    expect(await formatOf(w)).toBe(SCOPES_FORMAT);
     await w.cluster.restart(A);
     await w.each('start', ['0']);
     await w.cluster.advance(MINUTE);
     expect(w.begun).toEqual([]);
     await w.quota('resume');
     await w.cluster.advance(SECOND);
-    w.cluster.crash(A);
     expect(w.begun).toEqual(['0']);
-    expect(await formatOf(w)).toBeLessThanOrEqual(COMPOSED_FORMAT);
   });
 
   it('takes back the permits of steps that wait for a slot', async () => {

@@ -16,7 +16,7 @@ describe('a run', () => {
     expect(await w.call('start', 'three')).toBe(true);
     await w.advance(SECOND);
     expect(w.done).toEqual(['one', 'three']);
-    expect(w.keys[0]).toMatch(/^[\da-f]{32}-0$/);
+    expect(w.keys[0]).toMatch(/^[\da-f]{32}-[\da-f]{16}$/);
   });
 
   it('is not started or cancelled by a handler that throws', async () => {

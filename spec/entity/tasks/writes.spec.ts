@@ -6,19 +6,15 @@ import { type Any, MINUTE, type Program, SECOND, world } from './world.ts';
 
 describe('a large argument', () => {
   const people = Array.from({ length: 500 }, (_, id) => `person ${id}`);
-  const nodeOptions = { compatibleWith: '0.3' };
   const count: Program = async ({ until, update }, list) => {
     await until('go', ({ go }: Any) => go);
     update('count', (state: Any) => (state.counts = [...(state.counts ?? []), list.length]));
   };
 
-  it.each([
-    ['0.2', people],
-    ['0.3', undefined],
-  ])('is in each write only for a rollback to 0.2: %s', async (compatibleWith, inHead) => {
-    using w = await world(count, { storage: memory(), nodeOptions: { compatibleWith } });
+  it('is not in each write', async () => {
+    using w = await world(count, { storage: memory() });
     await w.call('start', people);
-    expect((await w.stored()).lists.tasks[0].args[0]).toEqual(inHead);
+    expect((await w.stored()).lists.tasks[0].args).toEqual([]);
     const tasks = await w.cluster.run(ClusterTasks.at({ node: w.node, timeoutMs: 5_000 }, w.node.name));
     expect((await w.cluster.run(tasks.timelines('job/1', 'main', 1)))[0]!.args).toContain('person 50');
   });
@@ -26,7 +22,7 @@ describe('a large argument', () => {
   it.each([memory(), undefined])(
     'outlasts crashes, is not mixed up in a queue, and ends with its run',
     async (storage) => {
-      using w = await world(count, { storage, nodeOptions, options: { overlap: 'queue' } });
+      using w = await world(count, { storage, options: { overlap: 'queue' } });
       for (const list of [people, ['small'], people.slice(100)]) await w.call('start', list);
       await w.deploy(count);
       await w.call('set', 'go', true);
@@ -44,7 +40,7 @@ describe('a large argument', () => {
       if (isDown) throw new ReplyError('not now');
       await count(context, list);
     };
-    using w = await world(program, { state: { go: true }, nodeOptions, options: { keepInput: true } });
+    using w = await world(program, { state: { go: true }, options: { keepInput: true } });
     await w.call('start', people);
     await w.deploy(program, 'crash', 2 * MINUTE);
     await w.advance(MINUTE);

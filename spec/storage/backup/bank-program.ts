@@ -2,6 +2,7 @@
  * A bank that moves money by the outbox and by child runs, and books each change in a table.
  * `load STORAGE` makes transfers until its stdin ends. `audit STORAGE` finishes the open ones, and prints the sums.
  */
+
 import { randomInt } from 'node:crypto';
 import { setTimeout } from 'node:timers/promises';
 import { isDeepStrictEqual } from 'node:util';
@@ -11,6 +12,7 @@ import { inspectionOf } from '../../../src/storage/abilities.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { OUTBOX } from '../../../src/storage/stored-sends.ts';
 import { hasEnded } from '../../../src/storage/stored-tasks.ts';
+import { wholeValue } from '../whole-value.ts';
 
 const KEYS = Array.from({ length: 20 }, (_, at) => `a${at}`);
 const CLIENTS = 4;
@@ -59,7 +61,7 @@ const storage = backend === 'postgres' ? postgres(place) : (backend === 'files' 
 async function countOpen(): Promise<number> {
   const reader = inspectionOf(storage)!.reader();
   const all = await Promise.all(
-    KEYS.map(async (key) => envelopeOf(await reader.read(`account/${key}`))!.lists!),
+    KEYS.map(async (key) => envelopeOf(await wholeValue(reader, `account/${key}`))!.lists!),
   );
   await reader.close?.();
   return all.filter(

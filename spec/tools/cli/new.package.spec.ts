@@ -72,7 +72,6 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
   expect(await readFile('my-app/README.md', 'utf8')).toMatch(/^# my-app\n/);
   expect(brokenLinks(resolve('my-app'), ['README.md'])).toEqual([]);
   expect((await readFile('my-app/AGENTS.md', 'utf8')).trimEnd().split('\n')).toHaveLength(11);
-  expect(await readFile('my-app/src/main.ts', 'utf8')).toContain("compatibleWith: '0.3'");
   expect(await readManifest('my-app')).toMatchObject({
     name: 'my-app',
     dependencies: { beamish: `file:${COPY}` },

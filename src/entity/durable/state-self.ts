@@ -160,8 +160,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    *
    * With `sqlite()` and `postgres()`, the cost of a call does not depend on the number of rows. `files()`,
    * `copies()`, custom backends and wrappers keep the rows with the state, so a process loads them all.
-   * `local()` is one of `sqlite()` and `files()`. A key can have 1,000 tables, and Beamish 0.1.0 refuses a
-   * key that has one. A table counts from its first `set` until `clear()`.
+   * `local()` is one of `sqlite()` and `files()`. A key can have 1,000 tables. A table counts from its first
+   * `set` until `clear()`.
    *
    * To load many rows, set about a thousand in each call.
    *

@@ -38,8 +38,7 @@ export class StorageCheck {
     let known = this.#compared.get(id);
     if (known?.creation !== creation || known === undefined) {
       hosted.get(entity)!.hostsWithOtherStorage.delete(node);
-      // Fails if the other node has an older release, or a storage does not answer. Then the keys move as if
-      // the storages were the same.
+      // Fails if a storage does not answer. Then the keys move as if the storages were the same.
       known = { creation, done: this.#compare(entity, node).catch(() => {}) };
       this.#compared.set(id, known);
     }

@@ -149,7 +149,7 @@ export class Sweep implements SweepingHost {
     return this.#system.clock.wallMs();
   }
 
-  /** Releases up to 0.1.0 do not answer, so receipts stay until the last such host has gone. */
+  /** While a host does not answer, no receipt counts as expired. */
   async slowestClock(): Promise<{ readonly ms: number; readonly hosts: number }> {
     const ownMs = this.nowMs();
     const others = await Promise.all(

@@ -8,6 +8,7 @@
  * This file has the events that are in memory, and their readers. `../state/feed-pages.ts` reads the older
  * events of a paged feed.
  */
+
 import {
   checkBoolean,
   checkInteger,
@@ -30,6 +31,7 @@ import {
   Selectable,
   type Shareable,
 } from '../../process/streams/index.ts';
+import { unstoredKeep } from '../../storage/earlier/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import type { Feed, FeedEntry, FeedOptions, FeedReader, FeedState } from './feed-interface.ts';
 import type { Life, StateOwner } from './life.ts';
@@ -116,8 +118,7 @@ export class EventFeed<T> implements Feed<T> {
     this.writers = [...writers];
     for (const event of events) this.events.push(event);
     this.saved = this.last;
-    // 0.2.0 stores no `keep`, but only a larger one can have left more events than the default.
-    this.useKeep(keep ?? saved?.keep ?? events.length, keep !== undefined);
+    this.useKeep(keep ?? saved?.keep ?? unstoredKeep(events), keep !== undefined);
     this.#trim(this.last);
   }
 

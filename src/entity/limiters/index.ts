@@ -18,7 +18,7 @@
  * again later, and gets its old place in the queue back.
  *
  * **A pause** stops the grants. A holder that has not begun learns of the pause at its next renewal, and
- * gives its permit back. A paused key has format 7, because release 0.2.0 would go on granting.
+ * gives its permit back.
  *
  * **Nothing is left to remember.** A key without waiters, permits, counted starts or a pause removes itself.
  *

@@ -2,8 +2,7 @@
  * The messages between a step of a task and its limiter. The step asks for a *permit* to run one attempt, and
  * the limiter grants it. The step renews the permit while the attempt runs, and then releases it.
  *
- * These messages are stored in outboxes, and reach nodes of earlier releases. So keep their names and
- * arguments compatible.
+ * These messages are stored in outboxes, so keep their names and arguments.
  */
 import { OWN_METHOD } from '../../process/index.ts';
 
@@ -41,7 +40,7 @@ export interface Holder {
   readonly label: string;
   /**
    * The `place` of an earlier grant that the step has not used up. The step gets that place in the queue
-   * back. Release 0.2.0 ignores this field.
+   * back.
    */
   readonly place?: number;
 }
@@ -53,7 +52,7 @@ export interface Grant {
   readonly atMs: number;
   /** Whether the limiter wants to know when the attempt has begun. */
   readonly hasRate: boolean;
-  /** The step's number in the queue. Release 0.2.0 sends none. */
+  /** The step's number in the queue. A stored grant may lack it. */
   readonly place?: number;
 }
 

@@ -1,6 +1,5 @@
-/** Asks the hosts of an entity. Any Beamish node says who they are, also a node of an older release. */
-import { CallTimeoutError, ExitError } from '../../errors.ts';
-import { Tuple } from '../../term/tuple.ts';
+/** Asks the hosts of an entity. Any Beamish node says who they are. */
+import { CallTimeoutError } from '../../errors.ts';
 import type { EntitiesSnapshot, NodeAnswer } from './entity-view.ts';
 
 /** The node that asks, and how long it waits for each answer. */
@@ -17,13 +16,6 @@ export interface Asker {
   readonly timeoutMs: number;
 }
 
-/** Whether a call has failed because the node does not have the function. */
-export function isUndefined(error: unknown): boolean {
-  if (!(error instanceof ExitError)) return false;
-  const { reason } = error;
-  return String(reason instanceof Tuple ? reason.at(0) : reason) === 'undef';
-}
-
 export const snapshotsAt = (
   { node, timeoutMs: timeout }: Asker,
   peer: string,
@@ -34,22 +26,15 @@ export function checkKey(entity: string, key: string, isSingleton: boolean): voi
   if (!isSingleton && key === '') throw new Error(`${entity} has keys. Name one, such as ${entity}/42`);
 }
 
-/** The host has done nothing, because its release does not know the question. */
-export class OlderHostError extends Error {}
-
-/** @param feature - what a release lacks that does not know `fn` */
 export async function askHost<T>(
   { node, timeoutMs }: Asker,
   host: string,
   fn: string,
   args: readonly unknown[],
-  feature: string,
 ): Promise<T> {
   try {
     return await node.rpc<T>(host, 'beamish', fn, args, { timeout: timeoutMs });
   } catch (cause) {
-    if (isUndefined(cause))
-      throw new OlderHostError(`${host} runs a version of Beamish without ${feature}. Update it`);
     if (!(cause instanceof CallTimeoutError)) throw cause;
     throw new Error(`${host} has not answered within ${timeoutMs} ms`, { cause });
   }

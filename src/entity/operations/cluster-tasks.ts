@@ -2,8 +2,8 @@
  * Finds, retries, cancels and reruns the tasks of a cluster, for `node.tasks()`, `beamish tasks` and the
  * dashboard.
  *
- * Any Beamish node says who hosts an entity and who owns a key, also a node of an older release. Any host
- * reads the tasks of all keys from the storage. Only the owner of a key changes one.
+ * Any Beamish node says who hosts an entity and who owns a key. Any host reads the tasks of all keys from
+ * the storage. Only the owner of a key changes one.
  *
  * A stuck alarm counts as a stuck task. Only the owner of its key knows of it, of a step that waits for
  * its turn in a crash loop, and of the stuck sends of a removed key. Failed sends from SQL are in the
@@ -14,7 +14,7 @@ import { messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
 import { INBOX_TASK } from '../../storage/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
-import { type Asker, askAny, askHost, checkKey, OlderHostError, snapshotsAt } from './ask-hosts.ts';
+import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import { addressText, isOtherSends } from './task-text.ts';
 import type { ListedStatus, RunRow, StepRow, TaskCounts, TaskRow, Timeline } from './task-view.ts';
@@ -157,7 +157,7 @@ export class ClusterTasks {
         if (nodes.length === 0) this.#hosts.set(name, { ...hosts, hasOnlySends: true });
       }
     };
-    // An older host has no such sends, and the list of a host's own entities reports a failing database.
+    // The list of a host's own entities reports a failing database.
     this.#sendsFound ??= Promise.allSettled(Array.from(this.#groups.values(), (nodes) => askAny(nodes, add)));
     await this.#sendsFound;
   }
@@ -273,7 +273,7 @@ export class ClusterTasks {
     }
   }
 
-  /** A host that does not answer, such as one of an older release, only leaves its tasks without the flag. */
+  /** A host that does not answer only leaves its tasks without the flag. */
   async #withQueued<Row extends TaskRow>(entity: string, lists: Row[][]): Promise<Row[][]> {
     const keys = lists.flatMap((rows) => rows.find(({ status }) => status === 'running')?.key ?? []);
     if (keys.length === 0) return lists;
@@ -318,7 +318,7 @@ export class ClusterTasks {
 
   /**
    * Resolves when the change is durable.
-   * @param run - that of a `Timeline`: no other run or send is changed. A host of 0.1.0 ignores it
+   * @param run - that of a `Timeline`: no other run or send is changed
    */
   command(id: TaskId, command: TaskCommand, run?: string): Promise<TaskCommanded> {
     return this.#askOwner(id, 'commandTask', [command, ...(run === undefined ? [] : [run])]);
@@ -346,7 +346,6 @@ export class ClusterTasks {
       // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
       for (const host of key.includes('\ufffd') ? nodes : [node]) {
         const result = await this.#ask<T | undefined>(host, fn, args).catch((cause) => {
-          if (cause instanceof OlderHostError) throw cannot(cause.message);
           const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
           throw new Error(text, { cause });
         });
@@ -395,7 +394,7 @@ export class ClusterTasks {
   }
 
   #ask<T>(peer: string, fn: string, args: readonly unknown[]): Promise<T> {
-    return askHost(this.#asker, peer, fn, args, fn === 'rerunTask' ? 'rerun' : 'tasks');
+    return askHost(this.#asker, peer, fn, args);
   }
 }
 

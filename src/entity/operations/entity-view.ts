@@ -141,7 +141,7 @@ export const byUrgency = (one: LimiterLoad, other: LimiterLoad): number =>
 interface KeyHere {
   /** For `beamish states`. Empty if only nodes keep the states, and undefined if the place has no name. */
   readonly place?: string | undefined;
-  /** These three are for `Beamish.Entity` in Elixir. Absent in older releases. */
+  /** These three are for `Beamish.Entity` in Elixir. */
   readonly isSingleton?: boolean;
   readonly isLeaving?: boolean;
   readonly tellsLeaving?: boolean;
@@ -154,7 +154,7 @@ interface KeyHere {
   readonly coordinator: string | undefined;
   readonly members: number | undefined;
   readonly failingAlarms?: readonly FailingAlarm[];
-  /** For senders that wait. Only after release 0.2.0. */
+  /** For senders that wait. */
   readonly progress?: Progress | undefined;
 }
 

@@ -21,8 +21,7 @@ export interface TaskQuery {
 
 /**
  * The current or last run of one task of one key, from `node.tasks()`. The methods change only that run, even
- * if the task has begun another one since, and resolve when the change is durable. If a host with Beamish
- * 0.2.0 has listed the row, they change the current run.
+ * if the task has begun another one since, and resolve when the change is durable.
  */
 export interface ListedTask {
   /** The name of the entity. */

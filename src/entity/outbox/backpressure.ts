@@ -9,7 +9,7 @@
  * node.
  *
  * The attempt fails with its first error if the key stops answering, or has taken this very call and deferred
- * the reply. A host of release 0.2.0 reports no progress, so there each timeout is a failure.
+ * the reply.
  */
 import { BeamishError, CallTimeoutError, ExitError, ofCall } from '../../errors.ts';
 import type { TimerHandle } from '../../platform/clock.ts';

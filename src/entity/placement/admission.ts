@@ -42,7 +42,7 @@ export class Admission {
     if (alive !== undefined) this.seen = { node: alive.row.node, atMs: nowMs };
     else if (this.seen !== undefined && nowMs - this.seen.atMs >= ABSENT_MS) this.seen = undefined;
     this.foreignHosts = rows.filter(({ row }) => row.sharesCookie === false);
-    // A host of an earlier release shows no cookie, but its heartbeats prove one.
+    // If a row does not show the same cookie, the heartbeats of its host can still prove one.
     const isOurs = ({ row, renewedMs }: Watched): boolean =>
       row.sharesCookie === true ? renewedMs !== undefined : reach(row.node, row.creation) === 'heard';
     const hasEnded = (one: Watched): boolean =>

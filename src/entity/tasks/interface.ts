@@ -83,7 +83,7 @@ export interface TaskOptions extends RetryOptions {
    * changes this affects only new runs.
    *
    * The context is stored unencrypted until the run ends (but see `keepInput`), and the tools do not show it.
-   * Until then, a node with Beamish 0.1.0 cannot load the key. @default false
+   * @default false
    */
   readonly context?: boolean | undefined;
 }
@@ -296,7 +296,7 @@ export interface TaskContext<State> {
    * are open, the run cancels all steps outside of shields, and waits for them.
    *
    * The result is not stored, and need not be plain data. Step names get no prefix, and a scope may have the
-   * name of a step. Until the run ends, a node with Beamish 0.2.0 cannot load the key.
+   * name of a step.
    *
    * @throws ReplyError with the code `ScopeTimeout`, and the name in `data.scope`
    * @throws TaskCancelledError after `cancel()`, or if a scope around this one is cancelled

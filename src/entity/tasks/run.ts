@@ -5,8 +5,7 @@
  *
  * Each write has the whole stored task, so that holds only the recent records of steps. Older records move to
  * the task's *feed*, an append-only list in which a later record of a step replaces an earlier one. The
- * caller must append to the feed whatever `takeOlder` and `takeAll` return. Release 0.1.0 reads runs in the
- * same way.
+ * caller must append to the feed whatever `takeOlder` and `takeAll` return.
  */
 
 import { strict as assert } from 'node:assert';

@@ -9,8 +9,7 @@
  * update('more', () => (line.count += 1));          // a mistake: after a restart, this changes nothing
  * ```
  *
- * Programs for earlier releases may have that mistake. So such a change is written through to the copy, and
- * logged.
+ * Such a change is written through to the copy, and logged.
  *
  * A *shadow* is a snapshot of an object, by which changes are found: the `object`, its `values`, and in
  * `inner` the shadows of those. `capture` makes one, and `restore` writes its values into its object. A

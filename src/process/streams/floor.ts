@@ -2,8 +2,7 @@
  * Keeps an untrusted reader, a browser, from reading a feed before the position that the method chose.
  *
  * A feed obeys any `from`, and goes back to its first event if it does not know the position. So the link
- * asks for no item until the feed has said where it stands, and a `Floor` has accepted that. This works with
- * feeds of every release.
+ * asks for no item until the feed has said where it stands, and a `Floor` has accepted that.
  *
  * A method that returns `since(feed.position)` chooses a later position each time it is called. A reader that
  * has followed it before may resume where it was, but not before the position of its first call. A method

@@ -10,7 +10,6 @@
 import { existsSync, mkdirSync, opendirSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { setImmediate } from 'node:timers/promises';
-import { JOURNAL_MARK } from '../files/alarm-files.ts';
 import { isCode } from '../files/disk.ts';
 import { isName } from '../files/names.ts';
 import { parseFile } from '../files/state-file.ts';
@@ -47,9 +46,7 @@ export async function copyFiles(root: string, to: string): Promise<Totals> {
   mkdirSync(to);
   const isLocal = whyNotLocal(join(root, 'keys')) === undefined;
   const held = new HeldFiles(isLocal);
-  const totals = await new FilesCopy(root, to, isLocal, held).run().finally(() => held.close());
-  if (existsSync(join(root, 'keys', JOURNAL_MARK))) writeFileSync(join(to, JOURNAL_MARK), '');
-  return totals;
+  return await new FilesCopy(root, to, isLocal, held).run().finally(() => held.close());
 }
 
 class FilesCopy {

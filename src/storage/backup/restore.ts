@@ -8,7 +8,7 @@ import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs'
 import { chmod } from 'node:fs/promises';
 import { dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../errors.ts';
-import { JOURNAL_MARK, ORIGIN } from '../files/alarm-files.ts';
+import { ORIGIN } from '../files/alarm-files.ts';
 import { isCode, isDone, list, sync, write } from '../files/disk.ts';
 import { textOf } from '../files/names.ts';
 import { livingHosts, nameOfHost } from '../hosts/index.ts';
@@ -187,7 +187,7 @@ async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Pr
       ? [[copy, keys]]
       : (await list(copy)).map((name) => [join(copy, name), join(keys, name)]);
     await exchange(keys, hosts, () => {
-      const present = [ORIGIN, JOURNAL_MARK, ...namesIn(keys)].map((name) => join(keys, name));
+      const present = [ORIGIN, ...namesIn(keys)].map((name) => join(keys, name));
       // The manifest goes first, or the folder would look like an untouched backup after a kill.
       return [...away([...manifests, ...companionsOf(keys, 'files'), ...present], staging), ...arrivals];
     });

@@ -43,7 +43,6 @@ import { CopyStore } from './store.ts';
 export { holderOf } from './protocol.ts';
 export type { Merge };
 
-/** The `copies()` of an earlier release may get this keeper, so keep its public members. */
 export class CopyKeeper {
   readonly sweeper: Sweeper;
   readonly #links: CopyLinks;

@@ -1,9 +1,4 @@
-/**
- * Sends the requests of one keeper, to other nodes and to its own store. Knows which hosts take copies, and
- * for which hosts an answer must wait. A *host* is named as `holderOf` does, and a *node* by its plain name.
- */
-import { ExitError } from '../../errors.ts';
-import { isUnsendable, NOCONNECTION, stoppedError } from '../../process/index.ts';
+import { isUnsendable, stoppedError } from '../../process/index.ts';
 import type { Copy } from './copy.ts';
 import { type Answers, type CopyLinks, holderOf, nodeOf } from './protocol.ts';
 import type { CopyStore } from './store.ts';
@@ -29,8 +24,6 @@ export class CopyPeers {
    * Hosts that are connected with other nodes but not with this node, each with the time when we noticed it.
    */
   readonly #absent = new Map<string, number>();
-  /** Hosts whose release does not know `append`. */
-  readonly #oldHosts = new Set<string>();
   #isStopped = false;
 
   constructor(links: CopyLinks, store: CopyStore) {
@@ -48,7 +41,6 @@ export class CopyPeers {
     const { clock } = this.#links;
     const connected = this.#links.hosts();
     for (const host of this.#leaving) if (!connected.includes(host)) this.#leaving.delete(host);
-    for (const host of this.#oldHosts) if (!connected.includes(host)) this.#oldHosts.delete(host);
     // Forget the absences that are over, so that the next absence of such a host gets the full wait.
     if (this.#absent.size > 0) this.#updateAbsent(clock.nowMs());
   }
@@ -69,15 +61,10 @@ export class CopyPeers {
    * @param added - the end of the bytes, if the host should have the rest. Then only this is sent at first
    */
   async put(host: string, key: string, copy: Copy, added: Uint8Array | undefined): Promise<unknown> {
-    if (added !== undefined && host !== this.self && !this.#oldHosts.has(host)) {
+    if (added !== undefined && host !== this.self) {
       const answer = await this.#links
         .call(nodeOf(host), 'append', [key, { ...copy, bytes: added }])
-        .catch((error) => {
-          if (!(error instanceof ExitError) || error.reason === NOCONNECTION) return undefined;
-          // The host was reached and the request failed there, so its release lacks `append`.
-          this.#oldHosts.add(host);
-          return 'missing';
-        });
+        .catch(() => undefined);
       // After `leaving`, the `put` below gets the same answer, and `askHost` records it.
       if (answer !== 'missing' && answer !== 'leaving') return answer;
     }

@@ -51,7 +51,7 @@ export function nodeOf(holder: string): string {
 type Stored = 'stored' | 'fenced' | 'leaving';
 export type Entry = readonly [key: string, copy: Copy];
 
-/** The requests between keepers. Hosts of earlier releases send and answer them too: keep them compatible. */
+/** The requests between keepers. During a rolling upgrade they cross releases, so keep them compatible. */
 export interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
   /** Stores the copy of a save. */
@@ -64,7 +64,7 @@ export interface Answers {
   drop(key: string, includes: Copy['includes']): void;
   /**
    * Returns the keys of a shard that have an alarm before `until`. With `ofAll`, it ignores `shard` and
-   * returns the shards that have such keys. Earlier releases ignore `ofAll`.
+   * returns the shards that have such keys.
    */
   due(
     shard: number,

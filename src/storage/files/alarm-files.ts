@@ -7,9 +7,6 @@
  * removed keys are made again from the files of the keys. A copy is recognised by `keys/.origin`: in a copy,
  * this file has another identity than the one that `alarms/complete` and `removed/complete` contain. The file
  * is written once an hour, because some programs do not copy a file that has the same time as the copy.
- *
- * Releases without format 3 skip its files when they make the index. So a folder with such files has a third
- * mark, `keys/.format-3`, which those releases do not renew.
  */
 import { stat, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
@@ -29,7 +26,6 @@ const REFRESH_MS = 3_600_000;
 /** How long `due` waits for a new index. With a million keys, this takes minutes. */
 const WAIT_MS = 10_000;
 export const ORIGIN = '.origin';
-export const JOURNAL_MARK = '.format-3';
 
 interface Origin {
   readonly identity: string;
@@ -49,7 +45,6 @@ export class AlarmFiles {
   readonly #at: string;
   readonly #keysAt: string;
   readonly #marks: readonly string[];
-  readonly #journalMark: string;
   readonly #removed: RemovedKeys;
   /** The identity of `keys/.origin` when the index was complete. */
   #known: string | undefined;
@@ -62,7 +57,6 @@ export class AlarmFiles {
     this.#at = join(root, 'alarms');
     this.#keysAt = join(root, 'keys');
     this.#marks = [join(root, 'alarms', 'complete'), join(root, 'removed', 'complete')];
-    this.#journalMark = join(this.#keysAt, JOURNAL_MARK);
     this.#removed = removed;
   }
 
@@ -77,13 +71,6 @@ export class AlarmFiles {
     await this.#folders.make(dirname(file));
     await write(file, JSON.stringify(key));
     await sync(dirname(file));
-  }
-
-  /** Called before a key gets a file of format 3. An index that is complete stays so. */
-  async expectJournals(): Promise<void> {
-    if ((await readIfThere(this.#journalMark)) !== undefined) return;
-    await write(this.#journalMark, (await readIfThere(this.#marks[0]!)) ?? '');
-    await sync(this.#keysAt);
   }
 
   async delete(key: string, details: SaveDetails): Promise<void> {
@@ -162,13 +149,8 @@ export class AlarmFiles {
 
   async #isComplete(origin: Origin | undefined): Promise<boolean> {
     if (origin === undefined) return false;
-    const marks = await Promise.all((await this.#allMarks()).map(readIfThere));
+    const marks = await Promise.all(this.#marks.map(readIfThere));
     return marks.every((mark) => mark?.toString() === origin.identity);
-  }
-
-  async #allMarks(): Promise<readonly string[]> {
-    const hasJournals = (await readIfThere(this.#journalMark)) !== undefined;
-    return hasJournals ? [...this.#marks, this.#journalMark] : this.#marks;
   }
 
   async #complete(closed: AbortSignal): Promise<void> {
@@ -192,7 +174,7 @@ export class AlarmFiles {
       });
       await this.#removed.add(removed);
     }
-    for (const mark of await this.#allMarks()) {
+    for (const mark of this.#marks) {
       await this.#folders.make(dirname(mark));
       await write(mark, origin.identity);
     }

@@ -13,6 +13,7 @@ import { access, constants, type FileHandle, open, rm, utimes } from 'node:fs/pr
 import { dirname, join } from 'node:path';
 import { FencedError } from '../../errors.ts';
 import type { FindReceipt, OpenedToAppend, Receipt } from '../appended.ts';
+import { migrate } from '../earlier/files-format-1.ts';
 import type { SaveDetails } from '../index.ts';
 import { compacted, contentAt, ENTRY_BYTES, endOf, isJournal, JournalIndex, valueIn } from '../journal.ts';
 import type { StateCodec } from '../state-codec.ts';
@@ -30,7 +31,6 @@ import {
   write,
 } from './disk.ts';
 import { dropFence, otherProgram, restoreFence, takeFence } from './fence.ts';
-import { migrate } from './format-1.ts';
 import { framed } from './frames.ts';
 import { pathOf } from './names.ts';
 import {
@@ -138,7 +138,6 @@ export class KeyFiles {
               this.#codec,
               Buffer.concat([await this.#readJournal(token, key, 0, index.size), bytes]),
             );
-      if (token.index === undefined) await this.#alarms.expectJournals();
       const line = journalHeadOf(key, journal);
       return this.#change(token, key, { line, state: framed(idIn(line), journal), details });
     });

@@ -1,9 +1,9 @@
 /** Finds saved keys without opening them. */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { peek, readKey } from '../earlier/files-format-1.ts';
 import type { SaveDetails } from '../index.ts';
 import { collect, list, listFiles } from './disk.ts';
-import { peek, readKey } from './format-1.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
 import { isAbsentHead, parseFile, parseHead, REMOVED, readLine } from './state-file.ts';
 

@@ -31,7 +31,7 @@ export class OwnEntry {
   earlier: readonly string[] = [];
   /** Why this host is not listed. Each `refresh` tries again. */
   failure: unknown;
-  /** False until the list could be read once. Until then, any host may have come earlier. */
+  /** False until this host is listed and has read the list. Until then, any host may have come earlier. */
   knowsEarlier = false;
   readonly #node: ListedNode;
   readonly #hasLock: boolean;
@@ -59,6 +59,8 @@ export class OwnEntry {
         this.#id = `${Math.max(0, ...this.list.ids().map(numberOf)) + 1}_${randomBytes(8).toString('hex')}`;
         this.#write();
         this.earlier = this.list.ids().filter((id) => id !== this.#id);
+        // A later host would not find this one, so this one must count as the later.
+        if (this.failure !== undefined) return;
         this.knowsEarlier = this.earlier.every((id) => isBefore(id, this.#id));
       }
     } catch (error) {

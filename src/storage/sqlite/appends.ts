@@ -1,6 +1,6 @@
 /**
- * The events and receipts of format 3 in `sqlite()`. The row of the key in `entities` has the head. The two
- * tables are created when they are first needed, so a database without such keys stays in format 1.
+ * The events and receipts of a key in `sqlite()`. The row of the key in `entities` has the head. The two
+ * tables are created when they are first needed.
  */
 import { ABSENT_MARKS, type Appended, type Head, MARK, type Receipt, type StoredEvent } from '../appended.ts';
 import type { StateCodec } from '../state-codec.ts';

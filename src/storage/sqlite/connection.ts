@@ -44,8 +44,7 @@ export interface ConnectionHooks {
   readonly acceptsAppLocks: boolean;
   /** May create the folder, or throw. */
   readonly beforeConnect: (() => void) | undefined;
-  /** @param isAlone - whether no other connection was open */
-  connected(database: Database, isAlone: boolean): void;
+  connected(database: Database): void;
   /** Called as soon as something has endangered the data. */
   endangered(warning: StorageWarning): void;
 }
@@ -135,14 +134,12 @@ export class Connection {
     const isReal = simulated.env?.() === undefined;
     this.#hooks.beforeConnect?.();
     if (isReal) leaveDeletedLog(file);
-    // The last connection deletes this file when it closes.
-    const isAlone = placeOf(`${file}-wal`) === '';
     // The simulator replaces the class while it runs.
     const database = new (load().DatabaseSync)(file);
     try {
       prepareTables(database, file);
       this.place = placeOf(file);
-      this.#hooks.connected(database, isAlone);
+      this.#hooks.connected(database);
       return this.#watch(
         database,
         isReal ? WriteAheadLog.of(database, this.#hooks.acceptsAppLocks) : undefined,

@@ -12,8 +12,8 @@ import { INDEX_TABLES } from './terms.ts';
 const READ_BUSY_MS = 1_000;
 
 /**
- * The number of the format, in `user_version`. Databases of the first release have 0 there, and the same
- * format. If the database also has tables of the user, `user_version` belongs to the user.
+ * The number of the format, in `user_version`. A database with 0 there has the same format.
+ * If the database also has tables of the user, `user_version` belongs to the user.
  */
 const FORMAT = 1;
 export const COLUMNS = ['key', 'token', 'state', 'shard', 'alarm'];

@@ -16,7 +16,7 @@ const SMALL = 64;
 /** UTF-8 has no byte 0xff. */
 const IN_BRANCH = `key < $start || x'ff'`;
 
-/** They need only the tables of format 1. */
+/** These statements need only the table `entities`. */
 export const KEY_STATEMENTS = {
   branch: `SELECT key FROM entities WHERE key >= $start AND ${IN_BRANCH} ORDER BY key LIMIT $limit`,
   last: `SELECT max(key) AS key FROM entities WHERE ${IN_BRANCH}`,

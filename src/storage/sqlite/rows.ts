@@ -1,8 +1,8 @@
 /**
- * The rows of format 5 in `sqlite()` (`../rows.ts`). The two tables are created when they are first needed.
+ * The rows of tables in `sqlite()` (`../rows.ts`). The two tables are created when they are first needed.
  *
  * `entity_tables` gives each table of a key a short number. A dropped table has no key there, and the sweep
- * deletes it. A trigger drops the tables of a key that is deleted, also by hand or by an earlier release.
+ * deletes it. A trigger drops the tables of a key that is deleted, also by hand.
  */
 import { DamagedError } from '../reader.ts';
 import {

@@ -30,7 +30,7 @@ import { fromText, toText } from './key-text.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
 import { Sharing, versionOf } from './sharing.ts';
-import { IS_BLANK, SqliteSweep, type SweepRequests } from './sweep.ts';
+import { IS_BLANK, type SweepRequests, sweepRequests } from './sweep.ts';
 import { type IndexRequests, indexRequests, TermRows } from './terms.ts';
 import { Transactions } from './transactions.ts';
 
@@ -159,7 +159,6 @@ export function storeRequests(
   let termRows: TermRows;
   let tableRows: TableRows;
   const sharing = new Sharing(file);
-  const sweep = new SqliteSweep((work) => transactions.run(work, never));
   /** Whether an `open` has committed on this connection. */
   let hasOpened = false;
   const forgetTables = (database: Database): void => {
@@ -172,10 +171,9 @@ export function storeRequests(
     acceptsAppLocks: local === undefined,
     // SQLite cannot create its folder, which somebody may delete at any time.
     beforeConnect: local && (() => new LocalFolder(local.root, local.name).create('SQLite')),
-    connected: (database, isAlone) => {
+    connected: (database) => {
       statements = prepareAll(database, STATEMENTS);
       forgetTables(database);
-      sweep.connected(database, isAlone);
       sharing.connected(versionOf(database));
       hasOpened = false;
     },
@@ -229,7 +227,7 @@ export function storeRequests(
 
   return {
     ...indexRequests((work) => transactions.run(() => work(termRows))),
-    ...sweep.requests,
+    ...sweepRequests((work) => transactions.run(work, never)),
     open: async (key, nowMs, withReceipts) => {
       const text = toText(key);
       const opened = await transactions.run(

@@ -1,10 +1,10 @@
 /**
  * The index of `sqlite()` (`../term-index.ts`). Its columns, table and triggers are created when they are
- * first needed, so a database without indexed fields and tasks stays in format 1.
+ * first needed.
  *
  * The row of a key has its signature and its terms, and triggers copy the terms to `entity_terms`. A save
- * that knows its terms raises `indexed_saves`. After any other save, also one of an earlier release, a
- * trigger empties the signature and the terms. Places are copied to `entity_places` in the same way.
+ * that knows its terms raises `indexed_saves`. After any other save, a trigger empties the signature and
+ * the terms. Places are copied to `entity_places` in the same way.
  */
 
 import { fullKey } from '../shards.ts';
@@ -48,7 +48,7 @@ const SCHEMA = `
 
 const DELETE_PLACES = 'DELETE FROM entity_places WHERE place IN (SELECT value FROM json_each(OLD.places))';
 
-/** Databases of 0.1.0 lack this part. */
+/** A database that has the terms may still lack this part. */
 const PLACES_SCHEMA = `
   ALTER TABLE entities ADD places TEXT;
   CREATE TABLE entity_places (place TEXT PRIMARY KEY, key TEXT) WITHOUT ROWID;

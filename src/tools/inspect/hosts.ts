@@ -37,7 +37,7 @@ export async function askStored<T>(
   const all = [entity, ...(key === undefined ? [] : [key]), ...args];
   const answer = await askAny(
     hosts.map(({ node }) => node),
-    (host) => askHost<{ value: T } | { failure: string }>(inspector, host, fn, all, 'this view'),
+    (host) => askHost<{ value: T } | { failure: string }>(inspector, host, fn, all),
   );
   if ('failure' in answer) throw new Error(answer.failure);
   return answer.value;

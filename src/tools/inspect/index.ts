@@ -4,13 +4,12 @@
  * objects.
  */
 import type { ChartState } from '../../actor/statechart-states.ts';
-import { isUndefined } from '../../entity/operations/ask-hosts.ts';
-import { messageOf } from '../../errors.ts';
+import { ExitError, messageOf } from '../../errors.ts';
 import type { Node } from '../../node.ts';
 import type { PoolNumbers } from '../../pool/index.ts';
 import type { MeasuredMethods } from '../../process/index.ts';
 import type { Pid } from '../../term/identifiers.ts';
-import type { Tuple } from '../../term/tuple.ts';
+import { Tuple } from '../../term/tuple.ts';
 import { Evaluator, QUESTIONS } from './erlang.ts';
 import { withoutBrackets } from './pid-text.ts';
 
@@ -77,10 +76,17 @@ export interface ProcessDetails extends ProcessRow {
    * may contain secrets.
    */
   readonly isOfProgram: boolean;
-  /** Whether it is the process of an entity. Absent on Erlang nodes, and in release 0.1.0. */
+  /** Whether it is the process of an entity. Absent on Erlang nodes. */
   readonly isKey?: boolean;
   /** Only on Erlang nodes: whether Elixir runs there. */
   readonly isElixir?: boolean;
+}
+
+/** Whether a call has failed because the node does not have the function. */
+function isUndefined(error: unknown): boolean {
+  if (!(error instanceof ExitError)) return false;
+  const { reason } = error;
+  return String(reason instanceof Tuple ? reason.at(0) : reason) === 'undef';
 }
 
 export interface Summary {
@@ -97,10 +103,10 @@ export interface Summary {
   readonly memory: number;
   /** Only on Erlang nodes: how many processes could run now, but wait for a free scheduler. */
   readonly runQueue?: number;
-  /** How long the node has run. Nodes with an older release do not say it. */
+  /** How long the node has run. */
   readonly uptimeMs?: number;
   /**
-   * What the node runs, with versions: `Beamish 0.1.0` and `Node.js 24.11.0`, or `Elixir 1.18.4` and
+   * What the node runs, with versions: `Beamish 0.4.0` and `Node.js 24.11.0`, or `Elixir 1.18.4` and
    * `OTP 28`.
    */
   readonly software?: readonly string[];

@@ -24,7 +24,7 @@ export interface LimiterList {
 
 /** @param only - the name of a limiter, the address of one key, or empty for all */
 export const limitersOn = (inspector: Inspector, host: string, only: string, limit: number) =>
-  askHost<LimitersHere>(inspector, host, 'limiters', [only, limit], 'the list and the pause of limiters');
+  askHost<LimitersHere>(inspector, host, 'limiters', [only, limit]);
 
 /** @param peer - any Beamish node of the cluster */
 export async function listLimiters(
@@ -73,8 +73,7 @@ export async function switchLimiter(
   if (hosts.length === 0) throw new Error(noHost(entity));
   // Another entity may have a method with the same name. The question also connects to the host.
   const check = async (host: string) => checkName(entity, (await limitersOn(inspector, host, '', 0)).names);
-  // An older host prevents a pause, but not its end.
-  await (method === 'pause' ? Promise.all(hosts.map(check)) : askAny(hosts, check));
+  await askAny(hosts, check);
   if ((await callKey(inspector, unescaped(address), method, [])) === false)
     throw new Error(`${address} is not paused. \`beamish limiters ${entity}\` lists the paused keys first`);
 }

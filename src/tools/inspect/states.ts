@@ -12,8 +12,7 @@ import { Inspector } from './index.ts';
 export { keyCountsIn, keysIn, statesIn } from '../../entity/operations/states/index.ts';
 export { fromJson } from '../../entity/operations/states/json.ts';
 export { documentOf } from '../../entity/operations/states/shown.ts';
-export { abilitiesOf } from '../../storage/abilities.ts';
-export { checkStorage } from '../../storage/index.ts';
+export { abilitiesOf, checkStorage } from '../../storage/abilities.ts';
 export { entityOf } from '../../storage/reader.ts';
 
 /** A temporary node that is connected to `peer`. */

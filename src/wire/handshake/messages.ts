@@ -36,15 +36,13 @@ export const Capability = {
   REVERSIBLE: 4,
   /** This stream is no new connection. The existing one will go on in it. */
   REVERSES: 8,
-  /** CALL may carry its remaining time, and a refusal may say that the call has not run. */
-  OVERLOAD: 16,
-  /** The node reads storage format 7: see `entity/host/compatibility.ts`. */
-  FORMAT_7: 128,
+  /** Each node sets these two bits. A peer may take a node without them for one that it cannot work with. */
+  BASE: 16 | 128,
 } as const;
 
 /**
  * Whether a node hosts entities: see `entity/placement/peer-states.ts`. The position in this list is in the
- * bits 32 and 64 of the capabilities, which releases up to 0.1.0 do not set.
+ * bits 32 and 64 of the capabilities.
  */
 const ROLES = ['undeclared', 'no host', 'host', 'leaving'] as const;
 export type Role = (typeof ROLES)[number];

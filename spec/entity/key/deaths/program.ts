@@ -1,6 +1,6 @@
 /**
- * One node whose key `job/bad` ends the OS process. It imports the package by its path, which may be that of an
- * earlier release. It prints `up`, and stops when its input ends.
+ * One node whose key `job/bad` ends the OS process. It imports the package by its path. It prints `up`,
+ * and stops when its input ends.
  */
 import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,9 +1,11 @@
 /** What `states()` does with the rows of a key. */
+
 import { expect, it } from 'vitest';
 import { memory, type Storage, states } from '../../../../src/index.ts';
 import { abilitiesOf, inspectionOf } from '../../../../src/storage/abilities.ts';
 import { type Appended, isAbsent } from '../../../../src/storage/appended.ts';
 import { ALL, decodeKey } from '../../../../src/storage/key-order.ts';
+import { wholeValue } from '../../../storage/whole-value.ts';
 import { Board, boardNamed, boards, expectBoards, LARGE, MANY, onNode, withBoards } from './boards.ts';
 import { done } from './cases.ts';
 
@@ -144,7 +146,7 @@ export function pagedRowCases(make: () => Storage): void {
     const reader = inspectionOf(storage)!.reader();
     await onNode(storage, async (node) => {
       await node.call(Board('large'), 'drop', MANY - 1);
-      const { id } = ((await reader.read('board/large')) as Appended).tables!.at(-1)!;
+      const { id } = ((await wholeValue(reader, 'board/large')) as Appended).tables!.at(-1)!;
       const read = (limit: number) =>
         reader.rows!('board/large', { ...ALL, table: id, reverse: true, limit });
       expect((await read(2)).rows.map(({ key }) => decodeKey(key))).toEqual([MANY - 2, MANY - 3]);

@@ -11,7 +11,6 @@ const db = process.env.DATABASE_URL ? postgres(process.env.DATABASE_URL) : undef
 export const node = await startNode({
   entities: [Customer, Order, Mail, Product],
   storage: db ?? local('data'),
-  compatibleWith: '0.3',
   strict: isDev,
   ...(db && { discovery: db.discovery() }),
 });

@@ -20,10 +20,9 @@ import {
   wrongOption,
 } from '../../../checks.ts';
 import { messageOf, OptionsError } from '../../../errors.ts';
-import { indexOf } from '../../../storage/abilities.ts';
+import { checkStorage, indexOf } from '../../../storage/abilities.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import type { Storage } from '../../../storage/index.ts';
-import { checkStorage } from '../../../storage/index.ts';
 import { entityOf } from '../../../storage/reader.ts';
 import { SortedKeys } from '../../../storage/sorted-keys.ts';
 import { StateCodec } from '../../../storage/state-codec.ts';
@@ -148,8 +147,8 @@ export interface States {
  * - `copies()` is read-only, and needs one of its nodes in this OS process.
  * - With other backends, stop the nodes of other OS processes yourself.
  *
- * `list`, `show` and the source of `copy` read the formats and PostgreSQL schemas of earlier releases without
- * migrating them. `put`, `remove`, `reindex` and the target of `copy` migrate the schema.
+ * `list`, `show` and the source of `copy` migrate nothing. `put`, `remove`, `reindex` and the target of
+ * `copy` bring a PostgreSQL schema up to date.
  *
  * With a custom backend:
  *

@@ -12,8 +12,7 @@ interface User {
   readonly node: string;
   readonly entity: string;
   readonly clock: Clock;
-  /** Earlier releases lack it. */
-  readonly hasKeys?: () => boolean;
+  hasKeys(): boolean;
 }
 
 const users = shared('storage.users', () => ({
@@ -93,10 +92,10 @@ export class StorageUses {
     const use = this.#uses.get(entity);
     if (use === undefined || use.all.size < 2 || this.#hasWarned) return;
     const { user, storage, all } = use;
-    if (users.lives.has(user.clock) || isCopies(storage) || !user.hasKeys!()) return;
+    if (users.lives.has(user.clock) || isCopies(storage) || !user.hasKeys()) return;
     for (const other of all) {
       if (other === user) return;
-      if (other.entity !== entity || this.#met.has(other.node) || !other.hasKeys?.()) continue;
+      if (other.entity !== entity || this.#met.has(other.node) || !other.hasKeys()) continue;
       this.#hasWarned = true;
       this.#system.logger.report(
         'UNCONNECTED_NODES_SHARE_STORAGE',

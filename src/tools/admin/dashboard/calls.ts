@@ -22,10 +22,10 @@ export function callList(answers: readonly MeasuredMethods[]): CallList {
     ({ actor, method }) => `${actor} ${method}`,
   );
   const rateKey = rater(
-    ({ keys = [] }) => keys,
+    ({ keys }) => keys,
     ({ key }) => key,
   );
-  const all = answers.flatMap(({ keys = [] }) => keys.map(rateKey)).sort((a, b) => b.perSecond - a.perSecond);
+  const all = answers.flatMap(({ keys }) => keys.map(rateKey)).sort((a, b) => b.perSecond - a.perSecond);
   // `topKeys` goes by the number of calls, which is low on a node that has just begun to count.
   const busiest = [...new Set(all.map(({ key }) => key))].slice(0, BUSIEST_KEYS);
   const keys = [...topKeys(all), ...topKeys(all.filter(({ key }) => busiest.includes(key)))];

@@ -189,7 +189,7 @@ export class NodeWatch {
     const { name } = this;
     this.summary = await inspector.summary(name);
     if (this.#measurements === 0) {
-      // Nodes with an older release do not know this question.
+      // An Erlang node keeps no record.
       const record = await inspector.record(name).catch(() => undefined);
       this.past = record && { name, record, atMs: this.#clock.wallMs() };
       // A question measures only one moment, so it can miss that the event loop is blocked now and then. The
@@ -219,7 +219,7 @@ export class NodeWatch {
 
   async #countTasks(): Promise<void> {
     const { node, timeoutMs: timeout } = this.#inspector;
-    // Nodes with an older release do not know this question.
+    // A failing storage must not hide the node's other numbers.
     this.tasks = await node
       .rpc<TaskCounts[]>(this.name, 'beamish', 'taskCounts', [], { timeout })
       .catch(() => []);

@@ -13,7 +13,6 @@ interface Props {
 }
 
 export function Keys({ entity, open }: Props) {
-  // Hosts of an older release name no indexes.
   const indexes = usePolled<readonly (readonly string[])[]>('indexes', { entity }).data ?? [];
   const [chosen, choose] = useState('');
   const fields = indexes.find((one) => one.join(', ') === chosen);

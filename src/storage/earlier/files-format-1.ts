@@ -12,10 +12,10 @@ import { randomBytes } from 'node:crypto';
 import { mkdirSync, renameSync, rmdirSync } from 'node:fs';
 import { access, rename, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
+import { isCode, isDone, LastingFolders, list, readIfThere, sync, write } from '../files/disk.ts';
+import { pathOf } from '../files/names.ts';
+import { damaged, headOf } from '../files/state-file.ts';
 import type { SaveDetails } from '../index.ts';
-import { isCode, isDone, LastingFolders, list, readIfThere, sync, write } from './disk.ts';
-import { pathOf } from './names.ts';
-import { damaged, headOf } from './state-file.ts';
 
 const INNER = /^[0-9a-f]{24}_([0-9a-f]{24}|)_(\d+)_(|[\d.e+-]+|Infinity)$/;
 /** A file in the inner folder. It contains the whole key, if a name in the path of the key is a hash. */
