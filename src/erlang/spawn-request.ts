@@ -119,12 +119,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
   draining: 'it stops soon. Use another node, or retry later',
 };
 
-/** Earlier versions of Beamish do not know the option `name`, and refuse it as an Erlang node does. */
-const REFUSED_NAME =
-  'it is not a Beamish node, or too old for the option `name`. Leave the option out, and call self.register() in the actor';
-
-const needsUpdate = (feature: string): string =>
-  `it is not a Beamish node, or too old for ${feature}. Update it to Beamish 0.3.0 or later`;
+const needsBeamish = (feature: string): string => `it is not a Beamish node, and so cannot take ${feature}`;
 
 const globalTaken = ({ name }: Global): NameTakenError =>
   new NameTakenError(name, `the global name ${inspectTerm(name)} is taken`);
@@ -360,9 +355,9 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
         name instanceof Global ? tuple(BEAMISH_GLOBAL, name.name) : tuple(BEAMISH_NAME, name),
       );
     const badOption = (): string | undefined => {
-      if (name instanceof Global) return needsUpdate('a global name');
-      if (sendsGuard) return needsUpdate('`timeout` together with a monitor');
-      return name === undefined ? REFUSALS.badopt : REFUSED_NAME;
+      if (name instanceof Global) return needsBeamish('a global name');
+      if (sendsGuard) return needsBeamish('`timeout` together with a monitor');
+      return name === undefined ? REFUSALS.badopt : needsBeamish('the option `name`');
     };
     const refused = (reason: Atom): NotSpawnableError | NameTakenError | ExitError => {
       if (reason === NAME_TAKEN && name instanceof Global) return globalTaken(name);

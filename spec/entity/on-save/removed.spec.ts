@@ -1,4 +1,4 @@
-/** What a handler can do after it has removed its state, and which hosts get the keys of a newer storage format. */
+/** What a handler can do after it has removed its state. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
