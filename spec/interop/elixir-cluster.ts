@@ -64,8 +64,7 @@ export class ElixirCluster {
     const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.#folder, LIBRARY);
     // `call.ex` needs a guard of `run.ex`.
     const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
-    const errors = (await readdir(library)).filter((file) => file === 'reply_error.ex');
-    for (const file of [...errors, 'stream.ex', ...parts, 'entity.ex'])
+    for (const file of ['reply_error.ex', 'stream.ex', ...parts, 'entity.ex'])
       await cluster.run(await readFile(join(library, file), 'utf8'));
     await cluster.run(HELPERS);
     return cluster;
@@ -82,11 +81,11 @@ export class ElixirCluster {
   }
 
   /** Resolves when the host is connected to all nodes. @param release - the bundled file of Beamish */
-  async start(alive: string, program = 'entity-host', release = compiled('src/index')): Promise<void> {
+  async start(alive: string, release = compiled('src/index')): Promise<void> {
     const { cookie, epmdPort: port } = this.lab;
     const options = { name: `${alive}@127.0.0.1`, cookie, epmd: { mode: 'external', port } };
     const peers = [...this.#hosts.keys(), 'app'].map((peer) => `${peer}@127.0.0.1`);
-    const args = [path(`fixtures/${program}.mjs`), release, JSON.stringify(options), this.#folder, ...peers];
+    const args = [path('fixtures/entity-host.mjs'), release, JSON.stringify(options), this.#folder, ...peers];
     const child = spawn(process.execPath, args);
     keepErrorsOf(child);
     this.#hosts.set(alive, child);

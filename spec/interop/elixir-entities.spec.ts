@@ -204,18 +204,6 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await first('positions: true')).toBe('{:exit, {:missed, 5}}');
   });
 
-  it('a reader of the last release gets only items from a feed with a filter', async () => {
-    expect(
-      await run(`
-        Task.await(Task.async(fn ->
-          producer = elem(Beamish.Entity.call({"room", "h"}, :marked), 1)
-          send(producer, {:more, self(), 64})
-          for text <- [1, 2, 3, "mark"], do: Beamish.Entity.call({"room", "h"}, {:say, text})
-          receive do: (message -> elem(message, 0))
-        end), :infinity)`),
-    ).toBe(':item');
-  });
-
   it('a reader of self.latest() resumes after a lost connection', async () => {
     expect(
       await run(`

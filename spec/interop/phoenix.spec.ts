@@ -1,6 +1,5 @@
 /** An Erlang node sends the messages that an Elixir node with Phoenix would send. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { joinPubSub } from '../../examples/phoenix/pubsub.ts';
 import { atom, atoms, type Node, type PhoenixPubSub, phoenixPubSub, tuple } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { Lab } from './lab.ts';
@@ -119,10 +118,6 @@ describeBeam('a Beamish node in a Phoenix.PubSub', () => {
   it('is not hidden', async () => {
     const hidden = await lab.node('hidden', { hidden: true });
     expect(() => phoenixPubSub(hidden, 'MyApp.PubSub')).toThrow(/is hidden, so it takes no part/);
-  });
-
-  it('has its earlier name in the folder of the example', () => {
-    expect(joinPubSub).toBe(phoenixPubSub);
   });
 
   it('ignores unknown messages', async () => {

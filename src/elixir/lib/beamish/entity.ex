@@ -33,8 +33,7 @@ defmodule Beamish.Entity do
     * `:idempotency_unsupported` - the entity has no option `state`
     * `{:stuck, why}` - the method has returned `task.run()`, and that task is stuck
     * `{:forgotten, why}` - its run has ended while the caller was cut off, and the result is no longer kept
-    * `{:unsupported, why}` - `GenServer.stop/3` and the functions of `:sys` do not work with these names. Or the call has `:context`
-      or `errors: :struct`, and has reached a host of Beamish 0.2.0 or earlier. The method has not run
+    * `{:unsupported, why}` - `GenServer.stop/3` and the functions of `:sys` do not work with these names
   """
 
   import Kernel, except: [send: 2]
@@ -81,8 +80,7 @@ defmodule Beamish.Entity do
   end
 
   @doc """
-  Like `GenServer.cast/2`, with the option `:context` of `call/3`. A host drops the cast if the context is too large,
-  or if the host runs Beamish 0.2.0 or earlier.
+  Like `GenServer.cast/2`, with the option `:context` of `call/3`. A host drops the cast if the context is too large.
   """
   @spec cast(address, term, context: map | nil) :: :ok
   def cast(address, request, options \\ []) do

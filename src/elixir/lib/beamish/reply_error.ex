@@ -2,14 +2,13 @@ defmodule Beamish.ReplyError do
   @moduledoc """
   A `ReplyError` that a method, a task or middleware has thrown. `Beamish.Entity` returns it with the option `errors: :struct`.
 
-    * `code` - says which refusal this is, such as `"SOLD_OUT"`. An error that was given no code has `"ReplyError"`. The code is
-      `nil` if a run or an open stream has failed on a host of Beamish 0.2.0, which does not send it
+    * `code` - says which refusal this is, such as `"SOLD_OUT"`. An error that was given no code has `"ReplyError"`
     * `message` - the message of the error
     * `data` - the `data` of the error, or `nil`
   """
   defexception [:code, :message, :data]
 
-  @type t :: %__MODULE__{code: String.t() | nil, message: String.t(), data: term}
+  @type t :: %__MODULE__{code: String.t(), message: String.t(), data: term}
 
   @doc false
   # Converts the `codedReply` of `src/process/reasons.ts`, and returns any other term unchanged.
@@ -20,10 +19,5 @@ defmodule Beamish.ReplyError do
 
   @doc false
   # Returns the function that converts the reason with which a stream ends, if the option `:errors` asks for that.
-  def converter(errors), do: if(errors == :struct, do: &from_reason/1)
-
-  defp from_reason({{:js_error, _name, message}, {:reply, data}}),
-    do: from_reply({:"$beamish:reply_error", nil, message, data})
-
-  defp from_reason(other), do: from_reply(other)
+  def converter(errors), do: if(errors == :struct, do: &from_reply/1)
 end

@@ -1,7 +1,6 @@
 /**
  * The options `context` and `errors` of `Beamish.Entity` in Elixir. A request with either of them arrives as
- * `{'$beamish:options', Context, Errors, Request}`. A host of 0.2.0 takes that for an unknown method, so no
- * method runs without the context that its caller has given.
+ * `{'$beamish:options', Context, Errors, Request}`.
  */
 import { checkPlain } from '../../../checks.ts';
 import { type CallContext, contextOf } from '../../../platform/call-context.ts';

@@ -1,2 +1,0 @@
-/** The earlier name of `phoenixPubSub`, for programs that import it from here. */
-export { phoenixPubSub as joinPubSub } from 'beamish';
