@@ -222,7 +222,8 @@ const ENDS: Record<string, [result: unknown, attempts: Record<string, string>]> 
   'trip/reopened': [2, {}],
   'trip/slot': ['work', { work: '0' }],
   'trip/queued': ['work', { work: '0' }],
-  'trip/failed': [[30, 'ada'], { reserve: '0' }],
+  // The rerun is a new run, so its keys come from the names of its steps.
+  'trip/failed': [[30, 'ada'], { reserve: 'ba74e53650d502fc' }],
   'order/named': [
     ['item', 'item', 'größe', LARGE_ARGUMENT],
     { item: '278949d2f26c817e', größe: 'a5432a32db75970f' },
