@@ -1,5 +1,5 @@
 import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -10,6 +10,9 @@ import { compiled } from '../compiled.ts';
 import { skipBecause } from '../needs.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
+
+/** The only release from which an upgrade rolls: 0.3.0. */
+export const LAST_RELEASE = 'c50cede7';
 
 /** Shallow clones and packed sources may not have the commit. */
 export function hasCommit(commit: string): boolean {
@@ -33,6 +36,14 @@ export function extract(commit: string, paths: readonly string[], folder: string
   execFileSync('tar', ['x', '-C', folder], { input: archive });
 }
 
+/** The option `define` that gives a release its thread of SQLite, if it has one. */
+async function sqliteThreadIn(folder: string): Promise<Record<string, string>> {
+  const main = join(folder, 'src/storage/sqlite/thread-main.ts');
+  if (!existsSync(main)) return {};
+  const { outputFiles } = await build({ entryPoints: [main], bundle: true, platform: 'node', write: false });
+  return { BEAMISH_SQLITE_THREAD: JSON.stringify(outputFiles[0]!.text) };
+}
+
 /** Builds the package as it was at an earlier commit, as one file. */
 export class EarlierRelease {
   readonly #folder: string;
@@ -46,6 +57,7 @@ export class EarlierRelease {
     const folder = mkdtempSync(join(tmpdir(), 'beamish-earlier-'));
     const release = new EarlierRelease(folder);
     extract(commit, ['src'], folder);
+    symlinkSync(join(ROOT, 'node_modules'), join(folder, 'node_modules'), 'junction');
     await build({
       stdin: {
         contents: ['.', ...entries].map((entry) => `export * from './${entry}/index.ts';`).join('\n'),
@@ -55,13 +67,27 @@ export class EarlierRelease {
       bundle: true,
       platform: 'node',
       format: 'esm',
-      nodePaths: [join(ROOT, 'node_modules')],
+      define: await sqliteThreadIn(folder),
       // Some dependencies are not ES modules and need `require`.
       banner: {
         js: "import { createRequire } from 'node:module'; const require = createRequire(import.meta.url);",
       },
     });
     return release;
+  }
+
+  /** Bundles a program into the folder of this release, and returns the path that Node.js can run. */
+  async bundle(program: string): Promise<string> {
+    const outfile = join(this.#folder, 'program.mjs');
+    await build({
+      entryPoints: [program],
+      outfile,
+      bundle: true,
+      packages: 'external',
+      platform: 'node',
+      format: 'esm',
+    });
+    return outfile;
   }
 
   /** Loads it into the test's own process. */
