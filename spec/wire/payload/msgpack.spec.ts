@@ -1,10 +1,11 @@
 import { runInNewContext } from 'node:vm';
-import { Decoder, Encoder } from '@msgpack/msgpack';
+import { Decoder, decode, Encoder, ExtData } from '@msgpack/msgpack';
 import fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EncodeError } from '../../../src/errors.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';
 import { AtomMap, atom, type Float, float, ImproperList, Tuple, tuple } from '../../../src/term/index.ts';
+import { EXTENSION } from '../../../src/wire/payload/extension-types.ts';
 import { MSGPACK_MAGIC } from '../../../src/wire/payload/heads.ts';
 import { runs } from '../../support/seeds.ts';
 import { codec, payload, read, trip, written } from './round-trip.ts';
@@ -23,6 +24,25 @@ describe('MsgpackPayload', () => {
       }),
       { numRuns: runs(1_000) },
     );
+  });
+
+  it.each(SURVIVES)('reads each field once, also beside %s', (_title, value) => {
+    let reads = 0;
+    const counted = {
+      get field() {
+        return ++reads;
+      },
+    };
+    expect((trip([counted, value]) as unknown[])[0]).toEqual({ field: 1 });
+    expect(reads).toBe(1);
+  });
+
+  it('refuses a cycle before it has written its content very often', () => {
+    const cycle: Record<string, unknown> = { bytes: new Uint8Array(10_000) };
+    cycle.again = [cycle];
+    const writer = new ByteWriter(16);
+    expect(() => codec.write(writer, cycle)).toThrow('cannot contain itself');
+    expect(writer.buffer.length).toBeLessThan(200_000);
   });
 
   it('carries a tuple even if its getter returns fewer bytes when they are written than when they were counted', () => {
@@ -121,6 +141,9 @@ describe('MsgpackPayload', () => {
     const loop = new Error('loop');
     loop.cause = loop;
     expect((trip(loop) as Error).message).toBe('loop');
+    const around: unknown[] = [];
+    around.push(Object.assign(new Error('inside'), { around }));
+    expect(Object.keys((trip(around) as Error[])[0]!)).toEqual([]);
     const shared = new Error('why');
     const both = trip([new Error('a', { cause: shared }), new Error('b', { cause: shared })]) as Error[];
     expect(both.map(({ cause }) => (cause as Error).message)).toEqual(['why', 'why']);
@@ -215,6 +238,34 @@ describe('MsgpackPayload and the npm package for MessagePack', () => {
       ),
       { numRuns: runs(500) },
     );
+  });
+
+  it('agree on the lengths and counts in each extension', () => {
+    const { TUPLE, ATOM_MAP, MAP, SET, ERROR, IMPROPER_LIST, OBJECT, BARE_OBJECT, ERROR_REASON } = EXTENSION;
+    const sequences: number[] = [
+      TUPLE,
+      ATOM_MAP,
+      MAP,
+      SET,
+      ERROR,
+      IMPROPER_LIST,
+      OBJECT,
+      BARE_OBJECT,
+      ERROR_REASON,
+    ];
+    const extensionCodec = {
+      tryToEncode: (value: unknown) => (value instanceof ExtData ? value : null),
+      decode: (bytes: Uint8Array, type: number) =>
+        new ExtData(type, sequences.includes(type) ? rewritten(bytes) : bytes),
+    };
+    const rewritten = (bytes: Uint8Array): Uint8Array =>
+      new Encoder({ extensionCodec }).encode(decode(bytes, { extensionCodec }));
+    // The library writes -0 as 0.
+    const values = SURVIVES.filter(([title]) => title !== 'other numbers' && title !== 'floats');
+    for (const [, value] of values) {
+      const bytes = Buffer.concat([Buffer.of(MSGPACK_MAGIC), rewritten(written(value).subarray(1))]);
+      expect(plain(read(bytes))).toStrictEqual(plain(value));
+    }
   });
 
   it('may write a value in different formats, because MsgpackPayload reads all of them', () => {

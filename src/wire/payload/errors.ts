@@ -22,49 +22,21 @@ const NAMES = new Map<unknown, string>(Object.entries(CLASSES).map(([name, type]
 /** Properties that are sent although they are not enumerable. The last two are marks of `aroundCall`. */
 const HIDDEN = ['cause', 'errors', 'isFromHook', 'isRefusal'] as const;
 
-/** The number of elements before the properties in the result of `errorParts`. */
-const FIXED_PARTS = 5;
+/** The number of elements before the properties: those of `textsOf`, and the count of hidden properties. */
+export const FIXED_PARTS = 5;
 
-export interface Preparer {
-  /**
-   * Returns the value in a form that the library for MessagePack can encode. Throws if the value cannot be
-   * sent.
-   */
-  one(value: unknown): unknown;
-  /** Does the same for an array. Elements that cannot be sent become undefined. */
-  list(values: readonly unknown[]): unknown;
-}
+/** The first elements of the extension ERROR. */
+export const textsOf = (error: Error): (string | null)[] => [
+  classOf(error),
+  nameOf(error),
+  messageOf(error),
+  stackText(error),
+];
 
-/**
- * Returns the content of the MessagePack extension ERROR: class, name, message, stack (or null), a count,
- * then key, value, key, value … The count says how many of the first properties are not enumerable. Leaves
- * out properties that cannot be sent, for instance a socket, so that the rest of the error still arrives.
- */
-export function errorParts(error: Error, prepare: Preparer): unknown[] {
-  const hidden: unknown[] = [];
-  const shown: unknown[] = [];
-  const add = (to: unknown[], key: string): void => {
-    try {
-      const value = (error as unknown as Record<string, unknown>)[key];
-      const ready = key === 'errors' && Array.isArray(value) ? prepare.list(value) : prepare.one(value);
-      to.push(prepare.one(key), ready);
-    } catch {
-      // The property cannot be sent, or its getter has thrown.
-    }
-  };
-  for (const key of HIDDEN)
-    if (key in error && !Object.prototype.propertyIsEnumerable.call(error, key)) add(hidden, key);
-  for (const key of Object.keys(error)) if (key !== 'stack') add(shown, key);
-  return [
-    classOf(error),
-    nameOf(error),
-    messageOf(error),
-    stackText(error),
-    hidden.length / 2,
-    ...hidden,
-    ...shown,
-  ];
-}
+export const hiddenKeys = (error: Error): string[] =>
+  HIDDEN.filter((key) => key in error && !Object.prototype.propertyIsEnumerable.call(error, key));
+
+export const shownKeys = (error: Error): string[] => Object.keys(error).filter((key) => key !== 'stack');
 
 function classOf(error: Error): string {
   // One of another copy of this package may have a name of its own.

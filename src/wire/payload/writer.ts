@@ -1,19 +1,40 @@
 /**
- * Encodes the most common values as MessagePack, directly into the frame. For messages with other values,
- * `MsgpackPayload` uses the library `@msgpack/msgpack`. The library takes several times as long, because it
- * needs a converted copy of the message and a buffer of its own.
+ * Encodes a value as MessagePack, in one pass and directly into the frame. We do not use the encoder of the
+ * library `@msgpack/msgpack`, because it needs a converted copy of the value, and a buffer per extension.
+ *
+ * The most frequent classes are recognized by their prototype. Slower checks find the other classes, and
+ * the objects of another realm (`node:vm`, Jest) or of another copy of this package.
+ *
+ * The errors that are thrown here do not say where the unsendable part is. `explained` adds that.
  */
-
+import { isPlain } from '../../checks.ts';
+import { EncodeError, isError } from '../../errors.ts';
 import { Atom } from '../../term/atom.ts';
 import { AtomMap } from '../../term/atom-map.ts';
+import { BitString } from '../../term/binary.ts';
+import { isDate, isMap, isSet, isUint8Array } from '../../term/built-ins.ts';
+import { type Bytes, bytesIn } from '../../term/copy.ts';
+import { EncodedTerm } from '../../term/encoded-term.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
-import { Pid, Ref } from '../../term/identifiers.ts';
-import { type ByteWriter, writeAtom, writePid, writeRef } from '../../term/index.ts';
+import { Float } from '../../term/float.ts';
+import { ExternalFun, OpaqueFun } from '../../term/fun.ts';
+import { Pid, Port, Ref } from '../../term/identifiers.ts';
+import {
+  type ByteWriter,
+  encodeInto,
+  MAX_TERM_DEPTH,
+  writeAtom,
+  writePid,
+  writeRef,
+} from '../../term/index.ts';
+import { ImproperList } from '../../term/list.ts';
 import { Tuple } from '../../term/tuple.ts';
+import { FIXED_PARTS, hiddenKeys, shownKeys, textsOf } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
+import { isExtended, typedArrayKind } from './extensions.ts';
+import { closeExtension, openExtension, writeBytes, writeCount, writeNumber, writeText } from './formats.ts';
 import * as head from './heads.ts';
 
-const TERMS = [Atom, Tuple, Pid, Ref, AtomMap] as const;
 const OBJECT = Object.prototype;
 const ARRAY = Array.prototype;
 const TUPLE = Tuple.prototype;
@@ -22,332 +43,260 @@ const PID = Pid.prototype;
 const REF = Ref.prototype;
 const BUFFER = Buffer.prototype;
 
-/** For longer strings, `Buffer.write` is faster than a loop. */
-const SHORT_TEXT = 31;
+/** These terms are sent in the external term format. */
+const LEAF_TERMS = [Atom, Pid, Ref, Port, BitString, ExternalFun, OpaqueFun, EncodedTerm] as const;
 
-/**
- * Returns false if the value contains a rare or unsendable value, or is nested too deeply. The caller must
- * then remove the appended bytes.
- */
-export function writePacked(w: ByteWriter, value: unknown, maxDepth: number): boolean {
-  switch (typeof value) {
-    case 'string':
-      return writeText(w, value);
-    case 'number':
-      return writeNumber(w, value);
-    case 'object':
-      if (value === null) return writeByte(w, head.NIL);
-      return writeObject(w, value, maxDepth, Object.getPrototypeOf(value));
-    case 'boolean':
-      return writeByte(w, value ? head.TRUE : head.FALSE);
-    case 'undefined':
-      return closeExtension(w, openExtension(w, EXTENSION.UNDEFINED));
-    default:
-      return false;
+/** Few values are this deep. A cycle gets here before it has filled the memory. */
+const CHECKED_DEPTH = 16;
+
+/** A container that is being written, and those around it. */
+interface Level {
+  readonly container: object | undefined;
+  readonly outer: Level | undefined;
+  readonly depth: number;
+  readonly isInError: boolean;
+  /** Only the outermost level has this. */
+  errors?: Map<Error, { readonly depth: number; readonly bytes: Uint8Array }>;
+}
+
+/** If it throws, the caller must remove the appended bytes. */
+export function writePacked(w: ByteWriter, value: unknown): void {
+  writeValue(w, value, { container: undefined, outer: undefined, depth: 0, isInError: false });
+}
+
+function enter(container: object, outer: Level, isInError = outer.isInError): Level {
+  const depth = outer.depth + 1;
+  if (isInError || depth >= CHECKED_DEPTH) checkNesting(container, outer, isInError);
+  return { container, outer, depth, isInError };
+}
+
+function checkNesting(container: object, outer: Level, isInError: boolean): void {
+  if (outer.depth >= MAX_TERM_DEPTH) throw new EncodeError('nested too deeply');
+  // Outside of errors, a cycle fails the whole message, so it may be found some levels later.
+  if (!isInError && outer.depth % CHECKED_DEPTH !== 0) return;
+  for (let level: Level | undefined = outer; level !== undefined; level = level.outer)
+    if (level.container === container) throw new EncodeError('a value cannot contain itself');
+}
+
+function writeValue(w: ByteWriter, value: unknown, outer: Level): void {
+  if (typeof value === 'string') writeText(w, value);
+  else if (typeof value === 'number') writeNumber(w, value);
+  else if (value === null) w.u8(head.NIL);
+  else if (typeof value === 'object') writeObject(w, value, outer);
+  else if (typeof value === 'boolean') w.u8(value ? head.TRUE : head.FALSE);
+  else if (value === undefined) closeExtension(w, openExtension(w, EXTENSION.UNDEFINED));
+  else if (typeof value === 'bigint') writeBigInt(w, value);
+  else throw new EncodeError(`a ${typeof value} cannot be sent`);
+}
+
+function writeObject(w: ByteWriter, value: object, outer: Level): void {
+  const prototype: unknown = Object.getPrototypeOf(value);
+  if (prototype === TUPLE) writeTuple(w, (value as Tuple).elements, enter(value, outer));
+  else if (prototype === ATOM || prototype === PID || prototype === REF) writeTerm(w, value, prototype);
+  else if (prototype === OBJECT) writeRecord(w, value, enter(value, outer));
+  else if (prototype === ARRAY) writeElements(w, value as unknown[], enter(value, outer));
+  else writeOther(w, value, prototype, outer);
+}
+
+function writeOther(w: ByteWriter, value: object, prototype: unknown, outer: Level): void {
+  if (prototype === BUFFER) writeBuffer(w, value as Buffer);
+  else if (prototype === Uint8Array.prototype) writeBytes(w, value as Uint8Array);
+  else if (prototype === Date.prototype) writeFloat(w, EXTENSION.DATE, (value as Date).getTime());
+  else if (prototype === Map.prototype || prototype === Set.prototype || prototype === AtomMap.prototype)
+    writeContainer(w, value, enter(value, outer));
+  else if (LEAF_TERMS.some((type) => value instanceof type)) writeTerm(w, value, prototype);
+  else if (value instanceof Float) {
+    if (Object.is(value.value, -0)) closeExtension(w, openExtension(w, EXTENSION.FLOAT_MINUS_ZERO));
+    else writeFloat(w, EXTENSION.FLOAT, value.value);
+  } else if (isError(value)) writeError(w, value, outer);
+  else if (isExtended(value)) throw new EncodeError('an instance of a class cannot be sent');
+  else if (isDate(value)) writeFloat(w, EXTENSION.DATE, value.getTime());
+  else if (Buffer.isBuffer(value)) writeBuffer(w, value);
+  else if (isUint8Array(value)) writeBytes(w, value);
+  else if (typedArrayKind(value) >= 0) writeTypedArray(w, value as Bytes);
+  else writeContainer(w, value, enter(value, outer));
+}
+
+function writeContainer(w: ByteWriter, value: object, level: Level): void {
+  if (isMap(value)) writePairs(w, EXTENSION.MAP, [...value], level);
+  else if (isSet(value)) writeSequence(w, EXTENSION.SET, [...value], level);
+  else if (value instanceof AtomMap) writePairs(w, EXTENSION.ATOM_MAP, Object.entries(value), level);
+  else if (value instanceof ErrorReason) writeSequence(w, EXTENSION.ERROR_REASON, [value.error], level);
+  else if (value instanceof Tuple) writeTuple(w, value.elements, level);
+  else if (value instanceof ImproperList) {
+    // The constructor checks the elements again, because the program may have changed them.
+    const { elements, tail } = new ImproperList(value.elements, value.tail);
+    writeSequence(w, EXTENSION.IMPROPER_LIST, [...elements, tail], level);
+  } else if (Array.isArray(value)) writeElements(w, value, level);
+  else if (!isPlain(value)) throw new EncodeError('an instance of a class cannot be sent');
+  else if (Object.getPrototypeOf(value) !== null) writeRecord(w, value, level);
+  else writePairs(w, EXTENSION.BARE_OBJECT, Object.entries(value), level);
+}
+
+function writeTerm(w: ByteWriter, term: object, prototype: unknown): void {
+  const at = openExtension(w, EXTENSION.TERM);
+  if (prototype === ATOM) writeAtom(w, term as Atom, undefined);
+  else if (prototype === PID) writePid(w, term as Pid, undefined);
+  else if (prototype === REF) writeRef(w, term as Ref);
+  else encodeInto(w, term);
+  closeExtension(w, at);
+}
+
+function writeRecord(w: ByteWriter, record: object, level: Level): void {
+  const keys = Object.keys(record);
+  const start = w.position;
+  writeCount(w, head.FIX_MAP, head.MAP_16, keys.length);
+  const fieldsAt = w.position;
+  let hasProto = false;
+  for (let i = 0; i < keys.length; i++) {
+    const key = keys[i]!;
+    if (key === '__proto__') hasProto = true;
+    writeText(w, key);
+    writeValue(w, (record as Record<string, unknown>)[key], level);
   }
+  if (hasProto) rewrap(w, start, w.toBytes(fieldsAt), keys.length);
 }
 
-function writeObject(w: ByteWriter, value: object, depth: number, prototype: unknown): boolean {
-  switch (prototype) {
-    case TUPLE: {
-      const { elements } = value as Tuple;
-      const at = openExtension(w, EXTENSION.TUPLE, bytesIn(elements));
-      return writeElements(w, elements, depth) && closeExtension(w, at);
-    }
-    case ATOM: {
-      const at = openExtension(w, EXTENSION.TERM);
-      writeAtom(w, value as Atom, undefined);
-      return closeExtension(w, at);
-    }
-    case OBJECT:
-      return writeRecord(w, value as Record<string, unknown>, depth);
-    case ARRAY:
-      return writeElements(w, value as unknown[], depth);
-    case PID: {
-      const at = openExtension(w, EXTENSION.TERM);
-      writePid(w, value as Pid, undefined);
-      return closeExtension(w, at);
-    }
-    case REF: {
-      const at = openExtension(w, EXTENSION.TERM);
-      writeRef(w, value as Ref);
-      return closeExtension(w, at);
-    }
-    case BUFFER: {
-      const at = openExtension(w, EXTENSION.BUFFER, (value as Buffer).length);
-      w.bytes(value as Buffer);
-      return closeExtension(w, at);
-    }
-    default:
-      return writeOther(w, value, depth, prototype);
-  }
+/** Turns a map into the extension OBJECT, because other MessagePack libraries refuse the key `__proto__`. */
+function rewrap(w: ByteWriter, start: number, fields: Uint8Array, count: number): void {
+  w.position = start;
+  const at = openExtension(w, EXTENSION.OBJECT);
+  writeCount(w, head.FIX_ARRAY, head.ARRAY_16, count * 2);
+  w.bytes(fields);
+  closeExtension(w, at);
 }
 
-function writeOther(w: ByteWriter, value: object, depth: number, prototype: unknown): boolean {
-  switch (prototype) {
-    case Uint8Array.prototype:
-      return writeBytes(w, value as Uint8Array);
-    case AtomMap.prototype: {
-      const at = openExtension(w, EXTENSION.ATOM_MAP);
-      return writePairs(w, Object.entries(value), depth) && closeExtension(w, at);
-    }
-    case Map.prototype: {
-      const at = openExtension(w, EXTENSION.MAP);
-      return writePairs(w, [...(value as Map<unknown, unknown>)], depth) && closeExtension(w, at);
-    }
-    case Set.prototype: {
-      const at = openExtension(w, EXTENSION.SET);
-      return writeElements(w, [...(value as Set<unknown>)], depth) && closeExtension(w, at);
-    }
-    case Date.prototype: {
-      const at = openExtension(w, EXTENSION.DATE);
-      w.f64((value as Date).getTime());
-      return closeExtension(w, at);
-    }
-  }
-  // The value may come from another copy of the package, whose prototypes are different objects.
-  const type = TERMS.find((term) => value instanceof term);
-  return (
-    type !== undefined && !(value instanceof ErrorReason) && writeObject(w, value, depth, type.prototype)
-  );
-}
-
-function writeByte(w: ByteWriter, byte: number): true {
-  if (w.position + 1 > w.buffer.length) w.reserve(1);
-  w.buffer[w.position++] = byte;
-  return true;
-}
-
-function writeText(w: ByteWriter, text: string): boolean {
-  const length = text.length;
-  if (length > SHORT_TEXT) return writeLongText(w, text);
-  if (w.position + 1 + length > w.buffer.length) w.reserve(1 + length);
-  const b = w.buffer;
-  const p = w.position;
-  b[p] = head.FIX_STR | length;
-  for (let i = 0; i < length; i++) {
-    const code = text.charCodeAt(i);
-    if (code > 127) return writeLongText(w, text);
-    b[p + 1 + i] = code;
-  }
-  w.position = p + 1 + length;
-  return true;
-}
-
-/**
- * Chooses the size of the length field before the text is encoded, so that the text is written only once.
- * UTF-8 has at most three bytes for each UTF-16 unit.
- */
-function writeLongText(w: ByteWriter, text: string): boolean {
-  if (!text.isWellFormed()) return false;
-  const most = text.length < 65_536 ? text.length * 3 : Buffer.byteLength(text);
-  w.reserve(5 + most);
-  const b = w.buffer;
-  const p = w.position;
-  if (most <= 0xff) {
-    const length = b.write(text, p + 2);
-    b[p] = head.STR_8;
-    b[p + 1] = length;
-    w.position = p + 2 + length;
-  } else if (most <= 0xffff) {
-    const length = b.write(text, p + 3);
-    b[p] = head.STR_16;
-    b.writeUInt16BE(length, p + 1);
-    w.position = p + 3 + length;
-  } else {
-    const length = b.write(text, p + 5);
-    b[p] = head.STR_32;
-    b.writeUInt32BE(length, p + 1);
-    w.position = p + 5 + length;
-  }
-  return true;
-}
-
-function writeNumber(w: ByteWriter, value: number): true {
-  if (w.position + 9 > w.buffer.length) w.reserve(9);
-  const b = w.buffer;
-  const p = w.position;
-  const integer = value | 0;
-  if (integer !== value || (value === 0 && 1 / value < 0)) return writeWideNumber(w, value);
-  if (integer >= 0) {
-    if (integer < 0x80) {
-      b[p] = integer;
-      w.position = p + 1;
-    } else if (integer <= 0xff) {
-      b[p] = head.UINT_8;
-      b[p + 1] = integer;
-      w.position = p + 2;
-    } else if (integer <= 0xffff) {
-      b[p] = head.UINT_16;
-      b[p + 1] = integer >> 8;
-      b[p + 2] = integer;
-      w.position = p + 3;
-    } else writeInt32(w, head.UINT_32, integer);
-  } else if (integer >= -32) {
-    b[p] = integer & 0xff;
-    w.position = p + 1;
-  } else if (integer >= -0x80) {
-    b[p] = head.INT_8;
-    b[p + 1] = integer;
-    w.position = p + 2;
-  } else if (integer >= -0x8000) {
-    b[p] = head.INT_16;
-    b[p + 1] = integer >> 8;
-    b[p + 2] = integer;
-    w.position = p + 3;
-  } else writeInt32(w, head.INT_32, integer);
-  return true;
-}
-
-function writeInt32(w: ByteWriter, form: number, value: number): void {
-  const b = w.buffer;
-  const p = w.position;
-  b[p] = form;
-  b[p + 1] = value >> 24;
-  b[p + 2] = value >> 16;
-  b[p + 3] = value >> 8;
-  b[p + 4] = value;
-  w.position = p + 5;
-}
-
-/** The caller has reserved 9 bytes. */
-function writeWideNumber(w: ByteWriter, value: number): true {
-  const b = w.buffer;
-  const p = w.position;
-  if (!Number.isSafeInteger(value) || value === 0) {
-    b[p] = head.FLOAT_64;
-    b.writeDoubleBE(value, p + 1);
-    w.position = p + 9;
-  } else if (value > 0 && value <= 0xffff_ffff) writeInt32(w, head.UINT_32, value | 0);
-  else {
-    b[p] = value < 0 ? head.INT_64 : head.UINT_64;
-    b.writeInt32BE(Math.floor(value / 0x1_0000_0000), p + 1);
-    b.writeUInt32BE(value >>> 0, p + 5);
-    w.position = p + 9;
-  }
-  return true;
-}
-
-function writeBytes(w: ByteWriter, bytes: Uint8Array): true {
-  const { length } = bytes;
-  w.reserve(5 + length);
-  const b = w.buffer;
-  let p = w.position;
-  if (length <= 0xff) {
-    b[p++] = head.BIN_8;
-    b[p++] = length;
-  } else if (length <= 0xffff) {
-    b[p++] = head.BIN_16;
-    p = b.writeUInt16BE(length, p);
-  } else {
-    b[p++] = head.BIN_32;
-    p = b.writeUInt32BE(length, p);
-  }
-  b.set(bytes, p);
-  w.position = p + length;
-  return true;
-}
-
-/**
- * `fix` is the format for up to 15 elements, `wide` the format with a 16-bit count, and `wide + 1` the format
- * with a 32-bit count.
- */
-function writeCount(w: ByteWriter, fix: number, wide: number, count: number): void {
-  if (w.position + 5 > w.buffer.length) w.reserve(5);
-  const b = w.buffer;
-  const p = w.position;
-  if (count <= 15) {
-    b[p] = fix | count;
-    w.position = p + 1;
-  } else if (count <= 0xffff) {
-    b[p] = wide;
-    b[p + 1] = count >> 8;
-    b[p + 2] = count;
-    w.position = p + 3;
-  } else writeInt32(w, wide + 1, count | 0);
-}
-
-function writeElements(w: ByteWriter, elements: readonly unknown[], depth: number): boolean {
-  if (depth <= 0) return false;
+function writeElements(w: ByteWriter, elements: readonly unknown[], level: Level): void {
   const { length } = elements;
   writeCount(w, head.FIX_ARRAY, head.ARRAY_16, length);
   for (let i = 0; i < length; i++) {
     const element = elements[i];
-    if (element === undefined && !(i in elements)) return false;
-    if (!writePacked(w, element, depth - 1)) return false;
+    if (element === undefined && !(i in elements))
+      throw new EncodeError('an array with holes cannot be sent');
+    writeValue(w, element, level);
   }
-  return true;
 }
 
-function writePairs(w: ByteWriter, pairs: readonly (readonly [unknown, unknown])[], depth: number): boolean {
-  if (depth <= 0) return false;
-  writeCount(w, head.FIX_ARRAY, head.ARRAY_16, pairs.length * 2);
-  for (const [key, value] of pairs)
-    if (!writePacked(w, key, depth - 1) || !writePacked(w, value, depth - 1)) return false;
-  return true;
-}
-
-function writeRecord(w: ByteWriter, record: Record<string, unknown>, depth: number): boolean {
-  if (depth <= 0) return false;
-  const keys = Object.keys(record);
-  writeCount(w, head.FIX_MAP, head.MAP_16, keys.length);
-  for (let i = 0; i < keys.length; i++) {
-    const key = keys[i]!;
-    // Other MessagePack libraries refuse this key. The extension OBJECT carries it.
-    if (key === '__proto__' || !writeText(w, key)) return false;
-    if (!writePacked(w, record[key], depth - 1)) return false;
-  }
-  return true;
-}
-
-function bytesIn(elements: readonly unknown[]): number {
+/** Counts the byte arrays among the elements first, so that a long one need not be moved. */
+function writeTuple(w: ByteWriter, elements: readonly unknown[], level: Level): void {
   let bytes = 0;
   for (let i = 0; i < elements.length; i++) {
     const element = elements[i];
     if (ArrayBuffer.isView(element)) bytes += element.byteLength;
   }
-  return bytes;
+  const at = openExtension(w, EXTENSION.TUPLE, bytes);
+  writeElements(w, elements, level);
+  closeExtension(w, at);
+}
+
+function writeSequence(w: ByteWriter, type: number, elements: readonly unknown[], level: Level): void {
+  const at = openExtension(w, type);
+  writeElements(w, elements, level);
+  closeExtension(w, at);
+}
+
+function writePairs(
+  w: ByteWriter,
+  type: number,
+  pairs: readonly (readonly [unknown, unknown])[],
+  level: Level,
+): void {
+  const at = openExtension(w, type);
+  writeCount(w, head.FIX_ARRAY, head.ARRAY_16, pairs.length * 2);
+  for (const [key, value] of pairs) {
+    writeValue(w, key, level);
+    writeValue(w, value, level);
+  }
+  closeExtension(w, at);
+}
+
+function writeBigInt(w: ByteWriter, value: bigint): void {
+  const at = openExtension(w, EXTENSION.BIGINT);
+  w.latin1(value.toString(16));
+  closeExtension(w, at);
+}
+
+function writeFloat(w: ByteWriter, type: number, value: number): void {
+  const at = openExtension(w, type);
+  w.f64(value);
+  closeExtension(w, at);
+}
+
+function writeBuffer(w: ByteWriter, value: Buffer): void {
+  const at = openExtension(w, EXTENSION.BUFFER, value.length);
+  w.bytes(value);
+  closeExtension(w, at);
+}
+
+function writeTypedArray(w: ByteWriter, value: Bytes): void {
+  const at = openExtension(w, EXTENSION.TYPED_ARRAY, 1 + value.byteLength);
+  w.u8(typedArrayKind(value));
+  w.bytes(bytesIn(value));
+  closeExtension(w, at);
 }
 
 /**
- * Writes a head that is long enough for a content of `atLeast` bytes, so that long byte arrays need not be
- * moved. Returns its position.
+ * The bytes of each error are kept, or errors that refer to each other would be encoded in every possible
+ * order. At a greater depth an error is encoded again, because there it may contain fewer levels.
  */
-function openExtension(w: ByteWriter, type: number, atLeast = 0): number {
-  const bytes = extensionHead(atLeast);
-  if (w.position + bytes > w.buffer.length) w.reserve(bytes);
-  const at = w.position;
-  w.buffer[at] = atLeast <= 0xff ? head.EXT_8 : atLeast <= 0xffff ? head.EXT_16 : head.EXT_32;
-  w.buffer[at + bytes - 1] = type;
-  w.position = at + bytes;
-  return at;
+function writeError(w: ByteWriter, error: Error, outer: Level): void {
+  let outermost = outer;
+  while (outermost.outer !== undefined) outermost = outermost.outer;
+  outermost.errors ??= new Map();
+  const known = outermost.errors.get(error);
+  if (known !== undefined && known.depth >= outer.depth) {
+    w.bytes(known.bytes);
+    return;
+  }
+  const level = enter(error, outer, true);
+  const at = openExtension(w, EXTENSION.ERROR);
+  // Both counts are known only after the properties.
+  w.u8(head.ARRAY_32);
+  const countAt = w.position;
+  w.u32(0);
+  for (const text of textsOf(error)) writeValue(w, text, level);
+  const hiddenAt = w.position;
+  w.u8(0);
+  const hidden = writeProperties(w, error, hiddenKeys(error), level);
+  const shown = writeProperties(w, error, shownKeys(error), level);
+  w.setU32(countAt, FIXED_PARTS + 2 * (hidden + shown));
+  w.buffer[hiddenAt] = hidden;
+  closeExtension(w, at);
+  outermost.errors.set(error, { depth: outer.depth, bytes: w.toBytes(at) });
 }
 
-/** If the length needs a longer head, this moves the content. */
-function closeExtension(w: ByteWriter, at: number): true {
-  const opened = w.buffer[at]!;
-  const before = opened === head.EXT_8 ? 3 : opened === head.EXT_16 ? 4 : 6;
-  const bytes = w.position - at - before;
-  if (before === 3 && bytes <= 0xff) {
-    w.buffer[at + 1] = bytes;
-    return true;
+/**
+ * Leaves out a property that cannot be sent, such as a socket, so that the rest of the error still arrives.
+ * Returns the number of the others.
+ */
+function writeProperties(w: ByteWriter, error: Error, keys: readonly string[], level: Level): number {
+  let count = 0;
+  for (const key of keys) {
+    const start = w.position;
+    try {
+      const value: unknown = Reflect.get(error, key);
+      writeText(w, key);
+      if (key === 'errors' && Array.isArray(value)) writeErrorList(w, value, enter(value, level));
+      else writeValue(w, value, level);
+      count++;
+    } catch {
+      w.position = start;
+    }
   }
-  const type = w.buffer[at + before - 1]!;
-  // The head may be longer than needed, if a getter returned fewer bytes than when `bytesIn` counted them.
-  const needed = Math.max(before, extensionHead(bytes));
-  if (needed > before) {
-    w.reserve(needed - before);
-    w.buffer.copyWithin(at + needed, at + before, w.position);
-    w.position += needed - before;
-  }
-  const b = w.buffer;
-  let p = at;
-  b[p++] = needed === 4 ? head.EXT_16 : head.EXT_32;
-  p = needed === 4 ? b.writeUInt16BE(bytes, p) : b.writeUInt32BE(bytes, p);
-  b[p] = type;
-  return true;
+  return count;
 }
 
-function extensionHead(bytes: number): number {
-  return bytes <= 0xff ? 3 : bytes <= 0xffff ? 4 : 6;
+/** An element that cannot be sent becomes undefined. */
+function writeErrorList(w: ByteWriter, errors: readonly unknown[], level: Level): void {
+  const elements = Array.from(errors);
+  writeCount(w, head.FIX_ARRAY, head.ARRAY_16, elements.length);
+  for (const element of elements) {
+    const start = w.position;
+    try {
+      writeValue(w, element, level);
+    } catch {
+      w.position = start;
+      writeValue(w, undefined, level);
+    }
+  }
 }
