@@ -1,0 +1,21 @@
+/** The roll of `roll.system.spec.ts` on a runtime on which `local()` chooses SQLite. */
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import { describe, expect, it } from 'vitest';
+import { needsSqlite } from '../../support/needs.ts';
+import { LAST_RELEASE, needsCommit } from '../../support/releases/earlier.ts';
+import { expectRoll } from './roll.ts';
+
+describe('a rolling upgrade fails no call and repeats no effect', {
+  ...needsCommit(LAST_RELEASE),
+  timeout: 300_000,
+}, () => {
+  it('in the database of local()', needsSqlite, async () => {
+    let data = '';
+    await expectRoll((folder) => {
+      data = folder;
+      return ['local', folder];
+    });
+    expect(statSync(join(data, 'keys')).isFile()).toBe(true);
+  });
+});
