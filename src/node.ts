@@ -65,7 +65,7 @@ import {
   type Subscription,
   type Topic,
 } from './process/topics.ts';
-import { Watch, type WatchOptions } from './process/watch.ts';
+import { type WatchOptions, watch } from './process/watch.ts';
 import {
   defaultHost,
   type ResolvedOptions,
@@ -449,7 +449,7 @@ export class Node {
    * ```
    */
   watch<T>(to: Destination<T>, options?: WatchOptions): AsyncIterableIterator<MethodResult<T, 'snapshot'>> {
-    return new Watch(this.#runtime.processes, to, options) as AsyncIterableIterator<never>;
+    return watch(this.#runtime.processes, to, options);
   }
 
   /** Sends a value to all subscribers of a topic, on all connected nodes. See `topic()`. */

@@ -10,6 +10,7 @@ import {
   sendTo,
   setup,
 } from 'xstate';
+import { actor } from '../../src/actor/actor.ts';
 import { actorRef } from '../../src/actor/actor-ref.ts';
 import { child } from '../../src/actor/child.ts';
 import { statechart } from '../../src/actor/statechart.ts';
@@ -20,7 +21,7 @@ import { type AnyDestination, at } from '../../src/process/destination.ts';
 import type { Self } from '../../src/process/self.ts';
 import type { ProcessSystem } from '../../src/process/system.ts';
 import type { AnyActor, ArgsOf } from '../../src/process/types.ts';
-import { Watch } from '../../src/process/watch.ts';
+import { watch as watchFrom } from '../../src/process/watch.ts';
 import { atom } from '../../src/term/atom.ts';
 import { AtomMap } from '../../src/term/atom-map.ts';
 import type { Pid } from '../../src/term/identifiers.ts';
@@ -85,7 +86,7 @@ afterEach(async () => {
 
 const call = (from: ProcessSystem, to: AnyDestination, method: string, ...args: unknown[]) =>
   from.ask(from.outside, to, method, args);
-const watch = (from: ProcessSystem, to: Pid, signal?: AbortSignal) => new Watch(from, to, {}, signal);
+const watch = (from: ProcessSystem, to: Pid, signal?: AbortSignal) => watchFrom(from, to, {}, signal);
 const failure = (promise: Promise<unknown>): Promise<ExitError> =>
   promise.then(
     () => Promise.reject(new Error('it did not fail')),
@@ -178,7 +179,6 @@ describe.each([
     const { from, pid } = start();
     const error = await failure(call(from, pid, 'send', 'tick'));
     expect(error.reason).toEqual(tuple(atom('badarg'), 'tick'));
-    expect((await failure(call(from, pid, 'watch', 'me'))).reason).toEqual(tuple(atom('badarg'), 'me'));
     expect(await call(from, pid, 'snapshot')).toMatchObject({ status: 'active' });
   });
 
@@ -240,11 +240,23 @@ describe.each([
       from.send(pid, { type: 'tick', by });
       expect((await next).value).toMatchObject({ context: { n: by === 1 ? 6 : 8 } });
     }
-    await snapshots.return();
+    await snapshots.return!();
     expect(await snapshots.next()).toEqual({ done: true, value: undefined });
   });
 
   it('a slow watcher skips to the latest snapshot', async () => {
+    const { from, pid } = start();
+    const snapshots = watch(from, pid);
+    await snapshots.next();
+    for (let i = 0; i < 100; i += 1) {
+      from.send(pid, { type: 'tick', by: 1 });
+      await settled();
+    }
+    expect((await snapshots.next()).value).toMatchObject({ context: { n: 105 } });
+    await snapshots.return!();
+  });
+
+  it('a burst of events sends a watcher only a few snapshots', async () => {
     const { world, from, pid } = start();
     const snapshots = watch(from, pid);
     await snapshots.next();
@@ -253,10 +265,20 @@ describe.each([
     for (let i = 0; i < 100; i += 1) from.send(pid, { type: 'tick', by: 1 });
     await settled();
     const sent = world.trace.slice(before).filter((line) => line === 'a@one SEND b@two');
-    expect(sent).toHaveLength(user === 'a@one' ? 0 : 1);
-    expect((await snapshots.next()).value).toMatchObject({ context: { n: 6 } });
+    expect(sent.length).toBeLessThan(10);
     expect((await snapshots.next()).value).toMatchObject({ context: { n: 105 } });
-    await snapshots.return();
+    await snapshots.return!();
+  });
+
+  it("a slow watcher gets the last snapshot even if the statechart's node has stopped since", async () => {
+    const { home, from, pid } = start();
+    const snapshots = watch(from, pid);
+    await snapshots.next();
+    from.send(pid, atom('finish'));
+    await settled();
+    await home.stop();
+    expect((await snapshots.next()).value).toMatchObject({ status: 'done' });
+    expect(await snapshots.next()).toEqual({ done: true, value: undefined });
   });
 
   it('watchers get the last snapshot before the statechart ends', async () => {
@@ -332,11 +354,13 @@ describe.each([
 
   it('an abort or a return ends a watch, also while it waits for a snapshot', async () => {
     const { home, from, pid } = start();
+    const counts = () => [home.all().length, from.all().length];
+    const before = counts();
     const controller = new AbortController();
     const snapshots = watch(from, pid, controller.signal);
     await snapshots.next();
     await settled();
-    expect(home.info(pid)?.monitoredBy).toHaveLength(1);
+    expect(counts()).not.toEqual(before);
     const next = failure(snapshots.next());
     controller.abort(new Error('enough'));
     expect((await next).message).toBe('enough');
@@ -345,48 +369,39 @@ describe.each([
     const others = watch(from, pid);
     await others.next();
     const last = others.next();
-    await others.return();
+    await others.return!();
     expect(await last).toEqual({ done: true, value: undefined });
     await settled();
-    expect(home.info(pid)?.monitoredBy).toEqual([]);
-    expect(home.info(pid)?.monitors).toEqual([]);
+    expect(counts()).toEqual(before);
+
+    const unopened = watch(from, pid);
+    const first = unopened.next();
+    await unopened.return!();
+    expect(await first).toEqual({ done: true, value: undefined });
   });
 
   it('the subscription of a killed watcher ends', async () => {
     const { home, from, pid } = start();
+    const before = home.all().length;
     const snapshots = watch(from, pid);
     await snapshots.next();
-    const watcher = from.processes().at(-1)!;
-    expect(home.info(pid)?.monitors).toEqual([watcher]);
     const next = failure(snapshots.next());
-    from.exit(watcher, 'kill');
+    from.exit(from.all().find(({ label }) => label === 'watcher')!.pid, 'kill');
     expect((await next).reason).toBe(atom('killed'));
     await settled();
-    expect(home.info(pid)?.monitors).toEqual([]);
+    expect(home.all()).toHaveLength(before);
   });
 
-  it('a process can subscribe with the calls watch, next and unwatch', async () => {
-    const { from, pid } = start();
-    const received: unknown[] = [];
-    await new Promise<void>((resolve) => {
-      from.spawn(async (self: Self) => {
-        const answer = (await self.request(pid, tuple(atom('watch'), self.pid))) as Tuple;
-        received.push(answer.elements[0] === pid);
-        self.cast(pid, 'next', self.pid);
-        self.send(pid, { type: 'tick', by: 1 });
-        received.push(((await self.receive()) as Tuple).elements[2]);
-        self.cast(pid, 'next', self.pid);
-        self.cast(pid, 'unwatch', self.pid);
-        await self.call(pid, 'send', { type: 'tick', by: 1 });
-        received.push(await self.receive({ timeout: 0 }).catch(() => 'nothing'));
-        resolve();
-      }, []);
-    });
-    expect(received).toEqual([
-      true,
-      { status: 'active', value: 'off', tags: [], context: { n: 6 } },
-      'nothing',
-    ]);
+  it('a watch fails if the process is no statechart', async () => {
+    const { home, from } = start();
+    const [none, other] = [{}, { snapshots: () => 1 }].map((methods) =>
+      home.spawn(
+        actor('other', () => methods),
+        [],
+      ),
+    );
+    expect((await failure(watch(from, none!).next())).message).toContain('no such method');
+    expect((await failure(watch(from, other!).next())).message).toContain('is not a statechart');
   });
 });
 
@@ -503,7 +518,7 @@ describe('a statechart made of a promise, a function, a callback or an observabl
     expect((await snapshots.next()).value).toEqual({ status: 'active', context: 7 });
     sink.complete?.();
     expect(await ended).toBe(atom('normal'));
-    await snapshots.return();
+    await snapshots.return!();
   });
 });
 
@@ -641,10 +656,9 @@ describe('the process of a statechart', () => {
     const snapshots = watch(home, pid);
     await snapshots.next();
     home.send(pid, { type: 'spoil' });
-    expect((await failure(snapshots.next())).message).toContain('cannot be encoded: ');
-    expect(home.isAlive(pid)).toBe(true);
+    expect((await failure(snapshots.next())).message).toMatch(/encode_error.*context\.f/);
     await settled();
-    expect(home.info(pid)?.monitors).toEqual([]);
+    expect(home.processes()).toEqual([pid]);
   });
 
   it('`sendTo` can delay an event, and an event that cannot be encoded crashes the process', async () => {
@@ -712,7 +726,7 @@ describe('the process of a statechart', () => {
     home.exit(watcher, 'shutdown');
     await settled();
     expect(seen).toEqual(['off', atom('shutdown')]);
-    expect(home.info(light)?.monitors).toEqual([]);
+    expect(home.processes()).toEqual([light]);
   });
 
   it('a watch fails with the reason noconnection when the connection is lost', async () => {
@@ -726,8 +740,7 @@ describe('the process of a statechart', () => {
     world.disconnect('a@one', 'b@two');
     expect((await next).reason).toBe(atom('noconnection'));
     await settled();
-    expect(home.info(pid)?.monitors).toEqual([]);
-    expect(home.isAlive(pid)).toBe(true);
+    expect(home.processes()).toEqual([pid]);
   });
 
   it('a watch fails with the reason shutdown when the node stops', async () => {

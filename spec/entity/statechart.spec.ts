@@ -7,12 +7,9 @@ import {
   global,
   memory,
   type Node,
-  type Pid,
   type StatechartMethods,
   type Storage,
   statechart,
-  type Tuple,
-  tuple,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
@@ -111,16 +108,8 @@ const send = (node: Node, Order: Order, key: string, event: OrderEvent): Promise
 
 const processes = (name: string): number => cluster.node(name).inspect().processes;
 
-/** The answer to `watch` begins with the pid of the process. */
-function whereIs(node: Node, Order: Order, key: string): Promise<string> {
-  const asked = new Promise<string>((resolve, reject) => {
-    node.spawn(async (self) => {
-      const answer = self.request(Order(key), tuple(atom('watch'), self.pid)) as Promise<Tuple>;
-      await answer.then(({ elements }) => resolve((elements[0] as Pid).node), reject);
-    });
-  });
-  return cluster.run(asked);
-}
+const whereIs = async (node: Node, Order: Order, key: string) =>
+  (await cluster.run(node.locate(Order(key)))).node;
 
 async function keyOn(node: Node, Order: Order, wanted: string): Promise<string> {
   for (let i = 0; ; i++) {
@@ -280,6 +269,41 @@ describe('a statechart as an entity', () => {
     ship.at(-1)!();
     await cluster.run(watched);
     expect(seen.slice(-2)).toEqual(['shipped tea,milk', 'end']);
+  });
+
+  it('is not idle while it is watched, and its watcher holds up no drain', async () => {
+    const Order = orders(memory(), 10_000);
+    const [a] = await start(Order, A);
+    const idle = processes(A);
+    const watching = a!.watch(Order('7'));
+    await cluster.run(watching.next());
+    const place = await cluster.run(a!.locate(Order('7')));
+    await cluster.advance(MINUTE);
+    expect(await cluster.run(a!.locate(Order('7')))).toEqual({ ...place, isRunning: true });
+    await watching.return!();
+    await cluster.advance(MINUTE);
+    expect(processes(A)).toBe(idle);
+
+    const again = a!.watch(Order('7'));
+    await cluster.run(again.next());
+    const next = again.next().catch((error) => error.reason);
+    const startedMs = cluster.clock.nowMs();
+    await cluster.run(a!.stop({ drain: 10 * MINUTE }));
+    expect(cluster.clock.nowMs() - startedMs).toBeLessThan(MINUTE);
+    expect(await next).toBe(atom('shutdown'));
+  });
+
+  it('ends the iteration of a watcher with the error, when its next process cannot start', async () => {
+    const storage = memory();
+    const Order = orders(storage);
+    const [a, b] = await start(Order, A, B);
+    const key = await keyOn(a!, Order, B);
+    const watching = a!.watch(Order(key));
+    await cluster.run(watching.next());
+    const next = watching.next().catch((error) => error.message);
+    storage.open = () => Promise.reject(new Error('unreadable'));
+    await cluster.run(b!.stop({ drain: 1_000 }));
+    expect(await cluster.run(next)).toContain('unreadable');
   });
 
   it('lets a watcher leave a frozen host as soon as the key has failed over', async () => {

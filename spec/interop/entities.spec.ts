@@ -138,11 +138,12 @@ describeBeam('entities and Erlang nodes', () => {
   it('Erlang sends events to a statechart, and gets its new states', async () => {
     const result = await each(
       'light',
-      `{Server, #{<<"value">> := First}} = gen_server:call(To, {Key, {watch, self()}}),
-       gen_server:cast(Server, {next, self()}),
+      `Stream = element(2, gen_server:call(To, {Key, snapshots})),
+       Stream ! {more, self(), 2},
+       receive {item, Stream, #{<<"value">> := First}, _, _} -> ok end,
        To ! {Key, press},
-       receive {snapshot, Server, #{<<"value">> := Next}} -> ok end,
-       gen_server:cast(Server, {unwatch, self()}),
+       receive {item, Stream, #{<<"value">> := Next}, _, _} -> ok end,
+       Stream ! stop,
        {First, Next}`,
     );
     const [on, off] = ['{<<"off">>,<<"on">>}', '{<<"on">>,<<"off">>}'];

@@ -123,10 +123,11 @@ describeBeam('statecharts and Erlang processes', () => {
     const result = await beam.eval(`
       Test = self(),
       {Watcher, Ref} = spawn_monitor(fun() ->
-        {S, #{<<"value">> := V0}} = gen_server:call(${to}, {watch, self()}),
-        gen_server:cast(S, {next, self()}),
-        S ! start,
-        receive {snapshot, S, #{<<"value">> := V1}} -> Test ! {saw, V0, V1} end
+        S = element(2, gen_server:call(${to}, snapshots)),
+        S ! {more, self(), 2},
+        V0 = receive {item, S, #{<<"value">> := First}, _, _} -> First end,
+        ${to} ! start,
+        receive {item, S, #{<<"value">> := V1}, _, _} -> Test ! {saw, V0, V1} end
       end),
       receive {saw, V0, V1} -> ok end,
       receive {'DOWN', Ref, process, Watcher, normal} -> {V0, V1} end`);

@@ -31,8 +31,7 @@ import type { XState } from '../platform/xstate.ts';
 import { type AnyDestination, NORMAL, type Process } from '../process/index.ts';
 import type { Keeper } from '../process/types.ts';
 import { atom } from '../term/atom.ts';
-import { Pid } from '../term/identifiers.ts';
-import { Tuple, tuple } from '../term/tuple.ts';
+import { tuple } from '../term/tuple.ts';
 import { ProcessRef } from './actor-ref.ts';
 import type { ActorSelf } from './actor-self.ts';
 import { eventOf } from './statechart-event.ts';
@@ -42,7 +41,6 @@ import { snapshotData } from './statechart-snapshot.ts';
 import { Snapshots } from './statechart-snapshots.ts';
 import { MachineState, type StatechartState } from './statechart-state.ts';
 import { machineOf } from './statechart-states.ts';
-import { Subscribers } from './statechart-subscribers.ts';
 
 const BADARG = atom('badarg');
 
@@ -62,7 +60,6 @@ export class StatechartProcess {
   readonly #saved: StatechartState | undefined;
   readonly #state: MachineState | undefined;
   readonly #root: AnyActor;
-  readonly #subscribers: Subscribers;
   readonly #streams = new Set<Snapshots>();
   /** The first error while XState handles a message. */
   #failure: { readonly error: unknown } | undefined;
@@ -81,13 +78,12 @@ export class StatechartProcess {
   #saving: Promise<void> | undefined;
 
   constructor(parts: StatechartParts) {
-    const { self, keeper } = parts;
+    const { keeper } = parts;
     this.#parts = parts;
     this.#saved = keeper?.saved === undefined ? undefined : this.#fit(keeper.saved);
     this.#isUnsaved = this.#saved === undefined;
     this.#state = keeper && this.#makeState(keeper);
     this.#root = this.#makeRoot();
-    this.#subscribers = new Subscribers(self, this.#shownSnapshot);
   }
 
   /** Returns the methods of the process, for an entity when its first state is saved. */
@@ -105,7 +101,7 @@ export class StatechartProcess {
     keeper.onSave({
       read: () => state.read(),
       wakeMs: () => state.wakeMs(),
-      isBusy: () => state.isWorking() || this.#subscribers.size > 0,
+      isBusy: () => state.isWorking(),
     });
     this.#runXState(() => state.start(this.#root, this.#saved));
     return this.#save().then(() => methods);
@@ -119,7 +115,6 @@ export class StatechartProcess {
     if (snapshot === this.#shown || !this.#parts.process.alive) return;
     this.#shown = snapshot;
     for (const stream of this.#streams) stream.changed();
-    this.#guarded(() => this.#subscribers.changed(snapshot.status === 'done'));
   }
 
   #fit(saved: unknown): StatechartState {
@@ -172,7 +167,7 @@ export class StatechartProcess {
   readonly #route = (to: AnyDestination, event: AnyEventObject): void =>
     this.#guarded(() => this.#parts.self.send(to, event));
 
-  /** Reports each new snapshot to the subscribers, and ends the process with the root actor. */
+  /** Reports each new snapshot to the streams, and ends the process with the root actor. */
   #watchRoot(): void {
     const { process, self, logic, keeper } = this.#parts;
     const root = this.#root;
@@ -219,12 +214,10 @@ export class StatechartProcess {
       process.system.telemetry.count('actor.unhandled_message');
       return undefined;
     });
-    self.onDown((down) => this.#subscribers.down(down.ref));
   }
 
   #methods(): object {
     const { self, process, keeper } = this.#parts;
-    const subscribers = this.#subscribers;
     const refuse = (term: unknown): void => self.deferReply().fail(tuple(BADARG, term));
     return {
       snapshot: () => this.#saving?.then(this.#shownSnapshot) ?? this.#snapshot(),
@@ -233,20 +226,6 @@ export class StatechartProcess {
       send: (message: unknown) => {
         const event = eventOf(message);
         return event === undefined ? refuse(message) : this.#accept(event);
-      },
-      watch: (pid: unknown): Tuple | undefined => {
-        if (!(pid instanceof Pid)) {
-          refuse(pid);
-          return undefined;
-        }
-        subscribers.add(pid);
-        return new Tuple([self.pid, this.#shownSnapshot()]);
-      },
-      next: (pid: unknown): void => {
-        if (pid instanceof Pid) subscribers.ask(pid);
-      },
-      unwatch: (pid: unknown): void => {
-        if (pid instanceof Pid) subscribers.remove(pid);
       },
     };
   }

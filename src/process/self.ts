@@ -45,7 +45,7 @@ import type { SpawnTies } from './services.ts';
 import { Down, type NodeType } from './system-messages.ts';
 import { nameOfTopic, type SubscribeOptions, Subscriber, type Subscription, type Topic } from './topics.ts';
 import type { AnyActor, Client, MethodArgs, MethodName, MethodResult, Reply } from './types.ts';
-import { Watch, type WatchOptions } from './watch.ts';
+import { type WatchOptions, watch } from './watch.ts';
 
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
 
@@ -230,8 +230,7 @@ export class Self {
    * `watch()` of a node describes the details.
    */
   watch<T>(to: Destination<T>, options?: WatchOptions): AsyncIterableIterator<MethodResult<T, 'snapshot'>> {
-    const watch = new Watch(this.#live().system, to, options, this.signal);
-    return watch as AsyncIterableIterator<never>;
+    return watch(this.#live().system, to, options, this.signal);
   }
 
   /** Sends a value to all subscribers of a topic, on all connected nodes. See `topic()`. */
