@@ -121,6 +121,8 @@ const OUTSIDE_FILES = [
   'beamish-epmd.ts',
   'discovery/kubernetes-api.ts',
   'entity/operations/states/access.ts',
+  'platform/address.ts',
+  'platform/json-file.ts',
   'storage/backup/files.ts',
   'storage/backup/foreign.ts',
   'storage/backup/held-files.ts',

@@ -1,17 +1,13 @@
+import { isIP } from 'node:net';
 import type { NetworkInterface } from './index.ts';
 
 export type Family = 'IPv4' | 'IPv6';
 
-const OCTET = '(?:25[0-5]|2[0-4]\\d|1\\d\\d|[1-9]?\\d)';
-const IPV4 = new RegExp(`^${OCTET}(?:\\.${OCTET}){3}$`);
-
 /** An IPv6 address may have a zone: `fe80::1%eth0`. */
 export function familyOf(address: string): Family | undefined {
-  if (IPV4.test(address)) return 'IPv4';
-  const [bare = '', zone, ...rest] = address.split('%');
-  if (zone === '' || rest.length > 0 || !bare.includes(':')) return undefined;
-  // The URL parser knows every spelling of an IPv6 address.
-  return URL.canParse(`http://[${bare}]/`) ? 'IPv6' : undefined;
+  // `isIP` refuses some names of interfaces, such as `br_lan`.
+  const version = isIP(address.replace(/%[^%]+$/, '%0'));
+  return version === 0 ? undefined : version === 4 ? 'IPv4' : 'IPv6';
 }
 
 export const zoneOf = (address: string): string | undefined => address.split('%')[1];

@@ -3,12 +3,13 @@
  * development.
  */
 
-import { existsSync, readFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { mkdir, rename, writeFile } from 'node:fs/promises';
 import type { Server } from 'node:http';
 import { basename, dirname, extname, join, resolve } from 'node:path';
-import { checkOptions, checkText, show, wrongOption } from '../checks.ts';
+import { checkOptions, checkText, wrongOption } from '../checks.ts';
 import { messageOf } from '../errors.ts';
+import { readJson } from '../platform/json-file.ts';
 import { codeFor, serveSources } from './vite-sources.ts';
 
 /** Options of the plugin. */
@@ -134,7 +135,7 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
         throw wrongOption(
           'outDir',
           `another folder than that of ${input}, because ${file} is written there`,
-          show(outDir),
+          JSON.stringify(outDir),
         );
     },
     async configureServer({ config: { root, plugins, logger }, environments, httpServer }) {
@@ -194,7 +195,7 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
  */
 function isCommonJs(folder: string): boolean {
   const file = join(folder, 'package.json');
-  if (existsSync(file)) return JSON.parse(readFileSync(file, 'utf8').trim()).type === 'commonjs';
+  if (existsSync(file)) return readJson<{ type?: string }>(file).type === 'commonjs';
   return dirname(folder) !== folder && isCommonJs(dirname(folder));
 }
 

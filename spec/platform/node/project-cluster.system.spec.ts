@@ -37,6 +37,12 @@ describe("a project's cluster", () => {
     expect(projectCluster([folder])?.id).toBe('shop');
   });
 
+  it('is not overlooked in a package.json that is not UTF-8', () => {
+    const file = join(folder, 'package.json');
+    writeFileSync(file, '{ "author": "José", "beamish": { "cluster": "shop" } }', 'latin1');
+    expect(() => projectCluster([folder])).toThrow(`${file} is not UTF-8`);
+  });
+
   it('is looked for in the next folder if the first one has none', () => {
     write('a/package.json', {});
     write('b/package.json', { beamish: { cluster: 'b' } });

@@ -56,12 +56,12 @@ it('reindex says that files() has no index, and refuses an unknown entity', asyn
   expect((await runStates('reindex', storage, 'crat')).err).toContain('has no states of crat');
 });
 
-it('put takes what show has printed, also from PowerShell, and changes no value', async () => {
+it('put takes what show has printed, also with a byte order mark, and changes no value', async () => {
   const [storage, folder] = await filled();
   await states(files(folder)).put('cart/ada', RICH);
   for (const flags of [[], ['--json']]) {
     const text = (await runStates('show', storage, 'cart/ada', ...flags)).out.join('\r\n');
-    for (const file of [fileWith(text), fileWith(Buffer.from(`\ufeff${text}`, 'utf16le'))]) {
+    for (const file of [fileWith(text), fileWith(`\ufeff${text}`)]) {
       expect(await statesJson('put', storage, 'cart/ada', file)).toEqual({ key: 'cart/ada', version: 2 });
       expect(await states(files(folder)).show('cart/ada')).toStrictEqual({ ...ADA, state: RICH });
     }
@@ -197,6 +197,8 @@ it('a wrong command line has exit code 2', async () => {
     [['copy', storage, storage, '--as', 'b'], 'exactly one ENTITY'],
     [['put', storage, 'a/b', fileWith('{"items":[]}')], 'expected { "state"'],
     [['put', storage, 'a/b', fileWith('{"state":')], 'cannot use'],
+    [['put', storage, 'a/b', fileWith(Buffer.from('\ufeff{"state":1}', 'utf16le'))], 'Save it as UTF-8'],
+    [['put', storage, 'a/b', fileWith('\ufeff{"state":9007199254740993}')], '$bigint'],
     [['put', storage, 'a/b', fileWith('{"state":9007199254740993}')], 'JSON would round'],
   ];
   for (const [args, text] of wrong)

@@ -1,7 +1,8 @@
 import { createHmac } from 'node:crypto';
-import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { show, wrongOption } from '../../checks.ts';
+import { OptionsError } from '../../errors.ts';
+import { readJson } from '../json-file.ts';
 
 /**
  * A cluster that belongs to one project, so that other projects on the machine do not join it by accident.
@@ -18,7 +19,7 @@ export interface ProjectCluster {
  *
  * The search begins in the working folder, then in the folder of the program, because a service manager may
  * start the program elsewhere.
- * @throws OptionsError if the field is not a text
+ * @throws OptionsError if the field is not a text, or a `package.json` is not UTF-8
  */
 export function projectCluster(
   starts: readonly string[] = [workingFolder(), dirname(process.argv[1] ?? '')],
@@ -58,13 +59,13 @@ function workingFolder(): string {
 
 /**
  * A file that is missing, unreadable or not JSON names no cluster: the folders above may belong to anybody.
+ * But one in another encoding may name a cluster, and the node must not join another one in its place.
  */
 function clusterIn(file: string): unknown {
   try {
-    // `trim` removes a byte order mark, which Node.js and npm accept.
-    return (JSON.parse(readFileSync(file, 'utf8').trim()) as { beamish?: { cluster?: unknown } }).beamish
-      ?.cluster;
-  } catch {
+    return readJson<{ beamish?: { cluster?: unknown } }>(file).beamish?.cluster;
+  } catch (error) {
+    if (error instanceof OptionsError) throw error;
     return undefined;
   }
 }

@@ -116,7 +116,7 @@ function readPem(option: string, given: string, label: string): string {
   );
 }
 
-/** The path may be a key in another encoding, or a passphrase. So the system's error, which quotes it, is dropped. */
+/** The system's error is dropped, because it quotes the path, which may be a key or a passphrase. */
 function readFile(option: string, path: string): string {
   try {
     return readFileSync(path, 'utf8');

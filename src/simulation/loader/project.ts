@@ -1,7 +1,9 @@
 /** What the folders around a file say about it: `package.json` and `tsconfig.json`. */
-import { readFileSync, type Stats, statSync } from 'node:fs';
+
+import { type Stats, statSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { createPathsMatcher, getTsconfig, type TsConfigJson } from 'get-tsconfig';
+import { readJson } from '../../platform/json-file.ts';
 import { isInPackage } from '../functions/callers.ts';
 
 export type CompilerOptions = TsConfigJson.CompilerOptions;
@@ -46,7 +48,7 @@ export function forgetProjects(): void {
 export function isModuleFolder(folder: string): boolean {
   return remember(types, folder, () => {
     const file = join(folder, 'package.json');
-    if (statFile(file)) return JSON.parse(readFileSync(file, 'utf8').trim()).type === 'module';
+    if (statFile(file)) return readJson<{ type?: string }>(file).type === 'module';
     return (
       dirname(folder) !== folder && basename(folder) !== 'node_modules' && isModuleFolder(dirname(folder))
     );

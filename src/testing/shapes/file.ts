@@ -1,8 +1,10 @@
 /** Reads and writes the file of `checkShapes`, which people edit and merge. */
-import { existsSync, mkdirSync, readFileSync, writeFileSync } from 'node:fs';
+
+import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
 import { isPlain, show } from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
+import { readJson } from '../../platform/json-file.ts';
 import type { EntityShapes, Shapes, StepShape } from './changes.ts';
 
 const isCount = (value: unknown): boolean => value === undefined || Number.isInteger(value);
@@ -21,8 +23,7 @@ const isEntity = (entry: EntityShapes): boolean =>
 export function readShapes(path: string): Shapes {
   if (!existsSync(path)) return new Map();
   try {
-    // `trim` also removes the byte order mark that some editors write.
-    const content: unknown = JSON.parse(readFileSync(path, 'utf8').trim());
+    const content = readJson(path);
     if (!isPlain(content)) throw new Error(`it holds ${show(content)}`);
     const shapes: Shapes = new Map(Object.entries(content));
     for (const [name, entry] of shapes)

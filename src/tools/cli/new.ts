@@ -5,6 +5,7 @@ import { copyFile, cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/p
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
+import { readJson } from '../../platform/json-file.ts';
 import { withParents } from '../../platform/node/project-cluster.ts';
 import { PACKAGE_FOLDER } from '../../platform/own-files.ts';
 import type { Command } from './command.ts';
@@ -191,5 +192,5 @@ async function writePnpmSettings(folder: string): Promise<string | undefined> {
 }
 
 async function readManifest(folder: string): Promise<Manifest> {
-  return JSON.parse(await readFile(join(folder, 'package.json'), 'utf8')) as Manifest;
+  return readJson(join(folder, 'package.json'));
 }

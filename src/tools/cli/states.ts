@@ -1,4 +1,5 @@
 /** `beamish states`: the methods of `states()` as commands. */
+
 import { existsSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -6,6 +7,7 @@ import { buffer as readAll } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
 import { type CopyReport, files, type States, type Storage, sqlite } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
+import { readJson } from '../../platform/json-file.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import {
   abilitiesOf,
@@ -283,19 +285,17 @@ async function showAtNode(input: Input, io: Io): Promise<void> {
 const KEPT_FIELDS = ['alarms', 'feeds', 'idempotencyKeys', 'tasks', 'tables'];
 
 async function readDocument(file: string): Promise<Record<string, unknown>> {
+  const name = file === '-' ? 'stdin' : file;
   try {
     const bytes = file === '-' ? await readAll(process.stdin) : await readFile(file);
-    // PowerShell redirects output as UTF-16. The decoder drops a byte order mark.
-    const decoder = new TextDecoder(bytes[0] === 0xff ? 'utf-16le' : 'utf-8', { fatal: true });
-    const json = decoder.decode(bytes);
-    const document: Record<string, unknown> = JSON.parse(json) ?? {};
-    checkIntegers(json);
+    const document = readJson<Record<string, unknown> | null>(name, bytes) ?? {};
+    checkIntegers(bytes.toString());
     const known = ['state', 'version', ...KEPT_FIELDS];
     if (!Object.hasOwn(document, 'state') || Object.keys(document).some((name) => !known.includes(name)))
       throw new Error(`expected { "state": … } with no other fields than ${known.join(', ')}`);
     return { ...document, state: fromJson(document.state) };
   } catch (error) {
-    throw new UsageError(`states: cannot use ${file === '-' ? 'stdin' : file}: ${messageOf(error)}`);
+    throw new UsageError(`states: cannot use ${name}: ${messageOf(error)}`);
   }
 }
 
