@@ -193,7 +193,7 @@ describeNetns('nodes of one machine', () => {
     const { namespace } = net.host('one', { bridge: net.bridge('lan'), address: '10.77.0.1' });
     const etc = {
       hosts: '127.0.0.1 localhost listed.example.test\n',
-      'resolv.conf': 'nameserver 127.0.0.1\nsearch alive.test\n',
+      'resolv.conf': 'nameserver 127.0.0.1\nsearch alive.test\noptions timeout:1 attempts:1\n',
     };
     const command = [process.execPath, compiled('spec/support/netns/silent-dns')];
     const [program, ...args] = within(namespace, command, { etc });

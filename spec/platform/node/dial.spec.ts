@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { connect } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { lookups } from '../../../src/platform/node/lookups.ts';
+import { resolver } from '../../../src/platform/node/resolver.ts';
 import { streams } from '../../../src/platform/node/streams.ts';
 import { needsLoopback } from '../../support/loopback.ts';
 import { keepErrorsOf } from '../../support/output.ts';
@@ -34,7 +34,7 @@ describe('a host with two addresses', addresses, () => {
       onTestFinished(() => void filler.destroy());
       await once(filler, 'connect');
     }
-    vi.spyOn(lookups, 'addressesOf').mockResolvedValue(['127.0.0.2', '127.0.0.3']);
+    vi.spyOn(resolver, 'lookup').mockResolvedValue(['127.0.0.2', '127.0.0.3']);
     const connecting = streams.connect({ host: 'far', port });
     // After 600 ms, `connect` has also tried the second address.
     await sleep(600);
@@ -45,7 +45,7 @@ describe('a host with two addresses', addresses, () => {
   });
 
   it('cannot be reached if both addresses refuse the connection', async () => {
-    vi.spyOn(lookups, 'addressesOf').mockResolvedValue(['127.0.0.2', '127.0.0.3']);
+    vi.spyOn(resolver, 'lookup').mockResolvedValue(['127.0.0.2', '127.0.0.3']);
     await expect(streams.connect({ host: 'far', port: 1 })).rejects.toMatchObject({
       message: 'cannot connect to far, port 1: ECONNREFUSED',
       cause: { code: 'ECONNREFUSED' },

@@ -6,7 +6,7 @@
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
 import { hosts, startNode } from '../../../src/index.ts';
-import { lookups } from '../../../src/platform/node/lookups.ts';
+import { resolver } from '../../../src/platform/node/resolver.ts';
 
 const server = createSocket('udp4', (query, from) => {
   const end = query.indexOf(0, 12) + 5;
@@ -38,5 +38,5 @@ await new Promise<void>((resolve) => {
   check();
 });
 const own = await lookup('listed.example.test');
-const short = await lookups.addressesOf('known');
+const short = await resolver.lookup('known');
 process.stdout.write(JSON.stringify({ nodes: node.nodes().toSorted(), own: own.address, short }));

@@ -22,7 +22,7 @@ import { waitFor } from '../wait.ts';
 import { BusyWait } from './busy-wait.ts';
 import { clock } from './clock.ts';
 import { dial, plainAddress } from './dial.ts';
-import { lookups } from './lookups.ts';
+import { resolver } from './resolver.ts';
 import { checkServer, refusalOf, secureServer, secureSocket } from './tls.ts';
 import { flawOf, tlsReason } from './tls-errors.ts';
 import { secure } from './tls-identity.ts';
@@ -105,7 +105,7 @@ function connectTcp(options: StreamConnectOptions): Promise<Stream> {
   const { host, port, timeoutMs = Number.POSITIVE_INFINITY, signal, tls } = options;
   let stopDialing: (() => void) | undefined;
   const begin = (resolve: (stream: Stream) => void, reject: (error: unknown) => void) => {
-    const lookUp = new AbortController();
+    let hasFailed = false;
     let stream: TcpStream | undefined;
     const onread = {
       buffer: READ_BUFFER,
@@ -147,22 +147,22 @@ function connectTcp(options: StreamConnectOptions): Promise<Stream> {
       });
     };
 
-    lookups
-      .addressesOf(host, lookUp.signal)
+    resolver
+      .lookup(host)
       .then((addresses) => {
-        if (lookUp.signal.aborted) return;
+        if (hasFailed) return;
         const options = { port, ...(tls === undefined ? { onread } : {}) };
         stopDialing = dial(addresses, options, connected, failed);
       })
       .catch((error) => {
-        if (!lookUp.signal.aborted) failed(error);
+        if (!hasFailed) failed(error);
       });
     // If this function gets an error, it also cancels the attempt to connect.
     return (error?: unknown) => {
       tlsSocket?.off('error', failed);
       tlsSocket?.off('close', closed);
       if (error === undefined) return;
-      lookUp.abort();
+      hasFailed = true;
       stopDialing?.();
       // The TLS socket may still emit an error.
       tlsSocket?.on('error', () => {});
