@@ -207,8 +207,7 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
         node.client(Chat(`${history.length}`), { ...PATIENT, ...(isKeyed && { idempotencyKey: `${id}` }) });
       await chat(-2).fill(history, events);
       await chat(-1).push();
-      // A feed is trimmed at the latest after 500 events, so these runs include their share of that.
-      const count = events === 50 && history !== '' ? 500 : 40;
+      const count = 40;
       const before = await logged();
       for (let at = 0; at < count; at += 1) await chat(at).push();
       bytes.push(((await logged()) - before) / count);

@@ -1,7 +1,6 @@
 /** Reads the events and receipts of a key in pages, so that a time limit does not limit their size. */
 import { type Answer, Batcher, type Kind, type Request } from './batcher.ts';
 import type { Database, Query } from './database.ts';
-import { FIRST_PAGE_BYTES } from './functions/open.ts';
 import { idArray } from './statement.ts';
 import { exactHead } from './steady-head.ts';
 
@@ -27,8 +26,6 @@ interface Read extends Request {
 }
 
 const PAGE_BYTES = 500_000;
-/** A key that changes between its pages is read again with a larger first page. */
-const FIRST_PAGES = [FIRST_PAGE_BYTES, 4_000_000, 32_000_000, 256_000_000];
 
 export class Reads {
   readonly #pages: Batcher<Read, Answer & Page>;
@@ -77,15 +74,6 @@ export class Reads {
   /** Reads the head of a key, and the beginning of its lists. */
   async first(id: string, size: number): Promise<Page> {
     return (await this.#read({ subject: id, size, start: undefined, withReceipts: true }))!;
-  }
-
-  /** Reads a key that a process may be writing. Undefined if it is too large and changes too often. */
-  async whole(id: string): Promise<Stored | undefined> {
-    for (const size of FIRST_PAGES) {
-      const stored = await this.complete(id, await this.first(id, size), true);
-      if (stored !== undefined) return stored;
-    }
-    return undefined;
   }
 
   idle(): Promise<void> {

@@ -13,7 +13,7 @@ import { settings } from './settings.ts';
 /** How long `absent` keeps a row without `bytes`: that of a key that was only read, or was removed. */
 export const UNUSED_HOURS = 24;
 /** How much of the events and receipts of a key comes with its head. */
-export const FIRST_PAGE_BYTES = 32_000;
+const FIRST_PAGE_BYTES = 32_000;
 
 /**
  * The SQL function returns a row for each key that it has opened. `n` is the position in `ids`, from 1, and
