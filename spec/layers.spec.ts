@@ -518,8 +518,9 @@ function readSources(): readonly Source[] {
   );
 }
 
-/** A top-level file counts as a folder of its own. */
+/** A top-level file counts as a folder of its own. The migrations of `postgres()` count as a part of it. */
 function folderOf(path: string): string {
+  if (path.startsWith('storage/earlier/postgres/')) return 'storage/postgres';
   const [top = path, below] = path.split('/');
   const folder = `${top}/${below}`;
   return layerOf(folder) < 0 ? top : folder;

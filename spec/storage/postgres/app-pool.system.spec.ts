@@ -3,9 +3,11 @@ import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, startNode } from '../../../src/index.ts';
 import { Database } from '../../../src/storage/postgres/database.ts';
+import { postgres } from '../../../src/storage/postgres/index.ts';
 import { VERSION } from '../../../src/storage/postgres/schema.ts';
+import { pglite, SimCluster } from '../../../src/testing/index.ts';
 import { needs } from '../../support/needs.ts';
-import { fill, holding, newSchema, storageAt, useServer, waitingForLocks } from './server.ts';
+import { DETAILS, fill, holding, newSchema, storageAt, useServer, waitingForLocks } from './server.ts';
 
 const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
 
@@ -173,4 +175,28 @@ describe("postgres() on the app's pool", needs('PostgreSQL', 'PgBouncer'), () =>
     expect(await app.stored()).toEqual([{ cents: 600 }]);
     expect(await app.orders()).toEqual([]);
   });
+});
+
+it('a save is committed on pglite() too, and the transaction of a released client is not', {
+  tags: 'slow',
+}, async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.program('db', pglite({ sql: 'CREATE TABLE orders (id integer)' }));
+  const rows = await cluster.as('shop', async () => {
+    const pool = new pg.Pool({ connectionString: 'postgres://postgres@db.sim/shop', max: 1 });
+    const storage = postgres(pool);
+    const { token } = await storage.open('room/1');
+    for (const [state, sql] of [
+      ['first', 'SELECT 1 / 0'],
+      ['second', 'INSERT INTO orders VALUES (1)'],
+    ]) {
+      const client = await pool.connect();
+      await client.query(`BEGIN; ${sql}`).catch(() => client.query(''));
+      client.release();
+      await storage.save('room/1', state, token, DETAILS);
+    }
+    await pool.query('ROLLBACK');
+    return (await pool.query('SELECT state, ARRAY(TABLE orders) AS orders FROM beamish.states')).rows;
+  });
+  expect(rows).toEqual([{ state: 'second', orders: [] }]);
 });

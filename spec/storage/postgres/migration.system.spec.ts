@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
-import { lacksLateIndex, schemaScript, TABLES } from '../../../src/storage/postgres/schema.ts';
+import { lacksLateIndex, schemaScript, TABLES, VERSION } from '../../../src/storage/postgres/schema.ts';
 import { needs } from '../../support/needs.ts';
 import { releasedSchema } from './released-schema.ts';
 import { fill, holding, newSchema, storageAt, useServer } from './server.ts';
@@ -69,7 +69,7 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     expect(notices).toHaveLength(2);
     for (const notice of notices) {
       let warning: string | undefined;
-      const next = () => (warning ??= abilitiesOf(storage).takeWarning!());
+      const next = () => (warning ??= abilitiesOf(storage).takeWarning!()?.text);
       await expect.poll(next, { timeout: 30_000 }).toContain('must be owner');
       const steps = warning!.split('one by one: ')[1]!;
       expect(notice).toContain(steps);
@@ -89,7 +89,7 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     );
     await holding(running.server, `LOCK ${tables} IN SHARE ROW EXCLUSIVE MODE`);
     await query(schemaScript('golden6'));
-    expect(await query('SELECT version FROM golden6.beamish_version')).toEqual([{ version: 8 }]);
+    expect(await query('SELECT version FROM golden6.beamish_version')).toEqual([{ version: VERSION }]);
   });
 
   it('is canceled by the server if it holds its locks for long, and is tried again', async () => {

@@ -327,7 +327,7 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
       storage,
       Array.from({ length: 1_000 }, (_, at) => `room/${at}`),
     );
-    expect(abilitiesOf(storage).takeWarning!()).toContain('not permitted to log in');
+    expect(abilitiesOf(storage).takeWarning!()?.text).toContain('not permitted to log in');
   });
 
   it('a renewal that takes longer than the lease names the option lease', async () => {

@@ -1,7 +1,7 @@
 /** Schemas as the releases made them. They come from the golden dumps, and so from no code in `src/`. */
 import { readFileSync } from 'node:fs';
 
-export const RELEASED_VERSIONS = [1, 2, 3, 4, 5, 6, 7, 8];
+export const RELEASED_VERSIONS = [1, 2, 3, 4, 5, 6, 7, 8, 9];
 
 /**
  * Returns SQL that creates the tables and functions of a released version, without keys or hosts.

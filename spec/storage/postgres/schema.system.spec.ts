@@ -89,11 +89,11 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const schema = newSchema();
     const open = () => storageAt(running.server.url, { schema }).open('room/1');
     await open();
-    await query(`UPDATE ${schema}.beamish_version SET version = 9`);
+    await query(`UPDATE ${schema}.beamish_version SET version = 99`);
     await open();
-    await query(`UPDATE ${schema}.beamish_version SET compatible_with = 9`);
+    await query(`UPDATE ${schema}.beamish_version SET compatible_with = 99`);
     await expect(open()).rejects.toThrow(
-      'it has version 9, and this release of Beamish knows version 8. Update',
+      `it has version 99, and this release of Beamish knows version ${VERSION}. Update`,
     );
   });
 

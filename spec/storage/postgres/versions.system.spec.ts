@@ -33,6 +33,7 @@ describe('the versions of the schema', needs('PostgreSQL', 'PgBouncer'), () => {
   for (const [commit, entry, version] of [
     ['bcbbec1e', 'postgres', 2],
     ['216e35e3', 'storage/postgres', 7],
+    ['c50cede7', 'storage/postgres', 8],
   ] as const)
     it(`the golden dump of version ${version} is what ${commit} creates`, {
       ...needsCommit(commit),

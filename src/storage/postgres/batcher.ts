@@ -10,6 +10,7 @@
 import { setImmediate } from 'node:timers';
 import type { Database } from './database.ts';
 import { CANCELED, Failure, isFull, isOfNewConnections, LOCKED, READ_ONLY } from './failure.ts';
+import { TOO_NEW } from './functions/refuse-release.ts';
 import type { Health } from './health.ts';
 import type { Statement } from './statement.ts';
 
@@ -62,8 +63,8 @@ const SHARE = 1 / 4;
 const LEAST_SHARE = 1 / 20;
 const MAX_PAUSE_MS = 100;
 
-/** Errors that no single request causes: a read-only server, a lack of resources, a missing table. */
-const OF_ALL = /^(25|53|3F|42P01|42883)/;
+/** Errors that no single request causes: a read-only server, a lack of resources, a wrong schema. */
+const OF_ALL = new RegExp(`^(25|53|3F|42P01|42883|${TOO_NEW})`);
 
 export class Batcher<Q extends Request, A extends Answer> {
   readonly #database: Database;

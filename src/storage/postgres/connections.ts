@@ -1,9 +1,10 @@
 /**
  * A pool of `pg`, with time limits on our side. It knows nothing about the schema.
  *
- * If the user has given us the app's pool, a *spare* pool of our own stands in whenever that one cannot serve:
- * while the app's queries fill it, and if it hands out a client that the app has left in a query or in a
- * transaction. No statement on the app's pool may be a COMMIT, which would commit what the app has abandoned.
+ * If the user has given us the app's pool, a *spare* pool of our own stands in whenever that one cannot
+ * serve: while the app's queries fill it, and if it hands out a client that the app has left in a query or in
+ * a transaction. No statement on the app's pool may be a COMMIT, which would commit what the app has
+ * abandoned.
  */
 import type { Pool, PoolClient } from 'pg';
 import { Failure, isOfPreparedStatement, Occupied, READ_ONLY, Unanswered } from './failure.ts';
@@ -210,7 +211,7 @@ export class Connections {
       );
       if (client.connection === undefined || (client as { pipeline?: boolean }).pipeline)
         throw new Error('the Pool uses pg-native or the option pipeline. Pass the URL instead');
-      // The app's query may take any time, and is left to finish. A new client runs only the app's preparation.
+      // The app's query may take any time. On a new client, it is only the app's preparation.
       if (pool === this.#given && isReused && isBusy(client)) throw new Occupied();
       return client;
     } catch (error) {

@@ -12,7 +12,7 @@ import { finishIndexes } from './late-index.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
 import { perProcess } from './per-process.ts';
 import { Preparation } from './prepare.ts';
-import { checkName, quoted } from './schema.ts';
+import { checkName, quoted, versionCheck } from './schema.ts';
 import { BY_INDEX, ISOLATION, seesAllRows, settingsWith } from './settings.ts';
 import { configOf, isPool, serverOf } from './source.ts';
 import type { Row, Statement } from './statement.ts';
@@ -61,6 +61,7 @@ export class Database {
   /** An SQL condition for `row_security`. */
   #appliesPolicies = 'false';
   #settings = settingsWith(this.#appliesPolicies);
+  readonly #versionCheck: Statement;
   /** By their texts, so that a repeated warning is kept once. */
   readonly #warnings = new Map<string, StorageWarning>();
 
@@ -69,6 +70,7 @@ export class Database {
     const { schema = 'beamish', poolSize, timeout = 3_000, connectTimeout = 3_000 } = options;
     this.schemaName = checkName('schema', schema);
     this.schema = quoted(schema);
+    this.#versionCheck = [versionCheck(schema)];
     this.timeoutMs = checkNumber('timeout', timeout, 1, MAX_MS);
     this.#connectMs = checkNumber('connectTimeout', connectTimeout, 1, MAX_MS);
     this.leaseMs = checkInteger('lease', options.lease ?? MIN_GRANT_MS, MIN_GRANT_MS, MAX_GRANT_MS);
@@ -156,7 +158,7 @@ export class Database {
     if (!this.isPrepared) await this.prepare();
     this.isClosed = false;
     const settings = `PERFORM set_config('lock_timeout', '${Math.ceil(this.timeoutMs)}', true),
-      set_config('row_security', (${this.#appliesPolicies})::text, true)`;
+      set_config('row_security', (${this.#appliesPolicies})::text, true), (${this.#versionCheck[0]})`;
     const alone: Statement = [`DO $$ BEGIN ${settings}; ${code}; END $$`];
     await this.#own()
       .pool.send([alone], this.timeoutMs + GRACE_MS, { repeats: true })
@@ -185,9 +187,10 @@ export class Database {
   ): Promise<Row[]> {
     this.isClosed = false;
     const limits = [Math.max(1, Math.round(timeoutMs)), Math.round(waitMs + GRACE_MS)];
+    const checked = this.isPrepared ? [this.#versionCheck, ...statements] : statements;
     const send = (): Promise<Row[]> =>
       connections.send(
-        [ISOLATION, [this.#settings[isPrepared ? 'prepared' : 'plain'], limits], ...statements],
+        [ISOLATION, [this.#settings[isPrepared ? 'prepared' : 'plain'], limits], ...checked],
         waitMs + GRACE_MS,
         {
           repeats: true,
@@ -217,21 +220,15 @@ export class Database {
   }
 
   /**
-   * Returns a connection outside the pool, so its statements never wait for others. It sends a setting with
-   * them only if the server's default isolation has failed one. It connects again after a failure.
+   * Returns a connection outside the pool, so its statements never wait for others. It connects again after a
+   * failure.
    */
   ownConnection(): OwnConnection {
     const own = this.#singleConnection();
-    const settings: Statement[] = [];
     return {
       query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
         if (!this.isPrepared) await this.prepare(own);
-        const send = () => own.send([...settings, [sql, values]], timeoutMs) as Promise<R[]>;
-        return await send().catch((error: Failure) => {
-          if (error.code !== NOT_SERIALIZABLE || settings.length > 0) throw error;
-          settings.push(ISOLATION);
-          return send();
-        });
+        return (await own.send([ISOLATION, this.#versionCheck, [sql, values]], timeoutMs)) as R[];
       },
       close: () => own.close(),
     };

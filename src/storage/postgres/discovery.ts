@@ -1,6 +1,6 @@
 /**
  * `db.discovery()`: each node keeps a row with its name and port in the database, and reads all rows. A row
- * that was copied from another database shows no port (`version-8.ts`), so its node is not found.
+ * that was copied from another database shows no port (`tables.ts`), so its node is not found.
  */
 import { randomUUID } from 'node:crypto';
 import type { Strategy } from '../../discovery/index.ts';

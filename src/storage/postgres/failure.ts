@@ -1,5 +1,6 @@
 /** Errors of `pg` and of the server, with the place and with advice. Tools load this without `pg`. */
 import { messageOf } from '../../errors.ts';
+import { TOO_NEW } from './functions/refuse-release.ts';
 
 /** Codes of errors, from the appendix "PostgreSQL Error Codes". */
 export const CANCELED = '57014';
@@ -29,10 +30,11 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/^42501 .*row-level security/, SHOW_ALL_ROWS],
   [/^42501/, 'Let an administrator run the SQL that "npx beamish schema --role NAME" prints'],
   [
-    /^3F000|^42P01|^42703/,
+    /^3F000|^42P01|^42703|^42883/,
     'A part of the schema is missing. Restore it, or start the node again with an empty schema',
   ],
   [/^42P07/, 'Another program uses this schema. Choose an empty one with the option schema'],
+  [new RegExp(`^${TOO_NEW}`), 'Update Beamish on this node'],
   [/^53300/, 'Lower poolSize, raise max_connections, or use PgBouncer'],
   [/^57014|^55P03/, 'Look for locks and slow statements in pg_stat_activity, or raise the option timeout'],
   [/certificate|SSL/, 'Check sslmode and sslrootcert in the URL'],

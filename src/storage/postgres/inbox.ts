@@ -21,8 +21,8 @@ import { toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { type Failure, LOCKED } from './failure.ts';
 import { leadIn, SEND_JSON } from './functions/sends.ts';
+import { PREFIX_LENGTH } from './indexes.ts';
 import { changedNumberIn } from './send.ts';
-import { PREFIX_LENGTH } from './version-2.ts';
 
 /** How many sends behind failed ones are held after each renewal. */
 const HOLDS = 2_000;

@@ -9,7 +9,7 @@
 
 import { messageOf } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';
-import { type LateIndex, lateIndexes, literal, quoted } from './schema.ts';
+import { type LateIndex, lateIndexes, literal, quoted, versionCheck } from './schema.ts';
 import type { Row } from './statement.ts';
 
 const PAUSE_MS = 1_000;
@@ -33,7 +33,7 @@ export async function finishIndexes(target: Target, run: Run): Promise<void> {
 async function finishIndex(target: Target, index: LateIndex, run: Run): Promise<void> {
   const { schemaName } = target;
   const { steps } = index;
-  const look = `SELECT ${index.lacks} AS lacks, ${index.built} AS built, EXISTS (
+  const look = `SELECT (${versionCheck(schemaName)}), ${index.lacks} AS lacks, ${index.built} AS built, EXISTS (
     SELECT FROM pg_locks JOIN pg_database d ON d.oid = database
     WHERE datname = current_database() AND mode = 'ShareUpdateExclusiveLock'
       AND relation = ${literal(`${quoted(schemaName)}.${index.table}`)}::regclass) AS busy`;

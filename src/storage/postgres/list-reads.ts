@@ -1,4 +1,4 @@
-/** Reads the events and receipts of one key by page, for `inspect.ts`. Version 1 of the schema is enough. */
+/** Reads the events and receipts of one key by page, for `inspect.ts`. It needs no migration. */
 import { messageOf } from '../../errors.ts';
 import type { Head, Receipt, StoredEvent } from '../appended.ts';
 import { DamagedError, type ListReads, PAGE_BYTES } from '../reader.ts';

@@ -1,10 +1,10 @@
-/** The queries of the indexes in `version-6.ts`. */
+/** The queries of the table `index_places` and of the index of keys (`indexes.ts`). */
 import { ALL, type Bounds, beyond, escaped, narrowed, type Ordered } from '../key-order.ts';
 import type { KeyPage, Listed, TermIndex } from '../term-index.ts';
 import { toText } from './columns.ts';
 import type { Database } from './database.ts';
+import { HALVES, KEY_BYTES, STEM_OF_KEY, stemOfPlace } from './indexes.ts';
 import { isValidIndex } from './schema.ts';
-import { HALVES, KEY_BYTES, STEM_OF_KEY, stemOfPlace } from './version-6.ts';
 
 export interface KeyRow {
   /** Null for a singleton. */

@@ -9,8 +9,8 @@
  * may lose them, or show those of other clients. So the name of a statement is the hash of its text: the
  * server runs the right statement, or refuses the trip, and `connections.ts` then sends it without names.
  *
- * A trip commits at its end, unless the connection is inside a BEGIN. The app may have left one on a client of
- * its pool. The server's last message, ReadyForQuery, tells that, so it takes no round trip to find out.
+ * A trip commits at its end, unless the connection is inside a BEGIN. The app may have left one on a client
+ * of its pool. The server's last message, ReadyForQuery, tells that, so it takes no round trip to find out.
  */
 import { hash } from 'node:crypto';
 import { Occupied, refusalOf } from './failure.ts';

@@ -6,8 +6,8 @@ import type { Sweeper } from '../sweeper.ts';
 import type { Database } from './database.ts';
 import { UNUSED_HOURS } from './functions/open.ts';
 import { FINISHED } from './functions/write.ts';
+import { IS_IN_EXPIRY_INDEX } from './indexes.ts';
 import type { States } from './states.ts';
-import { IS_IN_EXPIRY_INDEX } from './version-4.ts';
 
 const BATCH = 1_000;
 

@@ -1,5 +1,5 @@
 /**
- * The queries of the index in `version-2.ts`. Each statement reads a bounded number of rows, except `count`.
+ * The queries of the table `index_terms`. Each statement reads a bounded number of rows, except `count`.
  */
 
 import { termsOf } from '../appended.ts';
@@ -12,10 +12,10 @@ import { entryText, fromText, idOf, toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { Failure, NOT_PERMITTED, READ_ONLY } from './failure.ts';
 import { placesIn, termsIn } from './functions/write.ts';
+import { PREFIX_LENGTH } from './indexes.ts';
 import { type KeyRow, orderIn, withSignatures } from './order.ts';
 import { idArray } from './statement.ts';
 import type { States } from './states.ts';
-import { PREFIX_LENGTH } from './version-2.ts';
 
 /** How many rows get new terms in one statement. */
 const PAGE = 256;

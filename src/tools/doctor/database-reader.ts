@@ -7,7 +7,7 @@ import { Database } from '../../storage/postgres/database.ts';
 import { Hosts } from '../../storage/postgres/hosts.ts';
 import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../storage/postgres/schema.ts';
 import { seesAllRows } from '../../storage/postgres/settings.ts';
-import { STAMP } from '../../storage/postgres/version-8.ts';
+import { STAMP } from '../../storage/postgres/tables.ts';
 
 export interface Server {
   readonly version: string;

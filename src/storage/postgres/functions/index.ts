@@ -8,12 +8,14 @@
  * To change a function, edit it here. A database gets the change only with its next version. So a release
  * that changes a function must add a version to `MIGRATIONS` in `../schema.ts`, even if it changes no table.
  *
- * Nodes of earlier releases call today's functions, so keep their calls working. CREATE OR REPLACE keeps the
- * owner and the grants of a function, but cannot change its parameters or its result. For that, drop the old
- * function as `../version-2.ts` does, which loses its grants, and update its line in `DEFINITIONS`.
+ * Keep the calls of all nodes working that `COMPATIBLE_WITH` admits. CREATE OR REPLACE keeps the owner and
+ * the grants of a function, but cannot change its parameters or its result. For that, drop the old function
+ * in the migration, which loses its grants, and update its line in `DEFINITIONS`.
  */
+
 import { open } from './open.ts';
 import { readLists, readRows } from './read.ts';
+import { refuseRelease } from './refuse-release.ts';
 import { renew } from './renew.ts';
 import { checkSend, dueSends, releaseSends, send, settleSends, takeSends } from './sends.ts';
 import { clearTerms, copyPlaces, copyTerms, deleteLists, dropTables, refuseUpdate } from './triggers.ts';
@@ -52,6 +54,7 @@ const DEFINITIONS: readonly Definition[] = [
   { name: 'copy_places', since: 6, sql: copyPlaces },
   { name: 'check_send', since: 8, sql: checkSend },
   { name: 'release_sends', since: 8, sql: releaseSends },
+  { name: 'refuse_release', types: 'integer, integer', since: 9, sql: refuseRelease },
 ];
 
 export const ALL_FUNCTIONS = DEFINITIONS.map(({ name }) => name);

@@ -1,10 +1,10 @@
 /**
- * The SQL functions of the table `entity_sends`, whose columns `../version-8.ts` explains. All of them run
+ * The SQL functions of the table `entity_sends`, whose columns `../tables.ts` explains. All of them run
  * with the rights of their caller. The sends to one key are a *lane*, and its first send is its *head*.
  *
- * **Who delivers.** The owner of a key's shard does, if its renewals say that it `delivers`. A host of 0.2.0
- * does not, nor does one that drains. The *lead* delivers for these, and for shards and entities without an
- * owner. It is the oldest host that delivers and has a shard.
+ * **Who delivers.** The owner of a key's shard does, if its renewals say that it `delivers`. A host that
+ * drains does not. The *lead* delivers for such a host, and for shards and entities without an owner. It is
+ * the oldest host that delivers and has a shard.
  *
  * **No head stays held.** `take_sends` holds sends only while it has a lock on the head before them. Whoever
  * deletes that head waits for the lock, and then `release_sends` makes the next send ready.

@@ -50,7 +50,7 @@ export const writeLists = `
       ON CONFLICT (id, receipt) DO UPDATE SET until = excluded.until, bytes = excluded.bytes;
     END IF;
 
-    -- "needs" has the tables that the key must have already. Releases before version 7 send none.
+    -- "needs" has the tables that the key must have already.
     -- The error undoes the whole batch, and the node sends the other writes again.
     IF all_changes @? '$[*].needs' THEN
       SELECT concat(entity, '/', key) INTO lacking

@@ -10,8 +10,7 @@
  * `open` and `write` serve many keys in one transaction, and run each statement at most once. So `write` also
  * does the work of the row triggers (`triggers.ts`), and tells them so.
  *
- * **They cannot deadlock**, with each other or with the sweep. Nodes of earlier releases call the same
- * functions, and the order of the keys in a batch does not matter.
+ * **They cannot deadlock**, with each other or with the sweep, whatever the order of the keys in a batch.
  *
  * 1. Nobody waits for the lock on a key's row. All three skip locked rows, and the caller tries these again.
  * 2. The lists and index entries of a key are changed only under that lock. The sweep is the exception: a
@@ -20,9 +19,6 @@
  *    deleted a row with the same `id`. It does not wait for a row that is only locked. Each function has one
  *    such INSERT, sorts it by `id`, and changes no row of `absent` before it. So if A waits for B at some
  *    `id`, B has passed that `id`, and can wait only at a higher one. No circle can close.
- *
- * A call that began before the migration to version 8 does not follow these rules. If it meets a later call
- * in a deadlock, PostgreSQL ends one of the two, and its node sends that batch again.
  */
 import { addPlaces, addTerms, deletePlaces, deleteTerms } from './index-entries.ts';
 import { settings } from './settings.ts';
@@ -183,8 +179,7 @@ const writeKeys = `
  *   `../states.ts`).
  * - `signatures`, `term_lists`: the key's index entry. The signature says which fields are indexed. An
  *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
- *   *places* (sort keys). Releases before schema version 6 send no places, and those of version 1 omit both
- *   arguments. Their writes empty these columns.
+ *   *places* (sort keys). Both are optional, because the health check of 0.3.0 omits them.
  *
  * The function returns a row for each write that it has not applied. `n` is its position, from 1. `refusal`
  * is `locked` (try again), `fenced` (the token or the number does not match) or `missing` (the key has no

@@ -1,13 +1,25 @@
 /**
- * Version 6 of the schema: the places of rows (`../term-index.ts`), and an index of keys. Databases have it,
- * so a change needs a new version in `schema.ts`.
+ * The indexes whose definitions queries must repeat. An index cannot hold long values, so it holds a *prefix*
+ * or a *stem*. Of two values, the lower one never has the higher stem. A query reads all rows with the stems
+ * at its ends, and sorts them itself.
  *
- * A write stores the places in the row of its key. Triggers copy changes to `index_places`.
- *
- * An index cannot hold long values, so both indexes hold a *stem*. Of two values, the lower one never has the
- * higher stem. A query reads all rows with the stems at its ends, and sorts them itself.
+ * Databases have these indexes, so a change needs a new version in `schema.ts`.
  */
-import { grantsOn } from './version-5.ts';
+
+/** Keys that agree in so many characters are sorted by their `id`. */
+export const PREFIX_LENGTH = 200;
+
+/**
+ * The condition is always true. Without it, a plan for a small table may search the whole index for an id.
+ */
+export const entityIndex = (schema: string): string =>
+  `states_entity ON ${schema}.states (entity, signature, id) WHERE entity >= ''`;
+
+/** The condition is always true. Without it, the plan of `write` may use this index for one key. */
+export const IS_IN_EXPIRY_INDEX = 'until >= 0';
+
+export const expiryIndex = (schema: string): string =>
+  `receipts_expiry ON ${schema}.receipts (until) WHERE ${IS_IN_EXPIRY_INDEX}`;
 
 export const STEM_BYTES = 1_500;
 export const stemOfPlace = (place: string): string => `substr(${place}, 1, ${STEM_BYTES})`;
@@ -32,15 +44,3 @@ export const STEM_OF_KEY = `(${utf8("entity || '/'")} || CASE WHEN strpos(key, c
   THEN decode('${HALVES}', 'hex') ELSE substr(${utf8(UNESCAPED)}, 1, ${KEY_BYTES}) END)`;
 
 export const keyIndex = (schema: string): string => `states_order ON ${schema}.states (${STEM_OF_KEY})`;
-
-export const version6 = (schema: string): string => `
-ALTER TABLE ${schema}.states ADD places bytea[];
-IF NOT EXISTS (SELECT FROM ${schema}.states) THEN
-  CREATE INDEX ${keyIndex(schema)};
-END IF;
-CREATE TABLE ${schema}.index_places (
-  stem bytea,
-  id bytea,
-  rest bytea NOT NULL,
-  PRIMARY KEY (stem, id)
-);${grantsOn(schema, ['index_places'])}`;
