@@ -41,6 +41,31 @@ export const bareValues = (beamish: typeof Beamish, format: number): unknown[] =
   ...(format >= 3 ? [null, { 'beamish.envelope': 9 }] : []),
 ];
 
+/**
+ * A receipt has a hash of the encoded arguments of its call. Releases have encoded a value in another way if the
+ * call also had a `bigint`, so each value comes alone, and with one.
+ */
+export function argumentLists(beamish: typeof Beamish): Record<string, unknown[]> {
+  const values = {
+    ...richValue(beamish),
+    numbers: [0, -1, 200, -200, 70_000, 2 ** 40, -(2 ** 40), 1.5, Number.POSITIVE_INFINITY],
+    'negative zero': -0,
+    bigints: [5n, 500n, 50_000n, -(2n ** 64n)],
+    strings: ['', 'é', 'é'.repeat(20), 'x'.repeat(31), 'x'.repeat(32), 'é'.repeat(200), 'x'.repeat(300)],
+    nothing: [null, undefined],
+    object: { b: true, a: { list: numbers(20) } },
+    buffer: Buffer.from('abc'),
+    floats: new Float32Array([1.5]),
+    error: Object.assign(new TypeError('wrong'), { stack: 'TypeError: wrong', code: 'WRONG' }),
+  };
+  return Object.fromEntries(
+    Object.entries(values).flatMap(([name, value]) => [
+      [name, [value]],
+      [`${name} and a bigint`, [value, 1n]],
+    ]),
+  );
+}
+
 /** The last two names cannot be fields of a stored object. */
 export const alarmNames = (format: number): string[] => [
   ...numbers(20).map((at) => `alarm ${at}`),
@@ -265,7 +290,8 @@ function stateEntities({ entity, ReplyError }: Any, setting: Setting) {
       runs: async () => (await task.runs()).map(({ status }: Any) => status),
     };
   });
-  return { Order, Log, Job };
+  const Till = entity('till', { state: { calls: 0 } }, (self: Any) => ({ take: () => ++self.state.calls }));
+  return { Order, Log, Job, Till };
 }
 
 /** Tables, the outbox, calls, queued runs, contexts and scopes. */

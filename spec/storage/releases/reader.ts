@@ -15,6 +15,7 @@ import { hostAt, receiptsOf, sweep } from '../sweep-cases.ts';
 import {
   alarmNames,
   appOf,
+  argumentLists,
   bareValues,
   DAY_MS,
   HOUR_MS,
@@ -121,6 +122,17 @@ async function checkFeeds({ app: { SavedLog, Log }, at, expect, release: { forma
   if (format < 3) return;
   await at(Log('full')).push([LONG]);
   expect(await at(Log('full')).events()).toEqual(numbers(1_000, LONG + 1 - 1_000));
+}
+
+async function checkReceipts({ app: { Till }, at, expect }: Reader) {
+  const wrong: string[] = [];
+  for (const [before, [idempotencyKey, args]] of Object.entries(argumentLists(beamish)).entries()) {
+    const answer = await at(Till('1'), { idempotencyKey })
+      .take(...args)
+      .catch((error: Error) => error.message);
+    if (answer !== before + 1) wrong.push(`${idempotencyKey}: ${answer}`);
+  }
+  expect(wrong).toEqual([]);
 }
 
 async function checkOrders({ app: { Order }, at, expect, happen, node, release: { format } }: Reader) {
@@ -267,7 +279,7 @@ export async function expectWhole(
 
   const { format } = release;
   const checks = [checkValues, checkAlarms, checkChart, checkFeeds];
-  if (format >= 3) checks.push(checkOrders, checkJobs);
+  if (format >= 3) checks.push(checkReceipts, checkOrders, checkJobs);
   if (format >= 6) checks.push(checkShops, checkLimiters, checkCrashLoops);
   if (format >= 7 && backend === 'postgres') checks.push(checkSendsFromSql);
   for (const check of checks) await check(reader);

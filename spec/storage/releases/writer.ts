@@ -12,6 +12,7 @@ import type { Any } from '../../entity/state/lab.ts';
 import {
   alarmNames,
   appOf,
+  argumentLists,
   bareValues,
   DAY_MS,
   KEYS,
@@ -120,7 +121,10 @@ async function fillSaved({ Value, Versioned, Single, Timer, SavedLog, Chart } = 
   await happened('chart/1 early');
 }
 
-async function fillStates({ Order, Log, Job } = app) {
+async function fillStates({ Order, Log, Job, Till } = app) {
+  for (const [idempotencyKey, args] of Object.entries(argumentLists(beamish)))
+    await at(Till('1'), { idempotencyKey }).take(...args);
+
   for (const [rank, key] of KEYS.entries())
     await at(Order(key), { idempotencyKey: 'place' }).place(10 - rank, richValue(beamish));
   await at(Order('removed'), { idempotencyKey: 'remove' }).remove();
