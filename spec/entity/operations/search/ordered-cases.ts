@@ -223,7 +223,9 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
   it('stores a value that has no place in the order, logs it, and sorts it as null', async () => {
     const node = await startWith(make(), Item);
     await setItems(node, openAt({ a: 1, b: 'x'.repeat(2_000), c: null }));
-    expect(log.at(-1)).toMatch(/item\/b has "x+…" in its ordered field at, so queries sort it as null/);
+    expect(log.at(-1)).toMatch(
+      /item\/b has a string of length 2000 in its ordered field at, so queries sort it as null/,
+    );
     const rows = await node.entityStates(Item, OPEN);
     expect(rows.map(({ state }) => state.at)).toEqual(['x'.repeat(2_000), null, 1]);
     expect(await node.entityKeys(Item, { where: { status: 'open', at: null } })).toEqual(['c']);

@@ -7,18 +7,16 @@
  * until these rows have new terms (`indexer.ts`). The storage then returns those that are still left among
  * the candidates, and their states decide. So a result never depends on how far the index is.
  *
- * **Without one**, it lists the keys, and reads them in order until the page is full (`lister.ts`).
- *
- * `ordered.ts` does the same for `entityStates()`, with places instead of terms.
+ * **Without one**, it lists all keys. Either way, `lister.ts` proposes keys, and `pager.ts` reads them until
+ * the page is full. `ordered.ts` proposes the keys for `entityStates()`, with places instead of terms.
  */
 
 import { show, wrongOption } from '../../../checks.ts';
 import { OptionsError } from '../../../errors.ts';
 import { indexOf } from '../../../storage/abilities.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
-import { byUnit } from '../../../storage/sorted-keys.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
-import { type Candidate, type TermIndex, type TermQuery, taskTerm } from '../../../storage/term-index.ts';
+import { taskTerm } from '../../../storage/term-index.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
 import { fieldsOf, matches } from '../../key/indexed-fields.ts';
@@ -27,10 +25,10 @@ import type { Host } from '../host.ts';
 import { withLists } from '../states/rows.ts';
 import type { Needs, Value } from '../stored-value.ts';
 import { Indexer } from './indexer.ts';
-import { Lister, PARALLEL, type Proposed, proposed } from './lister.ts';
+import { Lister, type Terms } from './lister.ts';
 import { OrderedSearch } from './ordered.ts';
+import { fillPage } from './pager.ts';
 import { Scan } from './scan.ts';
-import { type Picker, picked } from './skips.ts';
 
 export interface KeyWithTasks {
   readonly key: string;
@@ -53,24 +51,9 @@ interface Counting {
   running?: Promise<readonly Tally[]> | undefined;
 }
 
-const MAX_CANDIDATES = 2_000;
 /** A count that takes longer is kept, for `KEPT_TIMES` its duration. */
 const SLOW_MS = 50;
 const KEPT_TIMES = 100;
-
-async function* candidates(index: TermIndex, query: Omit<TermQuery, keyof Page>, { after, limit }: Page) {
-  for (
-    let size = Math.min(limit ?? MAX_CANDIDATES, MAX_CANDIDATES);
-    ;
-    size = Math.min(4 * size, MAX_CANDIDATES)
-  ) {
-    const found = await index.find({ ...query, after, limit: size });
-    for (let at = 0; at < found.length; at += PARALLEL)
-      yield found.slice(at, at + PARALLEL).map((one) => ({ ...one, ...proposed(one) }));
-    if (found.length < size) return;
-    after = found.at(-1)!.key;
-  }
-}
 
 export class Search {
   readonly scan: Scan;
@@ -90,8 +73,22 @@ export class Search {
   async entityKeys(entity: AnyEntity, query: Query = {}): Promise<readonly string[]> {
     const definition = this.#withStorage('entityKeys', entity);
     checkQuery(definition, query);
-    const isPlain = Object.values(query).every((value) => value === undefined);
-    return await (isPlain ? this.#lister.all(definition) : this.#keys(definition, query));
+    if (Object.values(query).every((value) => value === undefined)) return await this.#lister.all(definition);
+    const { after, limit } = query;
+    const where = { ...query.where };
+    const names = Object.keys(where);
+    let byIndex: Terms | undefined;
+    if (names.length > 0 && indexOf(definition.options.storage) !== undefined) {
+      const trusted = await this.indexer.catchUp(definition, names, []);
+      byIndex = { needs: 'all', terms: fieldsOf(definition).termsOf(where), trusted };
+    }
+    const source = this.#lister.matching(definition, { after, limit }, byIndex);
+    const rows = await fillPage(this.#host.system.logger, definition.name, source, {
+      limit,
+      known: (one) => (one.matches || names.length === 0 ? { key: one.key } : undefined),
+      pick: (key, stored) => (matches(fieldsOf(definition).loaded(key, stored), where) ? { key } : undefined),
+    });
+    return rows.map(({ key }) => key);
   }
 
   /** `node.entityStates()`. */
@@ -122,24 +119,19 @@ export class Search {
   }
 
   /** This and the next methods take the name of an entity that this node hosts. */
-  async keys(entity: string, query: Query): Promise<string[]> {
-    const definition = this.#definitionOf(entity);
-    checkQuery(definition, query);
-    return await this.#keys(definition, query);
-  }
-
   async tasks(
     entity: string,
     { statuses, ...page }: Page & { readonly statuses: readonly Exclude<RunStatus, 'done'>[] },
   ): Promise<KeyWithTasks[]> {
     const definition = this.#definitionOf(entity);
     if (definition.options.state === undefined || statuses.length === 0) return [];
-    const pick: Picker<KeyWithTasks> = (key, { lists: { tasks = [] } = {} }) =>
-      tasks.some(({ status }) => status !== 'done' && statuses.includes(status)) ? { key, tasks } : undefined;
-    const index = indexOf(definition.options.storage);
-    if (index === undefined) return await this.#scan(entity, this.#pages(definition, page), page, pick);
     const terms = statuses.map((status) => taskTerm(entity, status));
-    return await this.#scan(entity, candidates(index, { entity, needs: 'any', terms }, page), page, pick);
+    const source = this.#lister.matching(definition, page, { needs: 'any', terms });
+    const isWanted = ({ status }: StoredTask): boolean => status !== 'done' && statuses.includes(status);
+    return await fillPage(this.#host.system.logger, entity, source, {
+      limit: page.limit,
+      pick: (key, { lists: { tasks = [] } = {} }) => (tasks.some(isWanted) ? { key, tasks } : undefined),
+    });
   }
 
   /** Counts the tasks in the shards of this node. A slow count is kept, and renewed in the background. */
@@ -201,52 +193,6 @@ export class Search {
     return hosted.definition;
   }
 
-  #pages(definition: Definition, { after, limit = MAX_CANDIDATES }: Page): AsyncIterable<Proposed[]> {
-    return this.#lister.pages(definition, MAX_CANDIDATES, { after, limit, reverse: false, compare: byUnit });
-  }
-
-  async #keys(definition: Definition, { where = {}, ...page }: Query): Promise<string[]> {
-    const { name, options } = definition;
-    if (Object.keys(where).length === 0) {
-      const keys: string[] = [];
-      for await (const some of this.#pages(definition, page)) {
-        for (const { key } of some) keys.push(key);
-        if (keys.length >= (page.limit ?? Number.POSITIVE_INFINITY)) break;
-      }
-      return keys.slice(0, page.limit);
-    }
-    const fields = fieldsOf(definition);
-    const wanted = { ...where };
-    const pick: Picker<string> = (key, envelope) =>
-      matches(fields.loaded(key, envelope), wanted) ? key : undefined;
-    const index = indexOf(options.storage);
-    if (index === undefined) return await this.#scan(name, this.#pages(definition, page), page, pick);
-    const trusted = await this.indexer.catchUp(definition, Object.keys(wanted), []);
-    const query = { entity: name, needs: 'all', terms: fields.termsOf(wanted), trusted } as const;
-    return await this.#scan(name, candidates(index, query, page), page, pick, (key) => key);
-  }
-
-  /** @param ofMatch - returns the result for a key that the index has found, if that needs no read */
-  async #scan<T>(
-    entity: string,
-    pages: AsyncIterable<readonly (Proposed & Pick<Partial<Candidate>, 'matches'>)[]>,
-    { limit = Number.POSITIVE_INFINITY }: Page,
-    pick: Picker<T>,
-    ofMatch?: (key: string) => T,
-  ): Promise<T[]> {
-    const { logger } = this.#host.system;
-    const found: T[] = [];
-    for await (const keys of pages) {
-      const results = keys.map(({ key, matches, read }) => {
-        if (matches === false) return undefined;
-        return matches && ofMatch ? ofMatch(key) : picked(logger, entity, key, read(), pick);
-      });
-      for (const result of await Promise.all(results)) if (result !== undefined) found.push(result);
-      if (found.length >= limit) break;
-    }
-    return found.slice(0, limit);
-  }
-
   async #tally(entity: string): Promise<readonly Tally[]> {
     const hosted = this.#host.hosted.get(entity)!;
     const { definition } = hosted;
@@ -256,20 +202,15 @@ export class Search {
       return (await index.count(terms)).map((row) => ({ ...row, status: COUNTED[terms.indexOf(row.term)]! }));
     }
     const tallies = new Map<string, Tally>();
-    const add: Picker<never> = (key, { lists }) => {
+    const pick = (key: string, { lists }: Envelope): undefined => {
       for (const { status } of lists?.tasks ?? []) {
         const shard = hosted.shardOf(key);
         const id = `${status} ${shard}`;
         tallies.set(id, { status, shard, count: (tallies.get(id)?.count ?? 0) + 1 });
       }
-      return undefined;
     };
-    await this.#scan(
-      entity,
-      this.#lister.scanned(definition, (key) => hosted.owns(key)),
-      {},
-      add,
-    );
+    const source = this.#lister.scanned(definition, (key) => hosted.owns(key));
+    await fillPage(this.#host.system.logger, entity, source, { pick });
     return [...tallies.values()];
   }
 }

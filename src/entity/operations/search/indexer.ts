@@ -13,7 +13,7 @@ import type { EntryOf } from '../../../storage/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
 import { fieldsOf, type Order } from '../../key/indexed-fields.ts';
 import type { Host } from '../host.ts';
-import { skip } from './skips.ts';
+import { skip } from './pager.ts';
 
 const RETRY_MS = 60_000;
 /** How long a stop waits for a batch. */

@@ -1,26 +1,26 @@
-/**
- * Lists the keys of an entity in order. With `sqlite()` and `postgres()`, it reads only what is asked for.
- */
+/** Proposes the keys of an entity in order. With `sqlite()` and `postgres()`, only as many as needed. */
 import { CallTimeoutError } from '../../../errors.ts';
 import { within } from '../../../platform/wait.ts';
 import { indexOf, isCopies } from '../../../storage/abilities.ts';
-import { type Envelope, open } from '../../../storage/envelope.ts';
-import { inBatches, SortedKeys } from '../../../storage/sorted-keys.ts';
-import type { KeyPage, Listed } from '../../../storage/term-index.ts';
+import { open } from '../../../storage/envelope.ts';
+import { byUnit, inBatches, SortedKeys } from '../../../storage/sorted-keys.ts';
+import type { Candidate, KeyPage, Listed, TermQuery } from '../../../storage/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
+import type { Page } from '../../key/index-checks.ts';
 import type { Host } from '../host.ts';
 import { storedKeys } from '../stored-keys.ts';
+import { type Batch, growingSizes, type Proposed } from './pager.ts';
 import type { Scan } from './scan.ts';
 
-export interface Proposed {
-  readonly key: string;
-  read(): Promise<Envelope | undefined>;
+export type Terms = Pick<TermQuery, 'needs' | 'terms' | 'trusted'>;
+
+export function proposed({ key, matches, read }: Listed & Partial<Candidate>): Proposed {
+  return { key, matches, read: () => read().then(open) };
 }
 
-export const proposed = ({ key, read }: Listed): Proposed => ({ key, read: () => read().then(open) });
-
 /** How many keys a scan reads at a time. */
-export const PARALLEL = 32;
+const PARALLEL = 32;
+const MAX_CANDIDATES = 2_000;
 /** Longer than a starting host waits for its first lookup, and then for a host that is cut off. */
 const COPIES_MS = 50_000;
 
@@ -44,19 +44,34 @@ export class Lister {
     return await within([], () => keys, { clock: system.clock, timeoutMs: COPIES_MS, late });
   }
 
-  /** Gives pages that are not empty, until the keys end. `limit` is how many the caller probably needs. */
-  async *pages(definition: Definition, maxSize: number, first: KeyPage): AsyncGenerator<Proposed[]> {
+  /** Proposes the keys that may have these terms. Without terms or an index, it proposes all keys. */
+  async *matching(definition: Definition, page: Page, terms: Terms | undefined): AsyncGenerator<Batch> {
+    let { after, limit = MAX_CANDIDATES } = page;
+    const index = indexOf(definition.options.storage);
+    if (index === undefined || terms === undefined)
+      return yield* this.pages(definition, MAX_CANDIDATES, { after, limit, reverse: false, compare: byUnit });
+    for (const size of growingSizes(limit, MAX_CANDIDATES)) {
+      const found = await index.find({ ...terms, entity: definition.name, after, limit: size });
+      for (const some of inBatches(found, PARALLEL))
+        yield { keys: some.filter(({ matches }) => matches !== false).map(proposed) };
+      if (found.length < size) return;
+      after = found.at(-1)!.key;
+    }
+  }
+
+  /** Gives batches that are not empty, until the keys end. `limit` is how many the caller probably needs. */
+  async *pages(definition: Definition, maxSize: number, first: KeyPage): AsyncGenerator<Batch> {
     const { compare } = first;
     const index = definition.isSingleton ? undefined : indexOf(definition.options.storage);
     let { after } = first;
     const isAhead = (key: string): boolean => after === undefined || compare(key, after) > 0;
-    for (let limit = Math.min(first.limit, maxSize); ; limit = Math.min(4 * limit, maxSize)) {
+    for (const limit of growingSizes(first.limit, maxSize)) {
       const listed = await index?.keys(definition.name, { ...first, after, limit });
       if (listed === undefined) break;
       const ahead = listed
         .filter(({ key }) => isAhead(key))
         .sort((one, other) => compare(one.key, other.key));
-      if (ahead.length > 0) yield ahead.slice(0, limit).map(proposed);
+      if (ahead.length > 0) yield { keys: ahead.slice(0, limit).map(proposed) };
       if (ahead.length < limit) return;
       after = ahead[limit - 1]!.key;
       await this.#pause(definition);
@@ -64,12 +79,12 @@ export class Lister {
     yield* this.scanned(definition, isAhead, compare);
   }
 
-  /** Gives pages of the wanted keys in order, without an index. */
+  /** Proposes the wanted keys in order, without an index. */
   async *scanned(
     definition: Definition,
     isWanted: (key: string) => boolean,
     compare?: KeyPage['compare'],
-  ): AsyncGenerator<Proposed[]> {
+  ): AsyncGenerator<Batch> {
     const { name, isSingleton, options } = definition;
     const keys = new SortedKeys(compare);
     for await (const page of isSingleton
@@ -80,7 +95,7 @@ export class Lister {
     for (const page of inBatches(keys, PARALLEL)) {
       if (!isFirst) await this.#pause(definition);
       isFirst = false;
-      yield page.map((key) => ({ key, read: () => this.#scan.head(definition, key) }));
+      yield { keys: page.map((key) => ({ key, read: () => this.#scan.head(definition, key) })) };
     }
   }
 

@@ -1,9 +1,5 @@
 /**
- * One call of `entityStates()`.
- *
- * A source only proposes keys, in batches, and says how far it has come. The state that is then read decides
- * whether a key is a row, and where. So all sources give the same rows, and a key that changes meanwhile
- * stands where its returned state belongs. Only the best rows so far are kept.
+ * One call of `entityStates()`: its sources, and the position of each row. `pager.ts` fills the page.
  *
  * The index proposes the keys of a range, and all keys whose places cannot be trusted. If these are too many,
  * as on a read-only replica, or if there is no index, the source is the list of all keys.
@@ -26,7 +22,7 @@ import {
   typeIn,
 } from '../../../storage/key-order.ts';
 import { fullKey } from '../../../storage/shards.ts';
-import { byCodePoint } from '../../../storage/sorted-keys.ts';
+import { byCodePoint, inBatches } from '../../../storage/sorted-keys.ts';
 import type { Range, TermIndex } from '../../../storage/term-index.ts';
 import { copyOf } from '../../../term/copy.ts';
 import type { Definition, StateRow } from '../../key/definition.ts';
@@ -45,19 +41,13 @@ import {
 import { isBelowByNull, NULL_CURE } from '../../key/null-bounds.ts';
 import { Cursors, type Position } from './cursor.ts';
 import type { Indexer } from './indexer.ts';
-import { type Lister, type Proposed, proposed } from './lister.ts';
-import { picked } from './skips.ts';
+import { type Lister, proposed } from './lister.ts';
+import { type Batch, fillPage, growingSizes, type Proposed } from './pager.ts';
 
 interface Row extends Position {
   readonly state: unknown;
   /** The value, and then the key. */
   readonly at: Ordered;
-}
-
-interface Batch {
-  readonly keys: readonly Proposed[];
-  /** All rows up to this position have been proposed. Undefined if the source has another order. */
-  readonly reached: Ordered | undefined;
 }
 
 /** How many keys are read at a time. */
@@ -118,18 +108,9 @@ export class OrderedSearch {
     if (this.#limit === 0) return [];
     const { name, options } = this.#definition;
     const hasIndex = this.#orders.length > 0 && indexOf(options.storage) !== undefined;
-    let rows = new Map<string, Row>();
-    const best = (): Row[] =>
-      [...rows.values()].sort((one, other) => this.#compare(one.at, other.at)).slice(0, this.#limit);
-    for await (const { keys, reached } of hasIndex ? this.#byIndex(indexer, lister) : this.#byKey(lister)) {
-      const reads = keys.map(({ key, read }) => picked(this.#logger, name, key, read(), this.#rowOf));
-      for (const row of await Promise.all(reads)) if (row !== undefined) rows.set(row.key, row);
-      if (rows.size < (reached === undefined ? 2 : 1) * this.#limit) continue;
-      const kept = best();
-      rows = new Map(kept.map((row) => [row.key, row]));
-      if (reached !== undefined && this.#compare(kept.at(-1)!.at, reached) <= 0) break;
-    }
-    const page = best();
+    const source = hasIndex ? this.#byIndex(indexer, lister) : this.#byKey(lister);
+    const paging = { limit: this.#limit, pick: this.#rowOf, compare: this.#compare };
+    const page = await fillPage(this.#logger, name, source, paging);
     this.#warnIfNull(page.at(this.#reverse ? -1 : 0));
     return page.map((row) => ({ key: row.key, state: row.state, cursor: this.#cursors.of(row) }));
   }
@@ -142,9 +123,8 @@ export class OrderedSearch {
     this.#logger.report('RANGE_INCLUDES_NULL', line, { per: `${name}.${this.#orderBy}` });
   }
 
-  #compare(one: Ordered, other: Ordered): number {
-    return one === other ? 0 : one < other === this.#reverse ? 1 : -1;
-  }
+  readonly #compare = (one: Ordered, other: Ordered): number =>
+    one === other ? 0 : one < other === this.#reverse ? 1 : -1;
 
   readonly #rowOf = (key: string, envelope: Envelope): Row | undefined => {
     const [fields, orderBy] = [fieldsOf(this.#definition), this.#orderBy];
@@ -185,7 +165,7 @@ export class OrderedSearch {
       reverse,
       compare: reverse ? (one, other) => byCodePoint(other, one) : byCodePoint,
     });
-    for await (const keys of pages)
+    for await (const { keys } of pages)
       yield { keys, reached: isInOrder ? bytesOfKey(keys.at(-1)!.key) : undefined };
   }
 
@@ -199,29 +179,29 @@ export class OrderedSearch {
         fieldsOf(definition).startOf(order, (field) => this.#where[field]) +
         (this.#orderBy === undefined ? sortedAs(this.#where[order.at(-1)!]) : ''),
     );
-    let [bounds, limit, checksEnds] = [this.#bounds, Math.min(this.#limit, BATCH), this.#checksEnds];
+    let bounds = this.#bounds;
+    let checksEnds = this.#checksEnds;
     for (let round = 0; round < ROUNDS; round += 1) {
       const trusted = await indexer.catchUp(definition, [], this.#orders);
-      const rangeAt = async (start: Ordered): Promise<Range & Pick<Batch, 'reached'>> => {
+      const rangeAt = async (start: Ordered, limit: number): Promise<Range & Pick<Batch, 'reached'>> => {
         const [from, to] = [start + bounds.from, start + bounds.to];
         const query = { entity: definition.name, from, to, reverse, limit, trusted };
         const range = await index.range({ ...query, maxUntrusted: MAX_UNTRUSTED });
         return { ...range, reached: range.placed[limit - 1]?.place.slice(start.length) };
       };
-      for (; ; limit = Math.min(4 * limit, BATCH)) {
+      for (const limit of growingSizes(this.#limit, BATCH)) {
         // Each range has all rows, so the one that gets furthest is enough.
         const [ranges, ends] = await Promise.all([
-          Promise.all(starts.map(rangeAt)),
+          Promise.all(starts.map((start) => rangeAt(start, limit))),
           checksEnds ? this.#endsOfOtherTypes(index, starts[0]!, trusted) : [],
         ]);
         checksEnds = false;
-        if (ends.length > 0) yield { keys: ends, reached: undefined };
+        if (ends.length > 0) yield { keys: ends };
         const { placed, untrusted, reached } =
           ranges.find((range) => range.reached === undefined) ??
           ranges.sort((one, other) => this.#compare(other.reached!, one.reached!))[0]!;
         if (untrusted.length >= MAX_UNTRUSTED) break;
-        for (let at = 0; at < untrusted.length; at += BATCH)
-          yield { keys: untrusted.slice(at, at + BATCH).map(proposed), reached: undefined };
+        for (const some of inBatches(untrusted, BATCH)) yield { keys: some.map(proposed) };
         yield { keys: placed.map(proposed), reached };
         if (reached === undefined) return;
         bounds = beyond(bounds, reached, reverse);
