@@ -2,7 +2,7 @@
 import { generateKeyPairSync } from 'node:crypto';
 import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
-import { gossip, OptionsError, startNode } from '../src/index.ts';
+import { files, gossip, local, OptionsError, sqlite, startNode } from '../src/index.ts';
 
 // The shortest kind of private key.
 const { privateKey } = generateKeyPairSync('ed25519');
@@ -56,7 +56,12 @@ it.each([
 
 it('no error shows a secret that is given in place of the word for its kind', async () => {
   await expectHidden([PASSWORD], (authentication) => start({ authentication }));
+  await expectHidden([PASSWORD], (tls) => start({ tls }));
   await expectHidden([PASSWORD], (seal) => gossip({ seal }));
+});
+
+it('a database URL is refused as the path of a storage', async () => {
+  for (const storage of [files, local, sqlite]) await expectHidden([URLS[0]], storage);
 });
 
 it('an error still shows a mistyped choice, and the path of a missing PEM file', async () => {

@@ -332,7 +332,7 @@ describe('a TLS stream', () => {
 describe("the option tls: 'cookie'", () => {
   it('causes an error if it is misspelt, and in a simulation', async () => {
     await expect(start('a', { tls: 'cokie' as 'cookie' })).rejects.toThrow(
-      `tls: expected 'cookie' or an object, got "cokie"`,
+      `tls: expected the word 'cookie' or an object, got a string of length 5`,
     );
     await using cluster = new SimCluster({ seed: 1 });
     await expect(cluster.start('a@sim', { tls: 'cookie' })).rejects.toThrow(/does not support TLS/);

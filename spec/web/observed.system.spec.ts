@@ -60,7 +60,7 @@ it('each call is a trace with its steps, and no name has a key', async () => {
     Array(2).fill(['browser order', 'order/checkout/charge', 'order/place']),
   );
   expect(spans.find(({ name }) => name === 'order/place')!.attributes).toMatchObject({
-    'rpc.service': 'order',
+    'rpc.method': 'order/place',
     'beamish.key': 'a/1',
   });
 });

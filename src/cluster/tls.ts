@@ -3,7 +3,7 @@
  * the same as on plain TCP, with one difference: the length of a handshake message has 4 bytes, not 2.
  * Connections to the port mapper have no TLS.
  */
-import { checkBoolean, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
+import { checkBoolean, checkOneOf, checkOptions, conceal, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
 import { isPromise } from '../platform/listeners.ts';
@@ -121,7 +121,7 @@ export const NO_TLS =
 /** @throws OptionsError whose text never contains a key or passphrase */
 export function checkTls(given: TlsOptions | 'cookie'): TlsSettings | 'cookie' {
   if (given === 'cookie') return given;
-  if (typeof given === 'string') throw wrongOption('tls', "'cookie' or an object", show(given));
+  if (typeof given === 'string') throw wrongOption('tls', "the word 'cookie' or an object", conceal(given));
   checkOptions('tls', given, KNOWN);
   const client = checkSide(given, given.client, 'tls.client');
   const server = checkSide(given, given.server, 'tls.server');

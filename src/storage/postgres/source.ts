@@ -25,6 +25,13 @@ export function configOf(source: unknown): pg.PoolConfig {
     throw wrongOption('postgres', expected, scheme ? `a URL that begins with ${scheme}` : 'another string');
   if (/^\w+:\/\/[^@/?#]*:[^@]*[/?#][^=]*@/.test(source))
     throw wrongOption('postgres', expected, 'a URL with /, ? or # in its password. Use encodeURIComponent()');
+  // The name of the database appears in errors.
+  if (/^\w+:\/\/[^/?#]*\/[^?#]*(?:@|password=)/i.test(source))
+    throw wrongOption(
+      'postgres',
+      expected,
+      'a URL with @ or a password in the name of its database. Use encodeURIComponent() for the password, and ? before parameters',
+    );
   return { connectionString: source, fallback_application_name: 'beamish' };
 }
 
@@ -36,7 +43,12 @@ export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host'
   try {
     client = new pg.Client(config);
   } catch (error) {
-    throw new OptionsError('postgres', `postgres: the URL cannot be used: ${messageOf(error)}`);
+    // The system's error quotes the path, which may be the key itself.
+    const { code, syscall } = error as NodeJS.ErrnoException;
+    const why = syscall
+      ? `the file of sslcert, sslkey or sslrootcert cannot be read (${code})`
+      : messageOf(error);
+    throw new OptionsError('postgres', `postgres: the URL cannot be used: ${why}`);
   }
   if (/^[^/].*,/.test(client.host)) throw new OptionsError('postgres', SEVERAL_HOSTS);
   return client;

@@ -7,6 +7,7 @@ import { createRequire } from 'node:module';
 import { dirname, join, sep } from 'node:path';
 import type { PGlite } from '@electric-sql/pglite';
 import { messageOf, OptionsError } from '../../errors.ts';
+import { readJson } from '../../platform/json-file.ts';
 import { OWN_MODULE } from '../../platform/own-files.ts';
 
 const PACKAGE = '@electric-sql/pglite';
@@ -56,7 +57,7 @@ async function load(): Promise<Library> {
 async function cacheFile(main: string): Promise<string | undefined> {
   const at = main.indexOf(`${sep}node_modules${sep}`);
   if (at < 0) return undefined;
-  const { version } = JSON.parse(await readFile(join(main, '../../package.json'), 'utf8'));
+  const { version } = readJson<{ version: string }>(join(main, '../../package.json'));
   return join(main.slice(0, at), 'node_modules/.cache/beamish', `pglite-${version}.image`);
 }
 

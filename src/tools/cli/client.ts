@@ -120,6 +120,9 @@ function clientOptions(input: Input, peer: string): NodeOptions {
 }
 
 export function checkNodeName(name: string): void {
+  // The error does not show it, because it may have a password.
+  if (name.includes('://'))
+    throw new UsageError('expected the name of a node, such as shop@127.0.0.1, got a URL');
   if (!/^[^@\s]+@[^@\s]+$/.test(name)) {
     throw new UsageError(`expected the name of a node, such as shop@127.0.0.1, got ${JSON.stringify(name)}`);
   }

@@ -98,5 +98,5 @@ function overview(): string[] {
 
 function unknown(name: string): string {
   const known = COMMANDS.map((command) => command.name).join(', ');
-  return `unknown ${name.startsWith('-') ? 'flag' : 'command'} ${name}; the commands are ${known}`;
+  return `unknown ${name.startsWith('-') ? 'flag' : 'command'} ${name.split(/[=:]/, 1)[0]}; the commands are ${known}`;
 }
