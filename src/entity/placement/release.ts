@@ -2,22 +2,26 @@
  * The one fence of a rolling upgrade. Each host reports the number of its release of Beamish, and the
  * coordinator moves no key to a host with a lower number, which may be unable to read the key.
  */
-import type { EntityReport } from './holdings.ts';
 
 /** Raise it in each release that stores or sends something that the one before must not get. */
 export const RELEASE = 8;
 
 /**
- * Returns the fields of a report that say which code runs an entity. A coordinator that lacks the field
- * `release` finds the number in the tenths of `version`, which have room for the numbers 1 to 10.
- * @param version - the option `version` of the entity
+ * The fields of a report that say which code runs an entity. A coordinator that lacks the field `release`
+ * finds the number in the tenths of `version`, which have room for the numbers 1 to 10.
  */
-export const codeFields = (version: number): Pick<EntityReport, 'version' | 'release'> => ({
+export interface CodeFields {
+  readonly version: number;
+  readonly release?: number | undefined;
+}
+
+/** @param version - the option `version` of the entity */
+export const codeFields = (version: number): CodeFields => ({
   version: version + (RELEASE - 1) / 10,
   release: RELEASE,
 });
 
 /** Returns the option `version` of the entity. */
-export const versionIn = ({ version }: EntityReport): number => Math.floor(version);
+export const versionIn = ({ version }: CodeFields): number => Math.floor(version);
 
-export const releaseIn = ({ release = 0 }: EntityReport): number => release;
+export const releaseIn = ({ release = 0 }: CodeFields): number => release;

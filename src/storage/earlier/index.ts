@@ -10,8 +10,9 @@
  * | 4 to 6 | 0.2.0 | the context of a run; tables; the outbox, queues and children |
  * | 7 | 0.3.0 | scopes, idempotency keys from the names of steps, and paused limiters |
  *
- * Formats 3 to 7 have today's layout with fewer fields. `postgres/` migrates the schemas of PostgreSQL, and
- * `sqlite-blanks.ts` deletes rows that no index finds. `spec/golden/releases/` has what each release wrote.
+ * Formats 3 to 7 have today's layout with fewer fields. `postgres/` migrates the schemas of PostgreSQL,
+ * `sqlite-blanks.ts` deletes rows that no index finds, and `call-hash.ts` recognises the calls of receipts.
+ * `spec/golden/releases/` has what each release wrote.
  */
 
 /** The marks of a key that does not exist. With the second, the key has an outbox. */
