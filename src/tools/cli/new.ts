@@ -136,7 +136,7 @@ async function checkEmpty(folder: string): Promise<void> {
  */
 async function isFromRegistry(): Promise<boolean> {
   const [user = '', ...below] = PACKAGE.split(/[\\/]node_modules[\\/]/);
-  // pnpm writes the source into the path: `.pnpm/beamish@file+..+beamish-0.1.0.tgz/node_modules/beamish`.
+  // pnpm writes the source into the path: `.pnpm/beamish@file+..+beamish-1.0.0.tgz/node_modules/beamish`.
   if (below.length === 0 || /^\.pnpm[\\/]beamish@\D/.test(below[0]!)) return false;
   const manifest = await readManifest(user).catch((): Manifest => ({}));
   const { dependencies, devDependencies, overrides, resolutions } = manifest;
