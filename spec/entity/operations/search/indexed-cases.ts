@@ -107,6 +107,20 @@ export function indexedCases(make: () => Storage): void {
     expect(await node.entityStates(Item, OPEN)).toHaveLength(700);
   });
 
+  it('finds keys by the index without reading a state, and asks for no more than their page', async () => {
+    const storage = make();
+    await putAll(storage, manyItems(40));
+    const node = await startWith(storage);
+    const index = indexOf(storage)!;
+    const { find } = index;
+    const read = vi.fn(() => Promise.resolve(undefined));
+    const finds = vi
+      .spyOn(index, 'find')
+      .mockImplementation(async (query) => (await find(query)).map((one) => ({ ...one, read })));
+    const keys = await node.entityKeys(itemWith(['status']), { where: { status: 'open' }, limit: 3 });
+    expect([keys, finds.mock.calls.length, read.mock.calls.length]).toEqual([['k0', 'k1', 'k10'], 1, 0]);
+  });
+
   it('makes a query wait for older keys, and says so', async () => {
     const storage = make();
     await putAll(storage, manyItems(300));
