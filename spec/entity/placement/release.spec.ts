@@ -39,10 +39,10 @@ it('a higher version of the entity does not lift the fence', () => {
   expect(answers({ new: { ...NEW, owned: ALL }, old: { version: 2.6 } }).new.to).toEqual([]);
 });
 
-it('a host that leaves gives its keys only to its own release, and does not wait for a lower one', () => {
+it('a host that leaves gives its keys to a lower release only if no other host is left', () => {
   const leaving = { ...NEW, owned: ALL, isLeaving: true };
   expect(answers({ leaving, old: OLD, new: NEW }).leaving).toMatchObject({ to: ['new'], stay: [] });
-  expect(answers({ leaving, old: OLD }).leaving).toMatchObject({ to: [], stay: ['room'] });
+  expect(answers({ leaving, old: OLD }).leaving).toMatchObject({ to: ['old'], stay: [] });
 });
 
 it('free shards go to the highest release', () => {

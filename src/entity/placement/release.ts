@@ -1,6 +1,7 @@
 /**
  * The one fence of a rolling upgrade. Each host reports the number of its release of Beamish, and the
- * coordinator moves no key to a host with a lower number, which may be unable to read the key.
+ * coordinator moves no key to a host with a lower number, which may be unable to read the key. Only the
+ * last host with the higher number gives its keys to such a host when it stops.
  */
 
 /** Raise it in each release that stores or sends something that the one before must not get. */
