@@ -87,4 +87,7 @@ const node = await beamish.startNode({
   stopOnSignals: { drain: 40_000 },
 });
 await node.joined({ timeout: 60_000 });
-console.log('joined');
+// A host that owns a tenth of the shards is well into its share.
+const shards = () => Object.values(node.inspect().entities.hosted).map((entity) => entity.shards);
+while (Math.min(...shards()) < 100) await sleep(50);
+console.log('serves');

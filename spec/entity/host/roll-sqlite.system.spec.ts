@@ -12,9 +12,12 @@ describe('a rolling upgrade fails no call and repeats no effect', {
 }, () => {
   it('in the database of local()', needsSqlite, async () => {
     let data = '';
-    await expectRoll((folder) => {
-      data = folder;
-      return ['local', folder];
+    await expectRoll({
+      leader: 'old',
+      placeIn(folder) {
+        data = folder;
+        return ['local', folder];
+      },
     });
     expect(statSync(join(data, 'keys')).isFile()).toBe(true);
   });

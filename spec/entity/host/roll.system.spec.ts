@@ -12,10 +12,10 @@ describe('a rolling upgrade fails no call and repeats no effect', {
   it('in postgres()', needs('PostgreSQL'), async () => {
     const server = await PostgresServer.create();
     onTestFinished(() => server.close());
-    await expectRoll(() => ['postgres', server.url]);
+    await expectRoll({ leader: 'old', placeIn: () => ['postgres', server.url] });
   });
 
-  it('in local()', () => expectRoll((folder) => ['local', folder]));
+  it('in local()', () => expectRoll({ leader: 'new', placeIn: (folder) => ['local', folder] }));
 
-  it('in copies()', { tags: 'slow' }, () => expectRoll(() => ['copies']));
+  it('in copies()', { tags: 'slow' }, () => expectRoll({ leader: 'old', placeIn: () => ['copies'] }));
 });

@@ -1,6 +1,6 @@
 /**
  * A rolling upgrade from the last release to today's source. Three OS processes (`roll-host.ts`) are replaced one by
- * one, and an old one restarts midway. Meanwhile a node of each release calls their keys, which have open runs.
+ * one, and one of each release restarts midway. Meanwhile a node of each release calls their keys, which have open runs.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -21,6 +21,13 @@ import type { Age, Effect, Place, Plan, Release } from './roll-host.ts';
 const SOON = { timeout: 60_000, interval: 100 };
 const KEYS = Array.from({ length: 12 }, (_, at) => `${at}`);
 
+interface Roll {
+  /** Gets a folder that does not exist yet. */
+  readonly placeIn: (folder: string) => Place;
+  /** The hosts of this age have the smaller names, so one of them is the coordinator. */
+  readonly leader: Age;
+}
+
 /** The hosts, and the nodes that call them. */
 class Cluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'beamish-roll-'));
@@ -31,8 +38,10 @@ class Cluster {
   readonly #built: EarlierRelease;
   readonly #program: string;
   readonly #place: Place;
+  readonly #leader: Age;
 
-  constructor(nodes: Nodes, built: EarlierRelease, program: string, placeIn: (folder: string) => Place) {
+  constructor(nodes: Nodes, built: EarlierRelease, program: string, { placeIn, leader }: Roll) {
+    this.#leader = leader;
     this.#nodes = nodes;
     this.#built = built;
     this.#program = program;
@@ -50,6 +59,7 @@ class Cluster {
     this.callers.push({ release, node });
   }
 
+  /** Resolves when shards have moved to the new host. */
   async start(age: Age): Promise<ChildProcess> {
     const nodes = this.#nodes;
     const plan: Plan = {
@@ -57,7 +67,11 @@ class Cluster {
       libraries:
         age === 'old' ? [this.#built.file] : [compiled('src/index'), compiled('src/storage/postgres/index')],
       place: this.#place,
-      options: { name: nodes.name(age), cookie: nodes.cookie, epmd: { port: nodes.epmdPort } },
+      options: {
+        name: nodes.name(`${age === this.#leader ? 'a' : 'b'}-${age}`),
+        cookie: nodes.cookie,
+        epmd: { port: nodes.epmdPort },
+      },
       caller: this.callers[0]!.node.name,
       effects: this.#effects,
     };
@@ -66,7 +80,7 @@ class Cluster {
     host.stderr.setEncoding('utf8').on('data', keepOutput);
     await new Promise((resolve, reject) => {
       host.stdout.once('data', resolve);
-      host.once('close', () => reject(new Error(`${plan.options.name} has ended before it joined`)));
+      host.once('close', () => reject(new Error(`${plan.options.name} has ended before it served`)));
     });
     return host;
   }
@@ -139,34 +153,35 @@ class Load {
 /** Returns the ages in their order, without repetitions. */
 const changesIn = (ages: Age[]): Age[] => ages.filter((age, at) => age !== ages[at - 1]);
 
-/** @param placeIn - gets a folder that does not exist yet */
-export async function expectRoll(placeIn: (folder: string) => Place): Promise<void> {
+export async function expectRoll(roll: Roll): Promise<void> {
   const built = await EarlierRelease.build(LAST_RELEASE, ['storage/postgres']);
   const program = await built.bundle(join(import.meta.dirname, 'roll-host.ts'));
-  const cluster = new Cluster(await Nodes.open(), built, program, placeIn);
+  const cluster = new Cluster(await Nodes.open(), built, program, roll);
   onTestFinished(() => cluster.close());
   await cluster.addCaller(await built.load());
-  const olds = await Promise.all([cluster.start('old'), cluster.start('old'), cluster.start('old')]);
+  const hosts = await Promise.all([cluster.start('old'), cluster.start('old'), cluster.start('old')]);
   await Promise.all(KEYS.map((key) => cluster.client(`account/${key}`).open()));
 
   const load = new Load(cluster);
   onTestFinished(() => void load.stop());
+  /** Has two entries for a key whose two runs have both made an attempt on a host of this age. */
   const stepsOn = (age: Age) =>
     new Set(
       cluster.effects().flatMap((one) => (one.age === age ? `${one.key} ${one.step === 'retry'}` : [])),
     );
   const replace = async (at: number, age: Age) => {
-    await cluster.stop(olds[at]!);
-    olds[at] = await cluster.start(age);
+    await cluster.stop(hosts[at]!);
+    hosts[at] = await cluster.start(age);
     await load.goesOn();
   };
   await load.goesOn();
   await expect.poll(() => stepsOn('old').size, SOON).toBe(2 * KEYS.length);
   await replace(0, 'new');
   await cluster.addCaller({ ...current, postgres });
-  await expect.poll(() => stepsOn('new').size, SOON).toBeGreaterThan(0);
   await replace(1, 'old');
   await replace(2, 'new');
+  // The keys of this new host must all go to the other new one.
+  await replace(0, 'new');
   await replace(1, 'new');
   await load.stop();
 
