@@ -1,6 +1,7 @@
 /**
- * A rolling upgrade from the last release to today's source. Three OS processes (`roll-host.ts`) are replaced one by
- * one, and one of each release restarts midway. Meanwhile a node of each release calls their keys, which have open runs.
+ * A rolling upgrade from the last release to today's source. Three OS processes (`roll-host.ts`) are replaced
+ * one by one, and a host of each release restarts midway. Meanwhile a node of each release calls their keys,
+ * which have open runs.
  */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -1,12 +1,10 @@
-import { type ChildProcess, execFileSync, spawn } from 'node:child_process';
+import { execFileSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, rmSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { build } from 'esbuild';
 import type { TestOptions } from 'vitest';
-import type { NodeOptions } from '../../../src/index.ts';
-import { compiled } from '../compiled.ts';
 import { skipBecause } from '../needs.ts';
 
 const ROOT = fileURLToPath(new URL('../../../', import.meta.url));
@@ -97,32 +95,6 @@ export class EarlierRelease {
 
   get file(): string {
     return join(this.#folder, 'beamish.mjs');
-  }
-
-  /**
-   * `program.ts` defines the actors of the node.
-   * @param entities - the port of gossip and the folder of states, if the node hosts the entities of `counters.ts`
-   */
-  async start(
-    options: Pick<NodeOptions, 'name' | 'cookie' | 'epmd'>,
-    entities: readonly [gossipPort: string, folder: string] | readonly [] = [],
-  ): Promise<ChildProcess> {
-    const child = spawn(
-      process.execPath,
-      [compiled('spec/support/releases/program'), this.file, JSON.stringify(options), ...entities],
-      {
-        stdio: ['ignore', 'pipe', 'pipe'],
-      },
-    );
-    let log = '';
-    child.stderr.setEncoding('utf8').on('data', (text: string) => {
-      log += text;
-    });
-    await new Promise<void>((resolve, reject) => {
-      child.stdout.once('data', () => resolve());
-      child.once('close', () => reject(new Error(`${options.name} has ended: ${log}`)));
-    });
-    return child;
   }
 
   remove(): void {
