@@ -37,11 +37,23 @@ describe("a project's cluster", () => {
     expect(projectCluster([folder])?.id).toBe('shop');
   });
 
-  it('is not overlooked in a package.json that is not UTF-8', () => {
+  it.each(['latin1', 'utf16le'] as const)('is not overlooked in a package.json in %s', (encoding) => {
     const file = join(folder, 'package.json');
-    writeFileSync(file, '{ "author": "José", "beamish": { "cluster": "shop" } }', 'latin1');
+    writeFileSync(file, '{ "author": "José", "beamish": { "cluster": "shop" } }', encoding);
     expect(() => projectCluster([folder])).toThrow(`${file} is not UTF-8`);
   });
+
+  it.each(['latin1', 'utf16le'] as const)(
+    'is looked for past a package.json in %s that names none',
+    (encoding) => {
+      write('home/shop/package.json', { name: 'shop' });
+      const foreign = '{ "author": "José", "dependencies": { "beamish": "*", "cluster": "*" } }';
+      writeFileSync(join(folder, 'home/package.json'), foreign, encoding);
+      expect(projectCluster([join(folder, 'home/shop')])).toBeUndefined();
+      write('package.json', { beamish: { cluster: 'outer' } });
+      expect(projectCluster([join(folder, 'home/shop')])?.id).toBe('outer');
+    },
+  );
 
   it('is looked for in the next folder if the first one has none', () => {
     write('a/package.json', {});

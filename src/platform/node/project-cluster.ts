@@ -1,4 +1,5 @@
 import { createHmac } from 'node:crypto';
+import { readFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
@@ -19,7 +20,7 @@ export interface ProjectCluster {
  *
  * The search begins in the working folder, then in the folder of the program, because a service manager may
  * start the program elsewhere.
- * @throws OptionsError if the field is not a text, or a `package.json` is not UTF-8
+ * @throws OptionsError if the field is not a text, or its `package.json` is not UTF-8
  */
 export function projectCluster(
   starts: readonly string[] = [workingFolder(), dirname(process.argv[1] ?? '')],
@@ -59,13 +60,17 @@ function workingFolder(): string {
 
 /**
  * A file that is missing, unreadable or not JSON names no cluster: the folders above may belong to anybody.
- * But one in another encoding may name a cluster, and the node must not join another one in its place.
+ * A file that is not UTF-8 is refused only if it has the field, or the node would join another cluster.
  */
 function clusterIn(file: string): unknown {
   try {
     return readJson<{ beamish?: { cluster?: unknown } }>(file).beamish?.cluster;
   } catch (error) {
-    if (error instanceof OptionsError) throw error;
+    if (error instanceof OptionsError && hasClusterField(file)) throw error;
     return undefined;
   }
 }
+
+/** The field's name is ASCII, to which UTF-16 adds only zero bytes. */
+const hasClusterField = (file: string): boolean =>
+  /"beamish"\s*:\s*\{[^}]*"cluster"/.test(readFileSync(file, 'latin1').replaceAll('\0', ''));
