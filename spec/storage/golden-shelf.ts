@@ -25,18 +25,7 @@ export const Shelf = shelfOf(current);
 const KEYS = [null, false, true, -1.5, 2, -300n, 2n ** 70n, new Date(5), '', 'a\0', '😀', [], [1, 'a']];
 export const BOOKS = KEYS.map((key, at) => ({ key, value: new Map([[at, key]]) }));
 
-/** Made the golden files. `shelf/ada` has replaced and deleted rows, a cleared table and a paged feed. */
-export async function fillShelf(node: current.Node): Promise<void> {
-  const ada = node.client(Shelf('ada'));
-  for (const key of ['deleted', 2]) await ada.set(key, 'old');
-  await ada.set('a', 'old', 'cleared');
-  for (const { key, value } of BOOKS.toReversed()) await ada.set(key, value);
-  for (const event of [1, 2, 3]) await ada.push(event);
-  await ada.delete('deleted');
-  await ada.clear('cleared');
-  await ada.add();
-}
-
+/** `shelf/ada` has replaced and deleted rows, a cleared table and a paged feed. */
 export async function checkShelf(node: current.Node): Promise<void> {
   const ada = node.client(Shelf('ada'), { timeout: 60_000 });
   expect([await ada.list(), await ada.list('cleared'), await ada.events()]).toEqual([BOOKS, [], [2, 3]]);

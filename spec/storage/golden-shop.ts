@@ -1,6 +1,6 @@
 /** The entities of the golden files of format 6. */
 import { expect } from 'vitest';
-import * as current from '../../src/index.ts';
+import { entity, type Node, type Storage } from '../../src/index.ts';
 import type { Any } from '../entity/state/lab.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -8,16 +8,9 @@ const SOON = { timeout: 30_000 };
 /** The receiver would refuse the sends of a golden file after a day. */
 const CENTURY_MS = 100 * 365 * 86_400_000;
 
-/** @param isDown - whether the bank fails, so that sends stay in their outboxes */
-export function shopsOf(
-  { entity, ReplyError }: Pick<typeof current, 'entity' | 'ReplyError'>,
-  isDown = false,
-) {
+function defineShops() {
   const Bank = entity('bank', { state: { got: [] as unknown[] }, idempotencyTtl: CENTURY_MS }, (self) => ({
-    add(value: unknown) {
-      if (isDown) throw value === 'refused' ? new ReplyError('closed') : new Error('down');
-      return self.state.got.push(value);
-    },
+    add: (value: unknown) => self.state.got.push(value),
     got: () => self.state.got,
   }));
   const Shop: Any = entity('shop', { state: { isOpen: false, ran: [] as unknown[] } }, (self, key) => {
@@ -29,7 +22,7 @@ export function shopsOf(
         update('note', ({ ran }) => void ran.push(value));
         return -value;
       },
-      entity === current.entity ? { overlap: 'queue' } : {},
+      { overlap: 'queue' },
     );
     return {
       send(values: unknown[], removes = false) {
@@ -52,24 +45,13 @@ const QUEUED = numbers(7);
 const RUNS = [...QUEUED.map((value) => ['queue', value] as const), ['parent', 9] as const];
 export const SHOPS = [...Object.keys(SENDS), 'queue', 'parent', 'child'];
 
-const { Bank, Shop } = shopsOf(current);
-const shop = (node: current.Node, key: string, options = {}): Any =>
-  node.client(Shop(key), { ...SOON, ...options });
-const runOf = (node: current.Node, key: string, value: number): Promise<unknown> =>
+const { Bank, Shop } = defineShops();
+const shop = (node: Node, key: string, options = {}): Any => node.client(Shop(key), { ...SOON, ...options });
+const runOf = (node: Node, key: string, value: number): Promise<unknown> =>
   shop(node, key, { idempotencyKey: `run ${value}` }).work(value);
 
-/** Made the golden files. */
-export async function fillShops(nodes: Nodes, storage: current.Storage): Promise<void> {
-  const node = await nodes.start({ entities: Object.values(shopsOf(current, true)), storage, log: 'silent' });
-  for (const [key, values] of Object.entries(SENDS)) await shop(node, key).send(values, key === 'removed');
-  for (const [key, value] of RUNS) runOf(node, key, value).catch(() => {});
-  for (const key of ['child', 'parent', 'queue'])
-    await expect.poll(() => shop(node, key).look(), SOON).toEqual(['waiting', []]);
-  await node.stop();
-}
-
 /** Lets all work end, except the stuck send. No call starts the keys that have sends. */
-export async function expectGoldenShops(storage: current.Storage): Promise<void> {
+export async function expectGoldenShops(storage: Storage): Promise<void> {
   const nodes = await Nodes.open();
   try {
     const node = await nodes.start({ entities: [Bank, Shop], storage });

@@ -7,16 +7,15 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, memory, startNode } from '../../src/index.ts';
 import { serve } from '../../src/web/index.ts';
-import { EarlierRelease, needsCommit } from '../support/releases/earlier.ts';
+import { EarlierRelease, LAST_RELEASE, needsCommit } from '../support/releases/earlier.ts';
 
-const PREVIOUS = 'c50cede7';
 const present = { connect, entity, memory, serve, startNode };
 
-describe(`beside ${PREVIOUS}`, needsCommit(PREVIOUS), () => {
+describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
   let built: EarlierRelease;
   let previous: typeof present;
   beforeAll(async () => {
-    built = await EarlierRelease.build(PREVIOUS, ['browser', 'web']);
+    built = await EarlierRelease.build(LAST_RELEASE, ['browser', 'web']);
     previous = await built.load();
   });
   afterAll(() => built.remove());

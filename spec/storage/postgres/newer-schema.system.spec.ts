@@ -6,7 +6,7 @@ import { Database } from '../../../src/storage/postgres/database.ts';
 import type { postgres } from '../../../src/storage/postgres/index.ts';
 import { COMPATIBLE_WITH, schemaScript, VERSION } from '../../../src/storage/postgres/schema.ts';
 import { needs } from '../../support/needs.ts';
-import { EarlierRelease, needsCommit } from '../../support/releases/earlier.ts';
+import { EarlierRelease, LAST_RELEASE, needsCommit } from '../../support/releases/earlier.ts';
 import { releasedSchema } from './released-schema.ts';
 import {
   failuresOf,
@@ -127,18 +127,22 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
     expect(await statesIn(schema)).toEqual([{ count: 1 }]);
   });
 
-  it("to today's version lets a host of 0.3.0 go on, and start again", needsCommit('c50cede7'), async () => {
-    const built = await EarlierRelease.build('c50cede7', ['storage/postgres']);
-    onTestFinished(() => built.remove());
-    const old: typeof current & { postgres: typeof postgres } = await built.load();
-    const schema = newSchema();
-    const start = () => startCounter(old, old.postgres(running.server.url, { schema, ...PATIENT }));
-    const first = await start();
-    await first.add();
-    await storageAt(running.server.url, { schema }).open('room/1');
-    expect(await query(`SELECT version FROM ${schema}.beamish_version`)).toEqual([{ version: VERSION }]);
-    expect([await first.add(), await first.add('b')]).toEqual([2, 1]);
-    await first.node.stop();
-    expect(await (await start()).add()).toBe(3);
-  });
+  it(
+    "to today's version lets a host of 0.3.0 go on, and start again",
+    needsCommit(LAST_RELEASE),
+    async () => {
+      const built = await EarlierRelease.build(LAST_RELEASE, ['storage/postgres']);
+      onTestFinished(() => built.remove());
+      const old: typeof current & { postgres: typeof postgres } = await built.load();
+      const schema = newSchema();
+      const start = () => startCounter(old, old.postgres(running.server.url, { schema, ...PATIENT }));
+      const first = await start();
+      await first.add();
+      await storageAt(running.server.url, { schema }).open('room/1');
+      expect(await query(`SELECT version FROM ${schema}.beamish_version`)).toEqual([{ version: VERSION }]);
+      expect([await first.add(), await first.add('b')]).toEqual([2, 1]);
+      await first.node.stop();
+      expect(await (await start()).add()).toBe(3);
+    },
+  );
 });
