@@ -100,9 +100,9 @@ export type FromPage =
 
 export type ToPage =
   /**
-   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. A page may check
-   * `takesKeys` before it sends an idempotency key. `user` stands for the user's `id`, alike on all nodes,
-   * and is empty without one. `scope` stands for the scope of idempotency keys.
+   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. A page of 0.3.0
+   * requires `takesKeys`, or it refuses calls with an idempotency key. `user` stands for the user's `id`,
+   * alike on all nodes, and is empty without one. `scope` stands for the scope of idempotency keys.
    */
   | readonly [
       'hello',

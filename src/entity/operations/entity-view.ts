@@ -144,6 +144,7 @@ interface KeyHere {
   /** These three are for `Beamish.Entity` in Elixir. */
   readonly isSingleton?: boolean;
   readonly isLeaving?: boolean;
+  /** Always true. The Elixir package of 0.3.0 requires it, or it does not rely on `isLeaving`. */
   readonly tellsLeaving?: boolean;
   readonly isOwner: boolean;
   readonly since: number | undefined;

@@ -1,3 +1,7 @@
+/**
+ * Sends the requests of one keeper, to other nodes and to its own store. Knows which hosts take copies, and
+ * for which hosts an answer must wait. A *host* is named as `holderOf` does, and a *node* by its plain name.
+ */
 import { isUnsendable, stoppedError } from '../../process/index.ts';
 import type { Copy } from './copy.ts';
 import { type Answers, type CopyLinks, holderOf, nodeOf } from './protocol.ts';
