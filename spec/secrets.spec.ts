@@ -3,6 +3,7 @@ import { generateKeyPairSync } from 'node:crypto';
 import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
 import { files, gossip, local, OptionsError, sqlite, startNode } from '../src/index.ts';
+import { checkUrl } from '../src/pool/options.ts';
 
 // The shortest kind of private key.
 const { privateKey } = generateKeyPairSync('ed25519');
@@ -70,4 +71,10 @@ it('an error still shows a mistyped choice, and the path of a missing PEM file',
   await expect(start({ tls: { cert, key: path } })).rejects.toThrow(
     `"${path}", which cannot be read: ENOENT`,
   );
+});
+
+it('an error shows a long URL, but no PEM file or database URL in its place', async () => {
+  const url = `https://example.com/${'workers/'.repeat(10)}resize.js`;
+  expect(() => checkUrl(url)).toThrow(`got "${url}"`);
+  await expectHidden([key, ...URLS], checkUrl);
 });

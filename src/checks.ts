@@ -11,6 +11,7 @@ export function wrongOption(option: string, expected: string, got: string | numb
 
 /** Each private key is longer, in any encoding. */
 const MAX_SHOWN_CHARACTERS = 60;
+const MAX_NAME_CHARACTERS = 300;
 const WITH_PASSWORD = /:\/\/.*@|password\s*=/is;
 
 /**
@@ -31,6 +32,18 @@ export function show(value: unknown): string {
   if (typeof name !== 'string' || name === '' || name === 'Object')
     return 'an object with a prototype of its own';
   return `${/^[AEIO]/i.test(name) ? 'an' : 'a'} ${name}`;
+}
+
+/**
+ * Like `show`, for a key, a path, a URL or the name of a node. These are often long, and the reader needs
+ * them. It still conceals a connection string, and a text of several lines such as a PEM file.
+ */
+export function showName(value: unknown): string {
+  if (typeof value !== 'string' || value.trim().includes('\n') || WITH_PASSWORD.test(value))
+    return show(value);
+  return JSON.stringify(
+    value.length > MAX_NAME_CHARACTERS ? `${value.slice(0, MAX_NAME_CHARACTERS)}…` : value,
+  );
 }
 
 /** Like `show`, for a place where even a short string may be a secret. */

@@ -1,4 +1,4 @@
-import { checkInteger, checkOptions, checkText, isPlain, show, wrongOption } from '../checks.ts';
+import { checkInteger, checkOptions, checkText, isPlain, show, showName, wrongOption } from '../checks.ts';
 import { hostOf, isMistyped, isNodeName } from '../node-name.ts';
 import { familyOf, isLoopback } from '../platform/address.ts';
 import { pollHosts } from './host-scan.ts';
@@ -93,7 +93,7 @@ function checkHost(
     throw wrongOption(
       option,
       'a node name without quotes, brackets or a port (for a port, use { name, port })',
-      show(name),
+      showName(name),
     );
   if (port === undefined && host === undefined) return { name };
   return {

@@ -1,4 +1,4 @@
-import { checkBoolean, checkOneOf, checkOptions, checkText, show, wrongOption } from '../checks.ts';
+import { checkBoolean, checkOneOf, checkOptions, checkText, show, showName, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { familyOf } from '../platform/address.ts';
 import type { Host } from '../platform/index.ts';
@@ -206,7 +206,7 @@ function serverOfPod(machine: Host): URL {
   if (URL.canParse(url)) return new URL(url);
   throw new OptionsError(
     'kubernetes.server',
-    `kubernetes() cannot find the API server: KUBERNETES_SERVICE_HOST is ${show(host)}, and KUBERNETES_SERVICE_PORT is ${show(port)}. ` +
+    `kubernetes() cannot find the API server: KUBERNETES_SERVICE_HOST is ${showName(host)}, and KUBERNETES_SERVICE_PORT is ${show(port)}. ` +
       'Outside of a pod, set the option server, or use another strategy, such as epmd()',
   );
 }

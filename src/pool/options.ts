@@ -1,4 +1,4 @@
-import { checkInteger, checkMs, checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
+import { checkInteger, checkMs, checkOneOf, checkOptions, showName, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { type AnyActor, type ArgsOf, checkArgs } from '../process/index.ts';
 
@@ -129,7 +129,7 @@ export function checkUrl(url: unknown): string {
     throw wrongOption(
       'url',
       "an address such as new URL('./resize.js', import.meta.url), or pathToFileURL(require.resolve('./resize.js')) in CommonJS",
-      show(url),
+      showName(url),
     );
   // Each worker loads the actor's module. If this module also starts the pool, each worker would start more
   // workers, without end. The condition `if (isMainThread)` prevents this only in threads: in a worker with
@@ -140,6 +140,6 @@ export function checkUrl(url: unknown): string {
       `url: a worker of a pool has run the code that starts the pool. Put the actor in a module of its own: ${text}`,
     );
   if (!text.startsWith('file:'))
-    throw new OptionsError('url', `url: a worker can only load a file: URL, got ${show(text)}`);
+    throw new OptionsError('url', `url: a worker can only load a file: URL, got ${showName(text)}`);
   return text;
 }

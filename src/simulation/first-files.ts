@@ -1,7 +1,7 @@
 /** The option `files` of a program: what its folder has before it starts. */
 import fs from 'node:fs';
 import { dirname, isAbsolute, join, normalize, resolve } from 'node:path';
-import { checkPlain, show, wrongOption } from '../checks.ts';
+import { checkPlain, show, showName, wrongOption } from '../checks.ts';
 
 /** The path of a folder, or the contents of files by their relative paths. */
 export type FirstFiles = string | Readonly<Record<string, string | Uint8Array>>;
@@ -9,11 +9,11 @@ export type FirstFiles = string | Readonly<Record<string, string | Uint8Array>>;
 export function checkFiles(files: FirstFiles): void {
   if (typeof files === 'string') {
     if (fs.statSync(files, { throwIfNoEntry: false })?.isDirectory()) return;
-    throw wrongOption('files', 'the path of a folder', show(resolve(files)));
+    throw wrongOption('files', 'the path of a folder', showName(resolve(files)));
   }
   for (const [name, content] of Object.entries(checkPlain('files', files))) {
     if (isAbsolute(name) || /^\.\.?(?:[\\/]|$)/.test(normalize(name)))
-      throw wrongOption('files', "relative paths inside the program's folder", show(name));
+      throw wrongOption('files', "relative paths inside the program's folder", showName(name));
     if (typeof content !== 'string' && !(content instanceof Uint8Array))
       throw wrongOption(`files.${name}`, 'a string or bytes', show(content));
   }

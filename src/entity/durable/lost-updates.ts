@@ -9,7 +9,7 @@
  * The check changes no result, and prefers a miss to a false alarm. The reads are only in memory, and their
  * number is limited. The parallel branches of one run count as one writer.
  */
-import { show } from '../../checks.ts';
+import { showName } from '../../checks.ts';
 import { type Bounds, decodeKey, justAfter, narrowed, type Ordered } from '../../storage/key-order.ts';
 import { currentOrigin, type Origin } from '../key/origins.ts';
 import { here, type Site, warn } from '../key/warnings.ts';
@@ -164,7 +164,7 @@ export class LostUpdates implements TableWatcher, Part {
   }
 
   #warn(task: string, { table, type }: RowChange, { key, step, site }: Loss): void {
-    const what = `has lost a change of the row ${show(decodeKey(key))} in its table "${table}": the row changed after the step "${step}" had read it, and the task "${task}" then ${type === 'set' ? 'overwrote' : 'deleted'} it`;
+    const what = `has lost a change of the row ${showName(decodeKey(key))} in its table "${table}": the row changed after the step "${step}" had read it, and the task "${task}" then ${type === 'set' ? 'overwrote' : 'deleted'} it`;
     const cure = 'Read and change the row in one method, and let the task call() that method on its own key';
     warn(this.#parts.life, { code: 'TABLE_LOST_UPDATE', what, cure, site, task, step });
   }

@@ -16,6 +16,7 @@ import {
   checkOptions,
   checkPlain,
   show,
+  showName,
   wrongOption,
 } from '../../checks.ts';
 import { ReplyError } from '../../errors.ts';
@@ -242,7 +243,7 @@ export class EventFeed<T> implements Feed<T> {
     warn(this.owner.life, {
       code: 'FEED_PAGE_INCOMPLETE',
       per: option,
-      what: `has read a feed ${option} ${show(position)}, which the feed has dropped or lost, as in a removal or a restore. So the page ${result}`,
+      what: `has read a feed ${option} ${showName(position)}, which the feed has dropped or lost, as in a removal or a restore. So the page ${result}`,
       cure:
         option === 'before'
           ? 'Let the reader begin again without before'

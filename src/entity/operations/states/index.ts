@@ -17,6 +17,7 @@ import {
   checkOptions,
   checkSignal,
   show,
+  showName,
   wrongOption,
 } from '../../../checks.ts';
 import { messageOf, OptionsError } from '../../../errors.ts';
@@ -311,7 +312,11 @@ function checkEntity(option: string, name: string): void {
 
 function checkKey(key: string): void {
   if (typeof key !== 'string' || entityOf(key) === '' || key === `${entityOf(key)}/`)
-    throw wrongOption('key', 'an entity and a key, as in cart/ada, or the name of a singleton', show(key));
+    throw wrongOption(
+      'key',
+      'an entity and a key, as in cart/ada, or the name of a singleton',
+      showName(key),
+    );
 }
 
 function checkCopy(from: Storage, to: Storage, options: CopyOptions): void {

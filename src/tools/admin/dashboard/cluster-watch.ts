@@ -2,7 +2,7 @@
  * Makes one snapshot a second for all listeners together. Without a listener, it asks no node and has no
  * timer, unless `isAlwaysOn` is true.
  */
-import { checkText, show } from '../../../checks.ts';
+import { checkText, showName } from '../../../checks.ts';
 import { messageOf } from '../../../errors.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { delay } from '../../../platform/wait.ts';
@@ -152,7 +152,7 @@ export class ClusterWatch {
   async checkMember(name: unknown): Promise<void> {
     const node = checkText('node', name as string, 'the name of a node');
     if (!(await this.members()).includes(node))
-      throw new Error(`${show(node)} is not connected to this cluster`);
+      throw new Error(`${showName(node)} is not connected to this cluster`);
   }
 
   async #run(signal: AbortSignal): Promise<void> {
