@@ -382,6 +382,7 @@ export function checkEntities(
   defaultStorage: Storage | undefined,
 ): readonly Definition[] {
   if (!Array.isArray(given)) throw wrongOption('entities', 'an array of entities', show(given));
+  if (defaultStorage !== undefined) checkStorage('storage', defaultStorage);
   if (hidden && given.length > 0) {
     const cause = listen === false ? 'listen: false' : 'hidden: true';
     const expected = `none, because other nodes cannot reach entities of a node with ${cause}`;

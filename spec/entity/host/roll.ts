@@ -10,6 +10,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, onTestFinished } from 'vitest';
+import { ClusterTasks, UNFINISHED } from '../../../src/entity/operations/cluster-tasks.ts';
 import * as current from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { compiled } from '../../support/compiled.ts';
@@ -97,6 +98,20 @@ class Cluster {
     return node.client(release.entityAt(entity!, key!), { timeout: 60_000, ...options });
   }
 
+  /** Counts as today's `beamish tasks` does if it is given the name of an old host. */
+  async keysWithTasks(): Promise<number> {
+    const { node } = this.callers.at(-1)!;
+    const old = node.nodes().find((name) => name.startsWith('old'))!;
+    const cluster = await ClusterTasks.at({ node, timeoutMs: SOON.timeout }, old);
+    const { tasks } = await cluster.list({
+      entity: 'account',
+      statuses: UNFINISHED,
+      after: undefined,
+      limit: 100,
+    });
+    return new Set(tasks.map(({ key }) => key)).size;
+  }
+
   effects(): Effect[] {
     return readFileSync(this.#effects, 'utf8')
       .split('\n')
@@ -179,6 +194,7 @@ export async function expectRoll(roll: Roll): Promise<void> {
   await expect.poll(() => stepsOn('old').size, SOON).toBe(2 * KEYS.length);
   await replace(0, 'new');
   await cluster.addCaller({ ...current, postgres });
+  await expect.poll(() => cluster.keysWithTasks(), SOON).toBe(KEYS.length);
   await replace(1, 'old');
   await replace(2, 'new');
   // The keys of this new host must all go to the other new one.

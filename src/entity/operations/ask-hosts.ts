@@ -1,5 +1,6 @@
 /** Asks the hosts of an entity. Any Beamish node says who they are. */
 import { CallTimeoutError } from '../../errors.ts';
+import { newestFirst } from '../placement/release.ts';
 import type { EntitiesSnapshot, NodeAnswer } from './entity-view.ts';
 
 /** The node that asks, and how long it waits for each answer. */
@@ -16,10 +17,17 @@ export interface Asker {
   readonly timeoutMs: number;
 }
 
-export const snapshotsAt = (
+/** @param preferred - the node that comes first among those of its release */
+export async function snapshotsAt(
   { node, timeoutMs: timeout }: Asker,
   peer: string,
-): Promise<NodeAnswer<EntitiesSnapshot>[]> => node.rpc(peer, 'beamish', 'entities', [], { timeout });
+  preferred?: string,
+): Promise<NodeAnswer<EntitiesSnapshot>[]> {
+  const answers = await node.rpc<NodeAnswer<EntitiesSnapshot>[]>(peer, 'beamish', 'entities', [], {
+    timeout,
+  });
+  return newestFirst(answers.toSorted((a, b) => Number(b.node === preferred) - Number(a.node === preferred)));
+}
 
 export function checkKey(entity: string, key: string, isSingleton: boolean): void {
   if (isSingleton && key !== '') throw new Error(`${entity} is a singleton, so leave out /${key}`);

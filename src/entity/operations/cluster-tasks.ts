@@ -120,7 +120,7 @@ export class ClusterTasks {
 
   /** @param peer - a Beamish node of the cluster */
   static async at(asker: Asker, peer: string): Promise<ClusterTasks> {
-    return new ClusterTasks(asker, peer, await snapshotsAt(asker, peer));
+    return new ClusterTasks(asker, peer, await snapshotsAt(asker, peer, peer));
   }
 
   private constructor(asker: Asker, peer: string, answers: readonly NodeAnswer<EntitiesSnapshot>[]) {
@@ -137,7 +137,7 @@ export class ClusterTasks {
         { isSingleton, hasState, keysWithStuckAlarms, removedKeysWithStuckSends },
       ] of Object.entries(answer?.hosted ?? {})) {
         const { nodes = [], withStuckAlarms = [], withStuckSends = [] } = this.#hosts.get(entity) ?? {};
-        if (hasState) nodes[node === peer ? 'unshift' : 'push'](node);
+        if (hasState) nodes.push(node);
         if (keysWithStuckAlarms) withStuckAlarms.push(node);
         if (removedKeysWithStuckSends) withStuckSends.push(node);
         this.#hosts.set(entity, { isSingleton, nodes, withStuckAlarms, withStuckSends });

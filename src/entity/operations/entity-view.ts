@@ -8,6 +8,7 @@ import { shardOf, shardsOf } from '../../storage/shards.ts';
 import { byUnit } from '../../storage/sorted-keys.ts';
 import type { FailingAlarm } from '../key/failing-alarms.ts';
 import { isLimiterState, type LimiterLoad, limiterLoads } from '../limiters/limiter.ts';
+import { newestFirst, RELEASE } from '../placement/release.ts';
 import { escaped } from './escapes.ts';
 import type { EntityMove, EntityOfHost, Host, Question } from './host.ts';
 import { storedKeys } from './stored-keys.ts';
@@ -173,7 +174,7 @@ export class EntityView {
 
   methods(self: ActorSelf) {
     return {
-      snapshot: () => this.snapshot(),
+      snapshot: () => this.#withRelease(),
       keyHere: (entity: string, key: string) => this.#keyHere(entity, key),
       keysHere: (entity: string, after: string, limit: number, search = '') => {
         const reply = self.deferReply<KeysHere | undefined>();
@@ -194,8 +195,12 @@ export class EntityView {
     };
   }
 
-  snapshots(): Promise<NodeAnswer<EntitiesSnapshot>[]> {
-    return this.#ask('snapshot', [], () => this.snapshot());
+  #withRelease(): EntitiesSnapshot & { readonly release: number } {
+    return { ...this.snapshot(), release: RELEASE };
+  }
+
+  async snapshots(): Promise<NodeAnswer<EntitiesSnapshot>[]> {
+    return newestFirst(await this.#ask('snapshot', [], () => this.#withRelease()));
   }
 
   /** @param only - the name of a limiter, the address of one key, or empty for all */

@@ -25,4 +25,14 @@ export const codeFields = (version: number): CodeFields => ({
 /** Returns the option `version` of the entity. */
 export const versionIn = ({ version }: CodeFields): number => Math.floor(version);
 
-export const releaseIn = ({ release = 0 }: CodeFields): number => release;
+export const releaseIn = ({ release = 0 }: Pick<CodeFields, 'release'>): number => release;
+
+/**
+ * Sorts the answers of hosts, and removes their field `release`. Tools ask the first host about stored keys,
+ * because only the newest release reads all of them.
+ */
+export function newestFirst<T extends { readonly answer?: object | undefined }>(answers: readonly T[]): T[] {
+  const sorted = answers.toSorted((a, b) => releaseIn(b.answer ?? {}) - releaseIn(a.answer ?? {}));
+  for (const { answer = {} } of sorted) Reflect.deleteProperty(answer, 'release');
+  return sorted;
+}

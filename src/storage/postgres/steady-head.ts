@@ -28,8 +28,7 @@ export function steadyHead(
   codec: StateCodec,
   { receiptsUntilMs, savedMs, feeds, ...others }: Head,
 ): { readonly bytes: Buffer; readonly tail: EncodedEvent } {
-  // The length of an encoded string depends on what else the value contains. So the tail is encoded alone,
-  // and the place to cut is found in a tail without names.
+  // A feed's name may contain the first field's name. So the place to cut is found in a tail without names.
   const bytes = codec.encode({ ...others, receiptsUntilMs: 0, savedMs: 0, feeds: [] });
   const exact = codec.encode({ receiptsUntilMs, savedMs, feeds });
   const tail = exact.toString('base64', exact.indexOf(FIRST_FIELD));

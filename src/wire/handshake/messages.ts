@@ -36,7 +36,7 @@ export const Capability = {
   REVERSIBLE: 4,
   /** This stream is no new connection. The existing one will go on in it. */
   REVERSES: 8,
-  /** Each node sets these two bits. A peer may take a node without them for one that it cannot work with. */
+  /** Each node sets these two bits, because 0.3.0 takes a node without them for an earlier release. */
   BASE: 16 | 128,
 } as const;
 
