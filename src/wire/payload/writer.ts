@@ -172,7 +172,11 @@ function writeElements(w: ByteWriter, elements: readonly unknown[], level: Level
   for (let i = 0; i < length; i++) {
     const element = elements[i];
     if (element === undefined && !(i in elements))
-      throw new EncodeError('an array with holes cannot be sent');
+      throw new EncodeError(
+        i < elements.length
+          ? 'an array with holes cannot be sent'
+          : 'an array became shorter while it was encoded',
+      );
     writeValue(w, element, level);
   }
 }
