@@ -2,7 +2,7 @@
  * Programs that users copied from the guides of a release keep working. Takes the guides and the example files from the commit of each
  * release, and compiles and runs them with today's packed package.
  */
-import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
@@ -22,7 +22,7 @@ import { linkModules, unpackInto } from '../support/packed.ts';
 import { extract, hasCommit, needsCommit } from '../support/releases/earlier.ts';
 
 /** How many TypeScript blocks the guides have, and how many of them are compiled, run alone, and compared with a `text` block. */
-const RELEASES = [{ commit: 'c50cede7', guides: 'docs', blocks: 33, compiled: 33, run: 23, compared: 13 }];
+const RELEASES = [{ commit: 'c50cede7', guides: 'docs', blocks: 54, compiled: 54, run: 44, compared: 33 }];
 
 /** The guides whose programs run at the same time: the sections to follow (or all), and the languages of their blocks. */
 const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, blocks: string][]> = {
@@ -42,7 +42,7 @@ const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, b
 
 /** These are parts of a project that has other packages, or that the reader makes. */
 const IN_PROJECTS =
-  /^examples\/assistant\/|^docs\/(guides\/(nestjs|nextjs|pools|react|servers|vite)|erlang-elixir\/(from-nodejs|live-view)|testing\/(fault-injection|services))\.md/;
+  /^examples\/assistant\/|^docs\/(guides\/(existing-app|http-and-kafka|nestjs|nextjs|pools|react|servers|vite)|erlang-elixir\/(from-nodejs|live-view)|testing\/(fault-injection|services))\.md/;
 
 /** The options of `tsconfig.json` that the example files rely on. */
 const EXAMPLE_OPTIONS = ['--noUncheckedIndexedAccess', '--lib', 'es2023,esnext.disposable'];
@@ -54,6 +54,11 @@ const SERVICE = `
 
 /** PGlite is no dependency of this project, so blocks that import it are only compiled. */
 const PGLITE = '@electric-sql/';
+
+/** Takes the changelog's upgrade step "Delete the option `compatibleWith`". */
+function upgrade(path: string): void {
+  writeFileSync(path, readFileSync(path, 'utf8').replace(/compatibleWith: '0\.3',?/g, ''));
+}
 
 let user: string;
 
@@ -92,6 +97,7 @@ for (const { commit, guides, ...counts } of RELEASES)
     beforeAll(async () => {
       extract(commit, ['examples', guides], folder());
       const examples = filesIn(folder(), 'examples', '.ts').filter((file) => !IN_PROJECTS.test(file));
+      for (const file of examples) upgrade(join(folder(), file));
       writeFileSync(join(folder(), 'pglite.d.ts'), `declare module '${PGLITE}*';`);
       await compile(folder(), programs, [...EXAMPLE_OPTIONS, ...examples, 'pglite.d.ts']);
       for (const { file } of alone.filter(({ code }) => code.includes("'src/main.ts'"))) {
