@@ -14,6 +14,7 @@ import {
   OptionsError,
   type Storage,
   singleton,
+  startNode,
   tuple,
 } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
@@ -217,6 +218,13 @@ describe('an entity', () => {
     const [a] = await start([A]);
     await expect(a!.call(Room as never, 'join' as never)).rejects.toThrow(/Room\('42'\)|room\('/i);
     expect(() => Room('')).toThrow(OptionsError);
+  });
+
+  it('refuses a path in place of a storage at the start', async () => {
+    const Cart = entity('cart', { state: {} }, () => ({}));
+    const starting = startNode({ entities: [Cart], storage: 'data' as never });
+    await expect(starting).rejects.toThrow(OptionsError);
+    await expect(starting).rejects.toThrow(/^storage: expected an object with the methods .*, got "data"$/);
   });
 
   it('waits up to 2 s for other nodes before it starts, and starts at once without discovery', async () => {
