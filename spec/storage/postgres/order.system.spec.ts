@@ -39,6 +39,8 @@ describe('a query of states in postgres()', needs('PostgreSQL', 'PgBouncer'), ()
     ]);
     await setItems(node, openAt({ b: 1, c: 1 }));
     await node.call(Item('a'), 'remove');
+    // The host's pass in the background could give the replaced key new places.
+    await node.stop();
     await putAll(at(schema), { b: {} });
     expect(await places()).toHaveLength(2);
     await query(`TRUNCATE ${schema}.states`);
