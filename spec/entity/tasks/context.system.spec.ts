@@ -76,24 +76,16 @@ describe('with context: true', () => {
     expect(seen).toEqual(['ada', 'ada', 'ada']);
   });
 
-  it('a key has format 4 only while a run has a context, and the tools do not show it', async () => {
-    const [inner, marks] = [jsonStorage(), [] as unknown[]];
-    const save = (...args: Any[]) => {
-      if (args[0] === 'job/1' && marks.at(-1) !== args[1][MARK]) marks.push(args[1][MARK]);
-      return (inner.save as Any)(...args);
-    };
-    using w = await world(({ sleep }) => sleep('night', DAY), { ...KEPT, storage: { ...inner, save } });
-    await w.call('start');
-    await w.advance(2 * DAY);
-    expect(marks).toEqual([3]);
+  it('a context is stored only while its run lasts, and the tools do not show it', async () => {
+    using w = await world(({ sleep }) => sleep('night', DAY), { ...KEPT, storage: jsonStorage() });
     await as('s3cret', () => w.call('start'));
     await w.advance(SECOND);
+    expect(JSON.stringify(await w.stored())).toContain('s3cret');
     const { tasks } = runtimeOf(w.node).entities;
     const shown = [await w.cluster.run(tasks.timelines('job', '1', 10)), await w.cluster.run(tasks.counts())];
     expect(JSON.stringify(shown)).toContain('night');
     expect(JSON.stringify(shown)).not.toContain('s3cret');
     await w.advance(2 * DAY);
-    expect(marks).toEqual([3, 4, 3]);
     expect(JSON.stringify(await w.stored())).not.toContain('s3cret');
   });
 

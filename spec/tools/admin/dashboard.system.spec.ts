@@ -287,11 +287,11 @@ describe('the server of the dashboard', () => {
     for (const key of ['1', '2', '3']) await shop.call(Room(key), 'name');
     for (const node of [shop, depot])
       await expect(node.call(node.spawn(Stock), 'sell')).rejects.toThrow('sold out');
-    const { forMs, methods, keys, failed, older } = await ask<MeasuredCalls>(shop, 'methods');
+    const { forMs, methods, keys, failed } = await ask<MeasuredCalls>(shop, 'methods');
     expect(forMs).toBeGreaterThan(0);
     const times = { totalMs: expect.any(Number), longestMs: expect.any(Number) };
     expect(keys.map(({ key }) => key).sort()).toEqual(['room/1', 'room/2', 'room/3']);
-    expect([failed, older]).toEqual([[], []]);
+    expect(failed).toEqual([]);
     expect(methods).toHaveLength(2);
     expect(methods).toContainEqual(
       expect.objectContaining({ actor: 'room', method: 'name', calls: 3, failed: 0, ...times }),

@@ -65,14 +65,15 @@ describe('beamish doctor, asked about a node', () => {
     expect(findings[0]?.text).toContain('@127.0.0.5: only nodes on this machine');
   });
 
-  it.each(['--tls', '--authentication'])(
-    'refuses a wrong value of %s before the first check',
-    async (flag) => {
-      const { code, findings, err } = await ask('shop@127.0.0.1', flag, 'wrong');
-      expect({ code, findings }).toEqual({ code: 1, findings: [] });
-      expect(err).toContain('"wrong"');
-    },
-  );
+  it.each([
+    // The value may be the cookie itself, so the error leaves it out.
+    ['--tls', "tls: expected the word 'cookie' or an object, got a string of length 5"],
+    ['--authentication', '"wrong"'],
+  ])('refuses a wrong value of %s before the first check', async (flag, message) => {
+    const { code, findings, err } = await ask('shop@127.0.0.1', flag, 'wrong');
+    expect({ code, findings }).toEqual({ code: 1, findings: [] });
+    expect(err).toContain(message);
+  });
 
   it('reports that both nodes have the same name', async () => {
     const { failures } = await ask('shop@127.0.0.1', '--name', 'shop@127.0.0.1');

@@ -43,7 +43,6 @@ it('the list names the scopes around each step, and only a timeout that will rea
   ]);
   expect((await list()).at(-1)).toMatchObject({
     kind: 'until',
-    format: 7,
     scopes: [
       { name: 'trip', timeoutAt: expect.any(Number) },
       { name: 'undo', isShield: true },
