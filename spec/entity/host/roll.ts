@@ -101,7 +101,7 @@ class Cluster {
   /** Counts as today's `beamish tasks` does if it is given the name of an old host. */
   async keysWithTasks(): Promise<number> {
     const { node } = this.callers.at(-1)!;
-    const old = node.nodes().find((name) => name.startsWith('old'))!;
+    const old = node.nodes().find((name) => name.includes('old-'))!;
     const cluster = await ClusterTasks.at({ node, timeoutMs: SOON.timeout }, old);
     const { tasks } = await cluster.list({
       entity: 'account',
