@@ -202,6 +202,53 @@ BEGIN
 END
 $$;
 
+CREATE FUNCTION golden9.keep_locks(resources bytea[], requesters bytea[], holders bytea[], leases_ms double precision[], sweeps boolean) RETURNS jsonb
+    LANGUAGE plpgsql
+    SET search_path TO 'golden9', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+DECLARE
+  bucket integer;
+  r record;
+  kept uuid;
+  tokens uuid[] := '{}';
+BEGIN
+  FOR bucket IN SELECT DISTINCT get_byte(one, 0) % 32 FROM unnest(resources) one ORDER BY 1 LOOP
+    PERFORM pg_advisory_xact_lock('beamish_locks'::regclass::integer, bucket);
+  END LOOP;
+  FOR r IN SELECT * FROM unnest(resources, requesters, holders, leases_ms) u (resource, requester, holder, ms) LOOP
+    kept := NULL;
+    IF r.ms IS NULL THEN
+      DELETE FROM beamish_locks WHERE (resource, requester, holder) = (r.resource, r.requester, r.holder);
+    ELSE
+      UPDATE beamish_locks SET renewed_at = clock_timestamp(), lease_ms = r.ms
+      WHERE (resource, requester, holder) = (r.resource, r.requester, r.holder) RETURNING token INTO kept;
+      IF NOT FOUND THEN
+        UPDATE beamish_locks SET renewed_at = clock_timestamp()
+        WHERE resource = r.resource AND renewed_at > clock_timestamp();
+        IF NOT EXISTS (SELECT FROM beamish_locks
+          WHERE resource = r.resource AND requester <> r.requester AND renewed_at + lease_ms * interval '1 millisecond' > clock_timestamp())
+        THEN
+          DELETE FROM beamish_locks WHERE resource = r.resource AND requester <> r.requester;
+          INSERT INTO beamish_locks
+          VALUES (r.resource, r.requester, r.holder, gen_random_uuid(), clock_timestamp(), r.ms)
+          RETURNING token INTO kept;
+        END IF;
+      END IF;
+    END IF;
+    tokens := array_append(tokens, kept);
+  END LOOP;
+  IF sweeps THEN
+    DELETE FROM beamish_locks WHERE ctid = ANY (ARRAY(
+      SELECT ctid FROM beamish_locks WHERE renewed_at + lease_ms * interval '1 millisecond' < now() - interval '1 hour' FOR UPDATE SKIP LOCKED));
+  END IF;
+  RETURN to_jsonb(tokens);
+END
+$$;
+
 CREATE FUNCTION golden9.open(ids bytea[], with_receipts boolean[]) RETURNS TABLE(n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text)
     LANGUAGE plpgsql
     SET search_path TO 'golden9', 'pg_temp'
@@ -796,6 +843,16 @@ CREATE TABLE golden9.absent (
     bytes bytea
 );
 
+CREATE TABLE golden9.beamish_locks (
+    resource bytea NOT NULL,
+    requester bytea NOT NULL,
+    holder bytea NOT NULL,
+    token uuid NOT NULL,
+    renewed_at timestamp with time zone NOT NULL,
+    lease_ms double precision NOT NULL
+)
+WITH (fillfactor='50');
+
 CREATE TABLE golden9.beamish_version (
     version integer NOT NULL,
     compatible_with integer NOT NULL,
@@ -933,8 +990,11 @@ COMMENT ON COLUMN golden9.states.state IS 'A read-only copy for queries. Beamish
 COPY golden9.absent (entity, key, opened_at, alarm, shard, id, token, number, bytes) FROM stdin;
 \.
 
+COPY golden9.beamish_locks (resource, requester, holder, token, renewed_at, lease_ms) FROM stdin;
+\.
+
 COPY golden9.beamish_version (version, compatible_with, salt) FROM stdin;
-9	8	723b72b3-03d2-42cc-9936-27fe837149f8
+9	8	1bb648bf-c744-49ef-894c-879b18e09662
 \.
 
 COPY golden9.entity_rows (number, key, bytes) FROM stdin;
@@ -975,6 +1035,9 @@ SELECT pg_catalog.setval('golden9.hosts_id_seq', 1, false);
 
 ALTER TABLE ONLY golden9.absent
     ADD CONSTRAINT absent_pkey PRIMARY KEY (id);
+
+ALTER TABLE ONLY golden9.beamish_locks
+    ADD CONSTRAINT beamish_locks_pkey PRIMARY KEY (resource, requester, holder);
 
 ALTER TABLE ONLY golden9.beamish_version
     ADD CONSTRAINT beamish_version_pkey PRIMARY KEY (version);

@@ -84,7 +84,7 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     execFileSync(join(running.server.bin, 'psql'), ['-X', '-v', 'ON_ERROR_STOP=1', running.server.url], {
       input: dump,
     });
-    const tables = TABLES.filter((table) => !['hosts', 'entity_sends'].includes(table)).map(
+    const tables = TABLES.filter((table) => !['hosts', 'entity_sends', 'beamish_locks'].includes(table)).map(
       (table) => `golden6.${table}`,
     );
     await holding(running.server, `LOCK ${tables} IN SHARE ROW EXCLUSIVE MODE`);

@@ -25,6 +25,12 @@ export interface OwnConnection {
 
 export type Query = <R = Row>(sql: string, values: readonly unknown[]) => Promise<R[]>;
 
+export interface SideConnection {
+  /** Like `Database.query`. */
+  readonly query: Query;
+  close(): Promise<void>;
+}
+
 /** A connection outside the pool, for one transaction at a time. */
 export interface Snapshots {
   /** All queries of the work see the same commits, or fail. */
@@ -36,6 +42,8 @@ export interface Snapshots {
 const GRACE_MS = 1_000;
 /** How many connections we open beside the app's pool, for when that cannot serve us (`connections.ts`). */
 const SPARE_CONNECTIONS = 3;
+/** How long an unused `SideConnection` stays open. */
+const IDLE_MS = 10_000;
 const NO_TRANSACTION = '25P01';
 const MAX_MS = 3_600_000;
 /** The longest time that a timer takes. */
@@ -229,6 +237,18 @@ export class Database {
       query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
         if (!this.isPrepared) await this.prepare(own);
         return (await own.send([ISOLATION, this.#versionCheck, [sql, values]], timeoutMs)) as R[];
+      },
+      close: () => own.close(),
+    };
+  }
+
+  /** Like `ownConnection`, but with the settings and limits of `query`, and open only while it is in use. */
+  sideConnection(): SideConnection {
+    const own = this.#singleConnection({ idleTimeoutMillis: IDLE_MS });
+    return {
+      query: async <R>(sql: string, values: readonly unknown[]) => {
+        if (!this.isPrepared) await this.prepare(own);
+        return (await this.#send(own, [[sql, values]], this.timeoutMs)) as R[];
       },
       close: () => own.close(),
     };

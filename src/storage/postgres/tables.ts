@@ -186,7 +186,23 @@ CREATE INDEX entity_sends_due ON ${schema}.entity_sends (due, entity) WHERE due 
 CREATE INDEX entity_sends_failed ON ${schema}.entity_sends (entity, left(key, ${PREFIX_LENGTH}))
 WHERE failures > 0;`;
 
+/**
+ * A row for each holder of a lock (`functions/keep-locks.ts`), with the SHA-256 of its three names. `token`
+ * is chosen when the row is inserted. The table's name has a prefix, because an app that shares the schema
+ * may well have a table `locks`.
+ */
+const locks = (schema: string): string => `
+CREATE TABLE ${schema}.beamish_locks (
+  resource bytea,
+  requester bytea,
+  holder bytea,
+  token uuid NOT NULL,
+  renewed_at timestamptz NOT NULL,
+  lease_ms double precision NOT NULL,
+  PRIMARY KEY (resource, requester, holder)
+) WITH (fillfactor = 50);`;
+
 /** `beamish_version` exists already. Its `salt` is for `cookie-marks.ts`. */
 export const createTables = (schema: string): string => `
 ALTER TABLE ${schema}.beamish_version ADD IF NOT EXISTS salt uuid;
-UPDATE ${schema}.beamish_version SET salt = gen_random_uuid();${[keys, index, rows, hosts, sends].map((part) => part(schema)).join('')}`;
+UPDATE ${schema}.beamish_version SET salt = gen_random_uuid();${[keys, index, rows, hosts, sends, locks].map((part) => part(schema)).join('')}`;

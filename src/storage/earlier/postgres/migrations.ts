@@ -1,6 +1,6 @@
 /**
- * The migrations up to version 8 of the schema, which 0.3.0 has. 0.1.0 has left version 1 or 2, and 0.2.0 one
- * of the versions 3 to 7. A new schema needs none of this (`../../postgres/tables.ts`).
+ * The migrations of the schemas that releases have left: 0.1.0 has version 1 or 2, 0.2.0 one of the versions
+ * 3 to 7, and 0.3.0 version 8. A new schema needs none of this (`../../postgres/tables.ts`).
  */
 import { entityIndex, expiryIndex, keyIndex, PREFIX_LENGTH } from '../../postgres/indexes.ts';
 
@@ -106,6 +106,17 @@ CREATE INDEX entity_sends_due ON ${schema}.entity_sends (due, entity) WHERE due 
 CREATE INDEX entity_sends_failed ON ${schema}.entity_sends (entity, left(key, ${PREFIX_LENGTH}))
 WHERE failures > 0;${grantsOn(schema, ['entity_sends'])}`;
 
+const version9 = (schema: string): string => `
+CREATE TABLE ${schema}.beamish_locks (
+  resource bytea,
+  requester bytea,
+  holder bytea,
+  token uuid NOT NULL,
+  renewed_at timestamptz NOT NULL,
+  lease_ms double precision NOT NULL,
+  PRIMARY KEY (resource, requester, holder)
+) WITH (fillfactor = 50);${grantsOn(schema, ['beamish_locks'])}`;
+
 export const EARLIER_MIGRATIONS = [
   { version: 2, sql: version2, alters: ['states'] },
   { version: 3, sql: version3, alters: ['hosts'] },
@@ -114,4 +125,5 @@ export const EARLIER_MIGRATIONS = [
   { version: 6, sql: version6, alters: ['states'] },
   { version: 7, alters: [] },
   { version: 8, sql: version8, alters: ['hosts'] },
+  { version: 9, sql: version9, alters: [] },
 ] as const;

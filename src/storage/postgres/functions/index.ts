@@ -13,6 +13,7 @@
  * in the migration, which loses its grants, and update its line in `DEFINITIONS`.
  */
 
+import { keepLocks } from './keep-locks.ts';
 import { open } from './open.ts';
 import { readLists, readRows } from './read.ts';
 import { refuseRelease } from './refuse-release.ts';
@@ -55,6 +56,12 @@ const DEFINITIONS: readonly Definition[] = [
   { name: 'check_send', since: 8, sql: checkSend },
   { name: 'release_sends', since: 8, sql: releaseSends },
   { name: 'refuse_release', types: 'integer, integer', since: 9, sql: refuseRelease },
+  {
+    name: 'keep_locks',
+    types: 'bytea[], bytea[], bytea[], double precision[], boolean',
+    since: 9,
+    sql: keepLocks,
+  },
 ];
 
 export const ALL_FUNCTIONS = DEFINITIONS.map(({ name }) => name);
