@@ -41,10 +41,20 @@ export interface ChildOptions {
    * `whichChildren()` lists a standby without a pid. A child releases its global name when its setup fails,
    * and during a pause of `maxBackoff`, so a standby on another node can take over.
    *
-   * The supervisor waits for the registration of each global name, which takes two seconds on a lone starting
-   * node with discovery. If the registration takes over three seconds, the child stands by until the
-   * registration ends. If that happens after a crash of the child, the crash still counts as a restart, and
-   * the strategy restarts the siblings without waiting for that child.
+   * A draining node passes the name to a standby on another node. The child first handles the messages that
+   * have arrived. While it has an open stream, owes a deferred reply, or supervises a busy process, it keeps
+   * the name, up to the drain's last second.
+   *
+   * During a restart, calls and up to 10,000 other messages to the global name wait for the new process, for
+   * up to three seconds. A cast or a send that another node addresses to the old pid in that time also
+   * reaches the new process. A call to the old pid fails.
+   *
+   * A starting supervisor registers the global names of all its children at once, so a call to a later child
+   * waits until that child runs. If the setup of a child fails or takes over three seconds, the later names
+   * are released until it runs. The registration takes two seconds on a lone starting node with discovery. If
+   * it takes over three seconds, the child stands by until the registration ends. If that happens after a
+   * crash of the child, the crash still counts as a restart, and the strategy restarts the siblings without
+   * waiting for that child.
    */
   // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
   readonly name?: string | Global<any>;

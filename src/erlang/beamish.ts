@@ -1,8 +1,9 @@
 import { actor } from '../actor/actor.ts';
+import { makeHeir, standsBy } from '../actor/child-name.ts';
 import { show } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
-import { addressOf, isOfProgram, type ProcessSystem, Self } from '../process/index.ts';
+import { addressOf, type GlobalName, isOfProgram, type ProcessSystem, Self } from '../process/index.ts';
 import { workOf } from '../process/late-calls.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { text as textOf } from '../term/binary.ts';
@@ -268,4 +269,10 @@ function quickFunctions(view: NodeView) {
   };
 }
 
-export const beamishProcess = actor('beamish', (_self, view: NodeView) => quickFunctions(view));
+export const beamishProcess = actor('beamish', (_self, view: NodeView) => ({
+  ...quickFunctions(view),
+  // A draining node calls these two: see `process/named-in-drain.ts`.
+  standsBy: (names: readonly GlobalName[]) => names.map((name) => standsBy(view.processes, name)),
+  makeHeirs: (holders: readonly (readonly [GlobalName, Pid])[]) =>
+    holders.map(([name, holder]) => makeHeir(view.processes, name, holder)),
+}));

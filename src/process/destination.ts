@@ -153,7 +153,9 @@ export interface GlobalNames {}
  *
  * On a node that is still joining its cluster, a call to this address waits for the name, within the call's
  * `timeout` and `signal`. The call fails with `noproc` if the cluster lacks the name, and no waiting
- * `register()` of this node brings it. A send, a cast or a monitor does not wait.
+ * `register()` of this node brings it. A send, a cast or a monitor does not wait for that.
+ *
+ * While the supervised child with this name restarts, calls, casts and sends wait for its new process.
  */
 export function global<N extends keyof GlobalNames>(name: N): Global<GlobalNames[N]>;
 export function global<T = unknown>(name: GlobalName): Global<T>;

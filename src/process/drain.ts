@@ -1,13 +1,15 @@
 /**
  * `stop({ drain })` runs this code before it stops the node: the node refuses new calls, and its processes
  * finish their work. Calls between processes of this node go on, because running handlers may need them.
+ * Processes with global names take calls for longer: see `named-in-drain.ts`.
  */
 import type { Pid } from '../term/identifiers.ts';
 import { describeReceiver } from './late-calls.ts';
-import { type Process, READY } from './process.ts';
+import type { PendingCall } from './pending-calls.ts';
+import { Process, READY } from './process.ts';
 import type { ProcessSystem } from './system.ts';
 
-const CHECK_MS = 10;
+export const CHECK_MS = 10;
 const MAX_NAMED = 5;
 
 /**
@@ -30,18 +32,28 @@ export function isOfProgram(process: Process): boolean {
  * @param startedMs - when the drain has begun
  */
 export async function finishWork(system: ProcessSystem, limitMs: number, startedMs: number): Promise<void> {
-  const { clock, logger, outside } = system;
+  const { clock, logger } = system;
+  let named = system.namedInDrain;
   const deadlineMs = startedMs + limitMs;
+  const hasWork = (process: Process): boolean =>
+    named?.isWork(process) ?? (isBusy(process) || process.behaviour?.delaysDrain === true);
   for (;;) {
-    const hasWork = (process: Process): boolean => isBusy(process) || process.behaviour?.delaysDrain === true;
     const busy = system.all().filter((process) => hasWork(process) && isOfProgram(process));
     const awaitsStarts = system.router?.awaitsStarts === true;
-    if (busy.length === 0 && outside.pendingCalls === undefined && !awaitsStarts) return;
+    const pending = outsideCall(system);
+    if (busy.length === 0 && pending === undefined && !awaitsStarts) {
+      if (named === undefined) return;
+      // Only the calls that named processes have taken are left.
+      named.close();
+      named = undefined;
+      continue;
+    }
     const leftMs = deadlineMs - clock.nowMs();
     if (leftMs <= 0) {
+      named?.close();
       const names = busy.slice(0, MAX_NAMED).map((process) => process.describe());
       const more = busy.length > MAX_NAMED ? ` and ${busy.length - MAX_NAMED} more` : '';
-      const call = awaitsStarts ? undefined : outside.pendingCalls;
+      const call = awaitsStarts ? undefined : pending;
       const others = call
         ? `a call to ${describeReceiver(call)}${call.nextOfCaller ? ' and others' : ''}`
         : 'keys that wait for their start';
@@ -54,6 +66,13 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
     }
     await new Promise<void>((resolve) => clock.setTimeout(resolve, Math.min(CHECK_MS, leftMs)));
   }
+}
+
+/** Returns a pending call of code outside of all processes, except those that named processes still take. */
+function outsideCall({ outside, namedInDrain }: ProcessSystem): PendingCall | undefined {
+  let call = outside.pendingCalls;
+  while (call?.target instanceof Process && namedInDrain?.takesCalls(call.target)) call = call.nextOfCaller;
+  return call;
 }
 
 export function isBusy({ state, queued, idlesInReceive, extras }: Process): boolean {

@@ -90,6 +90,7 @@ export { workOf } from './late-calls.ts';
 export { Mailbox } from './mailbox.ts';
 export { asStorageWait, type MeasuredMethods } from './method-meter.ts';
 export type { Handover } from './name-handovers.ts';
+export type { NamedChild } from './named-in-drain.ts';
 export { claimName, letRun } from './named-start.ts';
 export {
   type Durable,

@@ -18,6 +18,7 @@ import type { At } from './destination.ts';
 import type { Backlog } from './long-mailboxes.ts';
 import { Mailbox } from './mailbox.ts';
 import type { Handover } from './name-handovers.ts';
+import type { NamedChild } from './named-in-drain.ts';
 import type { MailboxOptions, ReceiveOptions } from './options.ts';
 import type { Deadline } from './overload.ts';
 import type { Caller, PendingCall } from './pending-calls.ts';
@@ -213,6 +214,7 @@ class Extras {
   awaitsName = false;
   /** Called at the end of a supervised process with a global name. See `name-handovers.ts`. */
   handOver: (() => Handover | undefined) | undefined = undefined;
+  namedChild: NamedChild | undefined = undefined;
   /** Called for each exit signal that becomes an `Exit` message, before the process handles that message. */
   onTrapped: ((from: Pid) => void) | undefined = undefined;
 }

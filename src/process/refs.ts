@@ -5,11 +5,18 @@ const FIRST_WORD = 0x40000;
 const PLAIN = 0;
 const CALL = 0xca11;
 const CANCEL = 0xca12;
+/**
+ * Added to the number of a call to a global name, so that the target's node can tell it from a call to a pid.
+ * The counter never gets this far.
+ */
+export const BY_NAME = FIRST_WORD * 2 ** 31;
 
 /** Whether a Beamish node, this one or another, made the reference for a call. */
 export function isOfCall(ref: unknown): ref is Ref {
   return ref instanceof Ref && ref.words[2] === CALL && ref.words.length === 3;
 }
+
+export const isOfCallByName = (ref: unknown): ref is Ref => isOfCall(ref) && counterOf(ref) >= BY_NAME;
 
 /**
  * Identifies a monitor among those of the watcher's node. For calls it is a number, because the text of
