@@ -1,5 +1,11 @@
 import { describe, expect, it } from 'vitest';
-import { exchange, readMessage, resolved } from '../../../src/names/global/messages.ts';
+import {
+  exchange,
+  lostConnection,
+  newNodes,
+  readMessage,
+  resolved,
+} from '../../../src/names/global/messages.ts';
 import { atom } from '../../../src/term/atom.ts';
 import { internPid } from '../../../src/term/identifiers.ts';
 import { tuple } from '../../../src/term/tuple.ts';
@@ -91,6 +97,7 @@ describe('a name of a member that is lost while two nodes exchange their names',
   /** Returns the name server of a@h, which has sent its names, and has then lost the member b@h. */
   function afterLoss(...entries: ReturnType<typeof entry>[]): SingleServer {
     const a = joining();
+    a.isBeamish = () => false;
     for (const one of entries) a.table.add(one);
     a.wait();
     a.answer();
@@ -106,7 +113,49 @@ describe('a name of a member that is lost while two nodes exchange their names',
     const a = afterLoss(entry('of a', 'a@h'), entry('of b', 'b@h'), hidden);
     a.step({ type: 'down', pid: hidden.pid });
     a.step({ type: 'message', message: exchange('n@h', [], 2) });
+    a.step({ type: 'message', message: resolved('n@h', [], [], 8, [], 2) });
     expect(decisionsOf(a)).toEqual([{ name: 'of b' }]);
+    expect(a.table.get('of b')).toBeUndefined();
+  });
+
+  it.each([false, true])(
+    "stays, and returns to this node, if the member belongs to the peer's partition (Beamish peer: %s)",
+    (isBeamish) => {
+      const live = entry('of b', 'b@h');
+      const a = afterLoss(live);
+      a.isBeamish = () => isBeamish;
+      a.step({ type: 'message', message: exchange('n@h', [], 2) });
+      a.step({ type: 'message', message: resolved('n@h', [], [['b@h', 8]], 8, [], 2) });
+      expect(decisionsOf(a)).toEqual([]);
+      expect(a.table.get('of b')).toEqual(live);
+    },
+  );
+
+  it('is not taken back from a Beamish node, which may itself be waiting for `resolved`', () => {
+    const a = afterLoss(entry('of b', 'b@h'));
+    a.isBeamish = () => true;
+    a.sent();
+    a.step({ type: 'message', message: exchange('n@h', [], 2) });
+    expect([a.sent(), decisionsOf(a)]).toEqual([['resolved to n@h'], []]);
+  });
+
+  it.each([
+    ['the same process', 'a@h'],
+    ['another process', 'lost@h'],
+  ])("stays with a member of the peer's partition that has it, and all get it again (%s)", (_, node) => {
+    const a = new SingleServer('b@h');
+    const live = entry('leader', 'a@h');
+    a.table.add(live);
+    const lock = tuple(atom('global'), [locker('b@h'), locker('n@h')]);
+    a.serve(atom('set_lock'), lock);
+    const ops = [{ name: 'leader', insert: entry('leader', node) }, { name: 'leader' }];
+    a.step({ type: 'message', message: newNodes('b@h', ops, [], [], 8, lock, 8) });
+    expect(a.table.get('leader')).toEqual(live);
+    a.serve(atom('del_lock'), lock);
+    a.wait();
+    a.answer();
+    a.answer();
+    expect(a.call()).toBe('register on b@h');
   });
 
   it.each(['n@h', 'b@h'])('is not taken back if the peer has it too, for a process on %s', (node) => {
@@ -253,6 +302,19 @@ describe('the loss of a member', () => {
     expect([report(1, 5), report(2, 1)]).toEqual([passedOn, passedOn]);
     expect([report(1, 5), report(2, 1), report(1, 4)]).toEqual([[], [], []]);
     expect(report(2, 2)).toEqual(passedOn);
+  });
+
+  it('is followed by a new connection if a late copy of the report has removed a node that had joined again', () => {
+    const a = new SingleServer('b@h');
+    const report = { type: 'message', message: lostConnection('b@h', 1, 1, 'z@h') } as const;
+    a.step(report);
+    a.step({ type: 'nodeup', node: 'z@h' });
+    a.addMembers('b@h', ['z@h']);
+    a.step(report);
+    a.step({ type: 'nodedown', node: 'z@h' });
+    a.sent();
+    a.wait();
+    expect(a.sent()).toEqual(['connect z@h']);
   });
 
   it('is reported even if this node asked the member to disconnect before they were connected', () => {

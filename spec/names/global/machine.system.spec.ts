@@ -1,6 +1,7 @@
 import fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { MALFORMED as MALFORMED_CALL } from '../../../src/names/global/machine.ts';
+import { lostConnection } from '../../../src/names/global/messages.ts';
 import { atom } from '../../../src/term/atom.ts';
 import { internPid, type Pid } from '../../../src/term/identifiers.ts';
 import { ImproperList } from '../../../src/term/list.ts';
@@ -213,6 +214,28 @@ describe('partitions that connect', () => {
     settle(world);
     expect(world.components()).toHaveLength(1);
   });
+});
+
+describe('a report of a loss that arrives after the lost node has joined again', () => {
+  for (const [receiver, what] of [
+    ['c@h', 'a member'],
+    ['b@h', 'the lost node'],
+  ] as const)
+    itInAnyOrder(`leaves one partition if ${what} has not seen it before`, (world) => {
+      const nodes = ['a@h', 'b@h', 'c@h', 'd@h'];
+      world.start(...nodes);
+      const report = { type: 'message', message: lostConnection('a@h', 1, 1, 'b@h') } as const;
+      for (const member of world.members.values()) if (member.name !== receiver) world.notify(member, report);
+      for (const node of nodes) world.connect('a@h', node);
+      const pids = nodes.map((node) => world.register(node, node));
+      settle(world);
+      world.notify(world.members.get(receiver)!, report);
+      settle(world);
+      for (const { machine, table } of world.members.values()) {
+        expect(machine.known).toHaveLength(3);
+        expect(nodes.map((name) => table.get(name)?.pid)).toEqual(pids);
+      }
+    });
 });
 
 describe('two nodes that join through a third node', () => {
@@ -620,6 +643,19 @@ describe('a cluster after any sequence of events', () => {
         { do: 'suspend', node: 4, before: 0, after: 58 },
         { do: 'run', steps: 9 },
         { do: 'split', parts: [false, true, true, false, false] },
+      ],
+    ],
+    // A resumed node passes on an old report of a loss, after the lost node has joined again.
+    [
+      516461447,
+      [
+        { do: 'register', node: 0, name: 0, on: 3 },
+        { do: 'suspend', node: 2, before: 22, after: 45 },
+        { do: 'restart', node: 3 },
+        { do: 'connect', node: 0, on: 3 },
+        { do: 'connect', node: 2, on: 1 },
+        { do: 'suspend', node: 4, before: 16, after: 28 },
+        { do: 'register', node: 3, name: 0, on: 0 },
       ],
     ],
   ];

@@ -71,8 +71,8 @@ interface Join {
   hello: InitConnect | undefined;
   /** Set while both partitions are locked. */
   lock: Lock | undefined;
-  /** The processes of the names that this node has sent to the peer. Some may have ended since. */
-  readonly sent: TermMap<Pid>;
+  /** The names that this node has sent to the peer. Some of their processes may have ended since. */
+  readonly sent: TermMap<NameEntry>;
   /** The members of this node's partition when it sent its names. */
   membersAtLock: readonly string[];
   /** The peer's names. */
@@ -82,6 +82,8 @@ interface Join {
   undecided: Undecided | undefined;
   /** The changes to our own names. Set when all clashes are resolved. */
   ops: readonly NameOp[] | undefined;
+  /** The changes to the peer's names, until this node has sent them. */
+  peerOps: readonly NameOp[] | undefined;
   resolved: Resolved | undefined;
   /** Repeats `init_connect` until the peer answers, and then limits the time of the join. */
   timer: number | undefined;
@@ -153,6 +155,7 @@ export class Joins {
       conflicts: [],
       undecided: undefined,
       ops: undefined,
+      peerOps: undefined,
       resolved: undefined,
       timer: undefined,
     };
@@ -275,7 +278,7 @@ export class Joins {
     if (join === undefined) return;
     join.lock = lock;
     join.membersAtLock = [...members.known.keys()];
-    for (const { name, pid } of table.all()) join.sent.set(name, pid);
+    for (const entry of table.all()) join.sent.set(entry.name, entry);
     actions.cast('server', node, exchange(members.self, table.all(), join.hello!.tag));
     if (join.names !== undefined) this.#compare(join, join.names);
   }
@@ -301,7 +304,7 @@ export class Joins {
     const added: NameOp[] = [];
     const shared: NameOp[] = [];
     for (const { name, pid, resolver } of names) {
-      if (!isOurs && (join.sent.get(name) ?? pid) !== pid) continue;
+      if (!isOurs && (join.sent.get(name)?.pid ?? pid) !== pid) continue;
       const held = table.get(name);
       if (held === undefined) added.push({ name, insert: { pid, resolver } });
       else if (held.pid === pid) shared.push({ name, insert: held });
@@ -358,35 +361,48 @@ export class Joins {
 
   /** @param peerOps - what the peer has to change, besides adding the names that it did not have */
   #decided(join: Join, ops: readonly NameOp[], peerOps: readonly NameOp[]): void {
-    const { members, actions, table } = this.#o;
-    const { node, hello } = join;
-    const external = [...table.external.values()];
-    const changes = [...peerOps, ...this.#retractions(join)];
-    const message = resolved(members.self, changes, members.list(), members.vsn(node), external, hello!.tag);
-    actions.cast('server', node, message);
     join.ops = ops;
+    join.peerOps = peerOps;
+    this.#sendDecisions(join);
     this.#finish(join);
   }
 
   /**
-   * Takes back the sent names of members that are lost by now. An Erlang peer would keep such a name.
-   * When the member joins that peer later, both have the name, so the peer would not tell the nodes that have
-   * deleted the name with the lost member.
-   * A deletion wins over an insert and ignores the pid, so the names in the peer's own list are spared.
+   * Also takes back the names of lost members from an Erlang peer, which would keep them. When such a member
+   * joins that peer later, both have the name, so the peer would not tell the nodes that have deleted it.
+   *
+   * If the lost member belongs to the peer's partition, its names must stay. So this node first waits for the
+   * peer's `resolved`, which lists that partition. An Erlang node sends it without waiting for ours.
    */
-  #retractions({ sent, membersAtLock, names }: Join): NameOp[] {
+  #sendDecisions(join: Join): void {
+    const { members, actions, table, isBeamish } = this.#o;
+    const { node, hello, peerOps } = join;
+    if (peerOps === undefined) return;
+    const lost = isBeamish(node) ? [] : this.#lostNames(join);
+    if (lost.length > 0 && join.resolved === undefined) return;
+    const retractions = lost.filter(({ pid }) => !hasMember(join, pid.node)).map(({ name }) => ({ name }));
+    const changes = [...peerOps, ...retractions];
+    const external = [...table.external.values()];
+    const message = resolved(members.self, changes, members.list(), members.vsn(node), external, hello!.tag);
+    actions.cast('server', node, message);
+    join.peerOps = undefined;
+  }
+
+  /** The names that the peer has only from this node, and whose member this node has lost since. */
+  #lostNames({ sent, membersAtLock, names }: Join): NameEntry[] {
     const gone = new Set(membersAtLock.filter((node) => !this.#o.members.known.has(node)));
     if (gone.size === 0) return [];
-    const ops = new TermMap<NameOp>();
-    for (const name of sent.keys()) if (gone.has(sent.get(name)!.node)) ops.set(name, { name });
-    for (const { name } of names!) ops.delete(name);
-    return [...ops.values()];
+    const lost = new TermMap<NameEntry>();
+    for (const entry of sent.values()) if (gone.has(entry.pid.node)) lost.set(entry.name, entry);
+    for (const { name } of names!) lost.delete(name);
+    return [...lost.values()];
   }
 
   resolved(message: Resolved): void {
     const join = this.#current(message.node, message.myTag);
     if (join === undefined || join.lock === undefined) return;
     join.resolved = message;
+    this.#sendDecisions(join);
     this.#finish(join);
   }
 
@@ -396,7 +412,11 @@ export class Joins {
     const { members, actions, writer, locker, table } = this.#o;
     const { node, lock, hello, conflicts, ops: ownOps, resolved: theirs } = join;
     if (ownOps === undefined || theirs === undefined) return;
-    const ops = [...ownOps, ...theirs.ops];
+    // A lost member that returns with the peer's partition gets its names back.
+    const regained = this.#lostNames(join)
+      .filter(({ name, pid }) => hasMember(join, pid.node) && table.get(name) === undefined)
+      .map((entry) => ({ name: entry.name, insert: entry }));
+    const ops = [...regained, ...ownOps, ...theirs.ops];
     const added: Member[] = [[node, members.vsn(node)]];
     for (const [one, vsn] of theirs.members) added.push([one, vsn === 0 ? members.vsn(one) : vsn]);
     const others = theirs.members.map(([one]) => one).filter((one) => one !== members.self);
@@ -447,8 +467,9 @@ export class Joins {
    * Another member of our partition has joined with a second partition, and sends the names and nodes of the
    * second partition.
    */
-  newNodes({ ops, external, members: nodes, lock }: NewNodes): void {
+  newNodes({ ops: all, external, members: nodes, lock }: NewNodes): void {
     const { members, writer, locker, table, actions, repair } = this.#o;
+    const ops = this.#spareLiveNames(all);
     // The sender may be lost before it has told all members. The names of the new nodes then come with a
     // later join, but a name that the second partition had for a process of our partition does not. So this
     // node sends such a name to all members again.
@@ -475,6 +496,26 @@ export class Joins {
     for (const { name, pids } of conflicts)
       actions.add({ type: 'conflict', name, pids, winner: table.get(name)?.pid });
     locker.addKnown(added);
+  }
+
+  /**
+   * An insert and a deletion of the same name mean that the second partition has taken the name back. The
+   * sender lacked that name, but a process of our partition may have it. Then this node keeps the name, and
+   * sends it to all members again. Returns the other changes.
+   */
+  #spareLiveNames(ops: readonly NameOp[]): NameOp[] {
+    const { members, table, repair } = this.#o;
+    const live = new TermMap<NameEntry>();
+    for (const { name, insert } of ops) {
+      const held = insert === undefined ? table.get(name) : undefined;
+      if (held !== undefined && (held.pid.node === members.self || members.known.has(held.pid.node)))
+        live.set(name, held);
+    }
+    const isTakenBack = ({ name, insert }: NameOp) => insert !== undefined && live.get(name) !== undefined;
+    const spared = new TermMap<NameEntry>();
+    for (const { name } of ops.filter(isTakenBack)) spared.set(name, live.get(name)!);
+    for (const entry of spared.values()) repair(entry);
+    return ops.filter(({ name }) => spared.get(name) === undefined);
   }
 
   /**
@@ -553,6 +594,11 @@ export class Joins {
       this.#o.actions.add({ type: 'settle', request: sync.request, outcome: SYNCED });
     }
   }
+}
+
+/** Whether the peer's `resolved` lists the node as a member of the peer's partition. */
+function hasMember(join: Join, node: string): boolean {
+  return join.resolved?.members.some(([one]) => one === node) ?? false;
 }
 
 const SYNCED = { done: true, holder: undefined } as const;
