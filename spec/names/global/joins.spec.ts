@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import {
+  cancelConnect,
   exchange,
   lostConnection,
   newNodes,
@@ -63,6 +64,16 @@ describe('a name server that joins with a node', () => {
     expect(a.sent()).toEqual(['disconnect n@h']);
     a.step({ type: 'nodedown', node: 'n@h' });
     expect(a.sent()).toContain('connect n@h');
+  });
+
+  it('pauses if the node cancels the join a second time, and then answers only its last init_connect', () => {
+    const a = joining();
+    for (const tag of [2, 3]) a.step({ type: 'message', message: cancelConnect('n@h', tag) });
+    for (const tag of [-8, -9]) a.step({ type: 'message', message: initConnect('n@h', tag) });
+    expect(a.sent()).toEqual(['init_connect to n@h']);
+    a.wait();
+    expect(a.sent()).toEqual(['init_connect to n@h', 'init_connect_ack to n@h']);
+    expect(a.messages.at(-1)).toEqual(tuple(atom('init_connect_ack'), atom('a@h'), -9, 4));
   });
 
   it('repeats the message init_connect if no answer arrives, but only a few times', () => {
@@ -255,6 +266,21 @@ describe('a name server', () => {
       a.wait();
       expect(a.sent()).toEqual(sent);
     }
+  });
+
+  it('reconnects to an Erlang node that counts it as a member only after it has waited for joins with Beamish nodes', () => {
+    const a = new SingleServer('b@h');
+    a.isBeamish = (node) => node !== 'z@h';
+    for (const node of ['z@h', 'n@h']) a.step({ type: 'nodeup', node });
+    a.inSync('z@h');
+    a.wait(5_000);
+    // The waiting begins again with each message.
+    a.inSync('z@h');
+    const disconnects = Array.from({ length: 4 }, () => {
+      a.wait(5_000);
+      return a.sent().includes('disconnect z@h');
+    });
+    expect(disconnects).toEqual([false, false, false, true]);
   });
 
   it('keeps a lock until the last of its holders frees it', () => {

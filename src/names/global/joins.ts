@@ -14,6 +14,7 @@
  *
  * @see OTP, global.erl, "Connection algorithm"
  */
+import { backoffMs } from '../../platform/wait.ts';
 import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { compareTerms, equalTerms } from '../../term/order.ts';
@@ -51,6 +52,10 @@ const SYNC_LIMIT_MS = 5_000;
  * the last `init_connect`.
  */
 const LONGEST_HELLO_MS = 80_000;
+/** The pause before a join that begins for the third time. It doubles with each further time. */
+const RESTART_PAUSE_MS = 20;
+/** How often this node waits another `SYNC_LIMIT_MS` before it reconnects to an Erlang node. */
+const EXTRA_WAITS = 3;
 /** Added to the time limit of a join for each connected node, because each of them may join first. */
 const MS_PER_NODE = 200;
 
@@ -68,6 +73,10 @@ interface Undecided {
 interface Join {
   readonly node: string;
   readonly myTag: number;
+  /** How many joins with this node were cancelled just before this one. */
+  readonly restarts: number;
+  /** Whether this node has sent its `init_connect`. */
+  hasBegun: boolean;
   hello: InitConnect | undefined;
   /** Set while both partitions are locked. */
   lock: Lock | undefined;
@@ -111,6 +120,8 @@ export class Joins {
   readonly #joins = new Map<string, Join>();
   /** The `init_connect` messages of members, which should send `in_sync` soon. */
   readonly #early = new Map<string, InitConnect>();
+  /** The timers of `#joinAgainLater`. Only the latest message of a node counts. */
+  readonly #againTimers = new Map<string, number>();
   /** Nodes to connect to again as soon as their old connection has ended. */
   readonly #reconnect = new Set<string>();
   /** Calls of `node.global.sync()`. Each waits until its `nodes` have the same names as this node. */
@@ -136,7 +147,7 @@ export class Joins {
 
   // ---- step 1: both sides agree to join
 
-  nodeUp(node: string): void {
+  nodeUp(node: string, restarts = 0): void {
     const { members, actions } = this.#o;
     if (members.known.has(node)) {
       actions.cast('server', node, inSync(members.self));
@@ -147,6 +158,8 @@ export class Joins {
     const join: Join = {
       node,
       myTag: this.#lastTag,
+      restarts,
+      hasBegun: false,
       hello: undefined,
       lock: undefined,
       sent: new TermMap(),
@@ -160,9 +173,18 @@ export class Joins {
       timer: undefined,
     };
     this.#joins.set(node, join);
+    // An Erlang node answers each outdated acknowledgement with a new join. If two of them are on their way,
+    // this never ends. So this node pauses until they have arrived, and then answers only the last join.
+    const pauseMs = backoffMs(restarts - 1, RESTART_PAUSE_MS, SYNC_LIMIT_MS);
+    if (restarts < 2) this.#begin(join);
+    else join.timer = actions.startTimer(pauseMs, () => this.#begin(join));
+  }
+
+  #begin(join: Join): void {
+    join.hasBegun = true;
     this.#sendHello(join, SYNC_LIMIT_MS);
-    const early = this.#early.get(node);
-    this.#early.delete(node);
+    const early = this.#early.get(join.node);
+    this.#early.delete(join.node);
     if (early !== undefined) this.initConnect(early);
   }
 
@@ -196,6 +218,10 @@ export class Joins {
       else this.nodeUp(node);
       return;
     }
+    if (!join.hasBegun) {
+      this.#early.set(node, hello);
+      return;
+    }
     if (join.hello === undefined) {
       // A suspended Erlang node can keep a lock that its owner, on another Erlang node, has forgotten. Then
       // no node can join with the suspended node. If this join takes too long, all members disconnect from
@@ -226,9 +252,25 @@ export class Joins {
    * the member, which then sends `in_sync`. If the third node has stopped, we join with the member again.
    */
   #expectSync(hello: InitConnect): void {
-    this.#o.actions.startTimer(SYNC_LIMIT_MS, () => {
-      if (this.#early.get(hello.node) === hello) this.#joinAgain(hello.node);
+    this.#joinAgainLater(hello.node, () => this.#early.get(hello.node) === hello);
+  }
+
+  /**
+   * A new connection to an Erlang node makes calls fail. So this node first waits for its joins with Beamish
+   * nodes, which may bring the Erlang node as one of their members.
+   */
+  #joinAgainLater(node: string, isNeeded: () => boolean, extraWaits = EXTRA_WAITS): void {
+    const { members, actions, isBeamish } = this.#o;
+    const mayJoin = (one: string) => isBeamish(one) && (!members.known.has(one) || this.#early.has(one));
+    actions.stopTimer(this.#againTimers.get(node));
+    const timer = actions.startTimer(SYNC_LIMIT_MS, () => {
+      this.#againTimers.delete(node);
+      if (!isNeeded()) return;
+      if (extraWaits > 0 && !isBeamish(node) && [...members.connected].some(mayJoin))
+        this.#joinAgainLater(node, isNeeded, extraWaits - 1);
+      else this.#joinAgain(node);
     });
+    this.#againTimers.set(node, timer);
   }
 
   /**
@@ -266,8 +308,9 @@ export class Joins {
   }
 
   #restart(node: string): void {
+    const { restarts } = this.#joins.get(node)!;
     this.#end(node);
-    this.nodeUp(node);
+    this.nodeUp(node, restarts + 1);
   }
 
   // ---- steps 2 to 4: both sides exchange their names and decide
@@ -524,12 +567,12 @@ export class Joins {
    * node ourselves.
    */
   inSync(node: string, isMember: boolean): void {
-    const { members, actions } = this.#o;
+    const { members } = this.#o;
     if (isMember && !members.known.has(node))
-      actions.startTimer(SYNC_LIMIT_MS, () => {
-        if (!members.known.has(node) && members.connected.has(node) && !this.#joins.has(node))
-          this.#joinAgain(node);
-      });
+      this.#joinAgainLater(
+        node,
+        () => !members.known.has(node) && members.connected.has(node) && !this.#joins.has(node),
+      );
     // A member that has begun a new join has forgotten our earlier `in_sync`.
     if (this.#early.has(node) && members.known.has(node) && this.#o.isBeamish(node)) this.#greet(node);
     this.#settleSyncs(node);
