@@ -33,6 +33,8 @@ export interface ConnectionSettings {
   readonly buffers?: BufferPool;
   /** @default undeclared */
   role?(): Role;
+  /** Where this node listens, if it has global names. */
+  namesPort?(): number | undefined;
   /** Whether the processes have more messages than they can handle in this turn of the event loop. */
   isBehind(): boolean;
 }

@@ -26,11 +26,14 @@ export class Handover {
   /** What to do at the end of the handover. */
   readonly waiting: (() => void)[] = [];
   readonly finish: () => void;
+  /** The holder that has ended. */
+  readonly pid: Pid;
   readonly #system: ProcessSystem;
   readonly #name: GlobalName;
   #held = 0;
 
-  constructor(system: ProcessSystem, name: GlobalName, ended: () => void) {
+  constructor(system: ProcessSystem, name: GlobalName, pid: Pid, ended: () => void) {
+    this.pid = pid;
     this.#system = system;
     this.#name = name;
     this.finish = () => {
@@ -102,7 +105,7 @@ export class NameHandovers {
 
   /** @param pid - the holder that has just ended */
   begin(name: GlobalName, pid: Pid): Handover {
-    const handover: Handover = new Handover(this.#system, name, () => {
+    const handover: Handover = new Handover(this.#system, name, pid, () => {
       this.#byPid.delete(keyOf(pid));
       if (this.#byName.get(name) === handover) this.#byName.delete(name);
     });

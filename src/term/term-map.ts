@@ -131,8 +131,9 @@ function atomKey(key: Atom): unknown {
 /**
  * Returns a text that is the same for equal terms, and different for different terms. The first character
  * tells the type. Each part tells where it ends, so that parts can be joined without separators.
+ * The rows of locks contain this text, so all releases must make the same.
  */
-function textOf(term: unknown): string {
+export function textOf(term: unknown): string {
   const simple = simpleKey(term);
   if (simple !== NOT_SIMPLE) {
     if (typeof simple === 'string') return sized('s', simple);

@@ -53,7 +53,10 @@ export type Action =
   | { readonly type: 'demonitor'; readonly pid: Pid }
   /** The event `unreachable` reports a failure. */
   | { readonly type: 'connect'; readonly node: string }
-  | { readonly type: 'disconnect'; readonly node: string }
+  /** Unless it `isFinal`, Beamish nodes repair the connection. */
+  | { readonly type: 'disconnect'; readonly node: string; readonly isFinal?: true }
+  /** Ask the other nodes whether they reach the node, and which names it has. */
+  | { readonly type: 'inquire'; readonly node: string }
   /** `node` has asked this node to disconnect. */
   | { readonly type: 'expelled'; readonly node: string }
   /** The event `clashes_resolved` returns the answers of the resolvers. */
@@ -66,7 +69,8 @@ export type Action =
   /** Answers a request of this node's own program. */
   | { readonly type: 'settle'; readonly request: number; readonly outcome: Outcome }
   | { readonly type: 'registered'; readonly name: unknown; readonly pid: Pid }
-  | { readonly type: 'unregistered'; readonly name: unknown; readonly pid: Pid }
+  /** `isLost`: only the node of the process is lost, so the process may still have the name. */
+  | { readonly type: 'unregistered'; readonly name: unknown; readonly pid: Pid; readonly isLost?: true }
   | ({ readonly type: 'conflict' } & GlobalConflict)
   | { readonly type: 'count'; readonly counter: string }
   | { readonly type: 'info' | 'warn'; readonly text: string };

@@ -11,7 +11,7 @@ import { limitWait } from '../../platform/wait.ts';
 import { At, type ProcessSystem } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { GLOBAL_NAME_SERVER } from './messages.ts';
-import type { Net } from './server.ts';
+import type { Net } from './net.ts';
 
 /** How long before the deadline the name servers are asked, at most. */
 const PROBE_MS = 1_000;
@@ -73,7 +73,7 @@ export class Deadlines {
     const processes = this.#processes;
     const options = { timeout: Number.POSITIVE_INFINITY, signal: processes.drainSignal };
     for (const node of this.#net.visible()) {
-      if (this.#silent.has(node)) continue;
+      if (this.#silent.has(node) || this.#isGivenUp(node)) continue;
       this.#silent.set(node, processes.clock.nowMs());
       const ended = (): boolean => this.#silent.delete(node);
       const to = new At(node, atom(GLOBAL_NAME_SERVER));
@@ -81,9 +81,16 @@ export class Deadlines {
     }
   }
 
+  #isGivenUp(node: string): boolean {
+    const { watch } = this.#net;
+    return watch.isWatched(node) && !watch.isAwaited(node);
+  }
+
   /** A later probe belongs to another operation, and its answer may be on the way. */
   #whySilent(probedMs: number): string | undefined {
-    const silent = [...this.#silent].flatMap(([node, sinceMs]) => (sinceMs <= probedMs ? node : []));
+    const silent = [...this.#silent].flatMap(([node, sinceMs]) =>
+      sinceMs <= probedMs && !this.#isGivenUp(node) ? node : [],
+    );
     if (silent.length === 0) return undefined;
     return `no answer from ${silent.join(', ')}. Check whether that node is suspended or overloaded`;
   }

@@ -9,7 +9,7 @@
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import type { Logger } from '../../platform/logger.ts';
 import type { MachineView } from './machine.ts';
-import type { Net } from './server.ts';
+import type { Net } from './net.ts';
 
 /** If a node takes longer to begin a join, we assume that it has no global names. */
 export const JOIN_WAIT_MS = 5_000;
@@ -39,6 +39,8 @@ export class FirstJoin {
   why = 'the first lookup has not ended';
   readonly #o: FirstJoinOptions;
   readonly #connectedAtMs = new Map<string, number>();
+  /** The watched nodes with which this node has exchanged names. */
+  readonly #joined = new Set<string>();
   #giveUpMs: number | undefined;
   #timer: TimerHandle | undefined;
   #isStopped = false;
@@ -88,10 +90,19 @@ export class FirstJoin {
       ...machine.known.filter((one) => !net.isConnected(one)),
     ]);
     const synced = new Set(machine.synced);
-    const joining = net.visible().filter((node) => !synced.has(node) && this.#mayJoin(node, machine));
+    const { watch } = net;
+    for (const node of watch.peers) if (!net.isConnected(node) && !this.#joined.has(node)) missing.add(node);
+    for (const node of machine.synced) if (watch.isWatched(node)) this.#joined.add(node);
+    // A member knows the names and locks of a silent node. Without one, this node knows nothing.
+    const isGivenUp = (node: string): boolean =>
+      this.#joined.size > 0 && watch.isWatched(node) && !watch.isAwaited(node);
+    const joining = net
+      .visible()
+      .filter((node) => !synced.has(node) && !isGivenUp(node) && this.#mayJoin(node, machine));
     // A join locks all members of the peer's partition, so each of them can delay it.
     for (const member of joining.flatMap((node) => machine.membersOf(node) ?? []))
       if (!net.isConnected(member)) missing.add(member);
+    for (const node of missing) if (isGivenUp(node)) missing.delete(node);
     const reasons = [
       ...(missing.size > 0 ? [`it has no connection to ${[...missing].join(', ')} yet`] : []),
       ...(joining.length > 0 ? [`it has not exchanged names with ${joining.join(', ')} yet`] : []),

@@ -405,6 +405,10 @@ export function removeConnection(self: string): Tuple {
 }
 
 export const setLock = (lock: Lock): Tuple => tuple(atom('set_lock'), lock);
+/** Like `set_lock`, but a Beamish node answers `held` if the caller has the lock already. */
+export const keepLock = (lock: Lock): Tuple => tuple(atom('beamish_keep'), lock);
+/** The answer lists the holder of each name, or false. */
+export const whoHolds = (names: readonly unknown[]): Tuple => tuple(atom('beamish_held'), names);
 export const delLock = (lock: Lock): Tuple => tuple(atom('del_lock'), lock);
 export const register = (name: unknown, pid: Pid, resolver: unknown): Tuple =>
   tuple(atom('register'), name, pid, resolver);

@@ -55,8 +55,11 @@ export class NameWriter {
   readonly #table: NameTable;
   readonly #locks: LockTable;
   readonly #actions: Actions;
+  readonly #isCutOff: (node: string) => boolean;
 
-  constructor(table: NameTable, locks: LockTable, actions: Actions) {
+  /** @param isCutOff - the processes of such a node get no names, because nothing would report their end */
+  constructor(table: NameTable, locks: LockTable, actions: Actions, isCutOff = (_node: string) => false) {
+    this.#isCutOff = isCutOff;
     this.#table = table;
     this.#locks = locks;
     this.#actions = actions;
@@ -70,7 +73,7 @@ export class NameWriter {
     const isNew = this.#table.get(name)?.pid !== pid;
     if (isNew) {
       this.delete(name);
-      if (!this.#locks.covers(by)) return;
+      if (!this.#locks.covers(by) || this.#isCutOff(pid.node)) return;
       this.#actions.monitor(pid);
       this.#actions.add({ type: 'registered', name, pid });
     }
@@ -79,15 +82,16 @@ export class NameWriter {
     this.#table.add({ name, pid, resolver });
   }
 
-  delete(name: unknown): void {
+  /** @param isLost - whether the process may still have the name */
+  delete(name: unknown, isLost = false): void {
     const entry = this.#table.delete(name);
     if (entry === undefined) return;
     this.#actions.demonitor(entry.pid);
-    this.#actions.add({ type: 'unregistered', name: entry.name, pid: entry.pid });
+    this.#actions.add({ type: 'unregistered', name: entry.name, pid: entry.pid, ...(isLost && { isLost }) });
   }
 
-  deleteOf(pid: Pid): void {
-    for (const { name } of [...this.#table.of(pid)]) this.delete(name);
+  deleteOf(pid: Pid, isLost = false): void {
+    for (const { name } of [...this.#table.of(pid)]) this.delete(name, isLost);
   }
 
   /**
@@ -97,7 +101,7 @@ export class NameWriter {
    * again.
    */
   deleteOfNode(node: string): void {
-    for (const { name, pid } of [...this.#table.all()]) if (pid.node === node) this.delete(name);
+    for (const { name, pid } of [...this.#table.all()]) if (pid.node === node) this.delete(name, true);
   }
 
   apply(ops: readonly NameOp[], external: readonly ExternalName[], by: Authority): void {

@@ -73,6 +73,8 @@ export class DistDecoder {
   readonly #packed: Pick<PayloadCodec, 'read'> | undefined;
   readonly #heap: Heap | undefined;
   sink!: ControlSink;
+  /** Set if the peer sends heartbeats, which are frames of one byte. */
+  onBeat: ((beat: number) => void) | undefined;
   readonly #atoms: AtomReader | undefined;
   readonly #assembly: Assembly | undefined;
 
@@ -108,6 +110,10 @@ export class DistDecoder {
     this.#tooLong = tooLong;
     if (start === end) {
       this.sink.tick();
+      return;
+    }
+    if (end - start === 1 && this.onBeat !== undefined) {
+      this.onBeat(buffer[start]!);
       return;
     }
     if (this.#atoms !== undefined) {

@@ -21,6 +21,7 @@ import {
   decodeComplement,
   decodeName,
   decodeStatusReply,
+  type Extension,
   encodeChallenge,
   encodeChallengeAck,
   encodeStatus,
@@ -85,7 +86,7 @@ export class Acceptor {
   #dynamic = false;
   #replacesOld = false;
   /** Undefined if the peer is not a Beamish node. */
-  #capabilities: number | undefined;
+  #extension: Extension | undefined;
   readonly #transcript = new Transcript();
   #cookie: string | undefined;
 
@@ -157,8 +158,8 @@ export class Acceptor {
     this.#peerCreation = message.creation;
     this.#setVersions(message);
     this.#transcript.add(body);
-    if (this.#options.local.extension !== undefined) this.#capabilities = message.extension?.capabilities;
-    if (this.#capabilities === undefined && this.#options.authentication === 'bound')
+    if (this.#options.local.extension !== undefined) this.#extension = message.extension;
+    if (this.#extension === undefined && this.#options.authentication === 'bound')
       return this.#refuse('not_allowed', UNBOUND);
     const missing = missingFlags(this.#peerFlags, message.version);
     if (missing.length > 0)
@@ -224,7 +225,7 @@ export class Acceptor {
       challenge,
       creation: local.creation,
       name: local.name,
-      extension: this.#capabilities === undefined ? undefined : local.extension,
+      extension: this.#extension === undefined ? undefined : local.extension,
     });
     return [...actions, this.#send(body)];
   }
@@ -245,7 +246,7 @@ export class Acceptor {
   #challengeReply(body: Uint8Array): readonly AcceptorAction[] {
     const { challenge, digest } = decodeChallengeReply(body);
     const proofsOf = (cookie: string) =>
-      this.#capabilities === undefined
+      this.#extension === undefined
         ? { initiator: genDigest(cookie, this.#options.challenge), acceptor: genDigest(cookie, challenge) }
         : this.#transcript.proofs(cookie, challenge);
     this.#cookie = [this.#options.cookieFor(this.#peerName)]
@@ -258,7 +259,7 @@ export class Acceptor {
       this.#peerCreation,
       this.#localFlags & this.#peerFlags,
       this.#challengeVersion,
-      this.#capabilities,
+      { own: this.#options.local.extension, peer: this.#extension },
     );
     this.#stage = 'done';
     return [ack, { type: 'up', peer, replacesOld: this.#replacesOld }];

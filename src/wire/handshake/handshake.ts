@@ -29,6 +29,8 @@ export interface PeerNode {
   readonly version: HandshakeVersion;
   /** Bits of `Capability`. Undefined if the peer is not a Beamish node. */
   readonly capabilities: number | undefined;
+  /** Set if both nodes have told each other their `namesPort`. */
+  readonly namesPort?: number | undefined;
 }
 
 export interface LocalNode {
@@ -93,9 +95,12 @@ export function peerNode(
   creation: number,
   flags: DistFlags,
   version: HandshakeVersion,
-  capabilities: number | undefined,
+  extensions: { readonly own: Extension | undefined; readonly peer: Extension | undefined },
 ): PeerNode {
-  return { name, creation, flags, hidden: !hasFlag(flags, DistFlag.PUBLISHED), version, capabilities };
+  const { capabilities, namesPort } = extensions.peer ?? {};
+  const hidden = !hasFlag(flags, DistFlag.PUBLISHED);
+  const isWatched = !hidden && namesPort !== undefined && extensions.own?.namesPort !== undefined;
+  return { name, creation, flags, hidden, version, capabilities, ...(isWatched && { namesPort }) };
 }
 
 /** @param capability - a bit of `Capability` */

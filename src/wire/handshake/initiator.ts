@@ -219,7 +219,10 @@ export class Initiator {
     if (extension === undefined && authentication === 'bound') return this.#fail(UNBOUND);
     const localFlags = message.version === 5 ? local.flags & 0xffffffffn : local.flags;
     const flags = localFlags & peerFlags;
-    this.#peer = peerNode(peer, message.creation, flags, message.version, extension?.capabilities);
+    this.#peer = peerNode(peer, message.creation, flags, message.version, {
+      own: local.extension,
+      peer: extension,
+    });
     this.#peerChallenge = message.challenge;
     this.#transcript.add(body);
     // C and Java nodes lack this flag. They do one handshake at a time, so a probe would wait.

@@ -16,17 +16,19 @@ export type HandshakeVersion = 5 | 6;
 
 /**
  * Beamish nodes add this after their names: `BM`, version u8, capabilities u8, nonce. Erlang nodes ignore it.
- * Later versions of this extension must begin in the same way.
+ * Version 2 adds `namesPort` as u16. Later versions of this extension must begin in the same way.
  */
 export interface Extension {
   readonly capabilities: number;
   /** 32 unpredictable bytes, which make the proofs of this handshake unique. */
   readonly nonce: Uint8Array;
+  /** Where the node listens, if it has global names and sends heartbeats: see `cluster/watch.ts`. */
+  readonly namesPort?: number | undefined;
 }
 
 /**
- * With the two bits of the role, the byte is full. For another capability, raise `EXTENSION_VERSION`, and add
- * bytes after the nonce. All releases accept a higher version, and ignore unknown bits and further bytes.
+ * With the two bits of the role, the byte is full. For another capability, raise the version, and add bytes
+ * at the end. All releases accept a higher version, and ignore unknown bits and further bytes.
  */
 export const Capability = {
   MSGPACK: 1,
@@ -109,7 +111,6 @@ const TAG_CHALLENGE_REPLY = 0x72; // r
 const TAG_CHALLENGE_ACK = 0x61; // a
 
 const EXTENSION = 0x424d; // BM
-const EXTENSION_VERSION = 1;
 export const NONCE_BYTES = 32;
 
 /** Keeps long texts of unknown senders out of the log. */
@@ -299,16 +300,20 @@ function readName(reader: ByteReader, count: number): string {
   return name;
 }
 
-function writeExtension(writer: ByteWriter, { capabilities, nonce }: Extension): void {
+function writeExtension(writer: ByteWriter, { capabilities, nonce, namesPort }: Extension): void {
   writer.u16(EXTENSION);
-  writer.u8(EXTENSION_VERSION);
+  writer.u8(namesPort === undefined ? 1 : 2);
   writer.u8(capabilities);
   writer.bytes(nonce);
+  if (namesPort !== undefined) writer.u16(namesPort);
 }
 
 function readExtension(reader: ByteReader): Extension | undefined {
-  if (reader.remaining < 3 || reader.u16() !== EXTENSION || reader.u8() < EXTENSION_VERSION) return undefined;
-  return { capabilities: reader.u8('capabilities'), nonce: reader.bytes(NONCE_BYTES, 'nonce') };
+  const version = reader.remaining >= 3 && reader.u16() === EXTENSION ? reader.u8() : 0;
+  if (version === 0) return undefined;
+  const first = { capabilities: reader.u8('capabilities'), nonce: reader.bytes(NONCE_BYTES, 'nonce') };
+  const namesPort = version >= 2 && reader.remaining >= 2 ? reader.u16() : 0;
+  return namesPort === 0 ? first : { ...first, namesPort };
 }
 
 function readVersion5(reader: ByteReader): void {

@@ -1,0 +1,277 @@
+/**
+ * One attempt to take a lock of the program, and its life if that succeeds. The lock is set on the nodes
+ * (`lock-holders.ts`), and then in the storage if that has rows for locks. Both are renewed until the lock is
+ * released. If that fails for too long (`lease.ts`), or a rival turns up, the lock is lost.
+ */
+import { ExitError, messageOf, NameTakenError } from '../../errors.ts';
+import { type TimerHandle, upkeepOf } from '../../platform/clock.ts';
+import { within } from '../../platform/wait.ts';
+import { NOCONNECTION } from '../../process/index.ts';
+import type { LockRow, LockRows } from '../../storage/lock-rows.ts';
+import { inspectTerm } from '../../term/print.ts';
+import { Lease } from './lease.ts';
+import { type HoldersOptions, LockHolders } from './lock-holders.ts';
+import type { Lock } from './messages.ts';
+
+const RENEW_CHECKS = 2;
+/** The one voter of the lease of a row. */
+const DATABASE = ['the database'] as const;
+
+export interface HeldLockOptions extends HoldersOptions {
+  readonly netTickTimeMs: number;
+}
+
+export interface Wanted {
+  readonly lock: Lock;
+  /** Undefined: all nodes, also those that come later. */
+  readonly nodes: readonly string[] | undefined;
+  readonly stored: { readonly rows: LockRows; readonly row: LockRow } | undefined;
+}
+
+/** Why an attempt has failed, as a clause. A refusal counts as a retry, and a wait for a node does not. */
+export interface Failure {
+  readonly why: string;
+  readonly counts: boolean;
+}
+
+export const TAKEN: Failure = { why: 'another process has the lock', counts: true };
+
+export class HeldLock {
+  /** Without a listener, a lock that was lost is set again. */
+  onLost: ((reason: Error) => void) | undefined;
+  readonly #o: HeldLockOptions;
+  readonly #wanted: Wanted;
+  readonly #holders: LockHolders;
+  readonly #leaseMs: number;
+  /** The nodes, and the database, whose answer to a renewal is on its way. */
+  readonly #asked = new Set<string>();
+  readonly #releasedOn = new Set<string>();
+  #onNodes!: Lease;
+  #inRow: Lease | undefined;
+  /** `broken`: the row has expired, and another requester may have had it. */
+  #row: 'none' | 'asked' | 'broken' = 'none';
+  #loss: { readonly reason: Error; readonly voters: readonly string[] } | undefined;
+  #timer: TimerHandle | undefined;
+  #released: Promise<void> | undefined;
+
+  constructor(options: HeldLockOptions, wanted: Wanted) {
+    this.#o = options;
+    this.#wanted = wanted;
+    this.#holders = new LockHolders(options, wanted.lock);
+    this.#leaseMs = Math.round((2 / 3) * options.netTickTimeMs);
+  }
+
+  get isReleased(): boolean {
+    return this.#released !== undefined;
+  }
+
+  get #resource(): string {
+    return inspectTerm(this.#wanted.lock.elements[0]);
+  }
+
+  /** The nodes on which the lock should be set now. */
+  get #nodes(): readonly string[] {
+    const { processes, net } = this.#o;
+    const nodes = this.#wanted.nodes ?? [processes.node, ...net.visible()];
+    return [...new Set(nodes)].filter((node) => !this.#releasedOn.has(node) && !net.watch.isSilent(node));
+  }
+
+  #isWanted(node: string): boolean {
+    return (this.#wanted.nodes?.includes(node) ?? true) && !this.#releasedOn.has(node);
+  }
+
+  get #voters(): string[] {
+    return this.#o.net.watch.voters.filter((node) => this.#isWanted(node));
+  }
+
+  // ---- taking
+
+  /** Call `release` unless this returns undefined. */
+  async take(signal: AbortSignal): Promise<Failure | undefined> {
+    const { watch } = this.#o.net;
+    const holders = this.#holders;
+    const doubtful = this.#waitFor((node) => watch.isDoubtful(node));
+    if (doubtful !== undefined) return doubtful;
+    const nodes = this.#nodes;
+    let askedMs = watch.nowMs();
+    if (nodes.length > 0 && !(await holders.set(nodes, signal))) return TAKEN;
+    // A node that does not answer may have used up the lease.
+    if (watch.nowMs() - askedMs > this.#leaseMs / 2 && holders.nodes.length > 0) {
+      askedMs = watch.nowMs();
+      if (!(await holders.set(holders.nodes, signal))) return TAKEN;
+    }
+    const lost = this.#waitFor((node) => !holders.nodes.includes(node) && !holders.absent.has(node));
+    if (lost !== undefined) return lost;
+    if (holders.nodes.length === 0) {
+      const names = (this.#wanted.nodes ?? nodes).join(', ');
+      throw new ExitError(
+        NOCONNECTION,
+        names,
+        `cannot set the lock: no answer from ${names}. Check \`nodes\``,
+      );
+    }
+    const failure = await this.#takeRow(signal);
+    if (failure !== undefined) return failure;
+    this.#onNodes = new Lease(askedMs, this.#leaseMs);
+    if (this.#leftMs() <= 0) return { why: 'the nodes have answered too slowly', counts: false };
+    if (!this.isReleased) this.#renewLater();
+    return undefined;
+  }
+
+  /** A node that is still awaited may hold the lock. */
+  #waitFor(isMissing: (node: string) => boolean): Failure | undefined {
+    const { watch } = this.#o.net;
+    const nodes = watch.peers.filter((one) => this.#isWanted(one) && watch.isAwaited(one) && isMissing(one));
+    return nodes.length === 0 ? undefined : { why: `no answer from ${nodes.join(', ')}`, counts: false };
+  }
+
+  async #takeRow(signal: AbortSignal): Promise<Failure | undefined> {
+    const { stored } = this.#wanted;
+    if (stored === undefined || this.isReleased) return undefined;
+    const askedMs = this.#o.net.watch.nowMs();
+    this.#row = 'asked';
+    try {
+      const answer = await within([signal], () => stored.rows.keep(stored.row, this.#o.netTickTimeMs));
+      this.#inRow = new Lease(askedMs, this.#leaseMs);
+      if (answer !== 'refused') return undefined;
+      this.#row = 'none';
+      return TAKEN;
+    } catch (error) {
+      signal.throwIfAborted();
+      return { why: `the database has not granted the lock: ${messageOf(error)}`, counts: true };
+    }
+  }
+
+  // ---- keeping
+
+  /** Calls `onLost` if the lease has expired. After a pause, the program may go on before any timer. */
+  check(): void {
+    if (this.isReleased || this.#loss !== undefined || this.#leftMs() > 0) return;
+    const isRow = (this.#inRow?.leftMs(this.#o.net.watch.nowMs()) ?? 1) <= 0;
+    const who = isRow ? 'the database has not' : 'no majority of the nodes has';
+    const text = `this node has lost the lock ${this.#resource}: ${who} confirmed it for ${this.#leaseMs} ms`;
+    this.#lose(new ExitError(NOCONNECTION, `lock ${this.#resource}`, text));
+  }
+
+  #leftMs(): number {
+    const { processes, net } = this.#o;
+    const nowMs = net.watch.nowMs();
+    if (this.#voters.every((node) => node === processes.node)) this.#onNodes.alone(nowMs);
+    return Math.min(this.#onNodes.leftMs(nowMs), this.#inRow?.leftMs(nowMs) ?? Number.POSITIVE_INFINITY);
+  }
+
+  #lose(reason: Error): void {
+    if (this.onLost === undefined || this.#loss !== undefined || this.isReleased) return;
+    this.#loss = { reason, voters: this.#voters };
+    this.onLost(reason);
+  }
+
+  #loseTo(where: string): void {
+    const text = `this node has lost the lock ${this.#resource}: ${where} has given it to another process`;
+    this.#lose(new NameTakenError(this.#wanted.lock.elements[0], text));
+  }
+
+  #renewLater(): void {
+    const { processes, net } = this.#o;
+    const [pauseMs, leftMs] = [RENEW_CHECKS * net.watch.checkMs, this.#leftMs()];
+    const renew = (): void => {
+      this.check();
+      if (this.isReleased) return;
+      for (const node of this.#holders.nodes) {
+        if (node === processes.node || net.isConnected(node) || net.watch.isWatched(node)) continue;
+        this.#holders.end([node]);
+        this.#onNodes.forget(node);
+      }
+      for (const node of this.#nodes) this.renewOn(node);
+      this.#renewRow();
+      this.#renewLater();
+    };
+    this.#timer = upkeepOf(processes.clock).setTimeout(
+      renew,
+      leftMs > 0 ? Math.min(pauseMs, leftMs) : pauseMs,
+    );
+  }
+
+  /** A lost lock is not set again, because that would keep out its next holder. */
+  renewOn(node: string): void {
+    const { processes, net } = this.#o;
+    if (this.#timer === undefined || !this.#isWanted(node)) return;
+    this.check();
+    if (this.#loss !== undefined || (node !== processes.node && !net.isConnected(node))) return;
+    this.#renew(node, async (askedMs) => {
+      const answer = await this.#holders.renew(node);
+      if (answer === 'held' || answer === 'set') this.#onNodes.confirmed(node, askedMs, this.#voters);
+      else if (answer === 'refused' && this.#onNodes.refused(node)) this.#loseTo(node);
+    });
+  }
+
+  /** The row of a lost lock is still renewed, which keeps rivals out until the function has ended. */
+  #renewRow(): void {
+    if (this.#row === 'none' || (this.#row === 'broken' && this.onLost !== undefined)) return;
+    this.#renew(DATABASE[0], async (askedMs) => {
+      if (await this.#keepRow()) this.#inRow!.confirmed(DATABASE[0], askedMs, DATABASE);
+    });
+  }
+
+  #renew(voter: string, ask: (askedMs: number) => Promise<void>): void {
+    if (this.#asked.has(voter) || this.isReleased) return;
+    this.#asked.add(voter);
+    void ask(this.#o.net.watch.nowMs()).finally(() => this.#asked.delete(voter));
+  }
+
+  /** Returns whether the database has had the row all the time. */
+  async #keepRow(): Promise<boolean> {
+    const { rows, row } = this.#wanted.stored!;
+    const answer = await rows.keep(row, this.#o.netTickTimeMs).catch(() => undefined);
+    if (answer === 'set' || answer === 'refused') {
+      this.#row = 'broken';
+      this.#loseTo(DATABASE[0]);
+    }
+    return answer === 'held' && this.#row !== 'broken';
+  }
+
+  /** @throws the reason of a loss, unless all voters confirm that they have never freed the lock */
+  async confirm(): Promise<void> {
+    this.check();
+    if (this.#loss === undefined) return;
+    const { reason, voters } = this.#loss;
+    const holders = this.#holders;
+    const canAsk = voters.every((node) => holders.nodes.includes(node) && holders.answers(node));
+    if (reason instanceof NameTakenError || !canAsk || this.isReleased) throw reason;
+    const answers = voters.map(async (node) => (await holders.renew(node)) === 'held');
+    if (this.#row !== 'none') answers.push(this.#keepRow());
+    if ((await Promise.all(answers)).includes(false)) throw reason;
+  }
+
+  // ---- releasing
+
+  /** Frees the lock on some of its nodes, and altogether if none is left. */
+  async releaseOn(nodes: readonly string[]): Promise<void> {
+    if (this.#holders.nodes.every((node) => nodes.includes(node))) return await this.release();
+    for (const node of nodes) this.#releasedOn.add(node);
+    await this.#holders.release(nodes);
+  }
+
+  /** Never rejects. @param signal - ends the wait for answers */
+  release(signal?: AbortSignal): Promise<void> {
+    this.#released ??= this.#release(signal);
+    return this.#released;
+  }
+
+  /** The row goes first, so that whoever gets the lock on the nodes finds it free. If that fails, it expires. */
+  async #release(signal: AbortSignal | undefined): Promise<void> {
+    upkeepOf(this.#o.processes.clock).clearTimeout(this.#timer);
+    if (this.#row !== 'none') {
+      const { rows, row } = this.#wanted.stored!;
+      const deleted = rows.release(row).catch(() => {});
+      await within([signal], () => deleted).catch(() => {});
+    }
+    await this.#holders.release(this.#holders.nodes, signal);
+  }
+
+  /** Frees the lock without waiting for any node. */
+  drop(): void {
+    this.#holders.end(this.#holders.nodes);
+    void this.release();
+  }
+}

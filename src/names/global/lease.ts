@@ -1,0 +1,55 @@
+/**
+ * Decides whether a lock still counts as held. It does no I/O and reads no clock: `held-lock.ts` asks the
+ * voters again and again, and passes their answers.
+ *
+ * The voters keep the lock of a silent holder for `netTickTime`. The lease is shorter, so the holder learns
+ * of the loss before another one can get the lock.
+ */
+import { isMajority } from '../../cluster/index.ts';
+
+/** One refusal proves no rival: a requester that tries its luck has the lock on some nodes for a moment. */
+const RIVAL_REFUSALS = 2;
+
+export class Lease {
+  readonly #lastsMs: number;
+  /** For each voter, when the last question was sent that it has confirmed. */
+  readonly #confirmedMs = new Map<string, number>();
+  readonly #refusals = new Map<string, number>();
+  /** When the questions were sent that a majority has confirmed last. */
+  #renewedMs: number;
+
+  constructor(askedMs: number, lastsMs: number) {
+    this.#renewedMs = askedMs;
+    this.#lastsMs = lastsMs;
+  }
+
+  /** The lease has expired if this is not positive. */
+  leftMs(nowMs: number): number {
+    return this.#renewedMs + this.#lastsMs - nowMs;
+  }
+
+  confirmed(node: string, askedMs: number, voters: readonly string[]): void {
+    this.#refusals.delete(node);
+    this.#confirmedMs.set(node, askedMs);
+    const since = (ms: number): string[] => voters.filter((one) => (this.#confirmedMs.get(one) ?? -1) >= ms);
+    for (const ms of this.#confirmedMs.values())
+      if (ms > this.#renewedMs && isMajority(since(ms), voters)) this.#renewedMs = ms;
+  }
+
+  /** Without other nodes, nobody can take the lock. */
+  alone(nowMs: number): void {
+    this.#renewedMs = nowMs;
+  }
+
+  /** Returns true if the node has given the lock to a rival. */
+  refused(node: string): boolean {
+    const refusals = (this.#refusals.get(node) ?? 0) + 1;
+    this.#refusals.set(node, refusals);
+    return refusals >= RIVAL_REFUSALS;
+  }
+
+  forget(node: string): void {
+    this.#confirmedMs.delete(node);
+    this.#refusals.delete(node);
+  }
+}

@@ -1,0 +1,114 @@
+/**
+ * One lock of the program on several nodes. It has a holder process for each node, which that node monitors.
+ * So the node frees the lock even if `del_lock` does not arrive, or if it handles `set_lock` much too late.
+ */
+import { ExitError } from '../../errors.ts';
+import { within } from '../../platform/wait.ts';
+import { NOPROC, NORMAL, type Process, type ProcessSystem } from '../../process/index.ts';
+import { Atom } from '../../term/atom.ts';
+import type { Tuple } from '../../term/tuple.ts';
+import { bossOf, hold } from './locks.ts';
+import { delLock, keepLock, type Lock, setLock } from './messages.ts';
+import { type Net, nameServerOf } from './net.ts';
+
+/** `held`: the node had the lock of this holder already. `absent`: it has no name server. */
+export type Answer = 'held' | 'set' | 'refused' | 'absent' | 'silent';
+
+export interface HoldersOptions {
+  readonly processes: ProcessSystem;
+  readonly net: Net;
+  /** How long a node may take to answer. After that, the lock is set without it. */
+  readonly answerLimitMs: number;
+}
+
+export class LockHolders {
+  readonly #o: HoldersOptions;
+  readonly #lock: Lock;
+  readonly #byNode = new Map<string, Process>();
+  /** The nodes of the last `set` that have no name server. */
+  readonly absent = new Set<string>();
+
+  constructor(options: HoldersOptions, lock: Lock) {
+    this.#o = options;
+    this.#lock = lock;
+  }
+
+  get nodes(): string[] {
+    return [...this.#byNode.keys()];
+  }
+
+  /**
+   * Locks the boss first (see `bossOf`), then all other nodes at once. Returns false as soon as one refuses.
+   * Nodes that do not answer are left out.
+   */
+  async set(nodes: readonly string[], signal: AbortSignal): Promise<boolean> {
+    const boss = bossOf(nodes);
+    const refused = new AbortController();
+    const setOn = async (node: string): Promise<void> => {
+      const answer = await this.#ask(node, setLock(this.#lock), [signal, refused.signal]);
+      if (answer === 'set') return;
+      this.end([node]);
+      if (answer === 'absent') this.absent.add(node);
+      if (answer === 'refused') refused.abort(answer);
+    };
+    await setOn(boss);
+    if (!refused.signal.aborted) await Promise.all(nodes.filter((node) => node !== boss).map(setOn));
+    signal.throwIfAborted();
+    return !refused.signal.aborted;
+  }
+
+  /** Sets the lock again, in case that the node is new, or has freed it. */
+  renew(node: string): Promise<Answer> {
+    const { processes, net } = this.#o;
+    const canTell = node === processes.node || net.watch.isWatched(node);
+    return this.#ask(node, (canTell ? keepLock : setLock)(this.#lock), []).catch(() => 'silent');
+  }
+
+  /** After an abort, only the end of the holders frees the lock. So it does on nodes that do not answer. */
+  async release(nodes: readonly string[], signal?: AbortSignal): Promise<void> {
+    const asked = nodes.filter((node) => this.#byNode.get(node)?.alive && this.answers(node));
+    await Promise.allSettled(asked.map((node) => this.#ask(node, delLock(this.#lock), [signal])));
+    this.end(nodes);
+  }
+
+  end(nodes: readonly string[]): void {
+    for (const node of nodes) {
+      const holder = this.#byNode.get(node);
+      this.#byNode.delete(node);
+      if (holder !== undefined) this.#o.processes.end(holder, NORMAL, undefined);
+    }
+  }
+
+  /** Whether an answer from the node can be expected. */
+  answers(node: string): boolean {
+    const { processes, net } = this.#o;
+    return node === processes.node || (net.isConnected(node) && !net.watch.isDoubtful(node));
+  }
+
+  async #ask(node: string, request: Tuple, signals: readonly (AbortSignal | undefined)[]): Promise<Answer> {
+    const { processes, net, answerLimitMs: timeout } = this.#o;
+    const holder = this.#holderOn(node);
+    const call = (signal: AbortSignal) =>
+      processes.askTerm(nameServerOf(node), request, { timeout, signal }, holder);
+    try {
+      const reply = await within([...signals, net.watch.signal(node)], call);
+      if (reply instanceof Atom && reply.name === 'held') return 'held';
+      return reply === true ? 'set' : 'refused';
+    } catch (error) {
+      // If this node's own name server has ended, its locks are lost.
+      if (node === processes.node && !signals.some((signal) => signal?.aborted)) throw error;
+      return error instanceof ExitError && error.reason === NOPROC ? 'absent' : 'silent';
+    }
+  }
+
+  #holderOn(node: string): Process {
+    let holder = this.#byNode.get(node);
+    if (!holder?.alive) {
+      holder = this.#o.processes.start(hold, []);
+      // A node that stops ends it only after the function of the lock.
+      holder.supervised = true;
+      this.#byNode.set(node, holder);
+    }
+    return holder;
+  }
+}

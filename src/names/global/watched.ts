@@ -1,0 +1,26 @@
+/** What the name server's machine asks about other Beamish nodes. `cluster/watch.ts` explains the words. */
+import type { Pid } from '../../term/identifiers.ts';
+
+export interface Watched {
+  isWatched(node: string): boolean;
+  isAwaited(node: string): boolean;
+  isDoubtful(node: string): boolean;
+  /** Whether the name server ignores the node, because it is silent. */
+  isCutOff(node: string): boolean;
+  /** Whether the node, which may be this one, can lack names that other members have. */
+  isIncomplete(node: string): boolean;
+  /** Also finds the names of lost nodes: see `kept-names.ts`. */
+  whereis(name: unknown): Pid | undefined;
+}
+
+const no = (): boolean => false;
+
+/** With it, the machine treats all nodes as OTP does. */
+export const NOBODY_WATCHED: Watched = {
+  isWatched: no,
+  isAwaited: no,
+  isDoubtful: no,
+  isCutOff: no,
+  isIncomplete: no,
+  whereis: () => undefined,
+};
