@@ -40,6 +40,8 @@ export interface DiscoveryOptions {
   readonly connected: (nodeName: string) => boolean;
   /** Whether the node is connected, and its connection is from before its last start. */
   readonly hasRestarted?: (nodeName: string, creation: number | undefined) => boolean;
+  /** Whether nothing arrives on the connection to the node. It may have lost power, and started again. */
+  readonly isDoubtful?: (nodeName: string) => boolean;
   /** Whether the node is connected and hidden, so that it tells a new node of no other nodes. */
   readonly isHiddenPeer?: (nodeName: string) => boolean;
   /** Reports the port of a node, connected or not. */
@@ -137,7 +139,8 @@ export class Discovery {
           if (!isConnected) this.#found(nodeName, topology, whereabouts);
           else if (!isNew && !options.isHiddenPeer?.(nodeName)) answers.heard(nodeName);
           const nowMs = this.#clock.nowMs();
-          const needsAnswer = isNew || (!isConnected && nowMs - answeredMs >= ANSWER_PAUSE_MS);
+          const mayMissUs = !isConnected || options.isDoubtful?.(nodeName) === true;
+          const needsAnswer = isNew || (mayMissUs && nowMs - answeredMs >= ANSWER_PAUSE_MS);
           if (!needsAnswer || nodeName === self.name) return;
           answeredMs = nowMs;
           const othersHaveAnswered = answers.watch(nodeName);
