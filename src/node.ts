@@ -579,7 +579,10 @@ export class Node {
     }
   }
 
-  /** Closes the connection to a node. Returns false if there was none. */
+  /**
+   * Closes the connection to a node. Returns false if there was none. Unlike a broken connection, it is not
+   * repaired, but a later message or discovery can open a new one.
+   */
   disconnect(node: string): boolean {
     return this.#runtime.connections.disconnect(node);
   }

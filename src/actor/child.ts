@@ -47,14 +47,15 @@ export interface ChildOptions {
    *
    * During a restart, calls and up to 10,000 other messages to the global name wait for the new process, for
    * up to three seconds. A cast or a send that another node addresses to the old pid in that time also
-   * reaches the new process. A call to the old pid fails.
+   * reaches the new process. A call to the old pid fails. If a silent node delays the new registration for
+   * longer, the name is released.
    *
    * A starting supervisor registers the global names of all its children at once, so a call to a later child
    * waits until that child runs. If the setup of a child fails or takes over three seconds, the later names
    * are released until it runs. The registration takes two seconds on a lone starting node with discovery. If
-   * it takes over three seconds, the child stands by until the registration ends. If that happens after a
-   * crash of the child, the crash still counts as a restart, and the strategy restarts the siblings without
-   * waiting for that child.
+   * it takes over three seconds, the child stands by until the registration ends, and later children start
+   * without it. If that happens after a crash of the child, the crash still counts as a restart.
+   * `startChild()` waits for the whole registration.
    */
   // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
   readonly name?: string | Global<any>;

@@ -11,18 +11,14 @@ export interface GlobalRegistry {
 
   /**
    * Gives a process a name that is unique in the cluster. When the promise resolves, `whereis` finds the name
-   * on every connected node. The name is free again after `unregister`, when the process ends, and when its
-   * node is disconnected.
+   * on every node that answers. The name is free again after `unregister`, and when the process or its node
+   * ends. A silent node loses its names after 11 seconds, or after `netTickTime` if the others are no
+   * majority. Registrations wait that long too.
    *
-   * A starting node with discovery first waits for its first lookup, and for the names of the nodes that it
-   * finds. A starting node that shares a folder waits for the earlier OS processes on that folder. These
-   * waits count towards `timeout`, and `signal` ends them. `reRegister()`, `unregister()` and `trans()` wait
-   * in the same way.
-   *
-   * If this node cannot reach a member that has just joined through a third node, it tries six times, for
-   * about 45 seconds. Meanwhile its own `register()`, `reRegister()` and `unregister()` wait, and so do nodes
-   * that join through it. After a change has waited 25 seconds, the node gives up that member. Other nodes
-   * change names as usual.
+   * A starting node first waits for its first lookup, or for the earlier OS processes on its folder, and then
+   * for the names of the nodes that it finds. If it loses a node before it has joined any other, it waits up
+   * to 90 seconds for that node. These waits count towards `timeout`, and `signal` ends them. `reRegister()`,
+   * `unregister()` and `trans()` wait in the same way.
    *
    * ```ts
    * import { startNode } from 'beamish';
@@ -72,7 +68,8 @@ export interface GlobalRegistry {
   whereis<T = unknown>(name: GlobalName | unknown): Pid<T> | undefined;
 
   /**
-   * Sends a message to the process with this name, and returns its pid.
+   * Sends a message to the process with this name, and returns its pid. While a supervisor restarts the
+   * process, the message waits for the new one.
    *
    * @throws ExitError with the reason `noproc` if no process has the name. (Erlang's `global:send/2` exits
    * with `badarg`.)
@@ -112,8 +109,8 @@ export interface GlobalRegistry {
 
   /**
    * Sets a lock on several nodes, as Erlang's `global:set_lock/3` does. While it is set, no other requester
-   * can lock the same resource. Without the option `nodes`, a starting node first waits for its cluster, as
-   * in `register`.
+   * can lock the same resource. The other nodes free it if this node is silent for `netTickTime`. Nothing
+   * tells you of that, so prefer `trans()`.
    *
    * @param id - `tuple(resource, requester)`, two values of your choice. Any other value is the resource.
    * Then the process that holds the lock is the requester.
@@ -127,9 +124,8 @@ export interface GlobalRegistry {
 
   /**
    * Runs a function while a lock is set, as Erlang's `global:trans/4` does, and resolves to the function's
-   * result. The lock is freed when the function returns or throws, and when this node goes down.
-   * `node.stop({ drain })` waits for a function that has begun, but not for one that waits for the lock.
-   * So do not await `stop()` inside the function: it would wait for itself for the whole drain time.
+   * result. The lock is freed when the function returns or throws. `node.stop()` waits for a function that
+   * has begun: during the drain, and then for up to 4 seconds. So do not await `stop()` inside the function.
    *
    * ```ts
    * import { startNode } from 'beamish';
@@ -140,9 +136,13 @@ export interface GlobalRegistry {
    * ```
    *
    * @param id - as for `setLock`
-   * @param fn - the function. It gets a signal, which is aborted if the process that holds the lock ends,
-   * because that frees the lock
-   * @throws NameTakenError if a node refused the lock after the last retry
+   * @param fn - gets a signal, which aborts if another process has got the lock, if the holder ends or the
+   * node stops, or if no majority of the nodes has confirmed the lock for two thirds of `netTickTime`. With
+   * `postgres()`, the database must confirm it too. After a pause, `signal.aborted` is true at once
+   * @throws NameTakenError if the lock was refused after the last retry. Also after the function has ended,
+   * if another process has got the lock meanwhile
+   * @throws ExitError with the reason `noconnection` after the function has ended, if the lock was not
+   * confirmed in time and may have been lost
    * @throws EncodeError if the id cannot be sent to other nodes
    */
   trans<T>(id: unknown, fn: (signal: AbortSignal) => T | Promise<T>, options?: LockOptions): Promise<T>;
@@ -203,8 +203,9 @@ export type ResolverFunction = (
 /**
  * What happens when a network partition heals and both sides have the same global name:
  *
- * - `random_exit`: the process on the node with the smaller name keeps the global name. The other process is
- *   killed.
+ * - `random_exit`: one process is killed. A frozen node loses to a side that had given it up. Otherwise the
+ *   larger side wins, then the older registration, then the smaller node name. Against an Erlang node, only
+ *   the node name counts.
  * - `random_notify`: the same, but the other process gets the message `{global_name_conflict, Name}` instead.
  * - `notify_all`: neither process keeps the name. Both get `{global_name_conflict, Name, OtherPid}`.
  * - a function: it decides.
@@ -226,12 +227,13 @@ export type Resolve = 'random_exit' | 'random_notify' | 'notify_all' | ResolverF
 /** Options of `global.setLock()`, `global.delLock()` and `global.trans()`. */
 export interface LockOptions {
   /**
-   * The nodes on which the lock is set or freed. Those that do not answer are skipped. If none answers, no
-   * lock is set, and the call rejects with an `ExitError`.
+   * The nodes on which the lock is set or freed. Those that stay silent are skipped. If none answers, the
+   * call rejects with an `ExitError`. With this option, the lock has no row in PostgreSQL, and a starting
+   * node does not wait for its cluster.
    * @default this node and all connected visible nodes; for `delLock` all nodes on which the lock is set
    */
   readonly nodes?: readonly string[];
-  /** How often to try again after a refusal. @default Infinity */
+  /** How often to try again after a refusal, or a failure of PostgreSQL. @default Infinity */
   readonly retries?: number;
   /**
    * Milliseconds until the wait for the lock rejects with CallTimeoutError. The function of `trans` may run

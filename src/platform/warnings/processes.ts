@@ -88,17 +88,16 @@ export const PROCESS_WARNINGS = {
   ERLANG_WARNING: ['warn', 'otp', 'always'],
   /**
    * Code has blocked the event loop for longer than the option `watchdog` allows, so nothing else runs on
-   * this node, and new global names of the whole cluster wait. Split the work with `await setImmediate()` of
-   * `node:timers/promises`, or move it to a worker thread. A node with `hidden: true` does not delay global
-   * names, but has none itself, and no groups and entities. Another thread writes this line directly to
-   * stderr, so your logger does not get it.
+   * this node. New global names and locks of the whole cluster wait, and after 11 seconds the node can lose
+   * its own names. Split the work with `await setImmediate()` of `node:timers/promises`, or move it to a
+   * worker thread. Another thread writes this line directly to stderr, so your logger does not get it.
    */
   EVENT_LOOP_BLOCKED: ['warn', 'process', 'always'],
   /**
-   * `global` on another node has asked for a disconnect, because a connection in the cluster was lost or
-   * could not be opened. This prevents overlapping network partitions. Check that all nodes can connect to
-   * each other, and that no name has a loopback address if the cluster spans machines. A node that only makes
-   * calls can start with `hidden: true`.
+   * `global` on another node has asked for a disconnect, because a connection in a cluster with Erlang nodes
+   * was lost or could not be opened. Check that all nodes can connect to each other, and that no name has a
+   * loopback address if the cluster spans machines. A node that only makes calls can start with `hidden:
+   * true`.
    */
   GLOBAL_DISCONNECT_REQUESTED: ['warn', 'registry', 'minute'],
   /**
