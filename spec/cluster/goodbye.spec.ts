@@ -37,6 +37,10 @@ it.each([
     'starts again before its silence is noticed',
     async () => {
       cluster.crash(B);
+      // Otherwise a heartbeat would find the old connection dead.
+      cluster.partition(A, B);
+      await cluster.advance(10_000);
+      cluster.heal();
       const b = await cluster.restart(B);
       await cluster.run(b.connect(A));
     },

@@ -48,10 +48,13 @@ it('no connection is lost if the first attempts to reach a new member fail', asy
   await cluster.until(() => b.global.whereis('early') === undefined, { withinMs: 1_000 });
 });
 
-it('a new member that stays out of reach is still disconnected', async () => {
+it('a new member that stays out of reach is given up, and the third node keeps both', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { downs } = await join(cluster);
-  await cluster.until(() => downs.some((text) => text.startsWith('a@a.sim')), { withinMs: 60_000 });
+  await cluster.advance(120_000);
+  expect(downs).toEqual([]);
+  expect(cluster.node('b').global.members()).toEqual(['a@a.sim']);
+  expect(cluster.node('a').global.members().sort()).toEqual(['b@b.sim', 'c@c.sim']);
 });
 
 it('a new member is reached at its address from discovery, while the port mappers are too busy to answer', async () => {

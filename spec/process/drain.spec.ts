@@ -157,15 +157,15 @@ describe('stop({ drain })', () => {
     expect(client.global.whereis('boss')).toBeUndefined();
   });
 
-  it('stops the gossip of the node at once', async () => {
-    const late = client.call(worker, 'slow');
+  it('goes on with gossip, so that starting nodes find the node', async () => {
+    const late = node.global.trans('work', () => gate);
     await cluster.advance(500);
     const sent = () => node.inspect().counters['gossip.sent'];
     const { stopped } = await drain();
     const before = sent();
     expect(before).toBeGreaterThan(0);
-    await cluster.advance(3_000);
-    expect(sent()).toBe(before);
+    await cluster.advance(6_000);
+    expect(sent()).toBeGreaterThan(before!);
     open();
     await cluster.run(Promise.all([late, stopped]));
   });

@@ -23,7 +23,7 @@ const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
   local: [() => local('unused'), ['realName', 'prepare', 'takeWarning', 'health', 'onDisk']],
   postgres: [
     () => postgres('postgres://app@127.0.0.1/unused'),
-    ['realName', 'takeWarning', 'arbiter', 'keyWithSend'],
+    ['realName', 'takeWarning', 'arbiter', 'locks', 'keyWithSend'],
   ],
   ...(process.getBuiltinModule?.('node:sqlite') && {
     sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],

@@ -2,7 +2,7 @@
  * Finds out whether a node that a starting node has lost still runs. While that node runs, it may hold a lock
  * or a global name, so the starting node waits for it (`names/global/first-join.ts`). A node that has stopped
  * must not be awaited, but no attempt to connect would show that, because nobody finds that node any more. So
- * this asks the node's machine.
+ * this asks the node's machine, unless `watch.ts` does that.
  */
 import { upkeepOf } from '../platform/clock.ts';
 import type { Env } from '../platform/index.ts';
@@ -32,6 +32,8 @@ export interface LostNodesOptions {
   readonly stopping: AbortSignal;
   readonly discovery: () => FoundNodes | undefined;
   readonly isStarting: () => boolean;
+  /** Asked only for a node that was watched. */
+  readonly isGivenUp: (nodeName: string) => boolean;
   /** The connected nodes with which this node has not exchanged names yet. */
   readonly unsynced: () => readonly string[];
 }
@@ -87,8 +89,9 @@ export class LostNodes {
    * Whether the peer has said that it stops, or its port refuses connections. Silence is no answer. A port
    * mapper cannot tell, because the mapper may have died or restarted alone.
    */
-  async #isGone({ goodbye, listensAt: at }: Connection): Promise<boolean> {
+  async #isGone({ peer, goodbye, listensAt: at }: Connection): Promise<boolean> {
     const { streams, clock } = this.#o.env;
+    if (peer.namesPort !== undefined) return this.#o.isGivenUp(peer.name);
     if (goodbye === 'stopped') return true;
     return at !== undefined && !(await isListening(streams, clock, at.host, at.port));
   }

@@ -73,6 +73,8 @@ export class Watch {
   #wallLeadMs: number;
   #sleptMs = 0;
   #wasWhole = true;
+  /** Whether a peer may still take this node for incomplete. */
+  #seemsIncomplete = false;
   #isStopped = false;
 
   constructor(options: WatchOptions) {
@@ -164,6 +166,7 @@ export class Watch {
       link.hasHeard ||= (beat & Beat.DEAF) === 0;
     });
     this.#links.set(node, link);
+    this.#seemsIncomplete = true;
     this.#detector.heard(node);
     this.sides.setSize(this.#detector.side.length, this.nowMs());
     this.#checkLater();
@@ -176,6 +179,13 @@ export class Watch {
     if (isFinal && goodbye !== 'stopped') this.#parted.add(node);
     if (isFinal || !this.#detector.has(node)) this.#remove(node);
     else this.#clock.setImmediate(() => this.#repair(node));
+  }
+
+  /** Says at once that this node has all names again, which spares the other nodes their questions. */
+  joined(): void {
+    if (!this.#seemsIncomplete || !this.isWhole) return;
+    this.#seemsIncomplete = false;
+    for (const { connection } of this.#links.values()) if (connection.isUp) connection.beat(0);
   }
 
   /** `witness` has reached the node. */
@@ -226,6 +236,7 @@ export class Watch {
     this.#timer = undefined;
     const awaited = this.peers.filter((node) => detector.isAwaited(node));
     const { isWhole } = this;
+    this.#seemsIncomplete = !isWhole;
     const heard = [...this.#links].filter(([, link]) => this.#exchangeBeats(link, isWhole));
     detector.check(heard.map(([node]) => node));
     const nowMs = this.nowMs();

@@ -196,6 +196,7 @@ export type {
   SignalSink,
   SpawnTies,
 } from './services.ts';
+export { STOP_MS } from './shutdown.ts';
 export {
   Floor,
   Follower,

@@ -205,7 +205,6 @@ describe('a starting node that loses a connection which the holder has opened', 
     ['was killed', () => cluster.crash(B, { silently: false })],
     ['has disconnected', () => cluster.node(B).disconnect(A)],
     ['it has disconnected', () => cluster.node(A).disconnect(B)],
-    ['has lost its machine', () => [cluster.reset(A, B), cluster.crash(B, { silently: true })]],
     [
       'is killed later',
       async () => {
@@ -218,6 +217,16 @@ describe('a starting node that loses a connection which the holder has opened', 
     const a = await meet();
     await end();
     expect(await cluster.run(a.global.setLock('migration', { retries: 0 }))).toBe(true);
+    expect(warnings.join()).not.toContain('GLOBAL_JOIN_TIMEOUT');
+  });
+
+  it('waits netTickTime for a silent holder, because no other node knows its locks', async () => {
+    const a = await meet();
+    cluster.reset(A, B);
+    cluster.crash(B, { silently: true });
+    const fromMs = cluster.nowMs;
+    expect(await cluster.run(a.global.setLock('migration', { retries: 0 }), { withinMs: 65_000 })).toBe(true);
+    expect(cluster.nowMs - fromMs).toBeGreaterThan(60_000);
     expect(warnings.join()).not.toContain('GLOBAL_JOIN_TIMEOUT');
   });
 });

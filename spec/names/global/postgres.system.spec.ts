@@ -59,7 +59,10 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('a nested lock of the same requester is granted, and its end leaves the outer lock', async () => {
     const [a, b] = [await start(), await start()];
-    const lock = tuple('r', 'me');
+    const lock = tuple(
+      'r',
+      a.spawn((self) => self.receive()),
+    );
     await a.global.trans(lock, async () => {
       expect(await a.global.trans(lock, () => 'here')).toBe('here');
       expect(await b.global.trans(lock, () => 'there')).toBe('there');

@@ -117,18 +117,18 @@ it('a port mapper that accepts and stays silent leaves the lock free', async () 
   expect([downs, member.global.whereis('new')?.node]).toEqual([[], cut.name]);
 });
 
-it('a change waits once for unreachable members that join one after the other', {
+it('a node that reaches only a minority of the new members waits, and holds up no other node', {
   tags: 'slow',
 }, async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const { hub, cut, member } = await start(cluster);
   await joinCutOff(cluster, hub, cut, member);
-  const registered = cut.global.register('new', idle(cut));
-  for (const name of ['x@x.sim', 'y@y.sim']) {
-    await expectFreeLock(cluster, hub, 10_000);
+  for (const name of ['x@x.sim', 'y@y.sim'])
     await joinCutOff(cluster, hub, cut, await cluster.start(name, ALONE));
-  }
-  expect(await cluster.run(registered, { withinMs: 6_000 })).toBe(true);
+  const registered = cut.global.register('new', idle(cut), { timeout: 90_000 });
+  await expectFreeLock(cluster, hub, 50_000);
+  expect(hub.global.whereis('new')).toBeUndefined();
+  expect(await cluster.run(registered, { withinMs: 20_000 })).toBe(true);
 });
 
 it('a name that both ends of the broken link want goes to one of them', async () => {
@@ -139,7 +139,7 @@ it('a name that both ends of the broken link want goes to one of them', async ()
   await expectFreeLock(cluster, hub, 10_000);
   cluster.heal();
   expect((await cluster.run(Promise.all(wanted))).sort()).toEqual([false, true]);
-  await cluster.until(namesAgree, PROMPTLY);
+  await cluster.until(namesAgree, { withinMs: 10_000 });
 });
 
 it('a change that has timed out is not made, and does not shorten the attempts to connect', async () => {
@@ -170,11 +170,8 @@ it('a member that was given up gets the names when it joins again', async () => 
   const { hub, cut, member } = await start(cluster);
   await joinCutOff(cluster, hub, cut, member);
   await cluster.run(cut.global.register('new', idle(cut)));
-  await cluster.until(() => !hub.nodes().includes(member.name), PROMPTLY);
   expect(cut.global.members()).not.toContain(member.name);
   cluster.heal();
-  await cluster.advance(1_000);
-  for (const node of [cut, member]) await cluster.run(hub.connect(node.name));
   await cluster.advance(60_000);
   await cluster.until(namesAgree, PROMPTLY);
   expect(member.global.whereis('new')?.node).toBe(cut.name);

@@ -224,7 +224,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'the name of a process stays registered after it has ended',
     file: 'names/global/names.ts',
-    find: 'for (const { name } of [...this.#table.of(pid)]) this.delete(name);',
+    find: 'for (const { name } of [...this.#table.of(pid)]) this.delete(name, isLost);',
     replace: '',
     caughtBy: 'namesAndGroupsAgree',
   },
@@ -254,9 +254,8 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'the process that holds a user’s lock on another node does not end if that node does not answer',
-    file: 'names/global/user-locks.ts',
-    find: `ended.
-        this.#processes.end(holder, NORMAL, undefined);`,
+    file: 'names/global/lock-holders.ts',
+    find: 'if (holder !== undefined) this.#o.processes.end(holder, NORMAL, undefined);',
     replace: '',
     caughtBy: 'locksAreFreed',
   },

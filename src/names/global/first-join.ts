@@ -55,6 +55,12 @@ export class FirstJoin {
     this.#o.clock.clearTimeout(this.#timer);
   }
 
+  /** A member knows the names and locks of a silent node. Without a member, this node knows nothing. */
+  hasGivenUp(node: string): boolean {
+    const { watch } = this.#o.net;
+    return this.#joined.size > 0 && watch.isWatched(node) && !watch.isAwaited(node);
+  }
+
   /** After the program was busy, timers come first. Waiting answers are read before an immediate. */
   #checkLater(): void {
     const { clock } = this.#o;
@@ -93,16 +99,13 @@ export class FirstJoin {
     const { watch } = net;
     for (const node of watch.peers) if (!net.isConnected(node) && !this.#joined.has(node)) missing.add(node);
     for (const node of machine.synced) if (watch.isWatched(node)) this.#joined.add(node);
-    // A member knows the names and locks of a silent node. Without one, this node knows nothing.
-    const isGivenUp = (node: string): boolean =>
-      this.#joined.size > 0 && watch.isWatched(node) && !watch.isAwaited(node);
     const joining = net
       .visible()
-      .filter((node) => !synced.has(node) && !isGivenUp(node) && this.#mayJoin(node, machine));
+      .filter((node) => !synced.has(node) && !this.hasGivenUp(node) && this.#mayJoin(node, machine));
     // A join locks all members of the peer's partition, so each of them can delay it.
     for (const member of joining.flatMap((node) => machine.membersOf(node) ?? []))
       if (!net.isConnected(member)) missing.add(member);
-    for (const node of missing) if (isGivenUp(node)) missing.delete(node);
+    for (const node of missing) if (this.hasGivenUp(node)) missing.delete(node);
     const reasons = [
       ...(missing.size > 0 ? [`it has no connection to ${[...missing].join(', ')} yet`] : []),
       ...(joining.length > 0 ? [`it has not exchanged names with ${joining.join(', ')} yet`] : []),

@@ -5,13 +5,13 @@
  */
 import { ExitError, messageOf, NameTakenError } from '../../errors.ts';
 import { type TimerHandle, upkeepOf } from '../../platform/clock.ts';
+import type { LockRow, LockRows } from '../../platform/lock-rows.ts';
 import { within } from '../../platform/wait.ts';
-import { NOCONNECTION } from '../../process/index.ts';
-import type { LockRow, LockRows } from '../../storage/lock-rows.ts';
+import { NOCONNECTION, NOPROC, type Process } from '../../process/index.ts';
 import { inspectTerm } from '../../term/print.ts';
 import { Lease } from './lease.ts';
 import { type HoldersOptions, LockHolders } from './lock-holders.ts';
-import type { Lock } from './messages.ts';
+import { GLOBAL_NAME_SERVER, type Lock } from './messages.ts';
 
 const RENEW_CHECKS = 2;
 /** The one voter of the lease of a row. */
@@ -43,6 +43,8 @@ export class HeldLock {
   readonly #wanted: Wanted;
   readonly #holders: LockHolders;
   readonly #leaseMs: number;
+  /** This node's name server, which forgets its locks if it ends. */
+  readonly #server: Process | undefined;
   /** The nodes, and the database, whose answer to a renewal is on its way. */
   readonly #asked = new Set<string>();
   readonly #releasedOn = new Set<string>();
@@ -57,6 +59,7 @@ export class HeldLock {
   constructor(options: HeldLockOptions, wanted: Wanted) {
     this.#o = options;
     this.#wanted = wanted;
+    this.#server = options.processes.named(GLOBAL_NAME_SERVER);
     this.#holders = new LockHolders(options, wanted.lock);
     this.#leaseMs = Math.round((2 / 3) * options.netTickTimeMs);
   }
@@ -90,11 +93,12 @@ export class HeldLock {
   async take(signal: AbortSignal): Promise<Failure | undefined> {
     const { watch } = this.#o.net;
     const holders = this.#holders;
-    const doubtful = this.#waitFor((node) => watch.isDoubtful(node));
-    if (doubtful !== undefined) return doubtful;
+    const doubtful = (): Failure | undefined => this.#waitFor((node) => watch.isDoubtful(node));
+    if (doubtful()) return doubtful();
     const nodes = this.#nodes;
     let askedMs = watch.nowMs();
-    if (nodes.length > 0 && !(await holders.set(nodes, signal))) return TAKEN;
+    // The lock may belong to a node that has just been killed.
+    if (nodes.length > 0 && !(await holders.set(nodes, signal))) return doubtful() ?? TAKEN;
     // A node that does not answer may have used up the lease.
     if (watch.nowMs() - askedMs > this.#leaseMs / 2 && holders.nodes.length > 0) {
       askedMs = watch.nowMs();
@@ -146,11 +150,15 @@ export class HeldLock {
 
   /** Calls `onLost` if the lease has expired. After a pause, the program may go on before any timer. */
   check(): void {
-    if (this.isReleased || this.#loss !== undefined || this.#leftMs() > 0) return;
-    const isRow = (this.#inRow?.leftMs(this.#o.net.watch.nowMs()) ?? 1) <= 0;
-    const who = isRow ? 'the database has not' : 'no majority of the nodes has';
-    const text = `this node has lost the lock ${this.#resource}: ${who} confirmed it for ${this.#leaseMs} ms`;
-    this.#lose(new ExitError(NOCONNECTION, `lock ${this.#resource}`, text));
+    if (this.isReleased || this.#loss !== undefined) return;
+    const { processes, net } = this.#o;
+    if (this.#server?.alive === false && !processes.stopping && this.#isWanted(processes.node))
+      this.#loseBy(NOPROC, 'its name server has ended');
+    else if (this.#leftMs() <= 0) {
+      const isRow = (this.#inRow?.leftMs(net.watch.nowMs()) ?? 1) <= 0;
+      const who = isRow ? 'the database has not' : 'no majority of the nodes has';
+      this.#loseBy(NOCONNECTION, `${who} confirmed it for ${this.#leaseMs} ms`);
+    }
   }
 
   #leftMs(): number {
@@ -164,6 +172,11 @@ export class HeldLock {
     if (this.onLost === undefined || this.#loss !== undefined || this.isReleased) return;
     this.#loss = { reason, voters: this.#voters };
     this.onLost(reason);
+  }
+
+  #loseBy(reason: unknown, why: string): void {
+    const lock = `lock ${this.#resource}`;
+    this.#lose(new ExitError(reason, lock, `this node has lost the ${lock}: ${why}`));
   }
 
   #loseTo(where: string): void {
@@ -237,7 +250,8 @@ export class HeldLock {
     const { reason, voters } = this.#loss;
     const holders = this.#holders;
     const canAsk = voters.every((node) => holders.nodes.includes(node) && holders.answers(node));
-    if (reason instanceof NameTakenError || !canAsk || this.isReleased) throw reason;
+    if (reason instanceof NameTakenError || this.#server?.alive === false || !canAsk || this.isReleased)
+      throw reason;
     const answers = voters.map(async (node) => (await holders.renew(node)) === 'held');
     if (this.#row !== 'none') answers.push(this.#keepRow());
     if ((await Promise.all(answers)).includes(false)) throw reason;
@@ -258,7 +272,7 @@ export class HeldLock {
     return this.#released;
   }
 
-  /** The row goes first, so that whoever gets the lock on the nodes finds it free. If that fails, it expires. */
+  /** The row goes first, so that the next holder finds it free. If that fails, the row expires. */
   async #release(signal: AbortSignal | undefined): Promise<void> {
     upkeepOf(this.#o.processes.clock).clearTimeout(this.#timer);
     if (this.#row !== 'none') {

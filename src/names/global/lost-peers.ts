@@ -120,6 +120,7 @@ export class LostPeers {
   settleNames(): void {
     const { kept, machine } = this.#o;
     for (const node of kept.nodes) if (machine.isSynced(node) || !this.#watch.mayLive(node)) kept.drop(node);
+    this.#watch.joined();
   }
 
   #suspend(node: string): void {

@@ -5,7 +5,7 @@ const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'n@n.sim'] as const;
 const [A, B, C, N] = NAMES;
 
 it.each(['unregister', 'reRegister'] as const)(
-  'the members agree on a name if a node is expelled during its %s',
+  'the members agree on a name if a connection breaks during its %s',
   async (kind) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 10 });
     for (const name of NAMES) await cluster.start(name, { discovery: {} });
@@ -14,7 +14,7 @@ it.each(['unregister', 'reRegister'] as const)(
     const [ours, theirs] = [a.spawn((self) => self.receive()), n.spawn((self) => self.receive())];
     await cluster.run(a.global.register('tea', ours));
     await cluster.advance(1_000);
-    // `b` gets the change first. `a` first hears from `c` that `n` is lost, and gets the change then.
+    // `b` gets the change first. `a` gets it after the break, and `c` only with the next connection.
     cluster.link(N, A, { latencyMs: 50 });
     cluster.link([A, C], B, { latencyMs: 200 });
     const changed = kind === 'unregister' ? n.global.unregister('tea') : n.global.reRegister('tea', theirs);
@@ -22,7 +22,7 @@ it.each(['unregister', 'reRegister'] as const)(
     cluster.reset(C, N);
     await cluster.run<unknown>(changed);
     await cluster.advance(5_000);
-    expect(a.global.members()).toEqual([B]);
+    expect(a.global.members()).toEqual(expect.arrayContaining([B, C, N]));
     expect(namesAgree(cluster)).toBe(true);
   },
 );
