@@ -91,6 +91,11 @@ export class Worker {
     });
   }
 
+  /** Suspends the worker and its servers. Their sockets stay open. */
+  freeze(): void {
+    for (const pid of this.#family()) process.kill(pid, 'SIGSTOP');
+  }
+
   /** Kills the worker and its servers at once. */
   kill(): Promise<void> {
     for (const pid of this.#family()) killIfAlive(pid);

@@ -1,4 +1,4 @@
-/** The rows of RESULTS.md. A row without a goal is here because the README or the manual cites it. */
+/** The rows of RESULTS.md. A row without a goal is here because the README or the manual cites it, or to set a rival beside a goal. */
 import * as workloads from './workloads.ts';
 
 export interface Row {
@@ -43,6 +43,8 @@ const RELEASE = ['0.2.0'];
 const oneKey = rowsOf(HTTP, 'oneKey', 'calls/s');
 const manyKeys = rowsOf(HTTP, 'manyKeys', 'calls/s');
 const jobs = rowsOf(JOBS, 'perSecond', 'jobs/s');
+const silentDeath = rowsOf(workloads.SILENT_DEATH, 'seconds', 's');
+const idleBytes = rowsOf(workloads.IDLE_BYTES, 'bytes', 'bytes');
 const statements = (id: string, what: string, goal: number): Row =>
   rowsOf(STATEMENTS, id, 'statements')(`${id}-statements`, `Writing statements in PostgreSQL per ${what}`, {
     goal,
@@ -133,6 +135,16 @@ export const ROWS: readonly Row[] = [
     rivals: ['ws'],
     goal: 1.5,
   }),
+  rowsOf(workloads.REGISTRATIONS, 'perSecond', 'names/s')('register', 'Three nodes register global names', {
+    rivals: ['Erlang'],
+    goal: 10,
+  }),
+  rowsOf(workloads.JOIN, 'ms', 'ms')('join', 'A node joins ten nodes with 10,000 global names', {
+    rivals: ['Erlang'],
+    goal: 0.25,
+  }),
+  silentDeath('silent-death', "Names and locks work again after a bystander's silent death", { goal: 15 }),
+  idleBytes('idle-bytes', 'Sent by an idle node to each peer in a minute', { goal: 500 }),
 
   rowsOf(CALLS, 'perSecond', 'calls/s')('calls', 'Durable calls, 64 callers, `postgres()`', {
     rivals: UPSERT,
@@ -159,6 +171,10 @@ export const ROWS: readonly Row[] = [
     'ms',
     'ms',
   )('failover', 'One of five nodes is killed, until all of 100,000 entities have answered'),
+  silentDeath('silent-death-erlang', "Names and locks work again after a bystander's silent death", {
+    rivals: ['Erlang'],
+  }),
+  idleBytes('idle-bytes-erlang', 'Sent by an idle node to each peer in a minute', { rivals: ['Erlang'] }),
   rowsOf(START, 'localMs', 'ms')('local-start-cpu', 'CPU time of import and start, `local()`', {
     rivals: RELEASE,
   }),

@@ -1,5 +1,5 @@
 /** What each system must do, and how that is measured. The texts are the section "Method" of RESULTS.md. */
-import type { Fleet } from './fleet.ts';
+import type { Fleet, Worker } from './fleet.ts';
 
 export type Readings = Readonly<Record<string, number>>;
 
@@ -15,7 +15,7 @@ export interface System {
 export interface Workload {
   readonly name: string;
   readonly method: string;
-  /** Counts hardly differ between rounds, so they are taken once. */
+  /** Counts and timeouts hardly differ between rounds, so they are taken once. */
   readonly isCount?: boolean;
   /** By their labels. */
   readonly systems: Readonly<Record<string, System>>;
@@ -261,6 +261,82 @@ export const FAILOVER: Workload = {
       },
     },
   },
+};
+
+/** Measures Beamish and Erlang's `global` alike. `measure` gets nodes that are not connected yet. */
+function besideGlobal(
+  count: number,
+  measure: (nodes: Worker[]) => Promise<Readings>,
+): Record<string, System> {
+  const system = (kind: string, ...needs: string[]): System => ({
+    needs,
+    async measure(fleet) {
+      const nodes = Array.from({ length: count }, () => fleet.start('names'));
+      const ports = await nodes[0]!.ask('ports', { count });
+      await Promise.all(nodes.map((node, index) => node.ask('prepare', { kind, index, ports })));
+      return await measure(nodes);
+    },
+  });
+  return { Beamish: system('beamish'), Erlang: system('erlang', 'Erlang/OTP') };
+}
+
+async function connectAll(nodes: readonly Worker[]): Promise<void> {
+  for (const node of nodes) await node.ask('connect');
+  await Promise.all(nodes.map((node) => node.ask('members', { count: nodes.length - 1 })));
+}
+
+export const REGISTRATIONS: Workload = {
+  name: 'Global names',
+  method: `Each of three nodes has one caller, which registers new processes under new names for two seconds. Erlang uses its module
+\`global\`. Its schedulers do not spin while they wait, because the nodes share the cores.`,
+  systems: besideGlobal(3, async (nodes) => {
+    await connectAll(nodes);
+    const register = () => Promise.all(nodes.map((node) => node.ask<number>('registerFor', { ms: 2_000 })));
+    await register();
+    const startMs = performance.now();
+    const count = (await register()).reduce((sum, one) => sum + one);
+    return { perSecond: (1_000 * count) / (performance.now() - startMs) };
+  }),
+};
+
+export const JOIN: Workload = {
+  name: 'A join',
+  method: `The time ends when the new node is connected to all ten, knows all names, and has registered one itself. It includes
+\`startNode()\`, but not the start of the Erlang node.`,
+  systems: besideGlobal(11, async ([first, ...others]) => {
+    const newcomer = others.pop()!;
+    const names = 10_000;
+    await first!.ask('connect');
+    await first!.ask('fill', { names });
+    for (const node of others) await node.ask('connect');
+    await Promise.all([first!, ...others].map((node) => node.ask('members', { count: others.length })));
+    return await newcomer.ask('join', { names });
+  }),
+};
+
+export const SILENT_DEATH: Workload = {
+  name: 'A silent death',
+  method: `One of three nodes, which has no name and no lock, gets \`SIGSTOP\`. The time ends when another node has registered a name,
+and has then taken a lock.`,
+  isCount: true,
+  systems: besideGlobal(3, async (nodes) => {
+    await connectAll(nodes);
+    const [survivor, , bystander] = nodes as [Worker, Worker, Worker];
+    await survivor.ask('registerAndLock');
+    bystander.freeze();
+    return await survivor.ask('registerAndLock').finally(() => bystander.kill());
+  }),
+};
+
+export const IDLE_BYTES: Workload = {
+  name: 'Idle bytes',
+  method:
+    'The bytes are those that one of three nodes writes to its connections, without TLS and the headers of TCP.',
+  isCount: true,
+  systems: besideGlobal(3, async (nodes) => {
+    await connectAll(nodes);
+    return await nodes[0]!.ask('idle', { peers: nodes.length - 1 });
+  }),
 };
 
 export const MEMORY: Workload = {
