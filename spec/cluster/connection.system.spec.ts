@@ -393,7 +393,9 @@ describe('ticks', () => {
     const start = async () => {
       const ticked = ticks(12);
       const streams = watchedStreams(env.streams, ticked.heard);
-      const node = await nodes.start({ ...options, env: { ...env, log: { write: nodes.write }, streams } });
+      const log = { write: nodes.write };
+      // Nodes with global names send heartbeats instead.
+      const node = await nodes.start({ ...options, registry: false, env: { ...env, log, streams } });
       return [node, ticked.all] as const;
     };
     const [a, aTicked] = await start();
