@@ -24,6 +24,8 @@ export function isMajority(some: readonly string[], all: readonly string[]): boo
 }
 
 interface Peer {
+  /** The checks since this node has learnt of it. */
+  age: number;
   /** The checks since this node has heard it. */
   silent: number;
   /** The checks since this node or a witness has heard it. */
@@ -87,13 +89,14 @@ export class Detector {
   }
 
   heard(node: string): void {
-    this.#peers.set(node, { silent: 0, unheard: 0, witness: undefined, isOrphan: false });
+    const age = this.#peers.get(node)?.age ?? 0;
+    this.#peers.set(node, { age, silent: 0, unheard: 0, witness: undefined, isOrphan: false });
   }
 
   /** `witness` has reached the node. @param isWanted - whether to await the node, if it is new */
   vouched(node: string, witness: string, isWanted = true): void {
-    const silent = this.#peers.get(node)?.silent ?? (isWanted ? 0 : this.#lastCheck);
-    this.#peers.set(node, { silent, unheard: 0, witness, isOrphan: false });
+    const { age = 0, silent = isWanted ? 0 : this.#lastCheck } = this.#peers.get(node) ?? {};
+    this.#peers.set(node, { age, silent, unheard: 0, witness, isOrphan: false });
   }
 
   /** The node has ended, or was disconnected on purpose. */
@@ -101,18 +104,25 @@ export class Detector {
     this.#peers.delete(node);
     for (const peer of this.#peers.values())
       peer.isOrphan ||= peer.witness === node && peer.unheard < SILENT_CHECKS;
-    this.#decides ||= isMajority(this.side, [this.#self, ...this.peers]);
+    this.#decides ||= this.#hasMajority();
+  }
+
+  /** A new peer counts only after it has had time to meet the other side, and to learn of its locks. */
+  #hasMajority(): boolean {
+    const counts = (node: string): boolean => (this.#peers.get(node)?.age ?? SIDE_CHECKS) >= SIDE_CHECKS;
+    return isMajority(this.side.filter(counts), [this.#self, ...this.peers].filter(counts));
   }
 
   /** @param heard - the nodes with a sign of life since the last check */
   check(heard: Iterable<string>): void {
     for (const peer of this.#peers.values()) {
+      peer.age += 1;
       peer.silent += 1;
       peer.unheard += 1;
     }
     for (const node of heard) this.heard(node);
     const { side } = this;
-    const hasMajority = isMajority(side, [this.#self, ...this.peers]);
+    const hasMajority = this.#hasMajority();
     this.#minorityChecks = hasMajority || side.length < this.#sideBefore ? 0 : this.#minorityChecks + 1;
     this.#sideBefore = side.length;
     this.#decides = hasMajority || SIDE_CHECKS + this.#minorityChecks > this.#lastCheck;
