@@ -13,10 +13,11 @@ import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { compareTerms } from '../../term/order.ts';
 import { TermMap } from '../../term/term-map.ts';
-import { tuple } from '../../term/tuple.ts';
+import { type Tuple, tuple } from '../../term/tuple.ts';
 import { type Net, nameServerOf } from './net.ts';
 
 const CLAIM = atom('beamish_claim');
+const CLAIM_OF = atom('beamish_claim_of');
 const LIMIT_MS = 3_000;
 /** The two claims are made at different moments. */
 const SAME_AGE_MS = 500;
@@ -67,16 +68,40 @@ export class Claims {
     return one && other && compareClaims(one, other) < 0 ? [second, first] : [first, second];
   }
 
+  /** Answers `{beamish_claim_of, Node, Name, RivalNode}`. Never rejects. */
+  async relay(node: string, name: unknown, rival: string): Promise<Claim | false> {
+    const { watch } = this.#net;
+    if (!watch.isWatched(node) || watch.isDoubtful(node)) return false;
+    const ask = (signal: AbortSignal) => this.#call(node, tuple(CLAIM, name, atom(rival)), signal);
+    return (await this.#limited(ask)) ?? false;
+  }
+
+  /** After a partition, TCP may keep one connection silent while the others work again. So peers ask too. */
   async #ask(name: unknown, { node }: Pid, rival: Pid): Promise<Claim | undefined> {
-    const [processes, net] = [this.#processes, this.#net];
-    if (node === processes.node) return this.claim(name, rival.node);
-    const ask = async (signal: AbortSignal): Promise<unknown> => {
+    if (node === this.#processes.node) return this.claim(name, rival.node);
+    const net = this.#net;
+    const { watch } = net;
+    const isHeard = net.isConnected(node) && !watch.isDoubtful(node);
+    const relays = isHeard ? [] : watch.peers.filter((one) => !watch.isDoubtful(one));
+    const askItself = async (signal: AbortSignal): Promise<Claim | undefined> => {
       await net.connect(node);
-      if (!net.watch.isWatched(node)) return undefined;
-      return await processes.askTerm(nameServerOf(node), tuple(CLAIM, name, atom(rival.node)), { signal });
+      if (!watch.isWatched(node)) return undefined;
+      return await this.#call(node, tuple(CLAIM, name, atom(rival.node)), signal);
     };
-    const limit = { clock: processes.clock, timeoutMs: LIMIT_MS, late: () => new Error('no claim') };
-    const answer = await within([], ask, limit).catch(() => undefined);
-    return Array.isArray(answer) && answer.length === 4 ? (answer as unknown as Claim) : undefined;
+    const request = tuple(CLAIM_OF, atom(node), name, atom(rival.node));
+    return await this.#limited((signal) =>
+      Promise.any([askItself(signal), ...relays.map((one) => this.#call(one, request, signal))]),
+    );
+  }
+
+  async #call(node: string, request: Tuple, signal: AbortSignal): Promise<Claim> {
+    const answer = await this.#processes.askTerm(nameServerOf(node), request, { signal });
+    if (Array.isArray(answer) && answer.length === 4) return answer as unknown as Claim;
+    throw new Error(`${node} has no claim`);
+  }
+
+  #limited(ask: (signal: AbortSignal) => Promise<Claim | undefined>): Promise<Claim | undefined> {
+    const limit = { clock: this.#processes.clock, timeoutMs: LIMIT_MS, late: () => new Error('no claim') };
+    return within([], ask, limit).catch(() => undefined);
   }
 }
