@@ -77,6 +77,13 @@ describe('a node without a majority', () => {
     expect(checksUntil(detector, '', () => !detector.isAwaited('c'))).toBe(61);
   });
 
+  it('counts a new peer only after 5 checks', () => {
+    const detector = detectorOf('b', 'a');
+    checksUntil(detector, '', () => detector.silentChecks('a') === 20);
+    detector.heard('c');
+    expect(checksUntil(detector, 'c', () => !detector.isAwaited('a'))).toBe(5);
+  });
+
   it('has a majority as soon as enough peers have ended', () => {
     const detector = detectorOf('b', 'acd');
     checksUntil(detector, 'c', () => detector.silentChecks('a') === 20);

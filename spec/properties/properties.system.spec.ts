@@ -17,6 +17,7 @@ import { PROPERTIES } from './properties.ts';
 const SEEDS: Readonly<Record<string, number>> = {
   membershipConverges: 10,
   costsAreBounded: 1,
+  namesAndLocksSurviveFaults: 60,
   // Together, the properties of entities get about 400 seeds.
   entitiesKeepTheirPromises: 70,
   crashedEntitiesKeepTheirSaves: 10,

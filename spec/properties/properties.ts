@@ -39,6 +39,7 @@ import { densePlan, type Planner } from './dense.ts';
 import { deploysRepeatNothing } from './deploys.ts';
 import { limitsHold, lostPermitsEnd } from './limiters.ts';
 import { locksAreFreed } from './locks.ts';
+import { namesAndLocksSurviveFaults } from './names-and-locks.ts';
 import { scopesOwnTheirWork } from './scopes.ts';
 import { startingNodesRespectNames } from './starting-nodes.ts';
 import { onlyDurableStatesShow } from './states.ts';
@@ -517,6 +518,7 @@ export const PROPERTIES = noticingAssertions({
   namesAndGroupsAgree,
   locksAreFreed,
   startingNodesRespectNames,
+  namesAndLocksSurviveFaults,
   foreignNodesStayOut,
   replayedGossipChangesNothing,
   costsAreBounded,

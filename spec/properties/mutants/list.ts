@@ -8,6 +8,7 @@ import type { PROPERTIES } from '../properties.ts';
 import type { RUN_RULES } from '../run-rules.ts';
 import { DEPLOY_MUTANTS } from './deploys.ts';
 import { LIMITER_MUTANTS } from './limiters.ts';
+import { NAME_MUTANTS } from './names-and-locks.ts';
 import { RUN_MUTANTS } from './runs.ts';
 import { SCOPE_MUTANTS } from './scopes.ts';
 
@@ -603,5 +604,6 @@ export const MUTANTS: readonly Mutant[] = [
   ...RUN_MUTANTS,
   ...LIMITER_MUTANTS,
   ...DEPLOY_MUTANTS,
+  ...NAME_MUTANTS,
   ...SCOPE_MUTANTS,
 ];
