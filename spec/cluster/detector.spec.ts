@@ -77,11 +77,21 @@ describe('a node without a majority', () => {
     expect(checksUntil(detector, '', () => !detector.isAwaited('c'))).toBe(61);
   });
 
-  it('counts a new peer only after 5 checks', () => {
+  it('gets no majority from a peer that comes later, unless that one reaches the lost peer', () => {
     const detector = detectorOf('b', 'a');
     checksUntil(detector, '', () => detector.silentChecks('a') === 20);
     detector.heard('c');
-    expect(checksUntil(detector, 'c', () => !detector.isAwaited('a'))).toBe(5);
+    checksUntil(detector, 'c', () => detector.silentChecks('a') === 40);
+    expect([detector.isAwaited('a'), detector.isUninformed('c')]).toEqual([true, true]);
+    detector.vouched('a', 'c');
+    detector.check('c');
+    expect([detector.isAwaited('a'), detector.isUninformed('c')]).toEqual([false, false]);
+  });
+
+  it('goes on although a peer on its side stalls again and again', () => {
+    const detector = detectorOf('a', 'bcde');
+    for (let check = 0; check < 150; check++) detector.check(check % 50 < 43 ? 'b' : '');
+    expect(detector.peers).toEqual(['b']);
   });
 
   it('has a majority as soon as enough peers have ended', () => {

@@ -10,12 +10,14 @@
  * | `netTickTime` | forgotten, with its locks |
  *
  * A node without a majority awaits all peers for `netTickTime`, and then goes on alone. A peer that only a
- * third node reaches, its *witness*, still counts for the majority, and is not forgotten.
+ * third node reaches, its *witness*, is not forgotten, so a majority must outnumber it too.
  */
 
 export const DOUBTFUL_CHECKS = 3;
 const SIDE_CHECKS = 5;
 export const SILENT_CHECKS = 11;
+/** A starting node meets the others within this many checks. */
+const MEETING_CHECKS = 2;
 
 /** Of two equal halves, the one with the smallest name is the majority. `some` is a part of `all`. */
 export function isMajority(some: readonly string[], all: readonly string[]): boolean {
@@ -31,20 +33,26 @@ interface Peer {
   /** The checks since this node or a witness has heard it. */
   unheard: number;
   /** The last one, while this node does not hear the peer. */
-  witness: string | undefined;
+  witness?: string;
   /** Whether its witness has ended. With the witness, the peer may have been a majority, and taken locks. */
-  isOrphan: boolean;
+  isOrphan?: boolean;
+  isGivenUp?: boolean;
 }
+
+const isVouched = ({ witness, unheard }: Peer): boolean => witness !== undefined && unheard < SILENT_CHECKS;
+
+/** Such a node does not know the lost peer or its locks, and the peer does not count it as a voter. */
+const cameAfter = ({ age }: Peer, lost: Peer): boolean =>
+  age + MEETING_CHECKS < lost.silent && !isVouched(lost);
 
 export class Detector {
   readonly #self: string;
   readonly #lastCheck: number;
   readonly #peers = new Map<string, Peer>();
-  /** The checks since this node has had a majority, or since its side has shrunk. */
+  /** The checks in which this node has awaited a silent peer, since its side has last shrunk. */
   #minorityChecks = 0;
-  #sideBefore = 1;
-  /** Whether this node has a majority, or goes on alone. */
-  #decides = true;
+  /** The peers that have left its side meanwhile. Each of them prolongs the wait only once. */
+  readonly #left = new Set<string>();
 
   /** @param lastCheck - `netTickTime`, in checks */
   constructor(self: string, lastCheck: number) {
@@ -80,37 +88,43 @@ export class Detector {
 
   isAwaited(node: string): boolean {
     const peer = this.#peers.get(node);
-    return peer !== undefined && (peer.silent < SILENT_CHECKS || !this.#decides || peer.isOrphan);
+    return peer !== undefined && peer.isGivenUp !== true;
   }
 
   /** Whether the node is awaited, or a witness reaches it. Its names stay that long. */
   mayLive(node: string): boolean {
-    return this.isAwaited(node) || (this.#peers.get(node)?.unheard ?? SILENT_CHECKS) < SILENT_CHECKS;
+    const peer = this.#peers.get(node);
+    return peer !== undefined && (peer.isGivenUp !== true || isVouched(peer));
+  }
+
+  /** Whether the node has come while this one awaits another, which may hold locks. */
+  isUninformed(node: string): boolean {
+    const peer = this.#peers.get(node);
+    if (peer === undefined) return false;
+    return [...this.#peers.values()].some((lost) => lost.isGivenUp !== true && cameAfter(peer, lost));
   }
 
   heard(node: string): void {
-    const age = this.#peers.get(node)?.age ?? 0;
-    this.#peers.set(node, { age, silent: 0, unheard: 0, witness: undefined, isOrphan: false });
+    this.#peers.set(node, { age: this.#peers.get(node)?.age ?? 0, silent: 0, unheard: 0 });
   }
 
   /** `witness` has reached the node. @param isWanted - whether to await the node, if it is new */
   vouched(node: string, witness: string, isWanted = true): void {
-    const { age = 0, silent = isWanted ? 0 : this.#lastCheck } = this.#peers.get(node) ?? {};
-    this.#peers.set(node, { age, silent, unheard: 0, witness, isOrphan: false });
+    const fresh = { age: 0, silent: isWanted ? 0 : this.#lastCheck, isGivenUp: !isWanted };
+    this.#peers.set(node, { ...(this.#peers.get(node) ?? fresh), unheard: 0, witness, isOrphan: false });
+  }
+
+  /** Another node has lost this one, and keeps its locks. */
+  adopt(node: string, silent: number): void {
+    this.#peers.set(node, { age: 0, silent, unheard: silent, isGivenUp: true });
   }
 
   /** The node has ended, or was disconnected on purpose. */
   remove(node: string): void {
     this.#peers.delete(node);
     for (const peer of this.#peers.values())
-      peer.isOrphan ||= peer.witness === node && peer.unheard < SILENT_CHECKS;
-    this.#decides ||= this.#hasMajority();
-  }
-
-  /** A new peer counts only after it has had time to meet the other side, and to learn of its locks. */
-  #hasMajority(): boolean {
-    const counts = (node: string): boolean => (this.#peers.get(node)?.age ?? SIDE_CHECKS) >= SIDE_CHECKS;
-    return isMajority(this.side.filter(counts), [this.#self, ...this.peers].filter(counts));
+      if (peer.witness === node && isVouched(peer)) Object.assign(peer, { isOrphan: true, isGivenUp: false });
+    this.#judge();
   }
 
   /** @param heard - the nodes with a sign of life since the last check */
@@ -121,12 +135,34 @@ export class Detector {
       peer.unheard += 1;
     }
     for (const node of heard) this.heard(node);
-    const { side } = this;
-    const hasMajority = this.#hasMajority();
-    this.#minorityChecks = hasMajority || side.length < this.#sideBefore ? 0 : this.#minorityChecks + 1;
-    this.#sideBefore = side.length;
-    this.#decides = hasMajority || SIDE_CHECKS + this.#minorityChecks > this.#lastCheck;
-    if (!this.#decides) return;
+    this.#minorityChecks += 1;
+    for (const [node, { silent }] of this.#peers) {
+      if (silent !== SIDE_CHECKS || this.#left.has(node)) continue;
+      this.#left.add(node);
+      this.#minorityChecks = 0;
+    }
+    this.#judge();
+    const isAwaited = ({ silent, isGivenUp }: Peer): boolean => silent >= SIDE_CHECKS && isGivenUp !== true;
+    if ([...this.#peers.values()].some(isAwaited)) return;
+    this.#left.clear();
+    if (isMajority(this.side, [this.#self, ...this.peers])) this.#minorityChecks = 0;
     for (const [node, { unheard }] of this.#peers) if (unheard > this.#lastCheck) this.#peers.delete(node);
+  }
+
+  #judge(): void {
+    const isAlone = SIDE_CHECKS + this.#minorityChecks > this.#lastCheck;
+    for (const peer of this.#peers.values()) {
+      if (peer.silent < SILENT_CHECKS || (peer.isOrphan && peer.unheard <= this.#lastCheck)) continue;
+      // A peer that nobody reaches cannot have become a majority since it was given up.
+      if (peer.isGivenUp !== true || isVouched(peer)) peer.isGivenUp = isAlone || this.#outnumbers(peer);
+    }
+  }
+
+  #outnumbers(lost: Peer): boolean {
+    const votes = (node: string): boolean => {
+      const peer = this.#peers.get(node);
+      return peer === undefined || peer === lost || !cameAfter(peer, lost);
+    };
+    return isMajority(this.side.filter(votes), [this.#self, ...this.peers].filter(votes));
   }
 }

@@ -65,8 +65,11 @@ export class Watch {
   readonly #lastCheck: number;
   readonly #detector: Detector;
   readonly #links = new Map<string, Link>();
-  /** The nodes that were disconnected on purpose. Other nodes may still share their names. */
-  readonly #parted = new Set<string>();
+  /**
+   * The nodes that were disconnected on purpose, with the checks since a witness has reached them. Other
+   * nodes may still share their names.
+   */
+  readonly #parted = new Map<string, number>();
   readonly #repairs = new Set<string>();
   #timer: TimerHandle | undefined;
   #checkedMs = 0;
@@ -125,6 +128,26 @@ export class Watch {
     return this.isWatched(node) && (!isUp || this.#detector.silentChecks(node) >= DOUBTFUL_CHECKS);
   }
 
+  silentChecks(node: string): number {
+    return this.#detector.silentChecks(node);
+  }
+
+  isUninformed(node: string): boolean {
+    return this.#detector.isUninformed(node);
+  }
+
+  /** Whether the node was disconnected on purpose, so that it has freed the locks of this one. */
+  hasParted(node: string): boolean {
+    return this.#parted.has(node);
+  }
+
+  /** The parted nodes that this node is about to forget, unless a witness reaches them. */
+  get fading(): string[] {
+    return [...this.#parted].flatMap(([node, checks]) =>
+      checks + SILENT_CHECKS > this.#lastCheck ? node : [],
+    );
+  }
+
   isSilent(node: string): boolean {
     return this.isWatched(node) && this.#detector.silentChecks(node) >= SILENT_CHECKS;
   }
@@ -176,7 +199,7 @@ export class Watch {
     const { peerName: node, goodbye } = connection;
     if (this.#links.get(node)?.connection !== connection) return;
     const isFinal = (goodbye !== undefined || reason === 'disconnect') && !connection.comesBack;
-    if (isFinal && goodbye !== 'stopped') this.#parted.add(node);
+    if (isFinal && goodbye !== 'stopped') this.#parted.set(node, 0);
     if (isFinal || !this.#detector.has(node)) this.#remove(node);
     else this.#clock.setImmediate(() => this.#repair(node));
   }
@@ -191,6 +214,14 @@ export class Watch {
   /** `witness` has reached the node. */
   vouched(node: string, witness: string): void {
     this.#detector.vouched(node, witness, !this.#parted.has(node));
+    if (this.#parted.has(node)) this.#parted.set(node, 0);
+  }
+
+  /** Another node has not heard this one for so many checks. Returns false if this node knows better. */
+  adopt(node: string, silentChecks: number): boolean {
+    if (this.isWatched(node) || this.#parted.has(node) || node === this.#o.self) return false;
+    this.#detector.adopt(node, silentChecks);
+    return true;
   }
 
   /** The node has answered a question, so the two hear each other. */
@@ -217,7 +248,6 @@ export class Watch {
     if (!this.isWatched(node)) return;
     this.#links.delete(node);
     this.#detector.remove(node);
-    if (this.#links.size === 0) this.#parted.clear();
     this.sides.setSize(this.#detector.side.length, this.nowMs());
     this.watcher?.changed();
   }
@@ -244,10 +274,13 @@ export class Watch {
     for (const node of awaited) if (!detector.isAwaited(node)) this.sides.gaveUp(node, nowMs);
     for (const [node, link] of this.#links) this.#follow(node, link);
     for (const node of this.peers) this.#repair(node);
+    for (const [node, checks] of this.#parted)
+      if (checks < this.#lastCheck) this.#parted.set(node, checks + 1);
+      else this.#parted.delete(node);
     const wasWhole = this.#wasWhole && isWhole;
     this.#wasWhole = this.isWhole;
     if (!wasWhole || !this.#wasWhole) this.watcher?.changed();
-    if (this.#links.size > 0 || this.peers.length > 0) this.#checkLater();
+    if (this.#links.size + this.#parted.size + this.peers.length > 0) this.#checkLater();
   }
 
   /** Returns whether the two nodes hear each other. */

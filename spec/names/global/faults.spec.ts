@@ -516,3 +516,41 @@ it('an idle node sends each peer a heartbeat each second, in at most 500 bytes a
   const inRange = expect.toSatisfy((bytes: number) => bytes >= 59 * 5 && bytes <= 500);
   expect(written().map((bytes, at) => bytes - before[at]!)).toEqual([inRange, inRange]);
 });
+
+describe('a lock has one holder', () => {
+  it('if a new node joins only the minority', async () => {
+    const { cluster, a, b, c } = await start(3, ALONE);
+    cluster.partition(a.name, [b.name, c.name]);
+    const first = await enter(cluster, b, 15_000);
+    const d = await cluster.start('d', ALONE);
+    cluster.partition(d.name, [b.name, c.name]);
+    await cluster.run(d.connect(a.name));
+    await expect(enter(cluster, d, 45_000)).rejects.toThrow(/did not settle/);
+    expect(first.signal.aborted).toBe(false);
+  });
+
+  it('if all other nodes restart while its holder is cut off', async () => {
+    const { cluster, a, b, c } = await start(3);
+    const first = await enter(cluster, c);
+    cluster.partition(c.name, [a.name, b.name]);
+    await cluster.advance(12_000);
+    for (const { name } of [a, b]) {
+      await cluster.stop(name);
+      await cluster.restart(name);
+      await cluster.advance(3_000);
+    }
+    await enter(cluster, cluster.node(a.name), 70_000);
+    expect(first.signal.aborted).toBe(true);
+  });
+
+  it('because disconnect() tells a holder that keeps no majority', async () => {
+    const { cluster, a, b, c } = await start(3, ALONE);
+    const first = await enter(cluster, a);
+    a.disconnect(b.name);
+    await cluster.advance(10_000);
+    expect(first.signal.aborted).toBe(false);
+    a.disconnect(c.name);
+    await enter(cluster, b, 15_000);
+    expect(first.signal.reason).toMatchObject({ message: expect.stringContaining('was disconnected from') });
+  });
+});

@@ -44,6 +44,11 @@ describe('a lease', () => {
     expect(lease.leftMs(100_000)).toBe(40_000);
   });
 
+  it('has no rival if a node names other holders, which only wait for the lock', () => {
+    const lease = new Lease(0, 40_000);
+    expect([1, 2, 3, 3].map((holder) => lease.refused('b', holder))).toEqual([false, false, false, true]);
+  });
+
   it('has a rival only if one node refuses twice in a row', () => {
     const lease = new Lease(0, 40_000);
     expect([lease.refused('b'), lease.refused('c')]).toEqual([false, false]);

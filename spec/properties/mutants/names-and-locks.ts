@@ -16,8 +16,8 @@ export const NAME_MUTANTS: readonly Mutant[] = [
   {
     bug: 'a node without a majority stops waiting for silent nodes',
     file: 'cluster/detector.ts',
-    find: 'const hasMajority = this.#hasMajority();',
-    replace: 'const hasMajority = true;',
+    find: 'isAlone || this.#outnumbers(peer);',
+    replace: 'true;',
     caughtBy,
     seeds: 400,
     likelySeed: 26,

@@ -96,7 +96,8 @@ export class Claims {
 
   async #call(node: string, request: Tuple, signal: AbortSignal): Promise<Claim> {
     const answer = await this.#processes.askTerm(nameServerOf(node), request, { signal });
-    if (Array.isArray(answer) && answer.length === 4) return answer as unknown as Claim;
+    if (Array.isArray(answer) && answer.map((part) => typeof part).join() === 'number,boolean,boolean,number')
+      return answer as unknown as Claim;
     throw new Error(`${node} has no claim`);
   }
 

@@ -6,19 +6,22 @@
 import { ExitError, messageOf, NameTakenError } from '../../errors.ts';
 import { type TimerHandle, upkeepOf } from '../../platform/clock.ts';
 import type { LockRow, LockRows } from '../../platform/lock-rows.ts';
-import { within } from '../../platform/wait.ts';
+import { delay, within } from '../../platform/wait.ts';
 import { NOCONNECTION, NOPROC, type Process } from '../../process/index.ts';
+import { Pid } from '../../term/identifiers.ts';
 import { inspectTerm } from '../../term/print.ts';
 import { Lease } from './lease.ts';
 import { type HoldersOptions, LockHolders } from './lock-holders.ts';
 import { GLOBAL_NAME_SERVER, type Lock } from './messages.ts';
 
-const RENEW_CHECKS = 2;
+const RENEW_MS = 4_000;
 /** The one voter of the lease of a row. */
 const DATABASE = ['the database'] as const;
 
 export interface HeldLockOptions extends HoldersOptions {
   readonly netTickTimeMs: number;
+  /** Aborted when the node begins to stop. */
+  readonly stopping: AbortSignal;
 }
 
 export interface Wanted {
@@ -35,6 +38,10 @@ export interface Failure {
 }
 
 export const TAKEN: Failure = { why: 'another process has the lock', counts: true };
+const UNINFORMED: Failure = {
+  why: 'another node waits for a silent one, which may have the lock',
+  counts: false,
+};
 
 export class HeldLock {
   /** Without a listener, a lock that was lost is set again. */
@@ -47,6 +54,8 @@ export class HeldLock {
   readonly #server: Process | undefined;
   /** The nodes, and the database, whose answer to a renewal is on its way. */
   readonly #asked = new Set<string>();
+  /** The nodes that have freed the lock, because they were disconnected on purpose. */
+  readonly #parted = new Set<string>();
   readonly #releasedOn = new Set<string>();
   #onNodes!: Lease;
   #inRow: Lease | undefined;
@@ -66,6 +75,10 @@ export class HeldLock {
 
   get isReleased(): boolean {
     return this.#released !== undefined;
+  }
+
+  get #pauseMs(): number {
+    return Math.min(RENEW_MS, this.#o.netTickTimeMs / 10);
   }
 
   get #resource(): string {
@@ -97,13 +110,14 @@ export class HeldLock {
     if (doubtful()) return doubtful();
     const nodes = this.#nodes;
     let askedMs = watch.nowMs();
-    // The lock may belong to a node that has just been killed.
-    if (nodes.length > 0 && !(await holders.set(nodes, signal))) return doubtful() ?? TAKEN;
+    let refusal = nodes.length > 0 ? await holders.set(nodes, signal) : undefined;
     // A node that does not answer may have used up the lease.
-    if (watch.nowMs() - askedMs > this.#leaseMs / 2 && holders.nodes.length > 0) {
+    if (refusal === undefined && watch.nowMs() - askedMs > this.#leaseMs / 2 && holders.nodes.length > 0) {
       askedMs = watch.nowMs();
-      if (!(await holders.set(holders.nodes, signal))) return TAKEN;
+      refusal = await holders.set(holders.nodes, signal);
     }
+    // The lock may belong to a node that has just been killed.
+    if (refusal !== undefined) return doubtful() ?? (refusal === 'wait' ? UNINFORMED : TAKEN);
     const lost = this.#waitFor((node) => !holders.nodes.includes(node) && !holders.absent.has(node));
     if (lost !== undefined) return lost;
     if (holders.nodes.length === 0) {
@@ -150,10 +164,14 @@ export class HeldLock {
 
   /** Calls `onLost` if the lease has expired. After a pause, the program may go on before any timer. */
   check(): void {
-    if (this.isReleased || this.#loss !== undefined) return;
+    if (this.#timer === undefined || this.isReleased || this.#loss !== undefined) return;
     const { processes, net } = this.#o;
+    for (const node of this.#holders.nodes) if (net.watch.hasParted(node)) this.#parted.add(node);
+    for (const node of this.#parted) if (net.isConnected(node)) this.#parted.delete(node);
     if (this.#server?.alive === false && !processes.stopping && this.#isWanted(processes.node))
       this.#loseBy(NOPROC, 'its name server has ended');
+    else if (this.#parted.size >= Math.max(1, this.#voters.length) && this.#row === 'none')
+      this.#loseBy(NOCONNECTION, `it was disconnected from ${[...this.#parted].join(', ')}`);
     else if (this.#leftMs() <= 0) {
       const isRow = (this.#inRow?.leftMs(net.watch.nowMs()) ?? 1) <= 0;
       const who = isRow ? 'the database has not' : 'no majority of the nodes has';
@@ -186,7 +204,7 @@ export class HeldLock {
 
   #renewLater(): void {
     const { processes, net } = this.#o;
-    const [pauseMs, leftMs] = [RENEW_CHECKS * net.watch.checkMs, this.#leftMs()];
+    const [pauseMs, leftMs] = [this.#pauseMs, this.#leftMs()];
     const renew = (): void => {
       this.check();
       if (this.isReleased) return;
@@ -214,7 +232,8 @@ export class HeldLock {
     this.#renew(node, async (askedMs) => {
       const answer = await this.#holders.renew(node);
       if (answer === 'held' || answer === 'set') this.#onNodes.confirmed(node, askedMs, this.#voters);
-      else if (answer === 'refused' && this.#onNodes.refused(node)) this.#loseTo(node);
+      else if ((answer === 'refused' || answer instanceof Pid) && this.#onNodes.refused(node, answer))
+        this.#loseTo(node);
     });
   }
 
@@ -250,8 +269,9 @@ export class HeldLock {
     const { reason, voters } = this.#loss;
     const holders = this.#holders;
     const canAsk = voters.every((node) => holders.nodes.includes(node) && holders.answers(node));
-    if (reason instanceof NameTakenError || this.#server?.alive === false || !canAsk || this.isReleased)
-      throw reason;
+    const isCertain =
+      reason instanceof NameTakenError || this.#server?.alive === false || this.#parted.size > 0;
+    if (isCertain || !canAsk || this.isReleased) throw reason;
     const answers = voters.map(async (node) => (await holders.renew(node)) === 'held');
     if (this.#row !== 'none') answers.push(this.#keepRow());
     if ((await Promise.all(answers)).includes(false)) throw reason;
@@ -272,15 +292,28 @@ export class HeldLock {
     return this.#released;
   }
 
-  /** The row goes first, so that the next holder finds it free. If that fails, the row expires. */
+  /** The row goes first, so that the next holder finds it free. */
   async #release(signal: AbortSignal | undefined): Promise<void> {
     upkeepOf(this.#o.processes.clock).clearTimeout(this.#timer);
     if (this.#row !== 'none') {
       const { rows, row } = this.#wanted.stored!;
-      const deleted = rows.release(row).catch(() => {});
+      const deleted = rows.release(row).catch(() => void this.#deleteRowLater().catch(() => {}));
       await within([signal], () => deleted).catch(() => {});
     }
     await this.#holders.release(this.#holders.nodes, signal);
+  }
+
+  /** Tries until the row has expired. @throws if the node stops */
+  async #deleteRowLater(): Promise<void> {
+    const { processes, netTickTimeMs, stopping } = this.#o;
+    const { rows, row } = this.#wanted.stored!;
+    for (let leftMs = netTickTimeMs, isDone = false; leftMs > 0 && !isDone; leftMs -= this.#pauseMs) {
+      await delay(processes.clock, this.#pauseMs, stopping);
+      isDone = await rows.release(row).then(
+        () => true,
+        () => false,
+      );
+    }
   }
 
   /** Frees the lock without waiting for any node. */

@@ -7,14 +7,12 @@
  */
 import { isMajority } from '../../cluster/index.ts';
 
-/** One refusal proves no rival: a requester that tries its luck has the lock on some nodes for a moment. */
-const RIVAL_REFUSALS = 2;
-
 export class Lease {
   readonly #lastsMs: number;
   /** For each voter, when the last question was sent that it has confirmed. */
   readonly #confirmedMs = new Map<string, number>();
-  readonly #refusals = new Map<string, number>();
+  /** The nodes whose last answer was a refusal, with the holder that they have named. */
+  readonly #refusals = new Map<string, unknown>();
   /** When the questions were sent that a majority has confirmed last. */
   #renewedMs: number;
 
@@ -41,11 +39,14 @@ export class Lease {
     this.#renewedMs = nowMs;
   }
 
-  /** Returns true if the node has given the lock to a rival. */
-  refused(node: string): boolean {
-    const refusals = (this.#refusals.get(node) ?? 0) + 1;
-    this.#refusals.set(node, refusals);
-    return refusals >= RIVAL_REFUSALS;
+  /**
+   * Returns true if the node has given the lock to a rival. One refusal does not prove that: each attempt of
+   * a waiting requester has the lock on some nodes for a moment, with a new holder.
+   */
+  refused(node: string, holder?: unknown): boolean {
+    const isRival = this.#refusals.has(node) && this.#refusals.get(node) === holder;
+    this.#refusals.set(node, holder);
+    return isRival;
   }
 
   forget(node: string): void {

@@ -5,14 +5,17 @@
 import { ExitError } from '../../errors.ts';
 import { within } from '../../platform/wait.ts';
 import { NOPROC, NORMAL, type Process, type ProcessSystem } from '../../process/index.ts';
-import { Atom } from '../../term/atom.ts';
+import { Pid } from '../../term/identifiers.ts';
 import type { Tuple } from '../../term/tuple.ts';
 import { bossOf, hold } from './locks.ts';
-import { delLock, keepLock, type Lock, setLock } from './messages.ts';
+import { delLock, HELD, keepLock, type Lock, setLock, WAIT } from './messages.ts';
 import { type Net, nameServerOf } from './net.ts';
 
-/** `held`: the node had the lock of this holder already. `absent`: it has no name server. */
-export type Answer = 'held' | 'set' | 'refused' | 'absent' | 'silent';
+/**
+ * `held`: the node had the lock of this holder already. `absent`: it has no name server. A pid: that process
+ * has the lock there.
+ */
+export type Answer = 'held' | 'set' | 'refused' | 'wait' | 'absent' | 'silent' | Pid;
 
 export interface HoldersOptions {
   readonly processes: ProcessSystem;
@@ -38,10 +41,10 @@ export class LockHolders {
   }
 
   /**
-   * Locks the boss first (see `bossOf`), then all other nodes at once. Returns false as soon as one refuses.
+   * Locks the boss first (see `bossOf`), then all other nodes at once. Returns the first refusal, if any.
    * Nodes that do not answer are left out.
    */
-  async set(nodes: readonly string[], signal: AbortSignal): Promise<boolean> {
+  async set(nodes: readonly string[], signal: AbortSignal): Promise<'refused' | 'wait' | undefined> {
     const boss = bossOf(nodes);
     const refused = new AbortController();
     const setOn = async (node: string): Promise<void> => {
@@ -49,12 +52,12 @@ export class LockHolders {
       if (answer === 'set') return;
       this.end([node]);
       if (answer === 'absent') this.absent.add(node);
-      if (answer === 'refused') refused.abort(answer);
+      if (answer === 'refused' || answer === 'wait') refused.abort(answer);
     };
     await setOn(boss);
     if (!refused.signal.aborted) await Promise.all(nodes.filter((node) => node !== boss).map(setOn));
     signal.throwIfAborted();
-    return !refused.signal.aborted;
+    return refused.signal.reason;
   }
 
   /** Sets the lock again, in case that the node is new, or has freed it. */
@@ -92,7 +95,8 @@ export class LockHolders {
       processes.askTerm(nameServerOf(node), request, { timeout, signal }, holder);
     try {
       const reply = await within([...signals, net.watch.signal(node)], call);
-      if (reply instanceof Atom && reply.name === 'held') return 'held';
+      if (reply instanceof Pid) return reply;
+      if (reply === HELD || reply === WAIT) return reply === HELD ? 'held' : 'wait';
       return reply === true ? 'set' : 'refused';
     } catch (error) {
       // If this node's own name server has ended, its locks are lost.

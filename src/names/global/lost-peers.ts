@@ -5,26 +5,31 @@
  * peer: it sends `RESET`, and ignores the peer until `RESET_ACK` shows that all older messages have arrived.
  *
  * A lost node keeps its names (`kept-names.ts`) while it may live, and the locks of its program until it is
- * forgotten.
+ * forgotten. Nodes that come later are told these locks, so that a rolling restart does not free them.
  */
-import type { Watch } from '../../cluster/index.ts';
+import { SILENT_CHECKS, type Watch } from '../../cluster/index.ts';
+import type { Logger } from '../../platform/logger.ts';
 import { Atom, atom } from '../../term/atom.ts';
-import type { Pid } from '../../term/identifiers.ts';
+import { Pid } from '../../term/identifiers.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import type { KeptNames } from './kept-names.ts';
 import type { GlobalEvent, GlobalMachine } from './machine.ts';
-import { readMessage } from './messages.ts';
+import { type Lock, readLock, readMessage } from './messages.ts';
 import type { Net } from './net.ts';
 import type { Testimony } from './witnesses.ts';
 
 const RESET = atom('beamish_reset');
 const RESET_ACK = atom('beamish_reset_ack');
+/** `{beamish_locks, LostNode, SilentChecks, [{Lock, Holder}]}` */
+const LOCKS = atom('beamish_locks');
 
 export interface LostPeersOptions {
   readonly self: string;
   readonly net: Net;
   readonly machine: GlobalMachine;
   readonly kept: KeptNames;
+  readonly logger: Logger;
+  readonly keepLock: (lock: Lock, holder: Pid) => void;
   readonly step: (event: GlobalEvent) => void;
   readonly send: (node: string, message: Tuple) => void;
   /** The processes of a node that the name server monitors. */
@@ -60,24 +65,56 @@ export class LostPeers {
 
   /** Returns true if the message has been dealt with. */
   receive(message: unknown): boolean {
-    const { self, step, send } = this.#o;
-    const [tag, from] = message instanceof Tuple ? message.elements : [];
-    if ((tag !== RESET && tag !== RESET_ACK) || !(from instanceof Atom)) {
+    const [tag, node, ...more] = message instanceof Tuple ? message.elements : [];
+    if (node instanceof Atom && tag === RESET) this.#reset(node.name);
+    else if (node instanceof Atom && tag === RESET_ACK) this.#resume(node.name);
+    else if (node instanceof Atom && tag === LOCKS) this.#adopt(node.name, more);
+    else {
       const read = this.#suspended.size > 0 ? readMessage(message, () => {}) : undefined;
       return read !== undefined && read.type !== 'lost_connection' && this.#suspended.has(read.node);
     }
-    const node = from.name;
-    if (!this.#o.net.isConnected(node)) return true;
-    if (tag === RESET) send(node, tuple(RESET_ACK, atom(self)));
-    if (tag === RESET_ACK ? !this.#suspended.delete(node) : this.#suspended.has(node)) return true;
-    if (tag === RESET_ACK) this.#watch.answered(node);
+    return true;
+  }
+
+  #reset(node: string): void {
+    const { self, net, step, send } = this.#o;
+    if (!net.isConnected(node)) return;
+    send(node, tuple(RESET_ACK, atom(self)));
+    if (this.#suspended.has(node)) return;
     step({ type: 'nodedown', node, replaced: true });
     step({ type: 'nodeup', node });
-    return true;
+  }
+
+  #resume(node: string): void {
+    if (!this.#o.net.isConnected(node) || !this.#suspended.delete(node)) return;
+    this.#watch.answered(node);
+    this.#o.step({ type: 'nodeup', node });
   }
 
   nodeUp(node: string): void {
     for (const pid of this.#unmonitored) if (pid.node === node) this.#monitorAgain(pid);
+    if (this.#watch.isWatched(node))
+      for (const lost of this.#watch.peers) if (this.#watch.isSilent(lost)) this.#tellLocks(lost, [node]);
+  }
+
+  #tellLocks(lost: string, nodes: readonly string[]): void {
+    const { machine, monitored, send } = this.#o;
+    const locks = monitored(lost).flatMap((pid) => {
+      const lock = machine.userLockOf(pid);
+      return lock === undefined ? [] : [tuple(lock, pid)];
+    });
+    if (locks.length === 0) return;
+    for (const node of nodes) send(node, tuple(LOCKS, atom(lost), this.#watch.silentChecks(lost), locks));
+  }
+
+  #adopt(lost: string, [checks, locks]: readonly unknown[]): void {
+    if (!Number.isInteger(checks) || !Array.isArray(locks) || !this.#watch.adopt(lost, checks as number))
+      return;
+    for (const entry of locks) {
+      const [term, pid] = entry instanceof Tuple ? entry.elements : [];
+      const lock = readLock(term);
+      if (lock !== undefined && pid instanceof Pid && pid.node === lost) this.#o.keepLock(lock, pid);
+    }
   }
 
   nodeDown(node: string): void {
@@ -89,14 +126,14 @@ export class LostPeers {
   disconnected(pid: Pid): void {
     const { machine, net, down } = this.#o;
     if (!this.#watch.isWatched(pid.node)) down(pid, false);
-    else if (!machine.holdsUserLock(pid)) down(pid, true);
+    else if (machine.userLockOf(pid) === undefined) down(pid, true);
     else if (net.isConnected(pid.node)) this.#monitorAgain(pid);
     else this.#unmonitored.add(pid);
   }
 
   #monitorAgain(pid: Pid): void {
     this.#unmonitored.delete(pid);
-    if (this.#o.machine.holdsUserLock(pid)) this.#o.monitorAgain(pid);
+    if (this.#o.machine.userLockOf(pid)) this.#o.monitorAgain(pid);
   }
 
   /** Called at each check while a node is missing. */
@@ -104,6 +141,17 @@ export class LostPeers {
     const { net, machine, step, down } = this.#o;
     const watch = this.#watch;
     for (const node of net.visible()) if (watch.isSilent(node)) this.#suspend(node);
+    for (const node of watch.peers) {
+      if (watch.silentChecks(node) !== SILENT_CHECKS) continue;
+      const next = watch.isAwaited(node)
+        ? 'wait for it, because this node has no majority'
+        : 'go on without it';
+      this.#o.logger.info('registry', `no answer from ${node}: global names and locks ${next}`);
+      this.#tellLocks(
+        node,
+        watch.peers.filter((one) => !watch.isDoubtful(one)),
+      );
+    }
     for (const node of machine.known)
       if (watch.isSilent(node)) step({ type: 'unreachable', node, why: 'it does not answer' });
     for (const pid of this.#unmonitored) {
@@ -114,6 +162,7 @@ export class LostPeers {
     this.settleNames();
     step({ type: 'check' });
     for (const node of new Set([...watch.peers, ...machine.known])) this.#askAbout(node);
+    for (const node of watch.fading) this.#o.askWitnesses(node, []);
   }
 
   /** Drops the kept names of the nodes that are back, or given up. */
@@ -129,7 +178,7 @@ export class LostPeers {
     this.#suspended.add(node);
     send(node, tuple(RESET, atom(self)));
     step({ type: 'nodedown', node });
-    for (const pid of monitored(node)) if (!machine.holdsUserLock(pid)) down(pid, true);
+    for (const pid of monitored(node)) if (machine.userLockOf(pid) === undefined) down(pid, true);
     abandonCalls(node);
   }
 
@@ -138,7 +187,7 @@ export class LostPeers {
     if (!this.#watch.isDoubtful(node) && !machine.isNewMember(node) && !this.#suspended.has(node)) return;
     askWitnesses(
       node,
-      monitored(node).filter((pid) => machine.holdsUserLock(pid)),
+      monitored(node).filter((pid) => machine.userLockOf(pid)),
     );
   }
 

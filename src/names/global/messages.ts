@@ -405,7 +405,10 @@ export function removeConnection(self: string): Tuple {
 }
 
 export const setLock = (lock: Lock): Tuple => tuple(atom('set_lock'), lock);
-/** Like `set_lock`, but a Beamish node answers `held` if the caller has the lock already. */
+/** Answers a Beamish node's `set_lock`: it must not take locks yet, because another node may hold them. */
+export const WAIT = atom('wait');
+export const HELD = atom('held');
+/** Like `set_lock`. The answer is `HELD` if the caller has the lock already, and a rival's pid if refused. */
 export const keepLock = (lock: Lock): Tuple => tuple(atom('beamish_keep'), lock);
 /** The answer lists the holder of each name, or false. */
 export const whoHolds = (names: readonly unknown[]): Tuple => tuple(atom('beamish_held'), names);

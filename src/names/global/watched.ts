@@ -5,6 +5,7 @@ export interface Watched {
   isWatched(node: string): boolean;
   isAwaited(node: string): boolean;
   isDoubtful(node: string): boolean;
+  isUninformed(node: string): boolean;
   /** Whether the name server ignores the node, because it is silent. */
   isCutOff(node: string): boolean;
   /** Whether the node, which may be this one, can lack names that other members have. */
@@ -20,6 +21,7 @@ export const NOBODY_WATCHED: Watched = {
   isWatched: no,
   isAwaited: no,
   isDoubtful: no,
+  isUninformed: no,
   isCutOff: no,
   isIncomplete: no,
   whereis: () => undefined,

@@ -16,6 +16,8 @@ import { type Net, nameServerOf } from './net.ts';
 const RELAY = atom('beamish_relay');
 const TESTIFY = atom('beamish_testify');
 const LIMIT_CHECKS = 10;
+/** After the first question about a node, which goes to all, so many are asked at a time. */
+const FEW = 3;
 
 export interface Testimony {
   readonly names: readonly Named[];
@@ -36,8 +38,8 @@ export class Witnesses {
   readonly #o: WitnessesOptions;
   /** The questions that are on their way, as `witness node`. */
   readonly #open = new Set<string>();
-  /** The witness that has answered the last question about a node. Only it gets the next one. */
-  readonly #last = new Map<string, string>();
+  /** For each node that was asked about: how often, and the witness that has answered the last question. */
+  readonly #asked = new Map<string, { readonly turn: number; witness?: string }>();
 
   constructor(options: WitnessesOptions) {
     this.#o = options;
@@ -47,9 +49,14 @@ export class Witnesses {
   ask(node: string, pids: readonly Pid[]): void {
     const { watch } = this.#o.net;
     const all = watch.peers.filter((one) => one !== node && !watch.isDoubtful(one));
-    const last = all.filter((one) => one === this.#last.get(node));
-    this.#last.delete(node);
-    for (const witness of last.length > 0 ? last : all) void this.#askOne(witness, node, pids);
+    const { turn = -1, witness: last } = this.#asked.get(node) ?? {};
+    this.#asked.set(node, { turn: turn + 1 });
+    const few = all.filter((_, at) => turn < 0 || (at + turn * FEW) % all.length < FEW);
+    for (const witness of last && all.includes(last) ? [last] : few) void this.#askOne(witness, node, pids);
+  }
+
+  forgetHeard(): void {
+    for (const node of this.#asked.keys()) if (!this.#o.net.watch.isDoubtful(node)) this.#asked.delete(node);
   }
 
   async #askOne(witness: string, node: string, pids: readonly Pid[]): Promise<void> {
@@ -62,7 +69,7 @@ export class Witnesses {
     this.#open.delete(key);
     const hasEnded = wasWatched && !net.watch.isWatched(node);
     if (testimony === undefined || hasEnded || signal.aborted) return;
-    this.#last.set(node, witness);
+    this.#asked.set(node, { turn: 0, witness });
     net.watch.vouched(node, witness);
     told(node, testimony);
   }
