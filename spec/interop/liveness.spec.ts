@@ -66,6 +66,8 @@ describeBeam('a peer that does not answer', () => {
         cookie: lab.cookie,
         epmd: { mode: 'external', port: lab.epmdPort },
         netTickTime: TICK_TIME_MS,
+        // Otherwise our node would try another connection, whose bytes count here too.
+        registry: false,
       }),
     'an Erlang node': async () => {
       const beam = await lab.beam('far', { flags: ['-kernel', 'net_ticktime', String(TICK_TIME_S)] });

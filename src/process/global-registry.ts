@@ -142,7 +142,7 @@ export interface GlobalRegistry {
    * @throws NameTakenError if the lock was refused after the last retry. Also after the function has ended,
    * if another process has got the lock meanwhile
    * @throws ExitError with the reason `noconnection` after the function has ended, if the lock was not
-   * confirmed in time and may have been lost
+   * confirmed in time and may have been lost. Also if the database has failed at the last retry
    * @throws EncodeError if the id cannot be sent to other nodes
    */
   trans<T>(id: unknown, fn: (signal: AbortSignal) => T | Promise<T>, options?: LockOptions): Promise<T>;
