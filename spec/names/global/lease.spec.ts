@@ -46,13 +46,17 @@ describe('a lease', () => {
 
   it('has no rival if a node names other holders, which only wait for the lock', () => {
     const lease = new Lease(0, 40_000);
-    expect([1, 2, 3, 3].map((holder) => lease.refused('b', holder))).toEqual([false, false, false, true]);
+    expect([1, 2, 3, 3].map((holder, at) => lease.refused('b', 2_000 * at, holder))).toEqual([
+      0, 0, 0, 2_000,
+    ]);
   });
 
-  it('has a rival only if one node refuses twice in a row', () => {
+  it('knows for how long each node has refused without a confirmation in between', () => {
     const lease = new Lease(0, 40_000);
-    expect([lease.refused('b'), lease.refused('c')]).toEqual([false, false]);
+    expect([lease.refused('b', 1_000), lease.refused('c', 1_000), lease.refused('c', 1_005)]).toEqual([
+      0, 0, 5,
+    ]);
     lease.confirmed('b', 2_000, VOTERS);
-    expect([lease.refused('b'), lease.refused('c')]).toEqual([false, true]);
+    expect([lease.refused('b', 4_000), lease.refused('c', 4_000)]).toEqual([0, 3_000]);
   });
 });

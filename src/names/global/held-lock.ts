@@ -232,8 +232,8 @@ export class HeldLock {
     this.#renew(node, async (askedMs) => {
       const answer = await this.#holders.renew(node);
       if (answer === 'held' || answer === 'set') this.#onNodes.confirmed(node, askedMs, this.#voters);
-      else if ((answer === 'refused' || answer instanceof Pid) && this.#onNodes.refused(node, answer))
-        this.#loseTo(node);
+      const isRefused = answer === 'refused' || answer instanceof Pid;
+      if (isRefused && this.#onNodes.refused(node, askedMs, answer) >= net.watch.checkMs) this.#loseTo(node);
     });
   }
 

@@ -11,8 +11,8 @@ export class Lease {
   readonly #lastsMs: number;
   /** For each voter, when the last question was sent that it has confirmed. */
   readonly #confirmedMs = new Map<string, number>();
-  /** The nodes whose last answer was a refusal, with the holder that they have named. */
-  readonly #refusals = new Map<string, unknown>();
+  /** The nodes whose last answer was a refusal, with the holder that they have named, and since when. */
+  readonly #refusals = new Map<string, { readonly holder: unknown; readonly sinceMs: number }>();
   /** When the questions were sent that a majority has confirmed last. */
   #renewedMs: number;
 
@@ -40,13 +40,14 @@ export class Lease {
   }
 
   /**
-   * Returns true if the node has given the lock to a rival. One refusal does not prove that: each attempt of
-   * a waiting requester has the lock on some nodes for a moment, with a new holder.
+   * Returns for how many ms the node has refused in favour of this holder. A short refusal proves no rival: each
+   * attempt of a waiting requester has the lock on some nodes for a moment, with a new holder.
    */
-  refused(node: string, holder?: unknown): boolean {
-    const isRival = this.#refusals.has(node) && this.#refusals.get(node) === holder;
-    this.#refusals.set(node, holder);
-    return isRival;
+  refused(node: string, askedMs: number, holder?: unknown): number {
+    const last = this.#refusals.get(node);
+    const sinceMs = last !== undefined && last.holder === holder ? last.sinceMs : askedMs;
+    this.#refusals.set(node, { holder, sinceMs });
+    return askedMs - sinceMs;
   }
 
   forget(node: string): void {
