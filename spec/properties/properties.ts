@@ -495,10 +495,10 @@ async function costsAreBounded(seed: number): Promise<void> {
     // A node sends a heartbeat every 2.5 s on average to two multicast groups: 48 datagrams a minute.
     const sent = Math.max(...after.map((one, at) => one.sent - before[at]!.sent)) / MINUTES;
     assert(sent <= 96, () => `one of ${count} nodes sends ${sent} datagrams a minute`);
-    // Every 15 s a node sends a tick of four bytes to each peer.
+    // Each second, a node sends a heartbeat of five bytes to each peer.
     const written =
       Math.max(...after.map((one, at) => one.written - before[at]!.written)) / MINUTES / (count - 1);
-    assert(written <= 40, () => `one of ${count} nodes sends ${written} bytes a minute to each peer`);
+    assert(written <= 500, () => `one of ${count} nodes sends ${written} bytes a minute to each peer`);
     callbacks.push((cluster.clock.fired - fired) / count / MINUTES);
   }
   const [few, , many] = callbacks;

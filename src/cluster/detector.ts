@@ -71,7 +71,7 @@ export class Detector {
 
   /** This node and the peers that it has heard within `netTickTime`. A majority of them confirms a lock. */
   get voters(): string[] {
-    return this.#heardWithin(this.#lastCheck);
+    return this.#heardWithin(this.#lastCheck).filter((node) => !this.isUninformed(node));
   }
 
   #heardWithin(checks: number): string[] {
@@ -101,7 +101,9 @@ export class Detector {
   isUninformed(node: string): boolean {
     const peer = this.#peers.get(node);
     if (peer === undefined) return false;
-    return [...this.#peers.values()].some((lost) => lost.isGivenUp !== true && cameAfter(peer, lost));
+    return [...this.#peers.values()].some(
+      (lost) => lost !== peer && lost.isGivenUp !== true && cameAfter(peer, lost),
+    );
   }
 
   heard(node: string): void {
@@ -135,20 +137,27 @@ export class Detector {
       peer.unheard += 1;
     }
     for (const node of heard) this.heard(node);
-    this.#minorityChecks += 1;
-    for (const [node, { silent }] of this.#peers) {
-      if (silent !== SIDE_CHECKS || this.#left.has(node)) continue;
-      this.#left.add(node);
-      this.#minorityChecks = 0;
-    }
+    this.#countMinority();
     this.#judge();
-    const isAwaited = ({ silent, isGivenUp }: Peer): boolean => silent >= SIDE_CHECKS && isGivenUp !== true;
-    if ([...this.#peers.values()].some(isAwaited)) return;
+    // Until then, the voters must stay the same.
+    const isUndecided = ({ silent, isGivenUp }: Peer): boolean => silent >= SIDE_CHECKS && isGivenUp !== true;
+    if ([...this.#peers.values()].some(isUndecided)) return;
     this.#left.clear();
     if (isMajority(this.side, [this.#self, ...this.peers])) this.#minorityChecks = 0;
     for (const [node, { unheard }] of this.#peers) if (unheard > this.#lastCheck) this.#peers.delete(node);
   }
 
+  /** A peer that leaves this side may take locks with it, so the wait of a minority begins again. */
+  #countMinority(): void {
+    this.#minorityChecks += 1;
+    for (const [node, { silent }] of this.#peers) {
+      if (silent !== SIDE_CHECKS || this.#left.has(node) || this.isUninformed(node)) continue;
+      this.#left.add(node);
+      this.#minorityChecks = 0;
+    }
+  }
+
+  /** Gives up the silent peers that this side outnumbers, and all of them after the wait of a minority. */
   #judge(): void {
     const isAlone = SIDE_CHECKS + this.#minorityChecks > this.#lastCheck;
     for (const peer of this.#peers.values()) {

@@ -543,6 +543,29 @@ describe('a lock has one holder', () => {
     expect(first.signal.aborted).toBe(true);
   });
 
+  it('if a new node joins a holder that is cut off', async () => {
+    const { cluster, a, b, c } = await start(3, ALONE);
+    const first = await enter(cluster, a);
+    cluster.partition(a.name, [b.name, c.name]);
+    await cluster.advance(6_000);
+    await cluster.run((await cluster.start('d', ALONE)).connect(a.name));
+    await timed(cluster, first.aborted)(25, 35);
+  });
+
+  it('which stays while other nodes come, disconnect and stop', async () => {
+    const { cluster, a, b, c } = await start(3, ALONE);
+    const first = await enter(cluster, a);
+    for (const name of 'xyz') {
+      const visitor = await cluster.start(name, ALONE);
+      await cluster.run(visitor.connect(a.name));
+      await cluster.advance(2_000);
+      for (const { name } of [a, b, c]) visitor.disconnect(name);
+      await cluster.stop(name);
+      await cluster.advance(70_000);
+    }
+    expect(first.signal.aborted).toBe(false);
+  });
+
   it('because disconnect() tells a holder that keeps no majority', async () => {
     const { cluster, a, b, c } = await start(3, ALONE);
     const first = await enter(cluster, a);
@@ -553,4 +576,13 @@ describe('a lock has one holder', () => {
     await enter(cluster, b, 15_000);
     expect(first.signal.reason).toMatchObject({ message: expect.stringContaining('was disconnected from') });
   });
+});
+
+it('a registration that begins with a cut soon gives its lock back to the third node', async () => {
+  const { cluster, a, b, c } = await start(3, ALONE);
+  cluster.partition(a.name, b.name);
+  const first = register(a, 'first');
+  await cluster.advance(100);
+  await timed(cluster, register(c, 'second'))(0, 7);
+  expect(await cluster.run(first)).toBe(true);
 });

@@ -167,10 +167,11 @@ export class HeldLock {
     if (this.#timer === undefined || this.isReleased || this.#loss !== undefined) return;
     const { processes, net } = this.#o;
     for (const node of this.#holders.nodes) if (net.watch.hasParted(node)) this.#parted.add(node);
-    for (const node of this.#parted) if (net.isConnected(node)) this.#parted.delete(node);
+    for (const node of this.#parted) if (!net.watch.hasParted(node)) this.#parted.delete(node);
+    const hasMostlyParted = this.#parted.size >= Math.max(1, this.#voters.length);
     if (this.#server?.alive === false && !processes.stopping && this.#isWanted(processes.node))
       this.#loseBy(NOPROC, 'its name server has ended');
-    else if (this.#parted.size >= Math.max(1, this.#voters.length) && this.#row === 'none')
+    else if (hasMostlyParted && this.#row === 'none')
       this.#loseBy(NOCONNECTION, `it was disconnected from ${[...this.#parted].join(', ')}`);
     else if (this.#leftMs() <= 0) {
       const isRow = (this.#inRow?.leftMs(net.watch.nowMs()) ?? 1) <= 0;

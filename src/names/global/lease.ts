@@ -40,8 +40,8 @@ export class Lease {
   }
 
   /**
-   * Returns for how many ms the node has refused in favour of this holder. A short refusal proves no rival: each
-   * attempt of a waiting requester has the lock on some nodes for a moment, with a new holder.
+   * Returns for how many ms the node has refused in favour of this holder. A short refusal proves no rival:
+   * each attempt of a waiting requester has the lock on some nodes for a moment, with a new holder.
    */
   refused(node: string, askedMs: number, holder?: unknown): number {
     const last = this.#refusals.get(node);

@@ -7,7 +7,7 @@
  * A lost node keeps its names (`kept-names.ts`) while it may live, and the locks of its program until it is
  * forgotten. Nodes that come later are told these locks, so that a rolling restart does not free them.
  */
-import { SILENT_CHECKS, type Watch } from '../../cluster/index.ts';
+import { DOUBTFUL_CHECKS, SILENT_CHECKS, type Watch } from '../../cluster/index.ts';
 import type { Logger } from '../../platform/logger.ts';
 import { Atom, atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
@@ -37,8 +37,8 @@ export interface LostPeersOptions {
   readonly monitorAgain: (pid: Pid) => void;
   /** Ends the monitor, and frees the names and locks of the process. @param isLost - it may still run */
   readonly down: (pid: Pid, isLost: boolean) => void;
-  /** Stops waiting for the answers of a node. */
-  readonly abandonCalls: (node: string) => void;
+  /** Stops waiting for the answers of a node. The registrar can do without those about its lock. */
+  readonly abandonCalls: (node: string, which: 'all' | 'of the registrar') => void;
   readonly askWitnesses: (node: string, pids: readonly Pid[]) => void;
 }
 
@@ -94,7 +94,8 @@ export class LostPeers {
   nodeUp(node: string): void {
     for (const pid of this.#unmonitored) if (pid.node === node) this.#monitorAgain(pid);
     if (this.#watch.isWatched(node))
-      for (const lost of this.#watch.peers) if (this.#watch.isSilent(lost)) this.#tellLocks(lost, [node]);
+      for (const lost of this.#watch.peers)
+        if (this.#watch.silentChecks(lost) >= DOUBTFUL_CHECKS) this.#tellLocks(lost, [node]);
   }
 
   #tellLocks(lost: string, nodes: readonly string[]): void {
@@ -141,17 +142,7 @@ export class LostPeers {
     const { net, machine, step, down } = this.#o;
     const watch = this.#watch;
     for (const node of net.visible()) if (watch.isSilent(node)) this.#suspend(node);
-    for (const node of watch.peers) {
-      if (watch.silentChecks(node) !== SILENT_CHECKS) continue;
-      const next = watch.isAwaited(node)
-        ? 'wait for it, because this node has no majority'
-        : 'go on without it';
-      this.#o.logger.info('registry', `no answer from ${node}: global names and locks ${next}`);
-      this.#tellLocks(
-        node,
-        watch.peers.filter((one) => !watch.isDoubtful(one)),
-      );
-    }
+    for (const node of watch.peers) if (watch.isDoubtful(node)) this.#doubt(node);
     for (const node of machine.known)
       if (watch.isSilent(node)) step({ type: 'unreachable', node, why: 'it does not answer' });
     for (const pid of this.#unmonitored) {
@@ -172,6 +163,22 @@ export class LostPeers {
     this.#watch.joined();
   }
 
+  #doubt(node: string): void {
+    const watch = this.#watch;
+    const checks = watch.silentChecks(node);
+    this.#o.abandonCalls(node, 'of the registrar');
+    if (checks === DOUBTFUL_CHECKS)
+      this.#tellLocks(
+        node,
+        watch.peers.filter((one) => !watch.isDoubtful(one)),
+      );
+    if (checks !== SILENT_CHECKS) return;
+    const next = watch.isAwaited(node)
+      ? 'wait for it, because this node has no majority'
+      : 'go on without it';
+    this.#o.logger.info('registry', `no answer from ${node}: global names and locks ${next}`);
+  }
+
   #suspend(node: string): void {
     const { self, machine, step, send, monitored, down, abandonCalls } = this.#o;
     if (this.#suspended.has(node)) return;
@@ -179,7 +186,7 @@ export class LostPeers {
     send(node, tuple(RESET, atom(self)));
     step({ type: 'nodedown', node });
     for (const pid of monitored(node)) if (machine.userLockOf(pid) === undefined) down(pid, true);
-    abandonCalls(node);
+    abandonCalls(node, 'all');
   }
 
   #askAbout(node: string): void {
