@@ -406,6 +406,8 @@ async function replayedGossipChangesNothing(seed: number): Promise<void> {
   await cluster.until(converged, { withinMs: 30_000 });
   cluster.crash(members[2]!);
   await cluster.until(converged, { withinMs: 60_000 });
+  // The last attempt to repair the connection ends meanwhile.
+  await cluster.advance(15_000);
   const before = cluster.timeline.events.length;
   const connections = () => JSON.stringify(cluster.nodes().map((node) => node.nodes('connected')));
   const connected = connections();
