@@ -94,12 +94,12 @@ describe('a node without a majority', () => {
     expect(detector.peers).toEqual(['b']);
   });
 
-  it('has a majority as soon as enough peers have ended', () => {
+  it('has a majority when enough peers have ended, after the others have had time to come back', () => {
     const detector = detectorOf('b', 'acd');
     checksUntil(detector, 'c', () => detector.silentChecks('a') === 20);
     expect(detector.isAwaited('a')).toBe(true);
     detector.remove('d');
-    expect(detector.isAwaited('a')).toBe(false);
+    expect(checksUntil(detector, 'c', () => !detector.isAwaited('a'))).toBe(5);
   });
 });
 

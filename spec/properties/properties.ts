@@ -72,16 +72,21 @@ function calmLinks({ nodes, link }: FaultPlan): Predicate {
 
 /**
  * Packet loss can delay a message by over 12 s. If that message is global's request to disconnect after the last fault,
- * the nodes look converged until it arrives.
+ * the nodes look converged until it arrives. Some heartbeat is always late, so each link must be on time only once.
  */
-const noSegmentIsLate: Predicate = (cluster) => {
-  const up = cluster.nodes().map(({ name }) => name);
-  for (const from of up)
-    for (const to of up)
-      if (from !== to && cluster.network.link(from, to).retransmitsUntilMs >= cluster.nowMs)
-        return `TCP still retransmits from ${from} to ${to}`;
-  return true;
-};
+function noSegmentIsLate(): Predicate {
+  const onTime = new Set<string>();
+  return (cluster) => {
+    const up = cluster.nodes().map(({ name }) => name);
+    let late: string | undefined;
+    for (const from of up)
+      for (const to of up.filter((one) => one !== from)) {
+        if (cluster.network.link(from, to).retransmitsUntilMs < cluster.nowMs) onTime.add(`${from} ${to}`);
+        if (!onTime.has(`${from} ${to}`)) late = `TCP still retransmits from ${from} to ${to}`;
+      }
+    return late ?? true;
+  };
+}
 
 /** For a condition that begins the quiet time, but need not hold at its end: a lossy link keeps delaying ticks. */
 function heldOnce(predicate: Predicate): Predicate {
@@ -104,7 +109,7 @@ async function membershipConverges(seed: number, planner: Planner = randomPlan):
     cluster: { replay: replayOf(seed) },
     node: { discovery, netTickTime },
     always: [nodeEventsAlternate(), oneConnectionPerPair()],
-    eventually: [converged, noStreamIsStuck, heldOnce(all(converged, noStreamIsStuck, noSegmentIsLate))],
+    eventually: [converged, noStreamIsStuck, heldOnce(all(converged, noStreamIsStuck, noSegmentIsLate()))],
     withinMs: 200_000,
     quietMs: 20_000,
     // Signals can take seconds. So wait until, at some moment, no link or monitor refers to a process that has ended.

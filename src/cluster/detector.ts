@@ -53,6 +53,8 @@ export class Detector {
   #minorityChecks = 0;
   /** The peers that have left its side meanwhile. Each of them prolongs the wait only once. */
   readonly #left = new Set<string>();
+  /** For so many checks, no peer is given up. */
+  #graceChecks = 0;
 
   /** @param lastCheck - `netTickTime`, in checks */
   constructor(self: string, lastCheck: number) {
@@ -123,9 +125,14 @@ export class Detector {
 
   /** The node has ended, or was disconnected on purpose. */
   remove(node: string): void {
+    // News of a silent peer shows that the network is back. The other silent peers may follow.
+    const peer = this.#peers.get(node);
+    if (peer !== undefined && peer.silent >= SIDE_CHECKS && peer.isGivenUp !== true)
+      this.#graceChecks = SIDE_CHECKS;
     this.#peers.delete(node);
-    for (const peer of this.#peers.values())
-      if (peer.witness === node && isVouched(peer)) Object.assign(peer, { isOrphan: true, isGivenUp: false });
+    for (const other of this.#peers.values())
+      if (other.witness === node && isVouched(other))
+        Object.assign(other, { isOrphan: true, isGivenUp: false });
     this.#judge();
   }
 
@@ -137,6 +144,7 @@ export class Detector {
       peer.unheard += 1;
     }
     for (const node of heard) this.heard(node);
+    this.#graceChecks = Math.max(0, this.#graceChecks - 1);
     this.#countMinority();
     this.#judge();
     // Until then, the voters must stay the same.
@@ -159,6 +167,7 @@ export class Detector {
 
   /** Gives up the silent peers that this side outnumbers, and all of them after the wait of a minority. */
   #judge(): void {
+    if (this.#graceChecks > 0) return;
     const isAlone = SIDE_CHECKS + this.#minorityChecks > this.#lastCheck;
     for (const peer of this.#peers.values()) {
       if (peer.silent < SILENT_CHECKS || (peer.isOrphan && peer.unheard <= this.#lastCheck)) continue;
