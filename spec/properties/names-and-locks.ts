@@ -22,7 +22,7 @@ const SAFE_PARTITION_MS = 55_000;
 const RIVALS_MEET_MS = 12_000;
 const RECOVERY_MS = 15_000;
 /** If a fault interrupts the first join of a new node, the nodes notice that after two further waits of 5 s. */
-const JOIN_RECOVERY_MS = 27_000;
+const JOIN_RECOVERY_MS = 25_000;
 /** Less than the 11 s after which a node counts as silent. */
 const REPAIR_MS = 9_000;
 

@@ -212,6 +212,8 @@ export class Joins {
     const { node } = hello;
     const join = this.#joins.get(node);
     if (join === undefined) {
+      // A repeated message must not prolong the wait.
+      if (this.#early.get(node)?.tag === hello.tag && this.#againTimers.has(node)) return;
       this.#early.set(node, hello);
       if (members.known.has(node)) this.#expectSync(hello);
       // The peer had ended our earlier join with `in_sync`, and now it starts a new join.
