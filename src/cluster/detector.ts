@@ -99,13 +99,20 @@ export class Detector {
     return peer !== undefined && (peer.isGivenUp !== true || isVouched(peer));
   }
 
-  /** Whether the node has come while this one awaits another, which may hold locks. */
+  /**
+   * Whether the node has come while this one awaits another, which may hold locks. If witnesses reach a
+   * majority, the node learns of these locks there.
+   */
   isUninformed(node: string): boolean {
     const peer = this.#peers.get(node);
     if (peer === undefined) return false;
-    return [...this.#peers.values()].some(
-      (lost) => lost !== peer && lost.isGivenUp !== true && cameAfter(peer, lost),
-    );
+    const isAwaited = (lost: Peer): boolean =>
+      lost !== peer && lost.isGivenUp !== true && cameAfter(peer, lost);
+    const awaited = [...this.#peers.values()].filter(isAwaited);
+    if (awaited.length === 0) return false;
+    const vouched = this.peers.filter((one) => isVouched(this.#peers.get(one)!));
+    const reached = [...new Set([...this.side, ...vouched])];
+    return awaited.some((lost) => vouched.length === 0 || !this.#outnumbers(lost, reached));
   }
 
   heard(node: string): void {
@@ -176,11 +183,11 @@ export class Detector {
     }
   }
 
-  #outnumbers(lost: Peer): boolean {
+  #outnumbers(lost: Peer, side = this.side): boolean {
     const votes = (node: string): boolean => {
       const peer = this.#peers.get(node);
       return peer === undefined || peer === lost || !cameAfter(peer, lost);
     };
-    return isMajority(this.side.filter(votes), [this.#self, ...this.peers].filter(votes));
+    return isMajority(side.filter(votes), [this.#self, ...this.peers].filter(votes));
   }
 }
