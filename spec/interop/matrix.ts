@@ -117,7 +117,17 @@ function run(release: string, script: string | undefined): Map<string, Counts> {
   spawnSync(
     'npx',
     [
-      ...['vitest', 'run', '--project', 'system', 'spec/interop', '--reporter=json', `--outputFile=${file}`],
+      ...[
+        'vitest',
+        'run',
+        '--project',
+        'system',
+        '--project',
+        'alone',
+        'spec/interop',
+        '--reporter=json',
+        `--outputFile=${file}`,
+      ],
       ...[...WITHOUT_BEAM, ...(script === undefined ? [] : INSTALLED_ONLY)].flatMap((pattern) => [
         '--exclude',
         pattern,

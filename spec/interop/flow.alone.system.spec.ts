@@ -1,3 +1,4 @@
+/** Counts the turns of the event loop and the memory of the whole OS process, so it needs one of its own. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { at, atom, type Node, tuple } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
@@ -54,13 +55,9 @@ describeBeam('a peer that stops reading', () => {
           }
         }
         // While the node waits for the peer, its event loop must sleep most of the time.
-        // The buffers may not be full yet, so it need not sleep in the first periods.
-        let turns = Infinity;
-        for (let left = 5; left > 0 && turns >= 3_000; left--) {
-          const before = performance.nodeTiming.uvMetricsInfo.loopCount;
-          await new Promise((resolve) => setTimeout(resolve, 300));
-          turns = performance.nodeTiming.uvMetricsInfo.loopCount - before;
-        }
+        const before = performance.nodeTiming.uvMetricsInfo.loopCount;
+        await new Promise((resolve) => setTimeout(resolve, 300));
+        const turns = performance.nodeTiming.uvMetricsInfo.loopCount - before;
         beam.signal('SIGCONT');
         await self.drained(beam.name);
         for (;;) {
