@@ -106,6 +106,20 @@ describe.each(seedsFor(3))('with seed %i', (seed) => {
       expect(lives).toEqual(['+x a', '-x a', '+x b']);
     });
 
+    it('starts the standby again if its first setup throws at once', async () => {
+      let setups = 0;
+      const failOnce = () => {
+        if (++setups === 1) throw new Error('not yet');
+        return Promise.resolve();
+      };
+      await supervise(a, [named('x')]);
+      await supervise(b, [named('x', failOnce)], { intensity: 3 });
+      keepBusy(a, 5_000);
+      await run(drain(a));
+      await cluster.advance(5_000);
+      expect([setups, await run(leader(c).work(0))]).toEqual([2, 'b']);
+    });
+
     it('loses no call, cast or message, and keeps their order', async () => {
       for (const node of [a, b]) await supervise(node, [named('x')]);
       const stopped = drain(a);
