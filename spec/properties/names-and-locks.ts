@@ -21,8 +21,6 @@ const DRAIN_MS = [1_000, 10_000, 30_000];
 const SAFE_PARTITION_MS = 55_000;
 const RIVALS_MEET_MS = 12_000;
 const RECOVERY_MS = 15_000;
-/** If a fault interrupts the first join of a new node, the nodes notice that after two further waits of 5 s. */
-const JOIN_RECOVERY_MS = 25_000;
 /** Less than the 11 s after which a node counts as silent. */
 const REPAIR_MS = 9_000;
 
@@ -104,8 +102,7 @@ class Trial {
     const isRepairable = steps.every((step) => step === 'reset' || step === 'kill');
     // The nodes remember who has the first lock. Only the majority protects one that nobody had before the faults.
     this.#contenders.set('new', new Set());
-    const recoveryMs = steps.includes('join') ? JOIN_RECOVERY_MS : RECOVERY_MS;
-    await this.#sufferFor(faultMs, isRepairable ? REPAIR_MS : recoveryMs);
+    await this.#sufferFor(faultMs, isRepairable ? REPAIR_MS : RECOVERY_MS);
     await this.#recover();
 
     const last = cluster.nodes()[0]!.global.whereis('leader');

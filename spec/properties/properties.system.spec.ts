@@ -51,7 +51,9 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   actorGuaranteesHold: [731_000_004, 731_000_034, 811_000_949, 811_001_299, 8_217_697],
   namesAndGroupsAgree: [24, 731_000_285, 811_000_171, 815_001_510],
   locksAreFreed: [814_000_239],
-  namesAndLocksSurviveFaults: [500_311, 500_377, 801_005, 801_108, 901_118, 901_400],
+  namesAndLocksSurviveFaults: [
+    500_311, 500_377, 800_162, 801_005, 801_108, 801_520, 801_790, 901_118, 901_400,
+  ],
   crashedNodesAreRemoved: [510_447_023],
   simultaneousDialsConnect: [846_031_076],
   replayedGossipChangesNothing: [846_031_074],

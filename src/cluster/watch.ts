@@ -69,7 +69,7 @@ export class Watch {
    * The nodes that were disconnected on purpose, with the checks since a witness has reached them. Other
    * nodes may still share their names.
    */
-  readonly #parted = new Map<string, number>();
+  readonly #parted = new Map<string, { readonly link: Link; checks: number }>();
   readonly #repairs = new Set<string>();
   #timer: TimerHandle | undefined;
   #checkedMs = 0;
@@ -141,9 +141,13 @@ export class Watch {
     return this.#parted.has(node);
   }
 
+  get parted(): string[] {
+    return [...this.#parted.keys()];
+  }
+
   /** The parted nodes that this node is about to forget, unless a witness reaches them. */
   get fading(): string[] {
-    return [...this.#parted].flatMap(([node, checks]) =>
+    return [...this.#parted].flatMap(([node, { checks }]) =>
       checks + SILENT_CHECKS > this.#lastCheck ? node : [],
     );
   }
@@ -197,9 +201,10 @@ export class Watch {
 
   nodeDown(connection: Connection, reason: string): void {
     const { peerName: node, goodbye } = connection;
-    if (this.#links.get(node)?.connection !== connection) return;
+    const link = this.#links.get(node);
+    if (link?.connection !== connection) return;
     const isFinal = (goodbye !== undefined || reason === 'disconnect') && !connection.comesBack;
-    if (isFinal && goodbye !== 'stopped') this.#parted.set(node, 0);
+    if (isFinal && goodbye !== 'stopped') this.#parted.set(node, { link, checks: 0 });
     if (isFinal || !this.#detector.has(node)) this.#remove(node);
     else this.#clock.setImmediate(() => this.#repair(node));
   }
@@ -213,8 +218,9 @@ export class Watch {
 
   /** `witness` has reached the node. */
   vouched(node: string, witness: string): void {
-    this.#detector.vouched(node, witness, !this.#parted.has(node));
-    if (this.#parted.has(node)) this.#parted.set(node, 0);
+    const parted = this.#parted.get(node);
+    this.#detector.vouched(node, witness, parted === undefined);
+    if (parted !== undefined) parted.checks = 0;
   }
 
   /** Another node has not heard this one for so many checks. Returns false if this node knows better. */
@@ -274,13 +280,23 @@ export class Watch {
     for (const node of awaited) if (!detector.isAwaited(node)) this.sides.gaveUp(node, nowMs);
     for (const [node, link] of this.#links) this.#follow(node, link);
     for (const node of this.peers) this.#repair(node);
-    for (const [node, checks] of this.#parted)
-      if (checks < this.#lastCheck) this.#parted.set(node, checks + 1);
-      else this.#parted.delete(node);
+    this.#fadeParted();
     const wasWhole = this.#wasWhole && isWhole;
     this.#wasWhole = this.isWhole;
     if (!wasWhole || !this.#wasWhole) this.watcher?.changed();
     if (this.#links.size + this.#parted.size + this.peers.length > 0) this.#checkLater();
+  }
+
+  /** Locks wait for parted nodes that outnumber the voters, unless these nodes have ended. */
+  #fadeParted(): void {
+    const isOutnumbered = this.#parted.size > 1 && this.#parted.size > this.voters.length;
+    for (const [node, parted] of this.#parted) {
+      if (parted.checks++ >= this.#lastCheck) this.#parted.delete(node);
+      else if (isOutnumbered)
+        void this.#hasEnded(parted.link).then((hasEnded) => {
+          if (hasEnded && this.#parted.get(node) === parted) this.#parted.delete(node);
+        });
+    }
   }
 
   /** Returns whether the two nodes hear each other. */
@@ -316,9 +332,11 @@ export class Watch {
   }
 
   async #probe(node: string, link: Link): Promise<void> {
-    if (this.#isStopped) return;
-    const { host, port } = link.connection.listensAt!;
-    const hasEnded = !(await isListening(this.#o.env.streams, this.#clock, host, port));
-    if (hasEnded && this.#links.get(node) === link) this.#remove(node);
+    if ((await this.#hasEnded(link)) && this.#links.get(node) === link) this.#remove(node);
+  }
+
+  async #hasEnded({ connection }: Link): Promise<boolean> {
+    const { host, port } = connection.listensAt!;
+    return !this.#isStopped && !(await isListening(this.#o.env.streams, this.#clock, host, port));
   }
 }

@@ -253,14 +253,12 @@ describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between t
     const { cluster, a, b, c } = await start(3);
     cluster[cut](a.name, b.name);
     await cluster.run(register(c, 'first'), PROMPTLY);
-    // A registration that begins before the other end is doubtful keeps the lock of registrations while it waits.
-    await cluster.advance(5_000);
     const ends = [timed(cluster, register(a, 'of a')), timed(cluster, register(b, 'of b'))];
     for (let turn = 0; turn < 18; turn++) {
       await cluster.run(Promise.all([register(c, `${turn}`), lock(c)]), PROMPTLY);
       await cluster.advance(5_000);
     }
-    for (const within of ends) await within(5, 10);
+    for (const within of ends) await within(10, 15);
     expect(c.global.members().sort()).toEqual([a.name, b.name]);
   });
 
@@ -578,11 +576,63 @@ describe('a lock has one holder', () => {
   });
 });
 
-it('a registration that begins with a cut soon gives its lock back to the third node', async () => {
-  const { cluster, a, b, c } = await start(3, ALONE);
-  cluster.partition(a.name, b.name);
-  const first = register(a, 'first');
-  await cluster.advance(100);
-  await timed(cluster, register(c, 'second'))(0, 7);
-  expect(await cluster.run(first)).toBe(true);
+describe.each(['partition', 'partitionOneWay'] as const)('in the first seconds of a %s', (cut) => {
+  it.each(['abc', 'bac', 'acb', 'cab', 'bca', 'cba'])('one end holds up no third node: %s', async (roles) => {
+    const { cluster } = await start(3, ALONE);
+    const [one, other, third] = [...roles].map((name) => cluster.node(name)) as [Node, Node, Node];
+    cluster[cut](one.name, other.name);
+    const ends = [one, other].flatMap((node) => [register(node, node.name), lock(node)]);
+    for (let turn = 0; turn < 20; turn++) {
+      await cluster.advance(200);
+      await cluster.run(Promise.all([register(third, `${turn}`), lock(third)]), { withinMs: 1_500 });
+    }
+    expect(await cluster.run(Promise.all(ends))).toEqual([true, 'entered', true, 'entered']);
+  });
+});
+
+it('names and locks work on a network whose answers take a second', async () => {
+  const { cluster, a, b } = await start(3);
+  cluster.link(cluster.names(), cluster.names(), { latencyMs: 500 });
+  for (let turn = 0; turn < 20; turn++)
+    await cluster.run(Promise.all([register(a, `${turn}`), lock(b)]), {
+      withinMs: turn < 1 ? 15_000 : 9_000,
+    });
+});
+
+it.each([1, 2, 3])('a cut during the first join costs a new node at most 15 s: seed %i', async (seed) => {
+  const cluster = simulate({ seed });
+  for (const name of 'bdc') await cluster.start(name);
+  await cluster.advance(10_000);
+  cluster.pause('c');
+  await cluster.advance(50);
+  const a = await cluster.start('a');
+  await cluster.advance(200);
+  cluster.partitionOneWay('d', 'b');
+  await timed(cluster, register(a, 'x'))(0, 15);
+});
+
+describe('a node that has disconnected from a majority', () => {
+  async function leave() {
+    const { cluster, a, b, c } = await start(3, ALONE);
+    const held = await enter(cluster, a);
+    const waiting = lock(b);
+    for (const { name } of [a, c]) b.disconnect(name);
+    return { cluster, a, b, c, held, waiting };
+  }
+
+  it('takes no lock for 60 s, because the holder is not told', async () => {
+    const { cluster, b, held, waiting } = await leave();
+    const alone = timed(cluster, waiting);
+    await expect(cluster.run(b.global.trans('lock', () => {}, { timeout: 50_000 }))).rejects.toThrow(
+      /disconnected from a@a.sim, c@c.sim, which may have the lock/,
+    );
+    expect(held.signal.aborted).toBe(false);
+    await alone(60, 63);
+  });
+
+  it('takes locks as soon as the other nodes have ended', async () => {
+    const { cluster, a, c, waiting } = await leave();
+    for (const { name } of [a, c]) cluster.crash(name, { silently: false });
+    await timed(cluster, waiting)(0, 3);
+  });
 });

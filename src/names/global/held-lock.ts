@@ -38,10 +38,11 @@ export interface Failure {
 }
 
 export const TAKEN: Failure = { why: 'another process has the lock', counts: true };
-const UNINFORMED: Failure = {
-  why: 'another node waits for a silent one, which may have the lock',
-  counts: false,
-};
+const FAILURES = {
+  refused: TAKEN,
+  wait: { why: 'another node waits for a silent one, which may have the lock', counts: false },
+  late: { why: 'the nodes have answered too slowly', counts: false },
+} as const satisfies Record<string, Failure>;
 
 export class HeldLock {
   /** Without a listener, a lock that was lost is set again. */
@@ -106,7 +107,8 @@ export class HeldLock {
   async take(signal: AbortSignal): Promise<Failure | undefined> {
     const { watch } = this.#o.net;
     const holders = this.#holders;
-    const doubtful = (): Failure | undefined => this.#waitFor((node) => watch.isDoubtful(node));
+    const doubtful = (): Failure | undefined =>
+      this.#waitFor((node) => watch.isDoubtful(node)) ?? this.#waitForParted();
     if (doubtful()) return doubtful();
     const nodes = this.#nodes;
     let askedMs = watch.nowMs();
@@ -117,8 +119,9 @@ export class HeldLock {
       refusal = await holders.set(holders.nodes, signal);
     }
     // The lock may belong to a node that has just been killed.
-    if (refusal !== undefined) return doubtful() ?? (refusal === 'wait' ? UNINFORMED : TAKEN);
-    const lost = this.#waitFor((node) => !holders.nodes.includes(node) && !holders.absent.has(node));
+    if (refusal !== undefined) return doubtful() ?? FAILURES[refusal];
+    const isUnset = (node: string): boolean => !holders.nodes.includes(node) && !holders.absent.has(node);
+    const lost = this.#waitFor(isUnset) ?? this.#waitForParted();
     if (lost !== undefined) return lost;
     if (holders.nodes.length === 0) {
       const names = (this.#wanted.nodes ?? nodes).join(', ');
@@ -131,7 +134,7 @@ export class HeldLock {
     const failure = await this.#takeRow(signal);
     if (failure !== undefined) return failure;
     this.#onNodes = new Lease(askedMs, this.#leaseMs);
-    if (this.#leftMs() <= 0) return { why: 'the nodes have answered too slowly', counts: false };
+    if (this.#leftMs() <= 0) return FAILURES.late;
     if (!this.isReleased) this.#renewLater();
     return undefined;
   }
@@ -141,6 +144,13 @@ export class HeldLock {
     const { watch } = this.#o.net;
     const nodes = watch.peers.filter((one) => this.#isWanted(one) && watch.isAwaited(one) && isMissing(one));
     return nodes.length === 0 ? undefined : { why: `no answer from ${nodes.join(', ')}`, counts: false };
+  }
+
+  /** Disconnected nodes that outnumber this side have told no holder, and only a row shows their locks. */
+  #waitForParted(): Failure | undefined {
+    const parted = this.#o.net.watch.parted.filter((node) => this.#isWanted(node));
+    if (parted.length === 0 || parted.length <= this.#voters.length || this.#wanted.stored) return undefined;
+    return { why: `it was disconnected from ${parted.join(', ')}, which may have the lock`, counts: false };
   }
 
   async #takeRow(signal: AbortSignal): Promise<Failure | undefined> {

@@ -35,6 +35,7 @@ import {
   type NewNodes,
   newNodes,
   type Resolved,
+  reset,
   resolved,
   VERIFY_CONNECT_VSN,
   VSN,
@@ -47,6 +48,8 @@ import type { Members } from './partitions.ts';
  * `init_connect`.
  */
 const SYNC_LIMIT_MS = 5_000;
+/** The wait for `in_sync` while a member is doubtful. It may be the one that should have told this node. */
+const DOUBT_LIMIT_MS = 1_000;
 /**
  * This node repeats `init_connect`, and waits twice as long each time. After a wait of this length, it sends
  * the last `init_connect`.
@@ -265,7 +268,9 @@ export class Joins {
     const { members, actions, isBeamish } = this.#o;
     const mayJoin = (one: string) => isBeamish(one) && (!members.known.has(one) || this.#early.has(one));
     actions.stopTimer(this.#againTimers.get(node));
-    const timer = actions.startTimer(SYNC_LIMIT_MS, () => {
+    const { watched, known, missed } = members;
+    const isInDoubt = watched.isWatched(node) && [...known.keys(), ...missed].some(watched.isDoubtful);
+    const timer = actions.startTimer(isInDoubt ? DOUBT_LIMIT_MS : SYNC_LIMIT_MS, () => {
       this.#againTimers.delete(node);
       if (!isNeeded()) return;
       if (extraWaits > 0 && !isBeamish(node) && [...members.connected].some(mayJoin))
@@ -285,9 +290,12 @@ export class Joins {
       this.#reconnectTo(node, why);
       return;
     }
-    this.#o.actions.add({ type: 'info', text: `exchanging global names with ${node} again: ${why}` });
-    this.#o.forget(node);
-    this.#o.members.synced.delete(node);
+    const { members, actions, forget } = this.#o;
+    actions.add({ type: 'info', text: `exchanging global names with ${node} again: ${why}` });
+    // Otherwise the peer would first wait for an `in_sync` too.
+    if (members.watched.isWatched(node)) actions.add({ type: 'send', node, message: reset(members.self) });
+    forget(node);
+    members.synced.delete(node);
     this.nodeUp(node);
   }
 

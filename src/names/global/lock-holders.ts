@@ -10,6 +10,7 @@ import type { Tuple } from '../../term/tuple.ts';
 import { bossOf, hold } from './locks.ts';
 import { delLock, HELD, keepLock, type Lock, setLock, WAIT } from './messages.ts';
 import { type Net, nameServerOf } from './net.ts';
+import type { Patience } from './patience.ts';
 
 /**
  * `held`: the node had the lock of this holder already. `absent`: it has no name server. A pid: that process
@@ -22,6 +23,7 @@ export interface HoldersOptions {
   readonly net: Net;
   /** How long a node may take to answer. After that, the lock is set without it. */
   readonly answerLimitMs: number;
+  readonly patience: Patience;
 }
 
 export class LockHolders {
@@ -42,21 +44,44 @@ export class LockHolders {
 
   /**
    * Locks the boss first (see `bossOf`), then all other nodes at once. Returns the first refusal, if any.
-   * Nodes that do not answer are left out.
+   * Nodes that do not answer are left out. `late`: the lock was given back, see `patience.ts`.
    */
-  async set(nodes: readonly string[], signal: AbortSignal): Promise<'refused' | 'wait' | undefined> {
+  async set(nodes: readonly string[], signal: AbortSignal): Promise<'refused' | 'wait' | 'late' | undefined> {
+    const { processes, net, patience } = this.#o;
     const boss = bossOf(nodes);
     const refused = new AbortController();
+    const open = new Set<string>();
+    const connected = nodes.filter((node) => net.isConnected(node));
     const setOn = async (node: string): Promise<void> => {
+      // The question would undo a `disconnect()`.
+      if (connected.includes(node) && !net.isConnected(node)) return;
+      open.add(node);
       const answer = await this.#ask(node, setLock(this.#lock), [signal, refused.signal]);
+      open.delete(node);
       if (answer === 'set') return;
       this.end([node]);
       if (answer === 'absent') this.absent.add(node);
       if (answer === 'refused' || answer === 'wait') refused.abort(answer);
     };
-    await setOn(boss);
-    if (!refused.signal.aborted) await Promise.all(nodes.filter((node) => node !== boss).map(setOn));
+    let isLate = false;
+    const { ms } = patience;
+    const giveBack = (): void => {
+      isLate = [...open].some((node) => net.watch.isWatched(node));
+      if (!isLate) return;
+      patience.ranOut(ms);
+      void this.release(this.nodes);
+    };
+    const timer = nodes.length > 2 ? processes.clock.setTimeout(giveBack, ms) : undefined;
+    try {
+      await setOn(boss);
+      if (!refused.signal.aborted && !isLate)
+        await Promise.all(nodes.filter((one) => one !== boss).map(setOn));
+    } finally {
+      processes.clock.clearTimeout(timer);
+    }
     signal.throwIfAborted();
+    if (isLate) return 'late';
+    patience.sufficed();
     return refused.signal.reason;
   }
 

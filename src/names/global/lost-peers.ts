@@ -14,11 +14,10 @@ import { Pid } from '../../term/identifiers.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import type { KeptNames } from './kept-names.ts';
 import type { GlobalEvent, GlobalMachine } from './machine.ts';
-import { type Lock, readLock, readMessage } from './messages.ts';
+import { type Lock, RESET, readLock, readMessage, reset } from './messages.ts';
 import type { Net } from './net.ts';
 import type { Testimony } from './witnesses.ts';
 
-const RESET = atom('beamish_reset');
 const RESET_ACK = atom('beamish_reset_ack');
 /** `{beamish_locks, LostNode, SilentChecks, [{Lock, Holder}]}` */
 const LOCKS = atom('beamish_locks');
@@ -183,7 +182,7 @@ export class LostPeers {
     const { self, machine, step, send, monitored, down, abandonCalls } = this.#o;
     if (this.#suspended.has(node)) return;
     this.#suspended.add(node);
-    send(node, tuple(RESET, atom(self)));
+    send(node, reset(self));
     step({ type: 'nodedown', node });
     for (const pid of monitored(node)) if (machine.userLockOf(pid) === undefined) down(pid, true);
     abandonCalls(node, 'all');

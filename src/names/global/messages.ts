@@ -394,6 +394,13 @@ export function inSync(self: string, isMember = true): Tuple {
   return tuple(atom('in_sync'), atom(self), isMember);
 }
 
+export const RESET = atom('beamish_reset');
+
+/** `{beamish_reset, MyNode}`; bare. The receiver acts as after a new connection: see `lost-peers.ts`. */
+export function reset(self: string): Tuple {
+  return tuple(RESET, atom(self));
+}
+
 /** `{lost_connection, MyNode, Incarnation, Counter, Node}`; bare. */
 export function lostConnection(self: string, incarnation: number, counter: number, node: string): Tuple {
   return tuple(atom('lost_connection'), atom(self), incarnation, counter, atom(node));
