@@ -41,11 +41,12 @@ register_one() ->
     Name = iolist_to_binary([atom_to_list(node()), $-, integer_to_list(erlang:unique_integer([positive]))]),
     yes = global:register_name(Name, spawn(timer, sleep, [infinity])).
 
+%% Counts the registrations that end in time.
 register_until(EndMs, Count) ->
     register_one(),
     case erlang:monotonic_time(millisecond) < EndMs of
         true -> register_until(EndMs, Count + 1);
-        false -> Count + 1
+        false -> Count
     end.
 
 until(IsDone) ->

@@ -287,15 +287,14 @@ async function connectAll(nodes: readonly Worker[]): Promise<void> {
 
 export const REGISTRATIONS: Workload = {
   name: 'Global names',
-  method: `Each of three nodes has one caller, which registers new processes under new names for two seconds. Erlang uses its module
-\`global\`. Its schedulers do not spin while they wait, because the nodes share the cores.`,
+  method: `Each of three nodes has one caller, which registers new processes under new names for two seconds. Only registrations that
+end in this time count, because a node that was refused the lock may sleep for seconds longer. Erlang uses its module \`global\`. Its schedulers do not spin while they wait, because the nodes share the cores.`,
   systems: besideGlobal(3, async (nodes) => {
     await connectAll(nodes);
-    const register = () => Promise.all(nodes.map((node) => node.ask<number>('registerFor', { ms: 2_000 })));
+    const register = () =>
+      Promise.all(nodes.map((node) => node.ask<number>('registrationRate', { ms: 2_000 })));
     await register();
-    const startMs = performance.now();
-    const count = (await register()).reduce((sum, one) => sum + one);
-    return { perSecond: (1_000 * count) / (performance.now() - startMs) };
+    return { perSecond: (await register()).reduce((sum, one) => sum + one) };
   }),
 };
 

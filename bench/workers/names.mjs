@@ -51,7 +51,8 @@ function beamishNode(index, ports) {
     connect: () => startNode().then(() => members(index)),
     members,
     fill: (count) => callTimes(count, register),
-    registerFor: (ms) => callFor(ms, register, 1),
+    /** Counts the registrations that end in time, which the last one does not. */
+    registerFor: async (ms) => (await callFor(ms, register, 1)) - 1,
     sentBytes: () => sockets.reduce((sum, socket) => sum + socket.bytesWritten, 0),
     async join() {
       await startNode();
@@ -120,7 +121,7 @@ serve({
   connect: () => node.connect(),
   members: ({ count }) => node.members(count),
   fill: ({ names }) => node.fill(scaled(names)),
-  registerFor: ({ ms }) => node.registerFor(ms),
+  registrationRate: async ({ ms }) => (1_000 * (await node.registerFor(ms))) / scaled(ms),
   registerAndLock: async () => ({ seconds: (await elapsedMs(node.registerAndLock)) / 1_000 }),
 
   async join({ names }) {
