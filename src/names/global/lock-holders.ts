@@ -3,7 +3,7 @@
  * So the node frees the lock even if `del_lock` does not arrive, or if it handles `set_lock` much too late.
  */
 import { ExitError } from '../../errors.ts';
-import { within } from '../../platform/wait.ts';
+import { waitFor } from '../../platform/wait.ts';
 import { NOPROC, NORMAL, type Process, type ProcessSystem } from '../../process/index.ts';
 import { Pid } from '../../term/identifiers.ts';
 import type { Tuple } from '../../term/tuple.ts';
@@ -116,10 +116,13 @@ export class LockHolders {
   async #ask(node: string, request: Tuple, signals: readonly (AbortSignal | undefined)[]): Promise<Answer> {
     const { processes, net, answerLimitMs: timeout } = this.#o;
     const holder = this.#holderOn(node);
-    const call = (signal: AbortSignal) =>
-      processes.askTerm(nameServerOf(node), request, { timeout, signal }, holder);
+    // A signal for the call would slow each lock. If nobody waits any more, the call ends with the holder.
+    const call = (resolve: (reply: unknown) => void, reject: (error: unknown) => void) => {
+      processes.askTerm(nameServerOf(node), request, { timeout }, holder).then(resolve, reject);
+      return () => {};
+    };
     try {
-      const reply = await within([...signals, net.watch.signal(node)], call);
+      const reply = await waitFor([...signals, net.watch.signal(node)], call);
       if (reply instanceof Pid) return reply;
       if (reply === HELD || reply === WAIT) return reply === HELD ? 'held' : 'wait';
       return reply === true ? 'set' : 'refused';
