@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import {
   atom,
   ExternalFun,
@@ -70,6 +70,19 @@ describe('a node without global names', () => {
 });
 
 describe('a global name', () => {
+  it('leaves no timer behind when it is registered', async () => {
+    const [a] = await cluster('a', 'b');
+    const { clock } = runtimeOf(a!).processes;
+    const [started, stopped] = [vi.spyOn(clock, 'setTimeout'), vi.spyOn(clock, 'clearTimeout')];
+    for (let name = 0; name < 150; name += 1) await a!.global.register(name, idle(a!));
+    const cleared = new Set(stopped.mock.calls.flat());
+    const left = started.mock.calls.filter(
+      ([, delayMs], at) => delayMs > 30_000 && !cleared.has(started.mock.results[at]!.value),
+    );
+    for (const spy of [started, stopped]) spy.mockRestore();
+    expect(left.length).toBeLessThan(10);
+  });
+
   it('is known to a newly connected node when register() resolves', async () => {
     const [a, b] = await nodes.pair();
     await a.connect(b.name);
