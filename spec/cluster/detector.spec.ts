@@ -113,3 +113,18 @@ it('a node of which only a witness has told is awaited, unless it is not wanted'
     true,
   ]);
 });
+
+it.each([
+  ['has just come back, and so may have reached it', 2, true],
+  ['has long answered without reaching it', 15, false],
+])(
+  'a silent peer is awaited again if the deciding voter ends, and %s: %i checks, %s',
+  (_, checks, isAwaited) => {
+    const detector = detectorOf('c', 'ab');
+    checksUntil(detector, '', () => detector.silentChecks('b') === 20);
+    for (let left = checks; left > 0; left--) detector.check('b');
+    expect(detector.isAwaited('a')).toBe(false);
+    detector.remove('b');
+    expect(detector.isAwaited('a')).toBe(isAwaited);
+  },
+);

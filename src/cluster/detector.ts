@@ -32,14 +32,20 @@ interface Peer {
   silent: number;
   /** The checks since this node or a witness has heard it. */
   unheard: number;
+  /** Its age when it was last heard after being doubtful. */
+  backAt?: number | undefined;
   /** The last one, while this node does not hear the peer. */
   witness?: string;
-  /** Whether its witness has ended. With the witness, the peer may have been a majority, and taken locks. */
+  /** Whether a node has ended with which the peer may have been a majority, and taken locks. */
   isOrphan?: boolean;
   isGivenUp?: boolean;
 }
 
 const isVouched = ({ witness, unheard }: Peer): boolean => witness !== undefined && unheard < SILENT_CHECKS;
+
+/** Questions to such a peer may be unanswered, so it may be a witness without this node knowing it. */
+const isUnsteady = ({ age, silent, backAt }: Peer): boolean =>
+  silent >= DOUBTFUL_CHECKS || (backAt !== undefined && age - backAt < SILENT_CHECKS);
 
 /** Such a node does not know the lost peer or its locks, and the peer does not count it as a voter. */
 const cameAfter = ({ age }: Peer, lost: Peer): boolean =>
@@ -93,6 +99,12 @@ export class Detector {
     return peer !== undefined && peer.isGivenUp !== true;
   }
 
+  /** Whether the node is silent, and no witness reaches it. */
+  isUnreached(node: string): boolean {
+    const peer = this.#peers.get(node);
+    return peer !== undefined && peer.silent >= SILENT_CHECKS && !isVouched(peer);
+  }
+
   /** Whether the node is awaited, or a witness reaches it. Its names stay that long. */
   mayLive(node: string): boolean {
     const peer = this.#peers.get(node);
@@ -116,7 +128,8 @@ export class Detector {
   }
 
   heard(node: string): void {
-    this.#peers.set(node, { age: this.#peers.get(node)?.age ?? 0, silent: 0, unheard: 0 });
+    const { age = 0, silent = 0, backAt } = this.#peers.get(node) ?? {};
+    this.#peers.set(node, { age, silent: 0, unheard: 0, backAt: silent > DOUBTFUL_CHECKS ? age : backAt });
   }
 
   /** `witness` has reached the node. @param isWanted - whether to await the node, if it is new */
@@ -136,10 +149,14 @@ export class Detector {
     const peer = this.#peers.get(node);
     if (peer !== undefined && peer.silent >= SIDE_CHECKS && peer.isGivenUp !== true)
       this.#graceChecks = SIDE_CHECKS;
-    this.#peers.delete(node);
-    for (const other of this.#peers.values())
-      if (other.witness === node && isVouched(other))
+    const rest = this.side.filter((one) => one !== node);
+    for (const other of this.#peers.values()) {
+      const wasWitness = other.witness === node && isVouched(other);
+      const mayHaveBeen = peer !== undefined && isUnsteady(peer) && other.unheard <= this.#lastCheck;
+      if (wasWitness || (mayHaveBeen && other.isGivenUp && !this.#outnumbers(other, rest)))
         Object.assign(other, { isOrphan: true, isGivenUp: false });
+    }
+    this.#peers.delete(node);
     this.#judge();
   }
 

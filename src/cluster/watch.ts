@@ -118,6 +118,10 @@ export class Watch {
     return this.#detector.isAwaited(node);
   }
 
+  isUnreached(node: string): boolean {
+    return this.#detector.isUnreached(node);
+  }
+
   mayLive(node: string): boolean {
     return this.#detector.mayLive(node);
   }
@@ -169,7 +173,8 @@ export class Watch {
   /** Whether this node hears all watched nodes, and shares its names with them. */
   get isWhole(): boolean {
     const { peers } = this;
-    const hearsAll = this.#parted.size === 0 && !peers.some((node) => this.isDoubtful(node));
+    const isDoubtful = (node: string): boolean => this.isDoubtful(node);
+    const hearsAll = this.#parted.size === 0 && ![...peers, ...this.#links.keys()].some(isDoubtful);
     return hearsAll && this.watcher?.hasJoined(peers) === true;
   }
 

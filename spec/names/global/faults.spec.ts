@@ -636,3 +636,12 @@ describe('a node that has disconnected from a majority', () => {
     await timed(cluster, waiting)(0, 3);
   });
 });
+
+it('nodes without a majority keep no name of a silent node from a node with a majority', async () => {
+  const { cluster, a, b, c, d } = await start(4);
+  await cluster.run(register(a, 'x'));
+  cluster.partition(c.name, d.name);
+  cluster.pause(a.name);
+  await cluster.advance(12_000);
+  expect(await cluster.run(register(b, 'x'), PROMPTLY)).toBe(true);
+});

@@ -151,7 +151,7 @@ export class LostPeers {
     }
     this.settleNames();
     step({ type: 'check' });
-    for (const node of new Set([...watch.peers, ...machine.known])) this.#askAbout(node);
+    for (const node of new Set([...watch.peers, ...machine.known, ...this.#suspended])) this.#askAbout(node);
     for (const node of watch.fading) this.#o.askWitnesses(node, []);
   }
 

@@ -6,6 +6,7 @@ export interface Watched {
   isAwaited(node: string): boolean;
   isDoubtful(node: string): boolean;
   isUninformed(node: string): boolean;
+  isUnreached(node: string): boolean;
   /** Whether the name server ignores the node, because it is silent. */
   isCutOff(node: string): boolean;
   /** Whether the node, which may be this one, can lack names that other members have. */
@@ -22,6 +23,7 @@ export const NOBODY_WATCHED: Watched = {
   isAwaited: no,
   isDoubtful: no,
   isUninformed: no,
+  isUnreached: no,
   isCutOff: no,
   isIncomplete: no,
   whereis: () => undefined,
