@@ -33,6 +33,8 @@ interface Link {
   reads: number;
   /** The last heartbeat of the peer. */
   beat: number;
+  /** How many heartbeats have arrived. */
+  beats: number;
   /** Whether a heartbeat since the last check has said that the peer hears this node. */
   hasHeard: boolean;
   /** Aborted while the peer is silent. */
@@ -160,6 +162,13 @@ export class Watch {
     return this.isWatched(node) && this.#detector.silentChecks(node) >= SILENT_CHECKS;
   }
 
+  /** For the hosts of entities: see `entity/placement/backlogs.ts`. */
+  traffic(node: string): { readonly isMutual: boolean; readonly beatsMs: number } | undefined {
+    const link = this.#links.get(node);
+    if (link?.connection.isUp !== true) return undefined;
+    return { isMutual: this.silentChecks(node) === 0, beatsMs: link.beats * this.checkMs };
+  }
+
   /** Aborted when the node is silent. */
   signal(node: string): AbortSignal | undefined {
     return this.#links.get(node)?.answers.signal;
@@ -190,11 +199,13 @@ export class Watch {
       connection,
       reads: 0,
       beat: Beat.INCOMPLETE,
+      beats: 0,
       hasHeard: false,
       answers: new AbortController(),
     };
     connection.onBeat((beat) => {
       link.beat = beat;
+      link.beats += 1;
       link.hasHeard ||= (beat & Beat.DEAF) === 0;
     });
     this.#links.set(node, link);

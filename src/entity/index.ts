@@ -41,6 +41,9 @@
  * gets both states of their keys. Only then it gets a lease again. A host that had not met the others before
  * its pause waits for them as after its start.
  *
+ * **Heartbeats wait behind an import.** While bytes pass in both directions, no host takes the shards of the
+ * other (`placement/backlogs.ts`), except those that need a quorum.
+ *
  * **The network is split.** Each part has its own coordinator. After 11 s, each part runs all keys, unless
  * the entity has `onPartition: 'stop'` and the part is too small: then its hosts get no lease for the entity.
  * `placement/term.ts` tells how a majority votes on leases and confirms each owner.

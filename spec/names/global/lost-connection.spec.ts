@@ -1,0 +1,58 @@
+/** When a node reports a lost member with OTP's message `lost_connection`. All times are virtual. */
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { Partitions } from '../../../src/names/global/partitions.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+
+/** A node that does not listen exchanges no heartbeats, so the others treat it as an Erlang node. */
+async function start(hasErlang: boolean) {
+  const cluster = new SimCluster({ seed: 1, record: false });
+  onTestFinished(() => cluster.dispose());
+  for (const name of hasErlang ? 'abce' : 'abc') {
+    const others = cluster.nodes();
+    const node = await cluster.start(name, {
+      discovery: {},
+      ...(name === 'e' && { listen: false, hidden: false }),
+    });
+    for (const other of others) await cluster.run(node.connect(other.name));
+  }
+  await cluster.advance(10_000);
+  for (const node of cluster.nodes()) expect(node.global.members()).toHaveLength(hasErlang ? 3 : 2);
+  const received = vi.spyOn(Partitions.prototype, 'lostConnection');
+  onTestFinished(() => received.mockRestore());
+  const reports = () => [
+    ...new Set(received.mock.calls.map(([{ node, lost }]) => `${node[0]} lost ${lost[0]}`)),
+  ];
+  return { cluster, reports };
+}
+
+describe.each([false, true])('a cut between two Beamish nodes (with a reset: %s)', (resets) => {
+  const cut = (cluster: SimCluster) => {
+    cluster.partition('a', 'b');
+    if (resets) cluster.reset('a', 'b');
+  };
+
+  it('is never reported among Beamish nodes', async () => {
+    const { cluster, reports } = await start(false);
+    cut(cluster);
+    await cluster.advance(120_000);
+    expect(reports()).toEqual([]);
+  });
+
+  it('is reported beside an Erlang node, after 11 s', async () => {
+    const { cluster, reports } = await start(true);
+    cut(cluster);
+    // The silence counts from the last heartbeat that a check has seen, up to 2 s before the cut.
+    await cluster.advance(9_000);
+    expect(reports()).toEqual([]);
+    await cluster.advance(3_000);
+    expect(reports()).toContainEqual(expect.stringMatching(/a lost b|b lost a/));
+  });
+});
+
+it('a reset that is repaired is not reported beside an Erlang node', async () => {
+  const { cluster, reports } = await start(true);
+  cluster.reset('a', 'b');
+  await cluster.advance(30_000);
+  expect(reports()).toEqual([]);
+  expect(cluster.node('a').global.members()).toHaveLength(3);
+});
