@@ -115,7 +115,7 @@ it('a node of which only a witness has told is awaited, unless it is not wanted'
 });
 
 it.each([
-  ['has just come back, and so may have reached it', 2, true],
+  ['has just come back, and so may have reached it', 4, true],
   ['has long answered without reaching it', 15, false],
 ])(
   'a silent peer is awaited again if the deciding voter ends, and %s: %i checks, %s',
@@ -128,3 +128,9 @@ it.each([
     expect(detector.isAwaited('a')).toBe(isAwaited);
   },
 );
+
+it('a node that regains a majority gives the other silent peers 3 checks to come back too', () => {
+  const detector = detectorOf('c', 'ab');
+  checksUntil(detector, '', () => detector.silentChecks('b') === 20);
+  expect(checksUntil(detector, 'b', () => !detector.isAwaited('a'))).toBe(3);
+});

@@ -129,6 +129,7 @@ export class Detector {
 
   heard(node: string): void {
     const { age = 0, silent = 0, backAt } = this.#peers.get(node) ?? {};
+    if (silent > SILENT_CHECKS) this.#expectOthers(node, DOUBTFUL_CHECKS);
     this.#peers.set(node, { age, silent: 0, unheard: 0, backAt: silent > DOUBTFUL_CHECKS ? age : backAt });
   }
 
@@ -145,10 +146,8 @@ export class Detector {
 
   /** The node has ended, or was disconnected on purpose. */
   remove(node: string): void {
-    // News of a silent peer shows that the network is back. The other silent peers may follow.
     const peer = this.#peers.get(node);
-    if (peer !== undefined && peer.silent >= SIDE_CHECKS && peer.isGivenUp !== true)
-      this.#graceChecks = SIDE_CHECKS;
+    if (peer !== undefined && peer.silent >= SIDE_CHECKS) this.#expectOthers(node, SIDE_CHECKS);
     const rest = this.side.filter((one) => one !== node);
     for (const other of this.#peers.values()) {
       const wasWitness = other.witness === node && isVouched(other);
@@ -158,6 +157,11 @@ export class Detector {
     }
     this.#peers.delete(node);
     this.#judge();
+  }
+
+  /** News of a silent peer shows that the network is back. The other silent peers may follow. */
+  #expectOthers(node: string, checks: number): void {
+    if (this.isAwaited(node)) this.#graceChecks = Math.max(this.#graceChecks, checks);
   }
 
   /** @param heard - the nodes with a sign of life since the last check */
