@@ -235,7 +235,8 @@ export class Watch {
   /** `witness` has reached the node. */
   vouched(node: string, witness: string): void {
     const parted = this.#parted.get(node);
-    this.#detector.vouched(node, witness, parted === undefined);
+    // A node that the detector has forgotten, and that still has a link, stays silent.
+    this.#detector.vouched(node, witness, parted === undefined && !this.#links.has(node));
     if (parted !== undefined) parted.checks = 0;
   }
 
