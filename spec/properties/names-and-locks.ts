@@ -78,6 +78,8 @@ class Trial {
   #excusedUntilMs = 0;
   #twoHolders: string | undefined;
   #entries = 0;
+  /** The two ends of such a cut begin to wait for each other only after the join, which another fault can delay. */
+  #isCutBeforeJoin = false;
 
   constructor(cluster: SimCluster, random: SeededRandom) {
     this.#cluster = cluster;
@@ -102,7 +104,11 @@ class Trial {
     const isRepairable = steps.every((step) => step === 'reset' || step === 'kill');
     // The nodes remember who has the first lock. Only the majority protects one that nobody had before the faults.
     this.#contenders.set('new', new Set());
-    await this.#sufferFor(faultMs, isRepairable ? REPAIR_MS : RECOVERY_MS);
+    const faults = steps.filter((step) => step !== 'join' && step !== 'drain').length;
+    await this.#sufferFor(
+      faultMs,
+      isRepairable ? REPAIR_MS : RECOVERY_MS * (this.#isCutBeforeJoin ? faults : 1),
+    );
     await this.#recover();
 
     const last = cluster.nodes()[0]!.global.whereis('leader');
@@ -147,7 +153,11 @@ class Trial {
     const reaches = (other: string) => other === name || this.#cluster.canReach(name, other);
     const isGone = (other: string) =>
       this.#ended.has(other) || (this.#running.includes(other) && !this.#staying.includes(other));
-    const voters = this.#cluster.names().filter((other) => !(isGone(other) && reaches(other)));
+    // A new node has never met the nodes that have ended, so it waits as long as one of the others does.
+    const askers = name === this.#names[0] ? this.#staying : [name];
+    const seemsGone = (other: string) =>
+      isGone(other) && askers.every((asker) => asker === other || this.#cluster.canReach(asker, other));
+    const voters = this.#cluster.names().filter((other) => !seemsGone(other));
     const isMajorityOf = (all: readonly string[]) =>
       2 * all.filter((other) => this.#staying.includes(other) && reaches(other)).length > all.length;
     return isMajorityOf(voters) && isMajorityOf(voters.filter((other) => other !== this.#names[0]));
@@ -198,6 +208,9 @@ class Trial {
       default: {
         const other = pick(random, running.filter(isOther));
         this.#touched.add(other);
+        const ends = [one, other];
+        if (ends.includes(this.#names[0]!) && !cluster.node(one).nodes().includes(other))
+          this.#isCutBeforeJoin = true;
         cluster[step](one, other);
         return this.#tell(`${step} ${one} ${other}`);
       }

@@ -36,8 +36,8 @@ interface Peer {
   backAt?: number | undefined;
   /** The last one, while this node does not hear the peer. */
   witness?: string;
-  /** Whether a node has ended with which the peer may have been a majority, and taken locks. */
-  isOrphan?: boolean;
+  /** Ended nodes with which the peer may have been a majority, and taken locks. They still vote. */
+  endedVoters?: readonly string[];
   isGivenUp?: boolean;
 }
 
@@ -136,7 +136,7 @@ export class Detector {
   /** `witness` has reached the node. @param isWanted - whether to await the node, if it is new */
   vouched(node: string, witness: string, isWanted = true): void {
     const fresh = { age: 0, silent: isWanted ? 0 : this.#lastCheck, isGivenUp: !isWanted };
-    this.#peers.set(node, { ...(this.#peers.get(node) ?? fresh), unheard: 0, witness, isOrphan: false });
+    this.#peers.set(node, { ...(this.#peers.get(node) ?? fresh), unheard: 0, witness, endedVoters: [] });
   }
 
   /** Another node has lost this one, and keeps its locks. */
@@ -148,12 +148,11 @@ export class Detector {
   remove(node: string): void {
     const peer = this.#peers.get(node);
     if (peer !== undefined && peer.silent >= SIDE_CHECKS) this.#expectOthers(node, SIDE_CHECKS);
-    const rest = this.side.filter((one) => one !== node);
     for (const other of this.#peers.values()) {
       const wasWitness = other.witness === node && isVouched(other);
-      const mayHaveBeen = peer !== undefined && isUnsteady(peer) && other.unheard <= this.#lastCheck;
-      if (wasWitness || (mayHaveBeen && other.isGivenUp && !this.#outnumbers(other, rest)))
-        Object.assign(other, { isOrphan: true, isGivenUp: false });
+      if (!wasWitness && !(peer !== undefined && isUnsteady(peer) && other.isGivenUp)) continue;
+      other.endedVoters = [...(other.endedVoters ?? []), node];
+      other.isGivenUp &&= other.unheard > this.#lastCheck;
     }
     this.#peers.delete(node);
     this.#judge();
@@ -198,9 +197,11 @@ export class Detector {
     if (this.#graceChecks > 0) return;
     const isAlone = SIDE_CHECKS + this.#minorityChecks > this.#lastCheck;
     for (const peer of this.#peers.values()) {
-      if (peer.silent < SILENT_CHECKS || (peer.isOrphan && peer.unheard <= this.#lastCheck)) continue;
+      if (peer.silent < SILENT_CHECKS) continue;
+      if (peer.unheard > this.#lastCheck) peer.endedVoters = [];
+      const isOver = isAlone && !peer.endedVoters?.length;
       // A peer that nobody reaches cannot have become a majority since it was given up.
-      if (peer.isGivenUp !== true || isVouched(peer)) peer.isGivenUp = isAlone || this.#outnumbers(peer);
+      if (peer.isGivenUp !== true || isVouched(peer)) peer.isGivenUp = isOver || this.#outnumbers(peer);
     }
   }
 
@@ -209,6 +210,7 @@ export class Detector {
       const peer = this.#peers.get(node);
       return peer === undefined || peer === lost || !cameAfter(peer, lost);
     };
-    return isMajority(side.filter(votes), [this.#self, ...this.peers].filter(votes));
+    const all = [this.#self, ...this.peers].filter(votes);
+    return isMajority(side.filter(votes), [...all, ...(lost.endedVoters ?? [])]);
   }
 }

@@ -147,8 +147,10 @@ export class Watch {
     return this.#parted.has(node);
   }
 
-  get parted(): string[] {
-    return [...this.#parted.keys()];
+  /** The parted nodes that no witness reaches, if they are more than the voters. */
+  get partedMajority(): string[] {
+    const unreached = [...this.#parted.keys()].filter((node) => !this.mayLive(node));
+    return unreached.length > 1 && unreached.length > this.voters.length ? unreached : [];
   }
 
   /** The parted nodes that this node is about to forget, unless a witness reaches them. */
@@ -304,12 +306,12 @@ export class Watch {
     if (this.#links.size + this.#parted.size + this.peers.length > 0) this.#checkLater();
   }
 
-  /** Locks wait for parted nodes that outnumber the voters, unless these nodes have ended. */
+  /** Locks wait for `partedMajority`, unless these nodes have ended. */
   #fadeParted(): void {
-    const isOutnumbered = this.#parted.size > 1 && this.#parted.size > this.voters.length;
+    const awaited = this.partedMajority;
     for (const [node, parted] of this.#parted) {
       if (parted.checks++ >= this.#lastCheck) this.#parted.delete(node);
-      else if (isOutnumbered)
+      else if (awaited.includes(node))
         void this.#hasEnded(parted.link).then((hasEnded) => {
           if (hasEnded && this.#parted.get(node) === parted) this.#parted.delete(node);
         });

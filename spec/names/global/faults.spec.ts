@@ -595,7 +595,7 @@ it('names and locks work on a network whose answers take a second', async () => 
   cluster.link(cluster.names(), cluster.names(), { latencyMs: 500 });
   for (let turn = 0; turn < 20; turn++)
     await cluster.run(Promise.all([register(a, `${turn}`), lock(b)]), {
-      withinMs: turn < 1 ? 15_000 : 9_000,
+      withinMs: turn < 1 ? 8_000 : 6_000,
     });
 });
 
@@ -630,6 +630,14 @@ describe('a node that has disconnected from a majority', () => {
     await alone(60, 63);
   });
 
+  it('takes a lock on nodes that it names at once', async () => {
+    const { cluster, b, c } = await leave();
+    await cluster.run(
+      b.global.trans('other', () => {}, { nodes: [c.name] }),
+      PROMPTLY,
+    );
+  });
+
   it('takes locks as soon as the other nodes have ended', async () => {
     const { cluster, a, c, waiting } = await leave();
     for (const { name } of [a, c]) cluster.crash(name, { silently: false });
@@ -644,4 +652,24 @@ it('nodes without a majority keep no name of a silent node from a node with a ma
   cluster.pause(a.name);
   await cluster.advance(12_000);
   expect(await cluster.run(register(b, 'x'), PROMPTLY)).toBe(true);
+});
+
+it('a node that has disconnected from a majority takes locks if a third node still reaches them', async () => {
+  const { cluster, a, b, c, d } = await start(5, ALONE);
+  for (const { name } of [a, c, d]) b.disconnect(name);
+  await timed(cluster, lock(b))(0, 3);
+});
+
+it('the seventh cut costs the third node as little as the first', async () => {
+  const { cluster, a, b, c } = await start(3);
+  for (let turn = 0; turn < 7; turn++) {
+    cluster.partition(a.name, b.name);
+    const ends = Promise.all([register(a, `a${turn}`), lock(a)]);
+    await cluster.advance(100);
+    await cluster.run(Promise.all([register(c, `c${turn}`), lock(c)]), { withinMs: 1_000 });
+    await cluster.run(ends);
+    cluster.heal();
+    await cluster.until(joined, { withinMs: 60_000 });
+    await cluster.advance(5_000);
+  }
 });

@@ -16,7 +16,7 @@ export const NAME_MUTANTS: readonly Mutant[] = [
   {
     bug: 'a node without a majority stops waiting for silent nodes',
     file: 'cluster/detector.ts',
-    find: 'isAlone || this.#outnumbers(peer);',
+    find: 'isOver || this.#outnumbers(peer);',
     replace: 'true;',
     caughtBy,
     seeds: 400,

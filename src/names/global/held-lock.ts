@@ -146,10 +146,11 @@ export class HeldLock {
     return nodes.length === 0 ? undefined : { why: `no answer from ${nodes.join(', ')}`, counts: false };
   }
 
-  /** Disconnected nodes that outnumber this side have told no holder, and only a row shows their locks. */
+  /** Such nodes have told no holder, and only a row shows their locks. */
   #waitForParted(): Failure | undefined {
-    const parted = this.#o.net.watch.parted.filter((node) => this.#isWanted(node));
-    if (parted.length === 0 || parted.length <= this.#voters.length || this.#wanted.stored) return undefined;
+    const { nodes, stored } = this.#wanted;
+    const parted = nodes || stored ? [] : this.#o.net.watch.partedMajority;
+    if (parted.length === 0) return undefined;
     return { why: `it was disconnected from ${parted.join(', ')}, which may have the lock`, counts: false };
   }
 

@@ -50,28 +50,23 @@ export class LockHolders {
     const { processes, net, patience } = this.#o;
     const boss = bossOf(nodes);
     const refused = new AbortController();
-    const open = new Set<string>();
     const connected = nodes.filter((node) => net.isConnected(node));
     const setOn = async (node: string): Promise<void> => {
       // The question would undo a `disconnect()`.
       if (connected.includes(node) && !net.isConnected(node)) return;
-      open.add(node);
       const answer = await this.#ask(node, setLock(this.#lock), [signal, refused.signal]);
-      open.delete(node);
       if (answer === 'set') return;
       this.end([node]);
       if (answer === 'absent') this.absent.add(node);
       if (answer === 'refused' || answer === 'wait') refused.abort(answer);
     };
     let isLate = false;
-    const { ms } = patience;
+    const wait = patience.begin(nodes);
     const giveBack = (): void => {
-      isLate = [...open].some((node) => net.watch.isWatched(node));
-      if (!isLate) return;
-      patience.ranOut(ms);
+      isLate = true;
       void this.release(this.nodes);
     };
-    const timer = nodes.length > 2 ? processes.clock.setTimeout(giveBack, ms) : undefined;
+    const timer = wait && processes.clock.setTimeout(giveBack, wait.limitMs);
     try {
       await setOn(boss);
       if (!refused.signal.aborted && !isLate)
@@ -80,9 +75,8 @@ export class LockHolders {
       processes.clock.clearTimeout(timer);
     }
     signal.throwIfAborted();
-    if (isLate) return 'late';
-    patience.sufficed();
-    return refused.signal.reason;
+    wait?.end();
+    return isLate ? 'late' : refused.signal.reason;
   }
 
   /** Sets the lock again, in case that the node is new, or has freed it. */

@@ -152,7 +152,7 @@ export class LostPeers {
     this.settleNames();
     step({ type: 'check' });
     for (const node of new Set([...watch.peers, ...machine.known, ...this.#suspended])) this.#askAbout(node);
-    for (const node of watch.fading) this.#o.askWitnesses(node, []);
+    for (const node of [...watch.fading, ...watch.partedMajority]) this.#o.askWitnesses(node, []);
   }
 
   /** Drops the kept names of the nodes that are back, or given up. */

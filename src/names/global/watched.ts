@@ -1,5 +1,6 @@
 /** What the name server's machine asks about other Beamish nodes. `cluster/watch.ts` explains the words. */
 import type { Pid } from '../../term/identifiers.ts';
+import type { Wait } from './patience.ts';
 
 export interface Watched {
   isWatched(node: string): boolean;
@@ -11,6 +12,7 @@ export interface Watched {
   isCutOff(node: string): boolean;
   /** Whether the node, which may be this one, can lack names that other members have. */
   isIncomplete(node: string): boolean;
+  beginWait(nodes: readonly string[]): Wait | undefined;
   /** Also finds the names of lost nodes: see `kept-names.ts`. */
   whereis(name: unknown): Pid | undefined;
 }
@@ -26,5 +28,6 @@ export const NOBODY_WATCHED: Watched = {
   isUnreached: no,
   isCutOff: no,
   isIncomplete: no,
+  beginWait: () => undefined,
   whereis: () => undefined,
 };
