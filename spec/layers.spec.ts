@@ -172,6 +172,7 @@ const OUTSIDE_FILES = [
   'testing/explore/index.ts',
   'testing/explore/processes.ts',
   'testing/explore/progress.ts',
+  'testing/plan-nodes.ts',
   'testing/shapes/file.ts',
 ];
 

@@ -55,6 +55,7 @@ export const densePlan: Planner = (random, options = {}): FaultPlan => {
 function repairOf(fault: Fault): Fault | undefined {
   if ('from' in fault) return { fault: 'heal' };
   if (fault.fault === 'pause') return { fault: 'resume', node: fault.node };
-  if (fault.fault === 'crash' || fault.fault === 'stop') return { fault: 'restart', node: fault.node };
+  if (fault.fault === 'crash' || fault.fault === 'stop' || fault.fault === 'drain')
+    return { fault: 'restart', node: fault.node };
   return undefined;
 }

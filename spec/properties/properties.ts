@@ -16,7 +16,6 @@ import {
   groupsAgree,
   namesAgree,
   noOrphans,
-  type Predicate,
   randomPlan,
   type SimNodeOptions,
   simEnv,
@@ -60,43 +59,6 @@ function tickTimeFor(plan: FaultPlan): number {
   return (plan.link.loss ?? 0) <= CALM_LOSS ? TICK_MS : 60_000;
 }
 
-/** For a property that needs `TICK_MS` with each plan: heavy loss is a fault then, and ends when this is first checked. */
-function calmLinks({ nodes, link }: FaultPlan): Predicate {
-  let isCalm = (link.loss ?? 0) <= CALM_LOSS;
-  return (cluster) => {
-    if (!isCalm) cluster.link(nodes, nodes, { loss: CALM_LOSS });
-    isCalm = true;
-    return true;
-  };
-}
-
-/**
- * Packet loss can delay a message by over 12 s. If that message is global's request to disconnect after the last fault,
- * the nodes look converged until it arrives. Some heartbeat is always late, so each link must be on time only once.
- */
-function noSegmentIsLate(): Predicate {
-  const onTime = new Set<string>();
-  return (cluster) => {
-    const up = cluster.nodes().map(({ name }) => name);
-    let late: string | undefined;
-    for (const from of up)
-      for (const to of up.filter((one) => one !== from)) {
-        if (cluster.network.link(from, to).retransmitsUntilMs < cluster.nowMs) onTime.add(`${from} ${to}`);
-        if (!onTime.has(`${from} ${to}`)) late = `TCP still retransmits from ${from} to ${to}`;
-      }
-    return late ?? true;
-  };
-}
-
-/** For a condition that begins the quiet time, but need not hold at its end: a lossy link keeps delaying ticks. */
-function heldOnce(predicate: Predicate): Predicate {
-  let result: ReturnType<Predicate> = false;
-  return (cluster) => {
-    if (result !== true) result = predicate(cluster);
-    return result;
-  };
-}
-
 /** After any faults, all nodes connect again and stay connected, and no link or monitor of a process that has ended is left. */
 async function membershipConverges(seed: number, planner: Planner = randomPlan): Promise<void> {
   const random = randomOf(seed, 'membership');
@@ -109,7 +71,7 @@ async function membershipConverges(seed: number, planner: Planner = randomPlan):
     cluster: { replay: replayOf(seed) },
     node: { discovery, netTickTime },
     always: [nodeEventsAlternate(), oneConnectionPerPair()],
-    eventually: [converged, noStreamIsStuck, heldOnce(all(converged, noStreamIsStuck, noSegmentIsLate()))],
+    eventually: [converged, noStreamIsStuck],
     withinMs: 200_000,
     quietMs: 20_000,
     // Signals can take seconds. So wait until, at some moment, no link or monitor refers to a process that has ended.
@@ -305,9 +267,11 @@ async function actorGuaranteesHold(seed: number): Promise<void> {
       supervisors.start(node);
       calls.start(node, cluster, others);
     },
+    // Here and below, `eventually` ends the workload, which the restarted nodes must still take part in.
+    survivors: false,
     always: [messages.inOrder, monitors.atMostOnce, nodeEventsAlternate()],
     eventually: [
-      all(calmLinks(plan), converged, noStreamIsStuck, () => {
+      all(converged, noStreamIsStuck, () => {
         // The nodes are connected again. The workloads send nothing new, so that all messages can arrive before the checks.
         for (const workload of [messages, monitors, supervisors, calls]) workload.finish();
         return true;
@@ -340,6 +304,7 @@ async function namesAndGroupsAgree(seed: number, planner: Planner = randomPlan):
     cluster: { replay: replayOf(seed) },
     node: { discovery: strategyOf(seed), netTickTime: tickTimeFor(plan) },
     started: (node) => workload.start(node),
+    survivors: false,
     always: [workload.atMostOnce],
     eventually: [
       all(converged, () => {

@@ -83,6 +83,8 @@ export async function onlyDurableStatesShow(seed: number, planner = randomPlan):
         await traffic(node, self);
       });
     },
+    // `eventually` ends the workload, which the restarted nodes must still take part in.
+    survivors: false,
     always: workload.onlyDurableStatesShow,
     eventually: all(converged, () => {
       isOver = true;

@@ -44,7 +44,7 @@ describe('a fault plan', () => {
     const plan = () => randomPlan(new SeededRandom(7), { steps: 500 });
     expect(plan()).toEqual(plan());
     const faults = new Set(plan().steps.map(({ fault }) => fault));
-    expect(faults.size).toBe(14);
+    expect(faults.size).toBe(17);
     const only = randomPlan(new SeededRandom(7), { steps: 50, faults: ['crash', 'heal'] });
     expect(new Set(only.steps.map(({ fault }) => fault))).toEqual(new Set(['crash', 'heal']));
   });

@@ -33,6 +33,7 @@ type Names = string | readonly string[];
 
 /** Longest virtual time for starting or stopping a node, and the default of `run`. */
 const DEFAULT_WITHIN_MS = 60_000;
+const DRAIN_MS = 10_000;
 
 /**
  * A cluster of real nodes on a virtual clock and a simulated network. The seed and your calls decide
@@ -300,11 +301,20 @@ export class SimCluster {
     return this.run(program.call(fn), options);
   }
 
-  /** Stops a node with `node.stop()` and moves time until it is down. */
-  async stop(name: string): Promise<void> {
+  /** Stops a node with `node.stop({ drain: 0 })` and moves time until it is down. */
+  stop(name: string): Promise<void> {
+    return this.#stop(name, 0);
+  }
+
+  /** As `stop`, but the node first finishes its work, for up to 10 s. @internal */
+  drain(name: string): Promise<void> {
+    return this.#stop(name, DRAIN_MS);
+  }
+
+  async #stop(name: string, drainMs: number): Promise<void> {
     const member = this.#running(name);
     if (member.isPaused) this.resume(name);
-    await this.run(member.stop());
+    await this.run(member.stop(drainMs));
   }
 
   /**
@@ -426,6 +436,11 @@ export class SimCluster {
   /** Whether the node is up, starting or stopping. */
   isAlive(name: string): boolean {
     return this.#members.get(fullName(name))?.isAlive === true;
+  }
+
+  /** Whether the node was ever started. @internal */
+  hasStarted(name: string): boolean {
+    return this.#members.has(fullName(name));
   }
 
   /** Returns whether a node is paused. */
@@ -589,7 +604,12 @@ export class SimCluster {
    */
   async advance(ms: number): Promise<void> {
     checkMs('ms', ms, Number.POSITIVE_INFINITY);
-    await this.clock.runUntil(() => this.#checkAlways(), { withinMs: ms });
+    await this.moveUntil(() => false, ms);
+  }
+
+  /** Moves time until `isDone` returns true, and returns false if `withinMs` passed first. @internal */
+  moveUntil(isDone: () => boolean, withinMs: number): Promise<boolean> {
+    return this.clock.runUntil(() => this.#checkAlways() || isDone(), { withinMs });
   }
 
   /**
@@ -607,7 +627,7 @@ export class SimCluster {
       isSettled = true;
     };
     promise.then(mark, mark);
-    if (await this.clock.runUntil(() => this.#checkAlways() || isSettled, { withinMs })) return promise;
+    if (await this.moveUntil(() => isSettled, withinMs)) return promise;
     throw new ConvergenceError(
       this,
       `the promise did not settle within ${withinMs} ms`,

@@ -130,11 +130,11 @@ export class Member {
     this.network.changed();
   }
 
-  async stop(): Promise<void> {
+  async stop(drainMs: number): Promise<void> {
     const { name } = this;
     const env = this.env;
-    this.network.timeline.record(name, 'stop');
-    const stopped = this.end();
+    this.network.timeline.record(name, 'stop', drainMs > 0 ? 'with a drain' : '');
+    const stopped = this.end(drainMs);
     this.node = undefined;
     this.#setState('stopping');
     const died = new Promise<void>((resolve) => {
@@ -148,8 +148,8 @@ export class Member {
   }
 
   /** Lets the code of this member stop. */
-  protected end(): Promise<void> {
-    return this.#asNode(() => this.node!.stop());
+  protected end(drain: number): Promise<void> {
+    return this.#asNode(() => this.node!.stop({ drain }));
   }
 
   /** With `silently`, the machine of the node does not close the connections. */

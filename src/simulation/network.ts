@@ -73,7 +73,7 @@ export class SimNetwork {
   readonly story: Story;
   /** Defaults for the environment variables that nodes read. @internal */
   readonly nodeVariables = new Map<string, string>();
-  readonly #defaults: LinkSettings;
+  #defaults: LinkSettings;
   readonly #links = new Map<string, Link>();
   readonly #machines: Machine[] = [];
   readonly #addresses = new Map<string, readonly string[]>();
@@ -260,6 +260,12 @@ export class SimNetwork {
     const link = this.#linkForFault(from, to);
     link.settings = { ...link.settings, ...checkLinkSettings(settings) };
     this.changed();
+  }
+
+  /** Replaces the settings of all links that have none of their own. @internal */
+  setDefaults(settings: LinkSettings): void {
+    for (const link of this.#links.values()) if (link.settings === this.#defaults) link.settings = settings;
+    this.#defaults = settings;
   }
 
   /**

@@ -102,6 +102,20 @@ function checkConnections(cluster: SimCluster): true | string {
   return true;
 }
 
+/** Whether no node is still connected to a node that has ended, or keeps a global name for it. @internal */
+export function noDeadNodeIsKnown(cluster: SimCluster): boolean {
+  const nodes = cluster.nodes();
+  const lives = (name: string, creation: number): boolean =>
+    nodes.some((node) => node.name === name && node.creation === creation);
+  return nodes.every((node) => {
+    const { connections } = runtimeOf(node);
+    const peers = node.nodes('connected').map((name) => connections.up(name)?.peer);
+    if (peers.some((peer) => peer !== undefined && !lives(peer.name, peer.creation))) return false;
+    const holders = node.global.registered().map((name) => node.global.whereis(name));
+    return holders.every((pid) => pid === undefined || lives(pid.node, pid.creation));
+  });
+}
+
 /** Holds if no bytes between two nodes wait for their link, or for TCP to send them again. */
 export function noStreamIsStuck(cluster: SimCluster): true | string {
   const names = cluster.nodes().map(({ name }) => name);

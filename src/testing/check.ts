@@ -1,21 +1,21 @@
-/** Runs a cluster through a plan of faults, and checks that it recovers. */
-import { checkMs, checkOptions, checkText, wrongOption } from '../checks.ts';
-import { BeamishError, messageOf } from '../errors.ts';
+import { checkBoolean, checkMs, checkOptions, checkText, wrongOption } from '../checks.ts';
+import { messageOf } from '../errors.ts';
 import type { Node } from '../node.ts';
 import { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
 import { ConvergenceError } from '../simulation/convergence-error.ts';
-import { onStandstill, STANDSTILL } from '../simulation/functions/index.ts';
-import { LINK_DEFAULTS } from '../simulation/links.ts';
+import { linkSettingsOf } from '../simulation/links.ts';
 import type { SimNodeOptions } from '../simulation/member.ts';
 import {
   all,
   converged,
   findReason,
   nameOf,
+  noDeadNodeIsKnown,
   noStreamIsStuck,
   type Predicate,
 } from '../simulation/predicates.ts';
 import type { FaultPlan, FaultStep } from './plan.ts';
+import { PlanNodes } from './plan-nodes.ts';
 
 /** Options of `checkConvergence`. */
 export interface CheckOptions {
@@ -24,25 +24,34 @@ export interface CheckOptions {
    * `SimCluster.start`
    */
   readonly node?: SimNodeOptions | ((name: string) => SimNodeOptions);
-  /** Options of the cluster. The plan sets the seed and the links. */
+  /** Options of the cluster. The plan sets the seed, and the links until the faults end. */
   readonly cluster?: Omit<SimClusterOptions, 'seed'>;
   /**
-   * Called with each node that has started or restarted. Spawn your actors here. An error that it throws
-   * fails the check, except during the faults for errors that these can cause, such as a timeout.
+   * Called with each node that has started or restarted. Spawn your actors here. If it is asynchronous,
+   * virtual time moves while it waits. An error that it throws fails the check, except during the faults for
+   * errors that these can cause, such as a timeout.
    */
   readonly started?: (node: Node, cluster: SimCluster) => void | Promise<void>;
   /** Predicates that must hold after every step of the simulation, also during the faults. @default none */
   readonly always?: Predicate | readonly Predicate[];
   /**
-   * Predicates that must hold at the same time, at the latest `withinMs` after the end of the faults.
-   * @default converged
+   * Predicates that must hold at the same time after the faults. They are checked twice: among the nodes that
+   * have survived, and again after the other nodes have restarted. @default converged
    */
   readonly eventually?: Predicate | readonly Predicate[];
-  /** Virtual milliseconds from the end of the faults until `eventually` must hold. @default 200_000 */
+  /**
+   * Whether `eventually` is checked among the survivors. Turn it off if your app needs all its nodes, or a
+   * majority. @default true
+   */
+  readonly survivors?: boolean;
+  /**
+   * Virtual milliseconds until `eventually` must hold. They count from when the survivors have noticed each
+   * death, and anew from the restarts. @default 200_000
+   */
   readonly withinMs?: number;
   /**
-   * Once `eventually` holds, the check waits this many virtual milliseconds. Then `eventually` must still
-   * hold. @default 0
+   * Once `eventually` holds after the restarts, the check waits this many virtual milliseconds. Then
+   * `eventually` must still hold. @default 0
    */
   readonly quietMs?: number;
   /** Called at the end if all predicates held. The check fails if it throws, or returns `false`. */
@@ -61,6 +70,7 @@ const KNOWN: readonly (keyof CheckOptions)[] = [
   'started',
   'always',
   'eventually',
+  'survivors',
   'withinMs',
   'quietMs',
   'finally',
@@ -77,10 +87,10 @@ const ARRIVAL_MS = 1_000;
 /**
  * Runs a new cluster through a plan of faults, then checks that it recovers.
  *
- * First the faults happen, one after the other. Then the network heals, paused nodes continue and stopped
- * nodes start again; the link settings of the plan (`plan.link`) stay. At the latest `withinMs` after that,
- * `eventually` must hold. Before `quietMs` and `finally`, the check also waits until TCP has delivered the
- * bytes that the faults held up, and until `eventually` holds again.
+ * First the faults happen, one after the other. Then the network heals, the weather (`plan.link`) ends, and
+ * paused nodes continue. If some nodes are down, `eventually` must hold among the survivors. Then those nodes
+ * start again, and `eventually` must hold among all. Before `quietMs` and `finally`, the check also waits
+ * until TCP has delivered the bytes that were held up, and until `eventually` holds again.
  *
  * ```ts
  * import * as fc from 'fast-check';
@@ -95,8 +105,10 @@ const ARRIVAL_MS = 1_000;
  * @throws OptionsError for unknown or invalid options
  */
 export async function checkConvergence(plan: FaultPlan, options: CheckOptions = {}): Promise<void> {
-  const { node = {}, started, withinMs = WITHIN_MS, quietMs = 0 } = checkOptions('', options, KNOWN);
+  const { withinMs = WITHIN_MS, quietMs = 0, survivors = true } = checkOptions('', options, KNOWN);
+  checkMs('withinMs', withinMs, Number.POSITIVE_INFINITY);
   checkMs('quietMs', quietMs);
+  checkBoolean('survivors', survivors);
   const eventually = all(...toList(options.eventually ?? converged));
   const cluster = new SimCluster({
     replay: `checkConvergence(${JSON.stringify(plan)})`,
@@ -107,44 +119,44 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
   const { report } = options;
   if (report !== undefined) checkText('report', report, 'the name of a file');
   cluster.tellsOfReport = false;
-  let fail = (_error: unknown): void => {};
-  const failed = new Promise<never>((_, reject) => {
-    fail = reject;
-  });
-  ignoreFailure(failed);
-  const moves = onStandstill(() => fail(new Error(STANDSTILL)));
-  const whenUp = async (starting: Promise<Node>): Promise<void> => {
-    const up = await starting;
-    await Promise.race([failed, started?.(up, cluster)]);
-  };
-  const restart = async (name: string): Promise<void> => {
-    const up = await cluster.restart(name);
-    try {
-      await started?.(up, cluster);
-    } catch (error) {
-      // During the faults, calls may fail and waits may time out. Other errors are the test's own.
-      const isOfFault = error instanceof BeamishError || error instanceof ConvergenceError;
-      if (!isOfFault && cluster.nodes().includes(up)) fail(error);
-    }
-  };
+  const nodes = new PlanNodes(cluster, plan, options);
+  let hint = '';
   try {
     for (const predicate of toList(options.always ?? [])) cluster.always(predicate);
-    await Promise.all(
-      plan.nodes.map((name) => whenUp(cluster.start(name, typeof node === 'function' ? node(name) : node))),
-    );
+    await nodes.startFirst();
     for (const step of plan.steps) {
-      inject(cluster, plan, step, (name) => ignoreFailure(restart(name)));
+      if (step.fault === 'deploy') await nodes.deploy();
+      else inject(cluster, plan, step, (name) => nodes.startInFaults(name));
       if (step.awaitsConnection) await nextConnection(cluster);
       await cluster.advance(step.thenMs);
     }
     // This comes before the heal, which sends held bytes on their way at once.
-    const isBacklogged = noStreamIsStuck(cluster) !== true;
-    await endFaults(cluster, plan, whenUp);
-    await cluster.until(eventually, { withinMs });
+    const isBacklogged = noStreamIsStuck(cluster) !== true || lateMs(cluster) > 0;
+    endFaults(cluster, plan, options);
+    // Only then is it known which nodes have survived.
+    await cluster.until(
+      function noNodeStartsOrStops() {
+        return true;
+      },
+      { withinMs: WITHIN_MS },
+    );
+    const down = plan.nodes.filter((name) => !cluster.isRunning(name));
+    if (survivors && down.length > 0 && down.length < plan.nodes.length) {
+      hint =
+        '\nThe check among the survivors has failed. If your app cannot work while nodes are down, pass survivors: false';
+      // Until then, a predicate could hold thanks to an actor that is dead.
+      await cluster.moveUntil(() => noDeadNodeIsKnown(cluster), WITHIN_MS);
+      await cluster.until(at(`among the survivors (without ${down.join(', ')})`, eventually), { withinMs });
+      hint = '';
+    }
+    await nodes.start(down);
+    const finalCheck = at(down.length > 0 ? 'after the restarts' : 'after the faults', eventually);
+    await cluster.until(finalCheck, { withinMs });
     if (isBacklogged && (quietMs > 0 || options.finally !== undefined)) {
-      await deliverBacklog(cluster);
+      await cluster.until(noStreamIsStuck, { withinMs: WITHIN_MS });
+      await cluster.advance(lateMs(cluster) + ARRIVAL_MS);
       // The user's limit has been kept. It may be too short for the reconnect that late bytes can cause.
-      await cluster.until(eventually, { withinMs: Math.max(withinMs, WITHIN_MS) });
+      await cluster.until(finalCheck, { withinMs: Math.max(withinMs, WITHIN_MS) });
     }
     if (quietMs > 0) {
       await cluster.advance(quietMs);
@@ -152,36 +164,43 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
       if (reason !== '')
         throw new ConvergenceError(
           cluster,
-          `${nameOf(eventually)} held, but no longer after ${quietMs} ms`,
+          `${nameOf(finalCheck)} held, but no longer after ${quietMs} ms`,
           reason,
         );
     }
-    failIfFalse('finally', await Promise.race([failed, options.finally?.(cluster)]));
+    failIfFalse('finally', await Promise.race([nodes.failed, options.finally?.(cluster)]));
   } catch (error) {
     if (!(error instanceof ConvergenceError)) cluster.timeline.record('network', 'failed', messageOf(error));
-    if (error instanceof Error)
-      error.message += `\nthe plan:\n${describePlan(plan)}\nreport: ${report === undefined ? HOW_TO_REPORT : written(cluster, report)}`;
+    if (error instanceof Error) {
+      const { message, stack } = error;
+      error.message += `${hint}\nthe plan:\n${describePlan(plan)}\nreport: ${report === undefined ? HOW_TO_REPORT : written(cluster, report)}`;
+      // Node.js prints only the stack of an uncaught error.
+      if (stack !== undefined && message !== '') error.stack = stack.replace(message, () => error.message);
+    }
     throw error;
   } finally {
-    moves();
+    nodes.close();
     cluster.dispose();
   }
 }
 
+/** Returns the predicate under a name that tells the error and the report which check has failed. */
+function at(moment: string, predicate: Predicate): Predicate {
+  const named: Predicate = (cluster) => findReason(predicate, cluster) || true;
+  return Object.defineProperty(named, 'name', { value: `${moment}, ${nameOf(predicate)}` });
+}
+
 /**
- * After a long partition, TCP waits for up to two minutes before it sends lost bytes again. Until then, the
- * nodes look connected, but no call gets through, and the connection can still run into its tick time. The
- * late bytes can also tell a node to disconnect.
+ * The time until the bytes arrive that a lossy link has delayed. After a long partition, TCP also waits for
+ * up to two minutes before it sends lost bytes again (`noStreamIsStuck`). Meanwhile the nodes look connected,
+ * but no call gets through, and the late bytes can tell a node to disconnect.
  */
-async function deliverBacklog(cluster: SimCluster): Promise<void> {
-  await cluster.until(noStreamIsStuck, { withinMs: WITHIN_MS });
-  // A lossy link can lose the bytes again.
+function lateMs(cluster: SimCluster): number {
   const names = cluster.nodes().map(({ name }) => name);
   const links = names.flatMap((from) =>
     names.filter((to) => to !== from).map((to) => cluster.network.link(from, to)),
   );
-  const lateMs = Math.max(0, ...links.map((link) => link.retransmitsUntilMs - cluster.nowMs));
-  await cluster.advance(lateMs + ARRIVAL_MS);
+  return Math.max(0, ...links.map((link) => link.retransmitsUntilMs - cluster.nowMs));
 }
 
 /** A callback may be written as a predicate, instead of with assertions. */
@@ -209,21 +228,15 @@ async function nextConnection(cluster: SimCluster): Promise<void> {
   while (cluster.nowMs < startMs + 5_000 && !isConnected()) await cluster.advance(5);
 }
 
-async function endFaults(
-  cluster: SimCluster,
-  plan: FaultPlan,
-  whenUp: (starting: Promise<Node>) => Promise<void>,
-): Promise<void> {
+function endFaults(cluster: SimCluster, { nodes }: FaultPlan, options: CheckOptions): void {
   cluster.timeline.record('network', 'faults_end');
   cluster.heal();
-  for (const name of plan.nodes) {
+  const usual = linkSettingsOf(options.cluster ?? {});
+  cluster.network.setDefaults(usual);
+  for (const name of nodes) {
     if (cluster.isPaused(name)) cluster.resume(name);
-    for (const other of plan.nodes)
-      if (name !== other) cluster.network.setLink(name, other, { ...LINK_DEFAULTS, ...plan.link });
+    for (const other of nodes) if (name !== other) cluster.network.setLink(name, other, usual);
   }
-  await Promise.all(
-    plan.nodes.filter((name) => !cluster.isRunning(name)).map((name) => whenUp(cluster.restart(name))),
-  );
 }
 
 /** During the faults, a node may fail to start or stop. This does not fail the check. */
@@ -231,7 +244,7 @@ export function ignoreFailure(promise: Promise<unknown>): void {
   promise.catch(() => {});
 }
 
-/** Lets a fault happen. */
+/** Lets a fault happen, except a deploy. Before a node has joined, only faults of the network affect it. */
 export function inject(
   cluster: SimCluster,
   { nodes }: FaultPlan,
@@ -244,14 +257,18 @@ export function inject(
       if (cluster.isAlive(step.node)) cluster.crash(step.node, { silently: step.silently });
       return;
     case 'stop':
-      if (cluster.isAlive(step.node)) ignoreFailure(cluster.stop(step.node));
+    case 'drain':
+      if (cluster.isAlive(step.node)) ignoreFailure(cluster[step.fault](step.node));
+      return;
+    case 'join':
+      if (!cluster.isAlive(step.node)) restart(step.node);
       return;
     case 'restart':
-      restart(step.node);
+      if (cluster.hasStarted(step.node)) restart(step.node);
       return;
     case 'restartAll':
       for (const name of nodes) if (cluster.isAlive(name)) cluster.crash(name);
-      for (const name of nodes) restart(name);
+      for (const name of nodes) if (cluster.hasStarted(name)) restart(name);
       return;
     case 'pause':
     case 'resume':
@@ -273,10 +290,10 @@ export function inject(
       cluster.link(step.node, step.other, step.settings);
       return;
     case 'clockSkew':
-      cluster.clockSkew(step.node, step);
+      if (cluster.hasStarted(step.node)) cluster.clockSkew(step.node, step);
       return;
     default:
-      throw wrongOption('plan', 'steps with known faults', JSON.stringify(step satisfies never));
+      throw wrongOption('plan', 'steps with known faults', JSON.stringify(step));
   }
 }
 

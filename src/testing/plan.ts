@@ -7,13 +7,19 @@ import type { LinkSettings } from '../simulation/links.ts';
 import type { SeededRandom } from '../simulation/seeded-random.ts';
 
 /**
- * A fault as plain data. The method of `SimCluster` with the same name explains what the fault does. With
- * `restartAll`, all nodes crash at the same time and start again.
+ * A fault as plain data. The method of `SimCluster` with the same name explains what the fault does. These
+ * faults have no method:
+ *
+ * - `restartAll`: all nodes crash at the same time, and start again.
+ * - `drain`: the node stops with `node.stop({ drain: 10_000 })`.
+ * - `deploy`: each running node in turn drains, starts again, and runs for two seconds. The wait for the next
+ *   fault begins after the last node.
+ * - `join`: the node starts only now, instead of with the other nodes.
  */
 export type Fault =
   | { readonly fault: 'crash'; readonly node: string; readonly silently: boolean }
-  | { readonly fault: 'stop' | 'restart' | 'pause' | 'resume'; readonly node: string }
-  | { readonly fault: 'restartAll' }
+  | { readonly fault: 'stop' | 'drain' | 'restart' | 'join' | 'pause' | 'resume'; readonly node: string }
+  | { readonly fault: 'restartAll' | 'deploy' }
   | {
       readonly fault: 'partition' | 'partitionOneWay' | 'hold';
       readonly from: readonly string[];
@@ -57,7 +63,7 @@ export interface FaultPlan {
   readonly seed: number;
   /** Names of the nodes. Nodes with the same host part share a machine. */
   readonly nodes: readonly string[];
-  /** Settings of all links, also after the last fault. */
+  /** The weather: settings of all links, from the start until the faults end. */
   readonly link: Partial<LinkSettings>;
   /** The faults, in order. */
   readonly steps: readonly FaultStep[];
@@ -72,13 +78,18 @@ export interface FaultPlanOptions {
   readonly nodes?: Range;
   /** Number of faults. @default [0, 20] */
   readonly steps?: Range;
-  /** Which kinds of faults may occur. @default all */
+  /**
+   * Which kinds of faults may occur. @default all, and many plans end with a deploy or with dead nodes
+   */
   readonly faults?: readonly FaultKind[];
   /** Longest time between two faults, virtual milliseconds. @default 40_000 */
   readonly restMs?: number;
   /** Clocks are wrong by up to this many milliseconds. @default 5_000 */
   readonly skewMs?: number;
-  /** Whether the links may lose, duplicate, reorder and damage datagrams from the start. @default true */
+  /**
+   * Whether all links may be slow and lose packets until the faults end. That delays TCP, and datagrams can
+   * also be duplicated, reordered and damaged. @default true
+   */
   readonly weather?: boolean;
 }
 
@@ -98,6 +109,9 @@ export const FAULT_KINDS: readonly FaultKind[] = [
   'halfOpen',
   'link',
   'clockSkew',
+  'drain',
+  'deploy',
+  'join',
 ];
 
 const KNOWN: readonly (keyof FaultPlanOptions)[] = [
@@ -109,6 +123,7 @@ const KNOWN: readonly (keyof FaultPlanOptions)[] = [
   'weather',
 ];
 const MAX_NODES = 26;
+const DEATHS: readonly FaultKind[] = ['crash', 'crash', 'stop', 'drain'];
 
 export function checkPlanOptions(options: FaultPlanOptions): Required<FaultPlanOptions> {
   const {
@@ -154,16 +169,32 @@ export function randomPlan(random: SeededRandom, options: FaultPlanOptions = {})
   });
   const seed = random.between(1, 999_999);
   const link = weather ? randomWeather(random) : {};
-  return {
-    seed,
-    nodes: names,
-    link,
-    steps: Array.from({ length: draw(steps) }, () => ({
-      ...randomFault(random, faults[random.between(0, faults.length - 1)]!, names, skewMs),
-      // Some faults follow the previous fault at once, and some only when it has had time to take effect.
-      thenMs: random.chance(0.3) ? random.between(0, Math.min(50, restMs)) : random.between(0, restMs),
-    })),
-  };
+  const step = (fault: Fault): FaultStep => ({
+    ...fault,
+    // Some faults follow the previous fault at once, and some only when it has had time to take effect.
+    thenMs: random.chance(0.3) ? random.between(0, Math.min(50, restMs)) : random.between(0, restMs),
+  });
+  const length = draw(steps);
+  const ending = options.faults === undefined ? randomEnding(random, names, length) : [];
+  const first = Array.from({ length: length - ending.length }, () =>
+    step(randomFault(random, faults[random.between(0, faults.length - 1)]!, names, skewMs)),
+  );
+  return { seed, nodes: names, link, steps: [...first, ...ending.map(step)] };
+}
+
+/**
+ * Returns the last faults of a default plan, at most `most`. A later restart hides what a deploy or a death
+ * has broken, so evenly mixed faults would rarely test either.
+ */
+function randomEnding(random: SeededRandom, names: readonly string[], most: number): Fault[] {
+  const ending: Fault[] = random.chance(0.4) ? [{ fault: 'deploy' }] : [];
+  if (random.chance(0.7)) {
+    const survivor = names[random.between(0, names.length - 1)];
+    for (const name of names)
+      if (name !== survivor && random.chance(0.75))
+        ending.push(randomFault(random, DEATHS[random.between(0, DEATHS.length - 1)]!, [name], 0));
+  }
+  return ending.slice(0, most);
 }
 
 export function randomWeather(random: SeededRandom): Partial<LinkSettings> {
@@ -194,11 +225,16 @@ export function randomFault(
     case 'crash':
       return { fault, node: pick(), silently: random.chance(0.6) };
     case 'stop':
+    case 'drain':
     case 'restart':
     case 'pause':
     case 'resume':
       return { fault, node: pick() };
+    case 'join':
+      // The first node starts on time, so that there is a cluster to join.
+      return { fault, node: other(names[0]!) };
     case 'restartAll':
+    case 'deploy':
     case 'heal':
       return { fault };
     case 'partition':

@@ -34,7 +34,10 @@ import { type EntityExploration, type Exploration, worldOfEntities, worldsOfProg
 export interface ExploreOptions {
   /** Number of runs with random faults. @default 1_000 for programs, 20 for entities */
   readonly seeds?: number;
-  /** Which kinds of faults happen. @default all but `stop`, `heal`, `resume` and `clockSkew` */
+  /**
+   * Which kinds of faults happen. `deploy` and `join` are only for `checkConvergence`.
+   * @default the others, except `stop`, `drain`, `heal`, `resume` and `clockSkew`
+   */
   readonly faults?: readonly FaultKind[];
   /** Whether links may also be slow and lose packets until the faults end. @default true */
   readonly weather?: boolean;
@@ -239,6 +242,9 @@ async function search(
     allowStuck: checkBoolean('allowStuck', allowStuck),
   };
   const { faults } = checkPlanOptions({ faults: options.faults ?? EXPLORED_FAULTS });
+  const refused = faults.find((fault) => fault === 'deploy' || fault === 'join');
+  if (refused !== undefined)
+    throw wrongOption('faults', 'no deploy and no join, which only checkConvergence() has', refused);
   const weather = checkBoolean('weather', options.weather ?? true);
   const runner = new Runner(script, { kinds: faults, weather, isBasic: isBasic(options) });
   const tryRun = (seed: number) => runner.run({ seed });

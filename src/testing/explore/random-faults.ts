@@ -30,7 +30,15 @@ const MAX_FAULTS = 10;
 /** Clocks are wrong by up to this many milliseconds. */
 const SKEW_MS = 5_000;
 /** Faults of the network also happen between the client and the programs. The others happen to programs. */
-const OF_PROGRAMS: readonly FaultKind[] = ['crash', 'stop', 'restart', 'pause', 'resume', 'clockSkew'];
+const OF_PROGRAMS: readonly FaultKind[] = [
+  'crash',
+  'stop',
+  'drain',
+  'restart',
+  'pause',
+  'resume',
+  'clockSkew',
+];
 
 /** Longer than a failover, with and without an arbiter. */
 const LONG_MS = [20_000, 30_000] as const;
@@ -125,6 +133,7 @@ function endOf(fault: Fault): Fault | undefined {
   switch (fault.fault) {
     case 'crash':
     case 'stop':
+    case 'drain':
       return { fault: 'restart', node: fault.node };
     case 'pause':
       return { fault: 'resume', node: fault.node };

@@ -6,7 +6,7 @@ import { messageOf } from '../../errors.ts';
 import { isOfThrow } from '../../process/index.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
 import { onStandstill } from '../../simulation/functions/index.ts';
-import { LINK_DEFAULTS, LINK_OPTIONS } from '../../simulation/links.ts';
+import { linkSettingsOf } from '../../simulation/links.ts';
 import { disksOf } from '../../simulation/machine.ts';
 import { replayCommand } from '../../simulation/replay.ts';
 import { writeReport } from '../../simulation/report.ts';
@@ -360,14 +360,13 @@ function endFaults(
 ): void {
   cluster.timeline.record('network', 'faults_end');
   cluster.heal();
-  const usual = Object.entries(options).filter(([name]) => LINK_OPTIONS.includes(name));
   if (Object.keys(link).length > 0 || steps.some(({ fault }) => fault === 'link'))
-    cluster.link(all, all, { ...LINK_DEFAULTS, ...Object.fromEntries(usual) });
+    cluster.link(all, all, linkSettingsOf(options));
   for (const name of nodes) {
     if (cluster.isPaused(name)) cluster.resume(name);
     // A program that has ended by itself stays down.
     const isOff = steps.some(
-      (step) => ['crash', 'stop'].includes(step.fault) && 'node' in step && step.node === name,
+      (step) => ['crash', 'stop', 'drain'].includes(step.fault) && 'node' in step && step.node === name,
     );
     if (isOff && !cluster.isAlive(name)) ignoreFailure(cluster.restart(name));
   }

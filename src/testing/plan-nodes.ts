@@ -1,0 +1,126 @@
+/** Starts and replaces the nodes of a plan for `checkConvergence`, and calls `started` with each. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { BeamishError } from '../errors.ts';
+import type { Node } from '../node.ts';
+import { isPromise } from '../platform/listeners.ts';
+import type { SimCluster } from '../simulation/cluster.ts';
+import { ConvergenceError } from '../simulation/convergence-error.ts';
+import { onStandstill, STANDSTILL } from '../simulation/functions/index.ts';
+import { fullName } from '../simulation/machine.ts';
+import type { CheckOptions } from './check.ts';
+import type { FaultPlan } from './plan.ts';
+
+/** Longer than it takes to notice a dead node, for which a registration in `started` may wait. */
+const LIMIT_MS = 200_000;
+/** During the faults, the plan waits this long for `started`, and then goes on. */
+const PATIENCE_MS = 20_000;
+/** In a deploy, a new node runs this long before the next one drains. */
+const READY_MS = 2_000;
+/** Real milliseconds for a `started` that waits for something outside of the simulation, such as a file. */
+const REAL_WAIT_MS = 2_000;
+
+export class PlanNodes {
+  /** Rejects when the check has failed outside of its own waits. */
+  readonly failed: Promise<never>;
+  readonly close: () => void;
+  readonly #cluster: SimCluster;
+  readonly #plan: FaultPlan;
+  readonly #options: CheckOptions;
+  /** The nodes whose `started` still waits. A dead node stays here. */
+  readonly #unfinished = new Map<Node, Promise<unknown>>();
+  #reject = (_error: unknown): void => {};
+
+  constructor(cluster: SimCluster, plan: FaultPlan, options: CheckOptions) {
+    this.#cluster = cluster;
+    this.#plan = plan;
+    this.#options = options;
+    this.failed = new Promise((_, reject) => {
+      this.#reject = reject;
+    });
+    this.failed.catch(() => {});
+    this.close = onStandstill(() => this.#reject(new Error(STANDSTILL)));
+  }
+
+  async startFirst(): Promise<void> {
+    const { nodes, steps } = this.#plan;
+    const late = steps.flatMap((step) => (step.fault === 'join' ? [fullName(step.node)] : []));
+    const first = nodes.filter((name) => !late.includes(fullName(name)));
+    if (first.length === nodes.length) return this.start(first);
+    // `started` may wait for a late node, so its absence counts as a fault.
+    await Promise.all(first.map(async (name) => this.#setUp(await this.#launch(name), true)));
+    await this.#cluster.moveUntil(() => this.#waiting().length === 0, PATIENCE_MS);
+  }
+
+  /** Starts nodes before or after the faults, and waits until no `started` waits any more. */
+  async start(names: readonly string[]): Promise<void> {
+    const cluster = this.#cluster;
+    await Promise.all(names.map(async (name) => this.#setUp(await this.#launch(name), false)));
+    const isDone = (): boolean => this.#waiting().length === 0;
+    if (await cluster.moveUntil(isDone, LIMIT_MS)) return;
+    const finished = Promise.all(this.#waiting().map((node) => this.#unfinished.get(node)));
+    const timer = new AbortController();
+    await Promise.race([finished, sleep(REAL_WAIT_MS, undefined, timer)]).finally(() => timer.abort());
+    if (await cluster.moveUntil(isDone, LIMIT_MS)) return;
+    const reason = `it still waits on ${this.#waiting()
+      .map(({ name }) => name)
+      .join(', ')}`;
+    throw new ConvergenceError(cluster, `started did not finish within ${2 * LIMIT_MS} ms`, reason);
+  }
+
+  /** A start may fail during the faults, so the promise never rejects. */
+  startInFaults(name: string): Promise<void> {
+    return this.#launch(name).then(
+      (node) => this.#setUp(node, true),
+      () => {},
+    );
+  }
+
+  async deploy(): Promise<void> {
+    const cluster = this.#cluster;
+    for (const name of this.#plan.nodes) {
+      if (!cluster.isRunning(name)) continue;
+      await cluster.run(
+        cluster.drain(name).catch(() => {}),
+        { withinMs: LIMIT_MS },
+      );
+      await cluster.run(this.startInFaults(name), { withinMs: LIMIT_MS });
+      await cluster.moveUntil(() => this.#waiting().every((node) => node.name !== name), PATIENCE_MS);
+      await cluster.advance(READY_MS);
+    }
+  }
+
+  #launch(given: string): Promise<Node> {
+    const { node = {} } = this.#options;
+    const name = this.#plan.nodes.find((one) => fullName(one) === fullName(given));
+    if (name === undefined || this.#cluster.hasStarted(name)) return this.#cluster.restart(given);
+    return this.#cluster.start(name, typeof node === 'function' ? node(name) : node);
+  }
+
+  #setUp(node: Node, isInFaults: boolean): void {
+    const cluster = this.#cluster;
+    const fail = (error: unknown): void => {
+      // During the faults, calls may fail and waits may time out. Other errors are the test's own.
+      const isOfFault = error instanceof BeamishError || error instanceof ConvergenceError;
+      if (isInFaults && (isOfFault || !cluster.nodes().includes(node))) return;
+      this.#reject(error);
+      cluster.always(() => {
+        throw error;
+      });
+    };
+    try {
+      const result = this.#options.started?.(node, cluster);
+      if (!isPromise(result)) return;
+      const finished = Promise.resolve(result).catch(fail);
+      this.#unfinished.set(
+        node,
+        finished.then(() => this.#unfinished.delete(node)),
+      );
+    } catch (error) {
+      fail(error);
+    }
+  }
+
+  #waiting(): Node[] {
+    return this.#cluster.nodes().filter((node) => this.#unfinished.has(node));
+  }
+}
