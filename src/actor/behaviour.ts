@@ -46,6 +46,7 @@ import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload
 import { isOwnExit, replyReason } from '../process/reasons.ts';
 import { isStream, Producer, type ProducerOptions, runningStream } from '../process/streams/index.ts';
 import { atom } from '../term/atom.ts';
+import { withCopiedData } from '../term/copy.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { ActorSelf } from './actor-self.ts';
@@ -581,10 +582,11 @@ export class ActorBehaviour implements Behaviour {
       this.#refuse(caller, SHUTDOWN);
       return;
     }
+    const copies = caller instanceof PendingCall && caller.needsCopy;
     const thrown = (error: unknown): unknown => {
       if (controller.signal.aborted) return this.#afterAbort(error);
       const answer = this.#answerFor(error);
-      if (answer !== undefined) return replyReason(answer);
+      if (answer !== undefined) return replyReason(copies ? withCopiedData(answer) : answer);
       // The host ends a process that another one has replaced, and its streams with it.
       if (!(error instanceof FencedError && owner.behaviour?.key !== undefined))
         owner.system.fail(owner, error);
@@ -592,7 +594,7 @@ export class ActorBehaviour implements Behaviour {
     };
     const isLate = caller.settled;
     const producer = new Producer(
-      this.producerOptions({ owner, source, controller, within: withinCall(owner, caller), thrown }),
+      this.producerOptions({ owner, source, controller, within: withinCall(owner, caller), thrown, copies }),
     );
     this.#answer(caller, producer.handle);
     producer.start();

@@ -186,7 +186,15 @@ export class StandIn implements Behaviour {
       if (!call.settled) settle();
     };
     const answered: Answered = {
-      resolve: (value) => once(() => answers.answer(call, value)),
+      resolve: (value) =>
+        once(() => {
+          try {
+            answers.answer(call, value);
+          } catch (error) {
+            if (!isUnsendable(error)) throw error;
+            calls.fail(call, 'refused', unsendableReason(error));
+          }
+        }),
       reject: (error) =>
         once(() => {
           if (error instanceof ReplyError) answers.answerError(call, error);

@@ -76,6 +76,9 @@ export function isRouted(to: unknown): to is RoutedAddress {
   return to instanceof EntityAddress;
 }
 
+/** The receiver may run on any node, so it shares no data with its senders even on this one. */
+export const isClusterWide = (to: unknown): boolean => to instanceof Global || isRouted(to);
+
 /**
  * Reads the text that `describeDestination` returns: `room/42`, or `queue` if there is no key. A key may
  * contain further slashes.

@@ -80,6 +80,7 @@ export {
   type GlobalNames,
   global,
   globalName,
+  isClusterWide,
   isDestination,
   Mfa,
   mfa,

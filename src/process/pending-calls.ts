@@ -52,6 +52,8 @@ export class PendingCall {
   target: Process | Pid | At | RoutedAddress | Global;
   /** The global name by which the caller has addressed the process. */
   global: Global | undefined = undefined;
+  /** Whether it is addressed to an entity or a global name. Its `args` are then a copy. */
+  isClusterWide = false;
   readonly method: string | undefined;
   readonly args: readonly unknown[];
   /** The request, if `method` is undefined. */
@@ -128,6 +130,11 @@ export class PendingCall {
   /** Undefined if the call must run whenever it has its turn. */
   get deadline(): Deadline | undefined {
     return this.timeoutMs > 0 && canCancel(this) ? this : this.relayed;
+  }
+
+  /** Whether its process on this node must answer with a copy, and has not made one by itself. */
+  get needsCopy(): boolean {
+    return this.isClusterWide && (this.target as Partial<Process>).behaviour?.copiesAnswers !== true;
   }
 
   /** Whether this attempt may have run, or an earlier one. */

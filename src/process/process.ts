@@ -72,6 +72,8 @@ export interface Behaviour {
   readonly resumedMs?: number | undefined;
   /** Of an entity: whether a caller waits for a deferred reply, which another call may bring. */
   readonly owesReply?: boolean;
+  /** True for an entity with `state`, which copies each answer and item before its commit. */
+  readonly copiesAnswers?: boolean;
   /** Of an entity: whether a drain must wait for work beside its handlers, such as a step. */
   readonly delaysDrain?: boolean;
   /** Says what the running handler waits for, if that is known and no call. */

@@ -40,7 +40,7 @@ import {
 } from '../../process/index.ts';
 import type { Receipt } from '../../storage/appended.ts';
 import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
-import { copyOf } from '../../term/copy.ts';
+import { copyOf, withCopiedData } from '../../term/copy.ts';
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
@@ -64,18 +64,9 @@ export interface CallOwner {
   takeCaller(): Deferred;
 }
 
-/** Gives the error a copy of its `data`, which may be a part of the state, and change before it is sent. */
-export function copyOfError(error: ReplyError): ReplyError {
-  try {
-    return Object.assign(error, { data: copyOf(error.data) });
-  } catch {
-    return error;
-  }
-}
-
 /** Returns the reason with which a call fails if its handler has thrown this error. */
 function reasonForCaller(error: unknown): unknown {
-  if (error instanceof ReplyError) return copyOfError(error);
+  if (error instanceof ReplyError) return withCopiedData(error);
   // A child was refused because it would queue behind a run that waits for it, which is a deadlock.
   if (error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR) return QUEUES_BEHIND_ANCESTOR;
   return undoneReason(error);
@@ -397,7 +388,7 @@ export class Call implements MethodCall {
         answer({ value }, () => deferred.reply(value));
       },
       fail: (given) => {
-        const error = given instanceof ReplyError ? copyOfError(given) : copyOf(given);
+        const error = given instanceof ReplyError ? withCopiedData(given) : copyOf(given);
         answer({ error }, () => deferred.fail(error));
       },
     };

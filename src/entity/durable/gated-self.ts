@@ -22,6 +22,7 @@ import {
   type AnyDestination,
   checkMethod,
   deadError,
+  isClusterWide,
   makeClient,
   nameOfTopic,
   Process,
@@ -112,7 +113,7 @@ export class GatedSelf extends StateSelf {
           endWait?.();
           void scope
             .run(begin)
-            .then((value) => copyOf(value))
+            .then((value) => (isClusterWide(to) ? value : copyOf(value)))
             .then(resolve, failed);
         },
         drop: () => {

@@ -207,6 +207,10 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     return this.owesReplyOf(Number.MAX_VALUE);
   }
 
+  get copiesAnswers(): boolean {
+    return this.definition.options.state !== undefined;
+  }
+
   get holdsShard(): boolean {
     for (const { resumes } of this.process.extras?.streams ?? []) if (!resumes) return true;
     return this.owesReply;

@@ -63,6 +63,8 @@ export interface ProducerOptions {
   readonly within: <T>(run: () => T) => T;
   /** Gets each error of the stream's code. Returns the reason for the reader, unless the owner ends. */
   readonly thrown: (error: unknown) => unknown;
+  /** Whether a reader on this node gets copies, as one on another node does. */
+  readonly copies?: boolean;
   /** Of an entity with `state`. Items are copied, and wait until the changes before them are durable. */
   readonly gate?: {
     copy(item: unknown): unknown;
@@ -314,7 +316,10 @@ export class Producer implements OpenStream {
   }
 
   #send(message: Tuple): boolean {
-    return this.#process.system.send(this.#reader!, message, this.#process);
+    const { messages } = this.#process.system;
+    return this.#options.copies === true
+      ? messages.sendCopy(this.#process, this.#reader!, message)
+      : messages.send(this.#reader!, message, this.#process);
   }
 
   #receive(message: unknown): void {

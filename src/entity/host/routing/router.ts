@@ -130,10 +130,6 @@ export class Router implements AddressRouter {
     return origin === undefined ? undefined : keyHeldBy(this.#system, origin) !== undefined;
   }
 
-  wantsCopies({ entity }: EntityAddress): boolean {
-    return this.#core.hosted.get(entity)?.hasState === true;
-  }
-
   dispatch(call: PendingCall, to: EntityAddress): void {
     if (call.order === 0) call.order = ++this.#made;
     if (this.#queues.size === 0) this.#route(call, to);
@@ -177,7 +173,7 @@ export class Router implements AddressRouter {
     else if (process === undefined) this.#routeAway(call, to, relay);
     else {
       call.target = process;
-      if (call.once !== undefined && !this.wantsCopies(to))
+      if (call.once !== undefined && this.#core.hosted.get(to.entity)?.hasState !== true)
         calls.fail(call, 'refused', IDEMPOTENCY_UNSUPPORTED);
       else if (!this.#system.messages.post(process, call, call.caller.pid))
         calls.fail(call, 'refused', MAILBOX_FULL);
