@@ -271,6 +271,7 @@ export class Node {
    * or Elixir node, the function in `mfa(...)`. The arguments of the actor are an array:
    * `node.spawnOn('shop@10.0.0.5', Counter, [10])`. The promise does not wait for the actor's setup. Calls
    * wait in the mailbox until the setup is done. If the setup fails, the first call rejects with its reason.
+   * The actor gets a copy of the arguments as they are at this call, also on this node.
    *
    * @throws NotSpawnableError if the other node refuses
    * @throws NameTakenError if another process has the `name`
@@ -292,7 +293,7 @@ export class Node {
     args: readonly unknown[] = [],
     options: SpawnOnOptions = {},
   ): Promise<AnyPid> {
-    checkSpawnOn(what, args, options, ['name', 'timeout', 'signal']);
+    checkSpawnOn(what, args, options, []);
     options.signal?.throwIfAborted();
     return await this.#runtime.spawner.spawnOn(node, what, args, options);
   }

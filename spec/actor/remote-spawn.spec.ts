@@ -282,7 +282,7 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
 
   it.each([
     ['permanent', named],
-    ['temporary', child(Counter, [10], { name, restart: 'temporary' })],
+    ['transient', child(Counter, [10], { name, restart: 'transient' })],
     ['starting', child(Hanging, [], { name })],
   ])('a %s child that loses a conflict stands by, without a restart', async (_kind, spec) => {
     const winner = await run(a.spawnOn(a.name, Counter, [1], { name }));

@@ -1,7 +1,8 @@
 import { describe, expectTypeOf, it } from 'vitest';
 import { actor } from '../../src/actor/actor.ts';
 import type { ActorSelf } from '../../src/actor/actor-self.ts';
-import { child } from '../../src/actor/child.ts';
+import { type ChildSpec, child } from '../../src/actor/child.ts';
+import { supervisor } from '../../src/actor/supervisor.ts';
 import type { Node } from '../../src/index.ts';
 import { at, type Destination, type Global, global, mfa } from '../../src/process/destination.ts';
 import type { Self } from '../../src/process/self.ts';
@@ -289,6 +290,39 @@ describe('types of actors', () => {
       // @ts-expect-error a pid of an unknown actor is another type too
       const unknown: Pid<unknown> = pid;
       void [same, other, fewer, unknown];
+    });
+  });
+});
+
+describe('the pid from startChild', () => {
+  const Room = actor('room', (_self, title?: string) => ({ title: () => title }));
+
+  it('has the type of the child', () => {
+    const Top = supervisor('top', { intensity: 3 }, () => [child(Room), child(Silent)]);
+    void (async (node: Node, untyped: ChildSpec) => {
+      const top = node.client(node.spawn(Top));
+      const pid = await top.startChild(child(Counter, [1], { mailbox: { max: 10 } }));
+      expectTypeOf(pid).toEqualTypeOf<Pid<typeof Counter>>();
+      expectTypeOf(await node.client(pid).add(1)).toEqualTypeOf<number>();
+      // @ts-expect-error: no such method
+      await node.client(pid).ad(1);
+      // @ts-expect-error: no such method
+      await node.call(pid, 'ad', 1);
+      expectTypeOf(await top.startChild(untyped)).toEqualTypeOf<Pid>();
+      // @ts-expect-error: no child spec
+      await top.startChild(Counter);
+    });
+  });
+
+  it('has the type of the one child of a simple_one_for_one', () => {
+    const Rooms = supervisor('rooms', { strategy: 'simple_one_for_one' }, () => [child(Room)]);
+    void (async (node: Node) => {
+      const rooms = node.client(Rooms, at('b@host', 'rooms'));
+      const pid = await rooms.startChild(['lobby']);
+      expectTypeOf(pid).toEqualTypeOf<Pid<typeof Room>>();
+      // @ts-expect-error: no such method
+      await node.client(pid).titel();
+      await rooms.terminateChild(pid);
     });
   });
 });

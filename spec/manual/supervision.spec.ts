@@ -106,6 +106,18 @@ it('with maxBackoff, a child waits for its database', async () => {
   expect(node.whereis('invoices')).toBeDefined();
 });
 
+it('startChild() adds a child, whose pid takes calls', async () => {
+  const Room = actor('room', (_self, title) => ({ join: (user) => `${user} in ${title}` }));
+  const Rooms = supervisor('rooms', () => []);
+  const cluster = simulate();
+  const node = await cluster.start('chat');
+  const rooms = node.client(node.spawn(Rooms));
+
+  const pid = await cluster.run(rooms.startChild(child(Room, ['lobby'], { id: 'lobby', name: 'lobby' })));
+
+  expect(await cluster.run(node.client(pid).join('ada'))).toBe('ada in lobby');
+});
+
 it('a monitor reports that linked background work has crashed its actor', async () => {
   const sendNewsletter = () => Promise.reject(new Error('no paper'));
   const Printer = actor('printer', (self) => ({

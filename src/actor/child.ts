@@ -1,12 +1,14 @@
-import { checkOneOf, checkOptions, show, wrongOption } from '../checks.ts';
+import { checkOneOf, show, wrongOption } from '../checks.ts';
 import { LOCAL_ONLY } from '../process/calls.ts';
 import {
   type AnyActor,
   type ArgsOf,
-  checkGlobalName,
   checkProgram,
+  checkSharedOptions,
   Global,
   type GlobalName,
+  type MailboxOptions,
+  type SpawnOptions,
 } from '../process/index.ts';
 import type { SpawnRest } from '../process/program.ts';
 
@@ -20,7 +22,7 @@ import type { SpawnRest } from '../process/program.ts';
 export type Restart = 'permanent' | 'transient' | 'temporary';
 
 /** Options of `child()`. */
-export interface ChildOptions {
+export interface ChildOptions extends Omit<SpawnOptions, 'name'> {
   /**
    * Identifies the child. Two children of one supervisor cannot have the same id. @default the actor's name
    */
@@ -39,7 +41,10 @@ export interface ChildOptions {
    * While another process has the global name, the child stands by, and starts when the name is free. A
    * standby does not run its setup, does not count as a restart, and does not delay the children after it.
    * `whichChildren()` lists a standby without a pid. A child releases its global name when its setup fails,
-   * and during a pause of `maxBackoff`, so a standby on another node can take over.
+   * and during a backoff, so a standby on another node can take over.
+   *
+   * A `temporary` child never stands by: it is dropped if the name is taken. A `transient` child that ends
+   * itself without a failure also ends its `transient` standbys, on all connected nodes.
    *
    * A draining node passes the name to a standby on another node. The child first handles the messages that
    * have arrived. While it has an open stream, owes a deferred reply, or supervises a busy process, it keeps
@@ -62,9 +67,9 @@ export interface ChildOptions {
 }
 
 /** Description of a child for a supervisor. Made by `child()`. */
-export interface ChildSpec {
+export interface ChildSpec<A extends AnyActor = AnyActor> {
   /** The actor to start. */
-  readonly actor: AnyActor;
+  readonly actor: A;
   /** The arguments that its `setup` receives after `self`, at every start. */
   readonly args: readonly unknown[];
   /** Identifies the child within its supervisor. */
@@ -77,6 +82,8 @@ export interface ChildSpec {
   readonly name: string | undefined;
   /** The global name of the process, if it has one. */
   readonly globalName?: GlobalName;
+  /** The bound of the mailbox, if it has one. */
+  readonly mailbox?: MailboxOptions;
   /** Whether the child is a supervisor itself. */
   readonly type: 'worker' | 'supervisor';
 }
@@ -103,35 +110,38 @@ export const SUPERVISES: unique symbol = Symbol.for('beamish.supervises') as nev
  * ```
  *
  * @param rest - the arguments that the actor's `setup` receives after `self`, at every start, and the
- *   options. The arguments are an array, which can be left out if it is empty and there are no options
+ *   options. The arguments are an array, which can be left out if it is empty and there are no options. On
+ *   this node, the child shares the objects in the array, as with `spawn()`
  * @throws OptionsError for an unknown option or a wrong value
  */
-export function child<A extends AnyActor>(actor: A, ...rest: SpawnRest<ArgsOf<A>, ChildOptions>): ChildSpec;
+export function child<A extends AnyActor>(
+  actor: A,
+  ...rest: SpawnRest<ArgsOf<A>, ChildOptions>
+): ChildSpec<A>;
 export function child(actor: AnyActor, args: unknown = [], options: ChildOptions = {}): ChildSpec {
   checkProgram(actor, args);
   if (typeof actor === 'function')
     throw wrongOption('actor', 'an actor; make one from the function with actor()', 'a function');
-  checkOptions('', options, ['id', 'restart', 'shutdown', 'name']);
+  checkSharedOptions(options, ['id', 'restart', 'shutdown']);
   const type = SUPERVISES in actor ? 'supervisor' : 'worker';
-  const { id = actor.name, restart = 'permanent', name: given } = options;
+  const { id = actor.name, restart = 'permanent', name: given, mailbox } = options;
   const isGlobal = given instanceof Global;
-  if (isGlobal) checkGlobalName(given);
   const name = isGlobal ? undefined : given;
   const { shutdown = type === 'supervisor' ? Number.POSITIVE_INFINITY : 5_000 } = options;
   checkOneOf('restart', restart, ['permanent', 'transient', 'temporary']);
   if (shutdown !== 'brutal_kill' && !(typeof shutdown === 'number' && shutdown >= 0))
     throw wrongOption('shutdown', '0 or more milliseconds, or brutal_kill', show(shutdown));
-  for (const [option, value] of Object.entries({ id, name }))
-    if (value !== undefined && typeof value !== 'string') throw wrongOption(option, 'text', show(value));
+  if (typeof id !== 'string') throw wrongOption('id', 'text', show(id));
   const spec: ChildSpec = {
     actor,
-    args: args as readonly unknown[],
+    args: [...(args as readonly unknown[])],
     id,
     restart,
     shutdown,
     name,
     type,
     ...(isGlobal && { globalName: given.name }),
+    ...(mailbox !== undefined && { mailbox: { ...mailbox } }),
   };
   return Object.defineProperty(spec, LOCAL_ONLY, { value: true });
 }

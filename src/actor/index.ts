@@ -10,7 +10,7 @@
  * | the object `self` of an actor | `actor-self.ts` |
  * | `self.callSignal`; the callers of methods | `call-signals.ts`, `askers.ts` |
  * | restart children by the rules of OTP | `supervisor.ts` for the messages, `supervision.ts` for the rules |
- * | the global name of a child; standby | `child-name.ts` |
+ * | the global name of a child; standby | `child-name.ts`, `standbys.ts` |
  * | run XState logic | `statechart.ts`, `statechart-process.ts` |
  * | answer Erlang's module `sys` | `sys.ts`, `sys-debug.ts` |
  */
@@ -25,6 +25,6 @@ export type { StatechartArgs, StatechartMethods, StatechartOptions } from './sta
 export { statechart } from './statechart.ts';
 export type { StatechartLogic } from './statechart-logic.ts';
 export type { StatechartSnapshot } from './statechart-snapshot.ts';
-export type { SupervisorOptions } from './supervision.ts';
 export type { ChildInfo, SupervisorMethods } from './supervisor.ts';
 export { supervisor } from './supervisor.ts';
+export type { SupervisorOptions } from './supervisor-options.ts';

@@ -1,5 +1,5 @@
 import { actor } from '../actor/actor.ts';
-import { makeHeir, standsBy } from '../actor/child-name.ts';
+import { endStandbysHere, makeHeir, standsBy } from '../actor/standbys.ts';
 import { show } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
@@ -275,4 +275,5 @@ export const beamishProcess = actor('beamish', (_self, view: NodeView) => ({
   standsBy: (names: readonly GlobalName[]) => names.map((name) => standsBy(view.processes, name)),
   makeHeirs: (holders: readonly (readonly [GlobalName, Pid])[]) =>
     holders.map(([name, holder]) => makeHeir(view.processes, name, holder)),
+  endStandbys: (name: GlobalName, holders: readonly Pid[]) => endStandbysHere(view.processes, name, holders),
 }));

@@ -106,7 +106,7 @@ export class Rpc {
         const call = new Mfa(ERPC, EXECUTE_CALL, [ref, mfa.module, mfa.function, mfa.args]);
         try {
           const ties = { parent: process, link: false, monitor: true };
-          await this.#spawner.spawnOn(node, call, [], { signal, ties });
+          await this.#spawner.spawnOn(node, call, [], { signal, endsOnlyWait: true, ties });
           const down = (await process.receive((message) => message instanceof Down, { signal })) as Down;
           resolve(readErpcReason(ref, down.reason));
         } catch (error) {

@@ -4,7 +4,7 @@
  * refuse the same requests as Erlang. Options for the caller's node (`reply`, `reply_tag`, the tag or alias
  * of a monitor) are never sent.
  */
-import type { GlobalName } from '../process/index.ts';
+import { type GlobalName, type MailboxOptions, mailboxFromTerm } from '../process/index.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { AtomMap } from '../term/atom-map.ts';
 import { Pid } from '../term/identifiers.ts';
@@ -23,6 +23,8 @@ export const BEAMISH_NAME = atom('beamish_name');
 export const BEAMISH_GLOBAL = atom('beamish_global');
 /** `{beamish_guard, Pid}`: links the actor to this pid instead of the caller. See `spawn-request.ts`. */
 export const BEAMISH_GUARD = atom('beamish_guard');
+/** `{beamish_mailbox, {Max, OnFull}}`: the bound of the actor's mailbox. */
+export const BEAMISH_MAILBOX = atom('beamish_mailbox');
 
 export interface SpawnOptions {
   readonly linked: boolean;
@@ -31,6 +33,8 @@ export interface SpawnOptions {
   readonly name: string | undefined;
   readonly globalName: GlobalName | undefined;
   readonly guard: Pid | undefined;
+  /** Not checked yet. */
+  readonly mailbox: MailboxOptions | undefined;
 }
 
 /** The highest number of a scheduler, MAX_NO_OF_SCHEDULERS of 64-bit OTP. */
@@ -86,6 +90,7 @@ export function readSpawnOptions(options: unknown): SpawnOptions | undefined {
   let name: string | undefined;
   let globalName: GlobalName | undefined;
   let guard: Pid | undefined;
+  let mailbox: MailboxOptions | undefined;
   for (const option of options) {
     if (option === LINK) linked = true;
     else if (option === MONITOR) monitored = true;
@@ -98,8 +103,9 @@ export function readSpawnOptions(options: unknown): SpawnOptions | undefined {
         name = Buffer.from(value as string).toString();
       else if (key === BEAMISH_GLOBAL) globalName = value as GlobalName;
       else if (key === BEAMISH_GUARD && value instanceof Pid) guard = value;
+      else if (key === BEAMISH_MAILBOX) mailbox = mailboxFromTerm(value);
       else if (TUNING.get(key)?.(value) !== true) return undefined;
     }
   }
-  return { linked, monitored, fromBeamish, name, globalName, guard };
+  return { linked, monitored, fromBeamish, name, globalName, guard, mailbox };
 }

@@ -6,9 +6,9 @@
  * For any other function they get a process that ends with `undef`, Erlang's reason for a function that does
  * not exist.
  *
- * A spawn with a timeout must leave no orphan. If the reply is late, we kill the process. But the reply can
- * also be lost with the connection. So a process without a link to its caller starts with a link to a
- * *guard*, a pid of this node that has no process. We remove that link when the reply arrives in time.
+ * A spawn with a timeout or a signal must leave no orphan. If the reply is late, we kill the process. But the
+ * reply can also be lost with the connection. So a process without a link to its caller starts with a link to
+ * a *guard*, a pid of this node that has no process. We remove that link when the reply arrives in time.
  */
 import { checkText } from '../checks.ts';
 import type { Connection } from '../cluster/connection.ts';
@@ -33,7 +33,9 @@ import {
   Global,
   KILL,
   letRun,
+  localOptions,
   Mfa,
+  mailboxToTerm,
   NOPROC,
   type Process,
   type ProcessSystem,
@@ -46,6 +48,7 @@ import {
 } from '../process/index.ts';
 import { argsToJson } from '../process/json-messages.ts';
 import { Atom, atom } from '../term/atom.ts';
+import { copyArgs } from '../term/copy.ts';
 import { OpaqueFun } from '../term/fun.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
@@ -56,6 +59,7 @@ import {
   BEAMISH_ACTOR,
   BEAMISH_GLOBAL,
   BEAMISH_GUARD,
+  BEAMISH_MAILBOX,
   BEAMISH_NAME,
   LINK,
   MONITOR,
@@ -119,13 +123,12 @@ const REFUSALS: Readonly<Record<string, string>> = {
   draining: 'it stops soon. Use another node, or retry later',
 };
 
-const needsBeamish = (feature: string): string => `it is not a Beamish node, and so cannot take ${feature}`;
-
 const globalTaken = ({ name }: Global): NameTakenError =>
   new NameTakenError(name, `the global name ${inspectTerm(name)} is taken`);
 
 interface Pending {
-  readonly hasTimeout: boolean;
+  /** Whether a process that starts after the caller has stopped waiting is killed. */
+  readonly endsLate: boolean;
   readonly guard: Pid | undefined;
   readonly node: string;
   readonly ties: SpawnTies | undefined;
@@ -178,7 +181,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       reply(0, BADOPT);
       return;
     }
-    const { linked, monitored, fromBeamish, name, globalName, guard } = known;
+    const { linked, monitored, fromBeamish, globalName, guard } = known;
     const actor = fn === START || fn === START_LINK ? this.listed(module.name) : undefined;
     if (actor === undefined && fromBeamish) {
       reply(0, UNDEF);
@@ -202,11 +205,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     try {
       process =
         actor !== undefined
-          ? processes.start(
-              actor,
-              fromBeamish ? args : argsToJson(actor, args),
-              name === undefined ? undefined : { name },
-            )
+          ? processes.start(actor, fromBeamish ? args : argsToJson(actor, args), localOptions(known))
           : processes.start(rpc, [code, processes]);
     } catch (error) {
       if (error instanceof NameTakenError || error instanceof OptionsError) {
@@ -218,14 +217,15 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       reply(0, error.reason instanceof Atom ? error.reason : SYSTEM_LIMIT);
       return;
     }
-    const parent = linked ? from : guard;
     const accept = (): void => {
       if (fromBeamish) processes.failedSetups.watch(process);
-      process.extra.parent = parent;
+      process.extra.parent = linked ? from : undefined;
+      process.extra.guard = guard;
       process.extra.groupLeader = groupLeader;
       // The reply must arrive before any signal from the new process.
       reply((linked ? LINKED : 0) | (monitored ? MONITORED : 0), process.pid);
-      if (parent !== undefined) processes.signals.linkFrom(parent, process.pid);
+      const partner = linked ? from : guard;
+      if (partner !== undefined) processes.signals.linkFrom(partner, process.pid);
       if (monitored) processes.signals.monitorFrom(from, process.pid, request);
     };
     if (globalName === undefined) {
@@ -267,10 +267,15 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     const { timeout: timeoutMs } = options;
     const failed = (): string =>
       `cannot spawn ${what instanceof Mfa ? inspectTerm(what.function) : what.name} on ${nodeName}`;
-    const spawn = (signal: AbortSignal | undefined): Promise<Pid> =>
-      nodeName === node && !(what instanceof Mfa)
-        ? this.#spawnHere(what, args, { ...options, signal })
-        : this.#spawnOn(nodeName, what, args, { ...options, signal });
+    const endsLate = Number.isFinite(timeoutMs) || (options.signal !== undefined && !options.endsOnlyWait);
+    let spawned: Promise<Pid> | undefined;
+    const spawn = (signal: AbortSignal | undefined): Promise<Pid> => {
+      spawned =
+        nodeName === node && !(what instanceof Mfa)
+          ? this.#spawnHere(what, args, { ...options, signal })
+          : this.#spawnOn(nodeName, what, args, { ...options, signal }, endsLate);
+      return spawned;
+    };
     try {
       if (timeoutMs === undefined) return await spawn(options.signal);
       const who = options.name instanceof Global ? 'all nodes of the cluster answer' : 'the node answers';
@@ -278,23 +283,27 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
         new CallTimeoutError(`${failed()} within ${timeoutMs} ms. Check that ${who}`, timeoutMs);
       return await within([options.signal], spawn, { clock, timeoutMs, late });
     } catch (error) {
+      // The wait can end in the same turn in which the pid arrives.
+      if (endsLate) spawned?.then((pid) => this.#kill(pid, options.ties)).catch(() => {});
       if (options.signal?.aborted || !(error instanceof ConnectionError || error instanceof HandshakeError))
         throw error;
       throw unreachableError(failed(), nodeName, error);
     }
   }
 
-  async #spawnHere(
-    what: AnyActor,
-    args: readonly unknown[],
-    { signal, ties, name }: RemoteSpawnOptions,
-  ): Promise<Pid> {
+  #kill(pid: Pid, ties: SpawnTies | undefined): void {
+    if (ties?.link && ties.parent.alive) this.#processes.signals.unlink(ties.parent, pid);
+    this.#processes.exit(pid, KILL);
+  }
+
+  async #spawnHere(what: AnyActor, args: readonly unknown[], options: RemoteSpawnOptions): Promise<Pid> {
+    const { signal, ties, name } = options;
     const processes = this.#processes;
     // The worker of a pool sends only the name of the actor.
     const actor = what.behave === undefined ? this.listed(what.name) : what;
     if (actor === undefined)
       throw new NotSpawnableError(`${processes.node} refuses to spawn ${what.name}: ${REFUSALS.undef}`);
-    const process = processes.start(actor, args, typeof name === 'string' ? { name } : {});
+    const process = processes.start(actor, copyArgs(args), localOptions(options));
     if (name instanceof Global && (await claimName(process, name.name, signal)) !== process.pid)
       throw globalTaken(name);
     if (ties !== undefined) {
@@ -326,44 +335,42 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     nodeName: string,
     what: AnyActor | Mfa,
     args: readonly unknown[],
-    { signal, ties, name, timeout }: RemoteSpawnOptions,
+    { signal, ties, name, mailbox }: RemoteSpawnOptions,
+    endsLate: boolean,
   ): Promise<Pid> {
     const isActor = !(what instanceof Mfa);
     const module = isActor ? atom(what.name) : what.module;
     const fn = isActor ? START : what.function;
     const list = isActor ? args : what.args;
-    await this.#connections.connect(nodeName, signal);
+    const mfa = tuple(module, fn, list.length);
+    const spawnOptions: unknown[] = isActor ? [BEAMISH_ACTOR] : [];
+    if (mailbox !== undefined) spawnOptions.push(tuple(BEAMISH_MAILBOX, mailboxToTerm(mailbox)));
+    // The caller may change the arguments as soon as we wait.
+    const snapshot = this.#outbound.snapshotIfWaiting(nodeName, list);
+    if (snapshot !== undefined) await this.#connections.connect(nodeName, signal);
     const connection = this.#connections.up(nodeName);
     if (connection === undefined) throw new ConnectionError(`the connection to ${nodeName} was lost`);
     if (ties !== undefined && !ties.parent.alive) throw deadError(ties.parent);
     const processes = this.#processes;
     const caller = ties?.parent.pid ?? processes.outside.pid;
-    const hasTimeout = Number.isFinite(timeout);
     // Erlang's protocol has one pid for both the link and the monitor. Only Beamish nodes take a second pid.
-    const guard = hasTimeout && !ties?.link && (isActor || !ties?.monitor) ? this.#makeGuard() : undefined;
-    const from = ties?.monitor ? caller : (guard ?? caller);
-    const sendsGuard = guard !== undefined && from !== guard;
+    const guard = endsLate && !ties?.link && (isActor || !ties?.monitor) ? this.#makeGuard() : undefined;
+    const from = isActor ? caller : (guard ?? caller);
     const leader = (ties && processes.groupLeaderOf(ties.parent)) ?? processes.whereis('user') ?? caller;
     const request = processes.makeRef();
-    const mfa = tuple(module, fn, list.length);
-    const spawnOptions: unknown[] = isActor ? [BEAMISH_ACTOR] : [];
     if (ties?.link === true || from === guard) spawnOptions.push(LINK);
-    if (sendsGuard) spawnOptions.push(tuple(BEAMISH_GUARD, guard));
+    if (isActor && guard !== undefined) spawnOptions.push(tuple(BEAMISH_GUARD, guard));
     if (ties?.monitor === true) spawnOptions.push(MONITOR);
     if (name !== undefined)
       spawnOptions.push(
         name instanceof Global ? tuple(BEAMISH_GLOBAL, name.name) : tuple(BEAMISH_NAME, name),
       );
-    const badOption = (): string | undefined => {
-      if (name instanceof Global) return needsBeamish('a global name');
-      if (sendsGuard) return needsBeamish('`timeout` together with a monitor');
-      return name === undefined ? REFUSALS.badopt : needsBeamish('the option `name`');
-    };
     const refused = (reason: Atom): NotSpawnableError | NameTakenError | ExitError => {
       if (reason === NAME_TAKEN && name instanceof Global) return globalTaken(name);
       if (reason === NAME_TAKEN) return new NameTakenError(name, `the name ${name} is taken on ${nodeName}`);
-      const why = reason === BADOPT ? badOption() : REFUSALS[reason.name];
-      const target = `${inspectTerm(module)}:${inspectTerm(fn)}/${list.length}`;
+      const lacksMailbox = reason === BADOPT && connection.isBeamish && mailbox !== undefined;
+      const why = lacksMailbox ? 'upgrade it, or leave out the option `mailbox`' : REFUSALS[reason.name];
+      const target = `${inspectTerm(module)}:${inspectTerm(fn)}/${mfa.elements[2]}`;
       const text = `${nodeName} refuses to spawn ${target} (${reason.name})${why === undefined ? '' : `: ${why}`}`;
       return reason === DRAINING ? new ExitError(reason, nodeName, text) : new NotSpawnableError(text);
     };
@@ -377,14 +384,14 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
           leader,
           mfa,
           spawnOptions,
-          list,
+          snapshot?.for(connection) ?? list,
         );
       });
       if (!sent) throw refused(NOTSUP);
       const pending: Pending = {
         node: nodeName,
         ties,
-        hasTimeout,
+        endsLate,
         guard,
         abandoned: false,
         resolve,
@@ -408,7 +415,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     }
     const { ties, guard, abandoned } = pending;
     const { sink, outside } = this.#processes;
-    if (abandoned && pending.hasTimeout) sink.exit2(outside.pid, result, KILL);
+    if (abandoned && pending.endsLate) sink.exit2(outside.pid, result, KILL);
     else if (guard !== undefined) sink.unlink(1n, guard, result);
     if (ties !== undefined) this.#tie(ties, abandoned, request, ties.link ? flags : flags & ~LINKED, result);
     pending.resolve(result);

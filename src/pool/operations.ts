@@ -3,6 +3,7 @@ import {
   type Caller,
   Global,
   type GlobalName,
+  type MailboxOptions,
   mfa,
   type NodeType,
   type Process,
@@ -91,6 +92,8 @@ const OPERATIONS = {
     given: string | readonly [GlobalName] | undefined,
     link: boolean,
     timeout: number | undefined,
+    mailbox: MailboxOptions | undefined,
+    endsOnlyWait: boolean,
   ) => {
     // The other node finds the actor by its name.
     const what =
@@ -99,7 +102,8 @@ const OPERATIONS = {
         : mfa(program[0].name, program[1].name, program[2]);
     const ties = 'system' in o.caller ? { parent: process(o), link, monitor: false } : undefined;
     const name = typeof given === 'object' ? new Global(given[0]) : given;
-    return o.system.remoteSpawner?.spawnOn(node, what, args, { name, timeout, ties, signal: o.signal });
+    const options = { name, mailbox, timeout, ties, signal: o.signal, endsOnlyWait };
+    return o.system.remoteSpawner?.spawnOn(node, what, args, options);
   },
   global: ({ system }: Operation, method: string, args: readonly unknown[]) =>
     (system.registry.global as unknown as Methods)[method]!(...args),

@@ -66,7 +66,7 @@ export class WorkerSystem extends ProcessSystem {
       write: async (leader, text) => void (await parent.ask(this.outside, undefined, 'write', leader, text)),
     };
     this.remoteSpawner = {
-      spawnOn: async (node, what, args, { signal, name, ties, timeout }) => {
+      spawnOn: async (node, what, args, { signal, name, mailbox, ties, timeout }) => {
         const program = what instanceof Mfa ? [what.module, what.function, what.args] : what.name;
         const caller = ties?.parent ?? this.outside;
         const pid = await parent.ask(
@@ -79,6 +79,8 @@ export class WorkerSystem extends ProcessSystem {
           typeof name === 'object' ? [name.name] : name,
           ties?.link === true,
           Number.isFinite(timeout) ? timeout : undefined,
+          mailbox,
+          signal === undefined,
         );
         if (ties?.monitor === true) ties.monitored?.(this.signals.monitor(ties.parent, pid as Pid));
         return pid as Pid;

@@ -62,7 +62,7 @@ export {
 } from './call-numbers.ts';
 export type { CallTiming, StorageTime } from './call-timing.ts';
 export { abortError, isAbort, whenCancelled } from './cancel.ts';
-export { childFromTerm } from './child-term.ts';
+export { childFromTerm, mailboxFromTerm, mailboxToTerm } from './child-term.ts';
 export { makeClient } from './client.ts';
 export {
   type AnyDestination,
@@ -108,14 +108,15 @@ export {
   type ClientOptions,
   checkArgs,
   checkEndless,
-  checkGlobalName,
   checkName,
   checkNamed,
   checkProgram,
+  checkSharedOptions,
   checkSpawnOn,
   checkSpawnOptions,
   checkWaiting,
   DEFAULT_CALL_TIMEOUT_MS,
+  localOptions,
   type MailboxOptions,
   type PlainCallOptions,
   RELAYS,
@@ -148,6 +149,7 @@ export {
   describeThrown,
   exitError,
   exitReasonOf,
+  isCleanExit,
   isHookError,
   isOfThrow,
   isOwnExit,
@@ -221,6 +223,7 @@ export type {
   ArgsOf,
   Client,
   Deferred,
+  GenericMethods,
   MethodArgs,
   MethodName,
   MethodResult,

@@ -104,11 +104,11 @@ export interface MailboxOptions {
   readonly onFull?: 'drop' | 'exit';
 }
 
-/** Options of `node.spawn()`. */
+/** Options of `node.spawn()`. `spawnOn()` and `child()` take them too, and also a global name. */
 export interface SpawnOptions {
   /** Local name, which is registered before the process runs. */
   readonly name?: string;
-  /** @default no limit */
+  /** Bounds the mailbox of the process. @default no limit */
   readonly mailbox?: MailboxOptions;
 }
 
@@ -131,10 +131,11 @@ export interface SpawnFromSelfOptions extends SpawnMonitorOptions {
 }
 
 /** Options of `node.spawnOn()`. */
-export interface SpawnOnOptions {
+export interface SpawnOnOptions extends Omit<SpawnOptions, 'name'> {
   /**
    * A local name on the other node, or `global('name')` for a name in the whole cluster. The name is
-   * registered before the process runs. A function of an Erlang or Elixir node (`mfa`) cannot have a name.
+   * registered before the process runs. A function of an Erlang or Elixir node (`mfa`) takes neither
+   * `name` nor `mailbox`.
    */
   // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
   readonly name?: string | Global<any>;
@@ -144,8 +145,8 @@ export interface SpawnOnOptions {
    */
   readonly timeout?: number;
   /**
-   * Ends the wait when it is aborted: the promise rejects with the signal's reason. Without a `timeout`, the
-   * process may start anyway.
+   * Ends the wait when it is aborted: the promise rejects with the signal's reason, and a process that starts
+   * late is ended.
    */
   readonly signal?: AbortSignal;
 }
@@ -168,9 +169,12 @@ export interface SpawnOnFromSelfOptions extends SpawnMonitorOnOptions {
   readonly monitor?: boolean;
 }
 
-/** If `spawnOn` is called with the name of its own node, it calls `spawn` with these options. */
-export function nameIn({ name }: SpawnOnOptions): SpawnOptions {
-  return typeof name === 'string' ? { name } : {};
+/** The options that all ways to start a process share. */
+export type SharedOptions = { readonly [K in keyof SpawnOptions]?: SpawnOnOptions[K] | undefined };
+
+/** Returns the options for `ProcessSystem.start`. A global name is registered after the start. */
+export function localOptions({ name, mailbox }: SharedOptions): SpawnOptions {
+  return { ...(typeof name === 'string' && { name }), ...(mailbox !== undefined && { mailbox }) };
 }
 
 export function checkProgram(what: unknown, args: unknown): void {
@@ -179,19 +183,30 @@ export function checkProgram(what: unknown, args: unknown): void {
   checkArgs(args);
 }
 
-export function checkSpawnOn(what: unknown, args: unknown, options: unknown, known: readonly string[]): void {
+/** @param own - the caller's options beside `name`, `mailbox`, `timeout` and `signal` */
+export function checkSpawnOn(
+  what: unknown,
+  args: unknown,
+  options: SpawnOnOptions,
+  own: readonly string[],
+): void {
   if (what instanceof Mfa) checkArgs(what.args);
   else if (!isActor(what)) throw wrongOption('actor', 'an actor or mfa(...) to run on a node', show(what));
   checkArgs(args);
-  const { name, timeout } = checkOptions('', options, known) as SpawnOnOptions;
+  checkSharedOptions(options, ['timeout', 'signal', ...own]);
+  const { name, mailbox, timeout, signal } = options;
   if (timeout !== undefined) checkMs('timeout', timeout, Number.POSITIVE_INFINITY);
-  if (name === undefined) return;
-  if (name instanceof Global) checkGlobalName(name);
-  else checkLocalName(name);
-  if (what instanceof Mfa)
+  checkSignal('signal', signal);
+  if (!(what instanceof Mfa)) return;
+  if (name !== undefined)
     throw new OptionsError(
       'name',
       'name: an Erlang or Elixir node cannot name a process that it starts for mfa(). Let the function itself call register/2',
+    );
+  if (mailbox !== undefined)
+    throw new OptionsError(
+      'mailbox',
+      'mailbox: only an actor can have a bounded mailbox, and mfa() is a function',
     );
 }
 
@@ -205,9 +220,19 @@ export function checkArgs(args: unknown): void {
 
 /** @param byProcess - whether a process starts the new one. Only a process can link and monitor */
 export function checkSpawnOptions(options: SpawnFromSelfOptions, byProcess: boolean): void {
-  const known = byProcess ? ['name', 'mailbox', 'link', 'monitor'] : ['name', 'mailbox'];
-  const { name, mailbox, link, monitor } = checkOptions('', options, known);
-  if (name !== undefined && typeof name !== 'string') throw wrongOption('name', 'text', show(name));
+  checkSharedOptions(options, byProcess ? ['link', 'monitor'] : []);
+  if ((options.name as unknown) instanceof Global)
+    throw wrongOption('name', 'text. For a global name, use spawnOn() or child()', 'global(…)');
+}
+
+/** @param own - the options that the caller takes beside the shared ones */
+export function checkSharedOptions(
+  options: SharedOptions & Pick<SpawnFromSelfOptions, 'link' | 'monitor'>,
+  own: readonly string[],
+): void {
+  const { name, mailbox, link, monitor } = checkOptions('', options, ['name', 'mailbox', ...own]);
+  if (name instanceof Global) checkGlobalName(name);
+  else if (name !== undefined) checkLocalName(name);
   if (link !== undefined) checkBoolean('link', link);
   if (monitor !== undefined) checkBoolean('monitor', monitor);
   if (mailbox === undefined) return;
@@ -216,7 +241,7 @@ export function checkSpawnOptions(options: SpawnFromSelfOptions, byProcess: bool
   if (onFull !== undefined) checkOneOf('mailbox.onFull', onFull, ['drop', 'exit']);
 }
 
-export function checkGlobalName({ name }: { readonly name: unknown }): void {
+function checkGlobalName({ name }: { readonly name: unknown }): void {
   if (!(typeof name === 'string' || name instanceof Atom || name instanceof Tuple))
     throw wrongOption('name', 'text, an atom or a tuple in global()', show(name));
 }

@@ -179,6 +179,8 @@ class Extras {
    * `trapExit`.
    */
   parent: Pid | undefined = undefined;
+  /** The guard of a remote spawn (`erlang/spawn-request.ts`). Its exit signal cannot be trapped. */
+  guard: Pid | undefined = undefined;
   /** Calls that were taken out of the mailbox and still need an answer, except `current`. */
   unanswered: Set<PendingCall> | undefined = undefined;
   /** Number of calls from other nodes that a handler has received and will answer later. */

@@ -3,11 +3,13 @@
  * the request on to the `ProcessSystem`, with the process as the sender or caller. `actor/actor-self.ts` adds
  * the methods that only actors have.
  */
+
 import { checkMs, checkOneOf, checkOptions } from '../checks.ts';
 import { ExitError, NotSpawnableError } from '../errors.ts';
 import { iterable } from '../inbox.ts';
 import { activeContext, type CallContext, NO_CONTEXT } from '../platform/call-context.ts';
 import { atom } from '../term/atom.ts';
+import { copyArgs } from '../term/copy.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import { makeClient } from './client.ts';
 import {
@@ -30,7 +32,7 @@ import {
   type ClientOptions,
   checkEndless,
   checkSpawnOn,
-  nameIn,
+  localOptions,
   type ReceiveOptions,
   type SpawnFromSelfOptions,
   type SpawnMonitorOnOptions,
@@ -307,11 +309,11 @@ export class Self {
     options: SpawnOnFromSelfOptions = {},
   ): Promise<AnyPid> {
     const { system } = this.#live();
-    checkSpawnOn(what, args, options, ['name', 'timeout', 'signal', 'link', 'monitor']);
+    checkSpawnOn(what, args, options, ['link', 'monitor']);
     const { signal, link = false, monitor = false } = options;
     signal?.throwIfAborted();
     if (node === system.node && !(what instanceof Mfa) && !(options.name instanceof Global)) {
-      const pid = this.spawn(what, args, { ...nameIn(options), link, monitor });
+      const pid = this.spawn(what, copyArgs(args), { ...localOptions(options), link, monitor });
       system.failedSetups.watch(system.lookup(pid as AnyPid)!);
       return pid;
     }
@@ -334,11 +336,11 @@ export class Self {
     options: SpawnMonitorOnOptions = {},
   ): Promise<[AnyPid, Ref]> {
     const { system } = this.#live();
-    checkSpawnOn(what, args, options, ['name', 'timeout', 'signal', 'link']);
+    checkSpawnOn(what, args, options, ['link']);
     const { signal, link = false } = options;
     signal?.throwIfAborted();
     if (node === system.node && !(what instanceof Mfa) && !(options.name instanceof Global)) {
-      const [pid, ref] = this.spawnMonitor(what, args, { ...nameIn(options), link });
+      const [pid, ref] = this.spawnMonitor(what, copyArgs(args), { ...localOptions(options), link });
       system.failedSetups.watch(system.lookup(pid as AnyPid)!);
       return [pid, ref];
     }
@@ -355,7 +357,7 @@ export class Self {
     node: string,
     what: AnyActor | Mfa,
     args: readonly unknown[],
-    { name, signal, timeout }: SpawnOnOptions,
+    { name, mailbox, signal, timeout }: SpawnOnOptions,
     ties: Omit<SpawnTies, 'parent'>,
   ): Promise<Pid> {
     const parent = this.#live();
@@ -363,6 +365,7 @@ export class Self {
     if (remoteSpawner === undefined) throw new NotSpawnableError(`${ours} cannot reach other nodes`);
     return await remoteSpawner.spawnOn(node, what, args, {
       name,
+      mailbox,
       signal,
       timeout,
       ties: { parent, ...ties },

@@ -9,6 +9,7 @@ import type { Behaviour, Process } from './process.ts';
 
 declare const answers: unique symbol;
 declare const result: unique symbol;
+declare const generic: unique symbol;
 
 /** Keeps the state of an actor when its process ends, for the next process with the same key. @internal */
 export interface Keeper {
@@ -133,12 +134,22 @@ type StreamOf<Result> = 0 extends 1 & Result
       ? AsyncIterable<Item> & (Result extends FeedProgress ? FeedProgress : unknown)
       : unknown;
 
+/** A mapped type loses the type parameters of a method. So a client also gets these signatures, unchanged. */
+export interface GenericMethods<Signatures> {
+  /** Never set. */
+  readonly [generic]?: Signatures;
+}
+
+type GenericOf<Handlers> = Handlers extends GenericMethods<infer Signatures> ? Signatures : unknown;
+
 /** The methods of `T` as functions that call them. Each returns a promise. */
 export type Client<T> = unknown extends T
   ? // With `noUncheckedIndexedAccess`, an index signature of a function type would make every method possibly undefined.
     // biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods
     { readonly [method: string]: any }
-  : { readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Reply<MethodResult<T, M>> };
+  : GenericOf<MethodsOf<T>> & {
+      readonly [M in MethodName<T>]: (...args: MethodArgs<T, M>) => Reply<MethodResult<T, M>>;
+    };
 
 /**
  * An answer that a handler gives later. Return this object from the handler, keep it, and call `reply` or
