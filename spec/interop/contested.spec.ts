@@ -55,7 +55,7 @@ describeBeam('a global name that a thousand processes on ten nodes want at once'
     for (const outcome of outcomes) {
       if (outcome.status === 'fulfilled') continue;
       expect(outcome.reason).toBeInstanceOf(NameTakenError);
-      expect(outcome.reason.message).toContain(`the global name <<"wanted">> is taken by`);
+      expect(outcome.reason.message).toContain(`the global name "wanted" is taken by`);
       expect(outcome.reason.message).toContain(holder!.node);
     }
   });

@@ -51,7 +51,7 @@ describe('the warning about a long mailbox', () => {
     await feed(main, 2_500);
     expect(lines()).toHaveLength(1);
     expect(lines()[0]).toMatch(
-      /^warn <.+> \(slow, registered as stock\) handles .+: 1000 are waiting \(about 1 MiB\), 61% of the latest came from <.+> \(feeder\)\./,
+      /^warn #Pid<.+> \(slow, registered as stock\) handles .+: 1000 are waiting \(about 1 MiB\), 61% of the latest came from #Pid<.+> \(feeder\)\./,
     );
     expect(lines()[0]).toContain(`from ${system.lookup(main!)!.describe()}`);
     expect(system.info(slow)!.messageQueueLength).toBe(3_499);

@@ -8,15 +8,17 @@ import { tuple } from '../../src/term/tuple.ts';
 describe('the text of an exit reason', () => {
   it.each([
     [atom('normal'), 'normal'],
-    [tuple(atom('shutdown'), new Pid('a@b', 1, 2, 3)), '{shutdown, <a@b:1.2>}'],
+    [tuple(atom('shutdown'), new Pid('a@b', 1, 2, 3)), '{shutdown, #Pid<a@b.1.2>}'],
     [tuple(atom('undef'), [tuple(atom('sums'), 'add', [1, 2.5])]), '{undef, [{sums, "add", [1, 2.5]}]}'],
     [
       [tuple(atom('file'), [...Buffer.from('lib/a.ex')]), tuple(atom('line'), 65)],
       '[{file, "lib/a.ex"}, {line, 65}]',
     ],
     [tuple(tuple(atom('js_error'), 'TypeError', 'no'), ['at x']), 'TypeError: no'],
-    [tuple(atom('bad'), { a: 1 }, atoms({ b: [null] })), '{bad, #{<<"a">> => 1}, #{b => [nil]}}'],
-    [new Map([[1, tuple()]]), '#{1 => {}}'],
+    [tuple(atom('bad'), { a: 1 }, atoms({ b: [null] })), '{bad, { a: 1 }, { b: [null] }}'],
+    [new Map([[1, tuple()]]), 'Map { 1 => {} }'],
+    [['leader', 'a\n\u009b\u202e'], '["leader", "a\\n\\u009b\\u202e"]'],
+    [{ url: new URL('postgres://me:secret@db') }, '{ url: [URL] }'],
     [new Uint8Array([255, 0]), '<<255,0>>'],
     [undefined, 'undefined'],
     [tuple(), '{}'],

@@ -67,7 +67,7 @@ describe('stop', () => {
     expect(world.clock.pending).toBe(0);
     expect(world.log.map(({ message }) => message)).toEqual([
       expect.stringMatching(
-        /^killed processes that did not end within 4000 ms: <.+> \(slow\), <.+> \(slow\)\./,
+        /^killed processes that did not end within 4000 ms: #Pid<.+> \(slow\), #Pid<.+> \(slow\)\./,
       ),
     ]);
   });

@@ -47,7 +47,7 @@ const THROWN: readonly (readonly [string, () => unknown, RegExp])[] = [
     /cannot be shown/,
   ],
   ['a name that is a symbol', () => oddError({ name: { value: Symbol('s') } }), /Symbol\(s\): odd/],
-  ['a value that cannot be encoded', () => ({ call: () => 1 }), /a function cannot be sent|#JS<function>/],
+  ['a value that cannot be encoded', () => ({ call: () => 1 }), /a function cannot be sent|\[Function\]/],
   [
     'a value that throws when it is read',
     () => Object.defineProperty({}, 'x', { enumerable: true, ...fails }),
@@ -190,7 +190,7 @@ function stateOf(node: Node, pid: AnyPid): Promise<unknown> {
 
 it('the exit reason of an error whose name and message are maps is shown as readable text', () => {
   const reason = tuple(tuple(atom('js_error'), { toString: 1 }, { valueOf: 2 }), []);
-  expect(describeReason(reason)).toBe('#{<<"toString">> => 1}: #{<<"valueOf">> => 2}');
+  expect(describeReason(reason)).toBe('{ toString: 1 }: { valueOf: 2 }');
 });
 
 it.each(['😀'.repeat(2_000), `x${'😀'.repeat(2_000)}`])(
@@ -205,7 +205,7 @@ it.each(['😀'.repeat(2_000), `x${'😀'.repeat(2_000)}`])(
     });
     const { reason } = await watched(away, pid, 'go on');
     expect(describeReason(reason)).toMatch(
-      /^\{encode_error, "a Date has no .*", "\{refused,#JS<Date>,.*\.\.\."\}$/u,
+      /^\{encode_error, "a Date has no .*", "\{refused,[\d-]+T[\d:.]+Z,.*\.\.\."\}$/u,
     );
   },
 );

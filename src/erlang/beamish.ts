@@ -10,6 +10,7 @@ import { text as textOf } from '../term/binary.ts';
 import { Pid } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
+import { showTerm } from '../term/value-text.ts';
 import { badarg } from './erlang-error.ts';
 import { type LinkBytes, measureLinks } from './links.ts';
 import { findProcess, listProcesses, processDetails, shortPid, titleOf } from './process-list.ts';
@@ -226,7 +227,7 @@ async function restartChild(
     return { problem: 'unsupervised' };
   const request = tuple(atom('replace_child'), process!.pid);
   const [status, result] = (await self.request(supervisor, request)) as Tuple;
-  return status === atom('ok') ? { pid: shortPid(result as Pid) } : { problem: inspectTerm(result) };
+  return status === atom('ok') ? { pid: shortPid(result as Pid) } : { problem: showTerm(result) };
 }
 
 export const globalNames = (view: NodeView) =>

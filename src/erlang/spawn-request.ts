@@ -10,6 +10,7 @@
  * reply can also be lost with the connection. So a process without a link to its caller starts with a link to
  * a *guard*, a pid of this node that has no process. We remove that link when the reply arrives in time.
  */
+
 import { checkText } from '../checks.ts';
 import type { Connection } from '../cluster/connection.ts';
 import type { Connections } from '../cluster/connections.ts';
@@ -53,6 +54,7 @@ import { OpaqueFun } from '../term/fun.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
+import { showTerm } from '../term/value-text.ts';
 import { erpcFunction, reportFailedCast, spawnedFunction } from './erpc.ts';
 import type { Exports } from './exports.ts';
 import {
@@ -124,7 +126,7 @@ const REFUSALS: Readonly<Record<string, string>> = {
 };
 
 const globalTaken = ({ name }: Global): NameTakenError =>
-  new NameTakenError(name, `the global name ${inspectTerm(name)} is taken`);
+  new NameTakenError(name, `the global name ${showTerm(name)} is taken`);
 
 interface Pending {
   /** Whether a process that starts after the caller has stopped waiting is killed. */

@@ -8,11 +8,12 @@
  * Meanwhile, calls, casts and other messages wait in one queue, and then go to the next process in their
  * order. This node sends them to the name. Other nodes still send them to the old pid.
  */
+
 import { messageOf } from '../errors.ts';
 import type { Atom } from '../term/atom.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
-import { inspectTerm } from '../term/print.ts';
 import { TermMap } from '../term/term-map.ts';
+import { showTerm } from '../term/value-text.ts';
 import type { GlobalName } from './destination.ts';
 import type { Process } from './process.ts';
 import type { ProcessSystem } from './system.ts';
@@ -77,7 +78,7 @@ export class Handover {
   }
 
   #drop(why: string): void {
-    this.#system.messages.reportDropped(`global ${inspectTerm(this.#name)}`, 'a message', new Error(why));
+    this.#system.messages.reportDropped(`global ${showTerm(this.#name)}`, 'a message', new Error(why));
   }
 
   /** A node that knows the next process already may have sent messages to it. These are the later ones. */

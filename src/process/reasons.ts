@@ -2,6 +2,7 @@
  * Makes exit reasons from thrown errors, makes errors for callers from exit reasons, and describes both for
  * the log.
  */
+
 import {
   EncodeError,
   ExitError,
@@ -14,9 +15,10 @@ import {
 } from '../errors.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { ErrorReason, JS_ERROR } from '../term/error-reason.ts';
-import { Pid } from '../term/identifiers.ts';
-import { cut, inspectStart, inspectTerm } from '../term/print.ts';
+import type { Pid } from '../term/identifiers.ts';
+import { cut, inspectTerm } from '../term/print.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
+import { showTerm } from '../term/value-text.ts';
 
 export const NORMAL = atom('normal');
 export const SHUTDOWN = atom('shutdown');
@@ -106,7 +108,7 @@ function readable(reason: unknown): unknown {
     reason instanceof Tuple;
     return reason;
   } catch {
-    return tuple(NOCATCH, inspectTerm(reason));
+    return tuple(NOCATCH, showTerm(reason));
   }
 }
 
@@ -367,7 +369,7 @@ export function isCleanExit(reason: unknown): boolean {
 }
 
 export function describePid(pid: Pid): string {
-  return `<${pid.node}:${pid.id}.${pid.serial}>`;
+  return pid.toString();
 }
 
 /** In characters. Reasons from peers can be of any length, and appear in log lines and errors. */
@@ -380,7 +382,7 @@ export function describeReason(reason: unknown): string {
     return cut(describe(reason, { left: MAX_DESCRIBED }), MAX_DESCRIBED);
   } catch {
     // The value is a proxy that cannot be read.
-    return inspectStart(reason, MAX_DESCRIBED);
+    return showTerm(reason, MAX_DESCRIBED);
   }
 }
 
@@ -416,7 +418,7 @@ function describe(reason: unknown, budget: Budget): string {
 
 /** A peer may have sent any value in place of a text. */
 function textOf(value: unknown): string {
-  return typeof value === 'string' ? value : inspectStart(value, MAX_DESCRIBED);
+  return typeof value === 'string' ? value : showTerm(value, MAX_DESCRIBED);
 }
 
 function describeAll(parts: readonly unknown[], budget: Budget): string {
@@ -429,14 +431,13 @@ function describeAll(parts: readonly unknown[], budget: Budget): string {
 }
 
 function describeLeaf(reason: unknown): string {
-  if (reason instanceof Pid) return describePid(reason);
-  if (typeof reason === 'string') return JSON.stringify(cut(reason, MAX_DESCRIBED));
-  if (reason instanceof Uint8Array && reason.length > MAX_DESCRIBED_BYTES) {
+  if (typeof reason === 'string') return showTerm(reason, MAX_DESCRIBED);
+  if (reason instanceof Uint8Array) {
     const shown = inspectTerm(reason.subarray(0, MAX_DESCRIBED_BYTES));
-    return `${shown.slice(0, -2)}... ${reason.length} bytes>>`;
+    return reason.length > MAX_DESCRIBED_BYTES ? `${shown.slice(0, -2)}... ${reason.length} bytes>>` : shown;
   }
   if (isError(reason)) return cut(`${nameOf(reason)}: ${messageOf(reason)}`, MAX_DESCRIBED);
   if (typeof reason !== 'object' || reason === null || reason instanceof Atom)
     return cut(String(reason), MAX_DESCRIBED);
-  return inspectStart(reason, MAX_DESCRIBED);
+  return showTerm(reason, MAX_DESCRIBED);
 }

@@ -7,6 +7,7 @@
  * entity, to an actor on another node, to `remote()`, and on a socket. There, the answer is the first bytes
  * after a write, and a request is the first write after an answer.
  */
+
 import { currentOrigin } from '../entity/key/origins.ts';
 import { type Watched as AskingStep, AttemptScope } from '../entity/tasks/attempt-scope.ts';
 import { CallTimeoutError, isError, messageOf, nameOf, ofCall } from '../errors.ts';
@@ -28,7 +29,8 @@ import type {
   WritePoint,
 } from '../process/pending-calls.ts';
 import { Pid } from '../term/identifiers.ts';
-import { cut, toText } from '../term/print.ts';
+import { cut } from '../term/print.ts';
+import { showData } from '../term/value-text.ts';
 import type { Answer } from './functions/guest.ts';
 import { shortName } from './machine.ts';
 import type { Timeline } from './timeline.ts';
@@ -297,7 +299,7 @@ function nodeOf(target: PendingCall['target']): string | undefined {
 const nameOfProcess = ({ extras, label }: Process): string => extras?.names?.[0] ?? label;
 
 export const valueText = (value: unknown): string =>
-  cut(toText(typeof value === 'string' ? value.slice(0, MAX_READ) : value, MAX_READ), MAX_VALUE);
+  cut(showData(typeof value === 'string' ? value.slice(0, MAX_READ) : value, MAX_READ), MAX_VALUE);
 
 export const methodText = (method: string, args: readonly unknown[]): string =>
   `${method}(${cut(args.map(valueText).join(', '), MAX_ARGS)})`;

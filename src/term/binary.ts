@@ -3,6 +3,7 @@ import { recognise } from '../copies.ts';
 import { DecodeError, EncodeError } from '../errors.ts';
 import { isUint8Array } from './built-ins.ts';
 import { INSPECT, inspectTerm, PRINT } from './print.ts';
+import { showTerm } from './value-text.ts';
 
 /** An Erlang bit string whose length is not a whole number of bytes. */
 export class BitString {
@@ -59,7 +60,7 @@ export function text(value: unknown): string {
     if (!isUtf8(value)) throw new DecodeError('expected text, got bytes that are not UTF-8', 0);
     return Buffer.from(value.buffer, value.byteOffset, value.byteLength).toString('utf8');
   }
-  if (!Array.isArray(value)) throw new DecodeError(`expected text, got ${inspectTerm(value)}`, 0);
+  if (!Array.isArray(value)) throw new DecodeError(`expected text, got ${showTerm(value)}`, 0);
   let out = '';
   for (const element of value) {
     if (typeof element !== 'number') out += text(element);
@@ -83,7 +84,7 @@ export function text(value: unknown): string {
  */
 export function bytes(value: unknown): Uint8Array {
   if (isUint8Array(value)) return value;
-  if (typeof value !== 'string') throw new DecodeError(`expected a binary, got ${inspectTerm(value)}`, 0);
+  if (typeof value !== 'string') throw new DecodeError(`expected a binary, got ${showTerm(value)}`, 0);
   if (!value.isWellFormed())
     throw new EncodeError('a string with half of a surrogate pair cannot be encoded as UTF-8');
   return new TextEncoder().encode(value);

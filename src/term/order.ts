@@ -6,6 +6,7 @@
  * is `=:=`: they are different. The keys of maps are always compared exactly, and there integers come before
  * floats.
  */
+
 import { isPlain } from '../checks.ts';
 import { Atom, atom } from './atom.ts';
 import { AtomMap } from './atom-map.ts';
@@ -15,8 +16,8 @@ import { Float } from './float.ts';
 import { ExternalFun, OpaqueFun } from './fun.ts';
 import { Pid, Port, Ref } from './identifiers.ts';
 import { ImproperList } from './list.ts';
-import { inspectTerm } from './print.ts';
 import { Tuple } from './tuple.ts';
+import { showTerm } from './value-text.ts';
 
 const NUMBER = 0;
 const ATOM = 1;
@@ -91,7 +92,7 @@ function rank(value: unknown): number {
   if (value instanceof ExternalFun || value instanceof OpaqueFun) return FUN;
   if (value instanceof Port) return PORT;
   if (isPlain(value)) return MAP;
-  throw new TypeError(`${inspectTerm(value)} is not a term`);
+  throw new TypeError(`${showTerm(value)} is not a term`);
 }
 
 function compare(a: unknown, b: unknown, exact: boolean): number {

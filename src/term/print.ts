@@ -25,7 +25,7 @@ interface Printable {
 }
 
 /**
- * Prints a value in Erlang syntax, for logs and error messages: `ok`, `<<"text">>`, `#{key => 1}`,
+ * Prints a value in Erlang syntax: `ok`, `<<"text">>`, `#{key => 1}`,
  * `#Pid<node.id.serial>`. Values that are not terms are printed as `#JS<...>`. Never throws.
  *
  * ```ts

@@ -1,6 +1,7 @@
 /** Describes the form that a value from another node must have, and finds where it differs. */
+
 import { isPlain } from '../checks.ts';
-import { inspectStart } from './print.ts';
+import { showTerm } from './value-text.ts';
 
 /** Returns undefined if the value fits, or else a fault such as `.hears[0]: expected a list, got 1`. */
 export type Shape = (value: unknown) => string | undefined;
@@ -8,7 +9,7 @@ export type Shape = (value: unknown) => string | undefined;
 const SHOWN_CHARACTERS = 60;
 
 const differs = (expected: string, value: unknown): string =>
-  `: expected ${expected}, got ${inspectStart(value, SHOWN_CHARACTERS)}`;
+  `: expected ${expected}, got ${showTerm(value, SHOWN_CHARACTERS)}`;
 
 export const shape =
   (expected: string, fits: (value: unknown) => boolean): Shape =>
@@ -64,7 +65,7 @@ export const recordOf =
     if (!isPlain(value)) return differs('an object', value);
     for (const [key, inner] of Object.entries(value)) {
       const fault = field(inner);
-      if (fault !== undefined) return `[${inspectStart(key, SHOWN_CHARACTERS)}]${fault}`;
+      if (fault !== undefined) return `[${showTerm(key, SHOWN_CHARACTERS)}]${fault}`;
     }
     return undefined;
   };

@@ -1,9 +1,10 @@
-/** Shows values in the syntax of JavaScript, for the dashboard and the command line. */
+/** Shows values in the syntax of JavaScript, for messages, the dashboard and the command line. */
 import { isPlain } from '../checks.ts';
+import { plainText } from '../plain-text.ts';
 import { Atom } from './atom.ts';
 import { AtomMap } from './atom-map.ts';
 import { isDate, isMap, isSet } from './built-ins.ts';
-import { cut, entriesOf, PRINT } from './print.ts';
+import { cut, entriesOf, isJson, PRINT } from './print.ts';
 import { Tuple } from './tuple.ts';
 
 const MAX_DEPTH = 64;
@@ -16,6 +17,7 @@ interface Printable {
 /** How many characters may still be printed. Each value counts as at least one. */
 interface Room {
   left: number;
+  readonly hidesInstances?: boolean;
 }
 
 /**
@@ -26,6 +28,24 @@ interface Room {
  */
 export function valueText(value: unknown, characters: number): string {
   return cut(print(value, 0, { left: characters }), characters);
+}
+
+/**
+ * Like `valueText`, for errors and log lines. It escapes all control characters, and calls no `toJSON`, which
+ * would show the headers of an HTTP client, for example.
+ */
+export function showTerm(value: unknown, characters = 2_000): string {
+  return plainText(cut(print(value, 0, { left: characters, hidesInstances: true }), characters));
+}
+
+/** Returns a value as JSON if that loses nothing and fits into `characters`, and else as `showTerm` does. */
+export function showData(value: unknown, characters: number): string {
+  try {
+    if (isJson(value, { left: characters })) return JSON.stringify(value);
+  } catch {
+    // A getter or a proxy may throw.
+  }
+  return showTerm(value, characters);
 }
 
 /**
@@ -81,7 +101,8 @@ function printObject(value: object, depth: number, room: Room): string {
   if (ArrayBuffer.isView(value) && Symbol.iterator in value)
     return `${name} [${joined(value as unknown as Iterable<unknown>, inner)}]`;
   if (value instanceof Error) return `${name}(${inner(value.message)})`;
-  if ('toJSON' in value && typeof value.toJSON === 'function') return inner(value.toJSON());
+  if (!room.hidesInstances && 'toJSON' in value && typeof value.toJSON === 'function')
+    return inner(value.toJSON());
   return isPlain(value) ? braced(joined(entriesOf(value), field)) : `[${name}]`;
 }
 

@@ -315,7 +315,7 @@ describe.each(KINDS)('with %s', (kind) => {
     await lab.call('stuck');
     await lab.cluster.advance(200_000);
     expect(lab.log).toEqual([
-      expect.stringMatching(/room\/tea has been running stuck for 1\d s.*waits for <a@/),
+      expect.stringMatching(/room\/tea has been running stuck for 1\d s.*waits for #Pid<a@/),
     ]);
   });
 });

@@ -38,8 +38,8 @@ describe('the watchdog', () => {
       lines.filter((line) =>
         new RegExp(`${start}${who} has blocked the event loop for more than 100 ms`).test(line),
       ).length;
-    expect(count(String.raw`<shop\S+> \(busy, registered as stock\)`)).toBe(1);
-    expect(count(String.raw`<other\S+> \(busy\)`)).toBe(1);
+    expect(count(String.raw`#Pid<shop\S+> \(busy, registered as stock\)`)).toBe(1);
+    expect(count(String.raw`#Pid<other\S+> \(busy\)`)).toBe(1);
     expect(lines[0]).toMatch(
       /new global names of the whole cluster wait\. .* worker thread \[EVENT_LOOP_BLOCKED\]$/,
     );

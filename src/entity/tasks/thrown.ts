@@ -2,9 +2,11 @@
  * What is stored of an error: of a step's last attempt, and of a failed run. Also the error that a body gets
  * from a step's record.
  */
+
 import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from '../../errors.ts';
 import { labelOf, type StepRecord, type Thrown } from '../../storage/stored-tasks.ts';
-import { cut, toText } from '../../term/print.ts';
+import { cut } from '../../term/print.ts';
+import { showData } from '../../term/value-text.ts';
 import { short, textOf } from '../outbox/retry.ts';
 import { isCancellation } from './cancellation.ts';
 import type { AttemptPlan } from './definition.ts';
@@ -30,7 +32,7 @@ function codeOf(error: Error): Thrown['code'] {
 /** Returns the text to store for what the user's code has thrown. Some libraries throw plain objects. */
 export function textOfThrown(thrown: unknown): string {
   const text = textOf(thrown);
-  return text === '[object Object]' && !isError(thrown) ? short(toText(thrown, OBJECT_CHARACTERS)) : text;
+  return text === '[object Object]' && !isError(thrown) ? short(showData(thrown, OBJECT_CHARACTERS)) : text;
 }
 
 /** Returns the first frames of the user's code and its libraries, one in each line. Undefined without any. */

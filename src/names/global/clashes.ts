@@ -1,11 +1,12 @@
 /** Runs the resolvers of a join, each on the node of our process with that name. */
+
 import { messageOf } from '../../errors.ts';
 import type { Logger } from '../../platform/logger.ts';
 import { Down, mfa, type ProcessSystem, type Self } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import type { Ref } from '../../term/identifiers.ts';
-import { inspectTerm } from '../../term/print.ts';
 import { Tuple } from '../../term/tuple.ts';
+import { showTerm } from '../../term/value-text.ts';
 import type { Clash } from './actions.ts';
 import { NO_ANSWER } from './joins.ts';
 import { isStandard, RESOLVE_LIMIT_MS, type Resolvers } from './resolvers.ts';
@@ -50,7 +51,7 @@ async function runResolver(
     const isAnswer = (ref as Partial<Ref> | undefined)?.key === reference.key && kind === atom('return');
     return isAnswer ? value : NO_ANSWER;
   } catch (error) {
-    const text = `${ours.node} cannot run the resolver of the global name ${inspectTerm(name)}`;
+    const text = `${ours.node} cannot run the resolver of the global name ${showTerm(name)}`;
     logger.report('GLOBAL_RESOLVER_UNREACHABLE', `${text}, so ${theirs} gets the name: ${messageOf(error)}`);
     return NO_ANSWER;
   }

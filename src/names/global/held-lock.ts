@@ -3,13 +3,14 @@
  * (`lock-holders.ts`), and then in the storage if that has rows for locks. Both are renewed until the lock is
  * released. If that fails for too long (`lease.ts`), or a rival turns up, the lock is lost.
  */
+
 import { ExitError, messageOf, NameTakenError } from '../../errors.ts';
 import { type TimerHandle, upkeepOf } from '../../platform/clock.ts';
 import type { LockRow, LockRows } from '../../platform/lock-rows.ts';
 import { delay, within } from '../../platform/wait.ts';
 import { NOCONNECTION, NOPROC, type Process } from '../../process/index.ts';
 import { Pid } from '../../term/identifiers.ts';
-import { inspectTerm } from '../../term/print.ts';
+import { showTerm } from '../../term/value-text.ts';
 import { Lease } from './lease.ts';
 import { type HoldersOptions, LockHolders } from './lock-holders.ts';
 import { GLOBAL_NAME_SERVER, type Lock } from './messages.ts';
@@ -83,7 +84,7 @@ export class HeldLock {
   }
 
   get #resource(): string {
-    return inspectTerm(this.#wanted.lock.elements[0]);
+    return showTerm(this.#wanted.lock.elements[0]);
   }
 
   /** The nodes on which the lock should be set now. */

@@ -26,9 +26,9 @@ import {
 import { atom } from '../../term/atom.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
 import { copyTerm } from '../../term/index.ts';
-import { inspectTerm } from '../../term/print.ts';
 import { TermMap } from '../../term/term-map.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
+import { showTerm } from '../../term/value-text.ts';
 import { type ScopeAction, type ScopeEvent, ScopeMachine } from './scope-machine.ts';
 
 export interface ScopeOptions {
@@ -168,7 +168,7 @@ export class Scope implements api.Scope {
         throw wrongOption(
           'pids',
           `processes of ${processes.node}`,
-          pid instanceof Pid ? inspectTerm(pid) : show(pid),
+          pid instanceof Pid ? showTerm(pid) : show(pid),
         );
     return list.map((pid) => processes.genuine(pid));
   }

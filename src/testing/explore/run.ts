@@ -2,6 +2,7 @@
  * One run of `explore`: a world, its client, random faults or the fault of one point, and the check at the
  * end.
  */
+
 import { messageOf } from '../../errors.ts';
 import { isOfThrow } from '../../process/index.ts';
 import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
@@ -11,7 +12,7 @@ import { disksOf } from '../../simulation/machine.ts';
 import { replayCommand } from '../../simulation/replay.ts';
 import { writeReport } from '../../simulation/report.ts';
 import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
-import { toText } from '../../term/print.ts';
+import { showData } from '../../term/value-text.ts';
 import { describeStep, failIfFalse, ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
 import { type AnswerPoint, Answers, type StepAnswer } from './answers.ts';
@@ -91,7 +92,7 @@ export function wholeMessageOf(error: unknown): string {
   const { showDiff, actual, expected } = (error ?? {}) as Record<string, unknown>;
   const message = messageOf(error).trimEnd();
   if (showDiff !== true || typeof actual !== 'object') return message;
-  return `${message}\nactual: ${toText(actual, VALUE_CHARACTERS)}\nexpected: ${toText(expected, VALUE_CHARACTERS)}`;
+  return `${message}\nactual: ${showData(actual, VALUE_CHARACTERS)}\nexpected: ${showData(expected, VALUE_CHARACTERS)}`;
 }
 
 export const messageOfFailure = ({ error, hint }: NonNullable<Outcome['failure']>): string =>
