@@ -43,6 +43,7 @@ import {
   type CallOptions,
   type Client,
   type ClientOptions,
+  type ClientTarget,
   checkEndless,
   checkSpawnOn,
   checkWaiting,
@@ -410,7 +411,8 @@ export class Node {
 
   /**
    * Returns an object whose methods call those of an entity's key, as in `node.client(Account('ada'))`, or of
-   * a process. `actor` only provides the type.
+   * a process. `actor` provides the type. If the process is another actor and lacks the method, the error
+   * names both actors.
    *
    * A client can be logged, compared and converted to a string or JSON. So it calls the methods `toJSON`,
    * `toString`, `valueOf` and the like of an actor only when their result is awaited.
@@ -430,7 +432,10 @@ export class Node {
    * ```
    */
   client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: ClientOptions): Client<A>;
-  client<T>(to: Destination<T>, options?: ClientOptions): Client<T>;
+  client<T, Other = never>(
+    to: ClientTarget<T, Other>,
+    options?: ClientOptions | Exclude<Destination<Other>, string>,
+  ): Client<T>;
   client(...args: unknown[]): unknown {
     return makeClient(args, (to, method, callArgs, options) =>
       this.#runtime.processes.ask(this.#runtime.processes.outside, to, method, callArgs, options),
@@ -669,6 +674,18 @@ export class Node {
   /**
    * Calls `listener` when a node is connected or lost, also a hidden node. Each command such as `beamish ps`
    * connects as a hidden node; `info.hidden` is true then. Returns a function that removes the listener.
+   *
+   * The reason of `nodedown` is one of these:
+   *
+   * - `connection_closed`: the peer has stopped, crashed or disconnected, or the connection has broken.
+   * - `net_tick_timeout`: the peer has sent nothing for `netTickTime`.
+   * - `disconnect`: this node has called `disconnect()`, or does so to keep global names consistent.
+   * - `replaced`: a new connection to the peer replaces the old one, as after its restart. `nodeup` follows.
+   * - `stopping`: this node stops.
+   * - `name_lost`: this node has lost the node that gave it its name (`namedBy`), and leaves all peers.
+   * - `unsent_limit`: the peer reads too slowly, so twice `limits.unsentBytes` were unsent.
+   * - `malformed`: the peer has sent bytes that break the protocol.
+   * - `internal`: a bug in this node. The log has its stack.
    *
    * @example
    * ```js

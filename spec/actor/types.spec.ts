@@ -131,6 +131,23 @@ describe('types of actors', () => {
     });
   });
 
+  it('optional methods stay on a client', () => {
+    interface Plugin {
+      reset?(to: number): string;
+      label?: string;
+      none?: undefined;
+    }
+    const Plugged = actor('plugged', (): Plugin => ({}));
+    neverNode((node) => {
+      const pid = node.spawn(Plugged);
+      expectTypeOf(node.client(pid).reset).toEqualTypeOf<(to: number) => Promise<string>>();
+      expectTypeOf(node.call(pid, 'reset', 1)).toEqualTypeOf<Promise<string>>();
+      // @ts-expect-error wrong argument
+      node.cast(pid, 'reset', '1');
+    });
+    expectTypeOf<keyof Client<Plugin>>().toEqualTypeOf<'reset'>();
+  });
+
   it('a global name that the user has declared has the type of its actor', () => {
     neverNode((node) => {
       expectTypeOf(node.global.whereis('tally')).toEqualTypeOf<Pid<typeof Counter> | undefined>();

@@ -11,6 +11,7 @@ function setUp(options: Partial<PeerAddressesOptions> = {}) {
     nodePort: undefined,
     usesMapper: true,
     maxDiscovered: 2,
+    lastAddress: () => undefined,
     lookup: async (alive, host) => {
       asked.push(`${alive}@${host}`);
       if (alive === 'lost') throw REFUSED;

@@ -34,6 +34,22 @@ const Counter = actor('counter', () => ({ add: (n: number) => n }));
 type Any = any;
 declare function returning<T>(): () => T;
 
+export function addressesOfOtherActors(node: Node, self: Self, options: Any) {
+  const Greeter = actor('greeter', () => ({ greet: () => 'hi' }));
+  const pid = node.spawn(Counter);
+  // @ts-expect-error The address belongs to another actor: counter
+  node.client(Greeter, pid);
+  // @ts-expect-error The address belongs to another actor: counter
+  self.client(Greeter, at<typeof Counter>('a@b', 'c'));
+  // @ts-expect-error The address belongs to another actor
+  node.client(Greeter, Account('ada'));
+  // @ts-expect-error "counter"
+  node.client(Greeter, pid, { timeout: 1 });
+  // @ts-expect-error 'timeoutt'
+  node.client(pid, { timeoutt: 1 });
+  return node.client(pid, options).add(1);
+}
+
 export async function definitionsAsAddresses(node: Node, self: Self, cluster: SimCluster) {
   // @ts-expect-error Room('42') for an entity
   node.client(Account);

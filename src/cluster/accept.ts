@@ -90,7 +90,7 @@ export class IncomingConnections {
     this.#isAccepting = isAccepting;
   }
 
-  closeUnauthenticated(error: BeamishError, reason: string): void {
+  closeUnauthenticated(error: BeamishError, reason: 'stopping'): void {
     for (const socket of [...this.#limits.open]) socket.close(error, reason);
   }
 

@@ -1,3 +1,4 @@
+import { causeCode } from '../epmd/client.ts';
 import { ConnectionError } from '../errors.ts';
 import { aliveOf, hostOf } from '../node-name.ts';
 import type { HandshakeVersion } from '../wire/handshake/messages.ts';
@@ -19,6 +20,8 @@ export interface PeerAddressesOptions {
   /** Whether this node uses a port mapper. If so, it expects that its peers use a port mapper too. */
   readonly usesMapper: boolean;
   readonly maxDiscovered: number;
+  /** Where a node has listened whose broken connection is being opened again. */
+  readonly lastAddress: (nodeName: string) => PeerAddress | undefined;
   readonly lookup: (
     alive: string,
     host: string,
@@ -38,7 +41,7 @@ export interface MapperWait {
  * Finds where a node accepts connections. It tries in this order: the address that the user has set, the port
  * that all nodes use, the port mapper of the node's host, the last address from discovery. If this node
  * itself uses no port mapper, or discovery is sure, it tries the address from discovery before the port
- * mapper.
+ * mapper. After a connection has broken, the node's last address stands in for a missing port mapper.
  *
  * When discovery connects, it sets an address for this connection only (`during`). It also passes each
  * address that it finds (`discovered`), because other code connects too, for example to send a message.
@@ -105,23 +108,34 @@ export class PeerAddresses {
     if (given !== undefined) return given;
     const discovered = this.#discovered.get(nodeName);
     if (discovered !== undefined && (discovered.certain || !this.#options.usesMapper)) return discovered;
+    const last = discovered === undefined ? this.#options.lastAddress(nodeName) : undefined;
+    if (last !== undefined && !this.#options.usesMapper) return last;
     try {
-      return await this.#askPortMapper(nodeName, hostOf(nodeName), wait);
+      return await this.#askPortMapper(nodeName, hostOf(nodeName), wait, last);
     } catch (error) {
       if (discovered === undefined || wait.signal.aborted) throw error;
       return discovered;
     }
   }
 
-  async #askPortMapper(nodeName: string, host: string, wait: MapperWait): Promise<PeerAddress> {
+  async #askPortMapper(
+    nodeName: string,
+    host: string,
+    wait: MapperWait,
+    last: PeerAddress | undefined,
+  ): Promise<PeerAddress> {
     const alive = aliveOf(nodeName);
     const found = await this.#options.lookup(alive, host, wait).catch((error: unknown) => {
       if (!(error instanceof ConnectionError)) throw error;
+      // After a timeout, a second attempt would only double the wait.
+      if (last !== undefined && ['ECONNREFUSED', 'ECONNRESET'].includes(causeCode(error) as string))
+        return undefined;
       throw new ConnectionError(
         `cannot ask the port mapper of ${host} for the port of ${nodeName}: ${error.message}`,
         { cause: error },
       );
     });
+    if (found === undefined && last !== undefined) return last;
     if (found === undefined)
       throw new ConnectionError(`no node named ${alive} is known to the port mapper of ${host}`);
     // Nodes of OTP 22 and earlier register version 5, and do not understand a name in version 6.

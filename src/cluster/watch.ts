@@ -227,6 +227,12 @@ export class Watch {
     else this.#clock.setImmediate(() => this.#repair(node));
   }
 
+  /** Where a watched node listens, if its connection has broken. */
+  lastAddress(node: string): Connection['listensAt'] {
+    const connection = this.#links.get(node)?.connection;
+    return connection?.isUp === false ? connection.listensAt : undefined;
+  }
+
   /** Says at once that this node has all names again, which spares the other nodes their questions. */
   joined(): void {
     if (!this.#seemsIncomplete || !this.isWhole) return;

@@ -4,7 +4,7 @@ import { show } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
 import { addressOf, type GlobalName, isOfProgram, type ProcessSystem, Self } from '../process/index.ts';
-import { workOf } from '../process/late-calls.ts';
+import { actorOf, workOf } from '../process/late-calls.ts';
 import { Atom, atom } from '../term/atom.ts';
 import { text as textOf } from '../term/binary.ts';
 import { Pid } from '../term/identifiers.ts';
@@ -185,7 +185,7 @@ function processFunctions(view: NodeView) {
     process: (text: unknown, brief: unknown) => {
       if (brief !== true) return processDetails(processes, String(text), globalsOf(view));
       const process = findProcess(processes, String(text));
-      if (process !== undefined) return { work: workOf(process) };
+      if (process !== undefined) return { work: workOf(process), actor: actorOf(process) };
       const { router } = processes;
       const to = addressOf(String(text));
       return router?.isHolding(to) ? { work: { paused: router.whyWaiting(to), waiting: 0 } } : undefined;

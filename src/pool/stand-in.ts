@@ -71,6 +71,7 @@ export class StandIn implements Behaviour {
   readonly #worker: StandInWorker;
   /** Set until `aroundCall` has passed on or refused a request. The next message waits, to keep the order. */
   #undecided: Promise<void> | undefined = undefined;
+  #answeredMs = 0;
 
   constructor(process: Process, worker: StandInWorker) {
     this.#process = process;
@@ -84,7 +85,9 @@ export class StandIn implements Behaviour {
   terminate(): void {}
 
   workInWorker() {
-    return this.#worker.work(this.#process.number);
+    const work = this.#worker.work(this.#process.number);
+    // Until the previous answer, the request has waited in the worker.
+    return work && { ...work, sinceMs: Math.max(work.sinceMs, this.#answeredMs) };
   }
 
   handle(message: unknown): unknown {
@@ -182,6 +185,7 @@ export class StandIn implements Behaviour {
     extra.unanswered ??= new Set();
     extra.unanswered.add(call);
     const once = (settle: () => void): void => {
+      this.#answeredMs = process.system.scheduler.roughMs;
       extra.unanswered?.delete(call);
       if (!call.settled) settle();
     };
@@ -219,6 +223,7 @@ export class StandIn implements Behaviour {
     const [, from, request] = message.elements;
     const [caller, tag] = (from as Tuple).elements as [Pid, unknown];
     const once = (settle: () => void): void => {
+      this.#answeredMs = process.system.scheduler.roughMs;
       process.extra.deferredReplies -= 1;
       if (!process.alive) return;
       try {

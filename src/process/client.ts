@@ -36,11 +36,11 @@ const beginsWithActor = ([first, ...rest]: readonly unknown[]): boolean =>
  * @param args - `(to, options)` or `(actor, to, options)`
  */
 export function makeClient(args: readonly unknown[], call: CallMethod): object {
-  const [to, options] = (beginsWithActor(args) ? args.slice(1) : args) as [
-    Destination,
-    ClientOptions | undefined,
-  ];
-  if (options !== undefined) checkClientOptions(to, options);
+  const hasActor = beginsWithActor(args);
+  const [to, given] = (hasActor ? args.slice(1) : args) as [Destination, ClientOptions | undefined];
+  if (given !== undefined) checkClientOptions(to, given);
+  const actor = hasActor ? (args[0] as { name?: unknown } | undefined)?.name : undefined;
+  const options = typeof actor === 'string' ? { ...given, actor } : given;
   const methods = new Map<string, (...callArgs: unknown[]) => PromiseLike<unknown>>();
   // A pool has no address.
   const describe = (): string => `client of ${to === '' ? 'a pool' : describeDestination(to)}`;

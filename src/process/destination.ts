@@ -111,6 +111,16 @@ export function withKey({ key }: RoutedAddress, request: unknown): unknown {
  */
 export type Destination<T = unknown> = Pid<T> | At<T> | Global<T> | EntityAddress<T> | string;
 
+/**
+ * `Destination<T>`, unless the next argument is an address of `Other`. The compiler shows the error of the
+ * last overload of `client()`, so that overload must explain why `client(actor, to)` has not matched.
+ */
+export type ClientTarget<T, Other> = [Other] extends [never]
+  ? Destination<T>
+  : 0 extends 1 & Other
+    ? Destination<T>
+    : `The address belongs to another actor${Other extends { name: infer Name extends string } ? `: ${Name}` : ''}`;
+
 // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with every invariant type
 export type AnyDestination = Destination<any>;
 

@@ -70,6 +70,7 @@ export {
   At,
   addressOf,
   at,
+  type ClientTarget,
   type Destination,
   describeDestination,
   EntityAddress,

@@ -62,6 +62,8 @@ export interface ClientOptions extends CallOptions {
 }
 
 export interface PlainCallOptions extends ClientOptions {
+  /** The name of the actor in `client(actor, to)`, for errors. */
+  readonly actor?: string;
   /** The idempotency key of a browser. */
   readonly once?: Once | undefined;
   /**

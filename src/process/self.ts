@@ -16,6 +16,7 @@ import {
   type AnyDestination,
   type AnyPid,
   At,
+  type ClientTarget,
   type Destination,
   entranceOf,
   Global,
@@ -218,7 +219,10 @@ export class Self {
 
   /** Returns an object with the methods of a process as functions. `actor` only sets the type. */
   client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: ClientOptions): Client<A>;
-  client<T>(to: Destination<T>, options?: ClientOptions): Client<T>;
+  client<T, Other = never>(
+    to: ClientTarget<T, Other>,
+    options?: ClientOptions | Exclude<Destination<Other>, string>,
+  ): Client<T>;
   client(...args: unknown[]): unknown {
     const process = this.#process;
     return makeClient(args, (to, method, callArgs, options) => {

@@ -62,7 +62,7 @@ recognise(NodeUp, 'NodeUp');
 export class NodeDown {
   /** The name of the node, `name@host`. */
   readonly node: string;
-  /** Why the connection has ended, such as the atom `connection_closed` or `net_tick_timeout`. */
+  /** Why the connection has ended, as an atom such as `connection_closed`. `node.on()` lists all reasons. */
   readonly reason: unknown;
 
   constructor(node: string, reason: unknown) {

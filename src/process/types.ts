@@ -75,8 +75,9 @@ export type MethodsOf<T> = T extends Actor<string, any, infer Handlers> ? Handle
 // biome-ignore lint/suspicious/noExplicitAny: any function is a method
 type AnyMethod = (...args: any[]) => unknown;
 
+/** An optional method counts too. If the actor lacks it, the call fails. */
 type MethodKeys<H> = {
-  [K in keyof H & string]: H[K] extends AnyMethod ? K : never;
+  [K in keyof H & string]: H[K] extends undefined ? never : H[K] extends AnyMethod | undefined ? K : never;
 }[keyof H & string];
 
 export type MethodName<T> = unknown extends T ? string : MethodKeys<MethodsOf<T>>;
@@ -84,7 +85,7 @@ export type MethodName<T> = unknown extends T ? string : MethodKeys<MethodsOf<T>
 export type MethodArgs<T, M> = unknown extends T
   ? unknown[]
   : M extends keyof MethodsOf<T>
-    ? MethodsOf<T>[M] extends (...args: infer Args) => unknown
+    ? MethodsOf<T>[M] extends ((...args: infer Args) => unknown) | undefined
       ? Args
       : never
     : never;
@@ -92,7 +93,7 @@ export type MethodArgs<T, M> = unknown extends T
 export type MethodResult<T, M> = unknown extends T
   ? unknown
   : M extends keyof MethodsOf<T>
-    ? MethodsOf<T>[M] extends (...args: never[]) => infer Result
+    ? MethodsOf<T>[M] extends ((...args: never[]) => infer Result) | undefined
       ? Answer<Result>
       : never
     : never;
@@ -142,7 +143,7 @@ export interface GenericMethods<Signatures> {
 
 type GenericOf<Handlers> = Handlers extends GenericMethods<infer Signatures> ? Signatures : unknown;
 
-/** The methods of `T` as functions that call them. Each returns a promise. */
+/** The methods of `T` as functions that call them. Each returns a promise, also an optional method. */
 export type Client<T> = unknown extends T
   ? // With `noUncheckedIndexedAccess`, an index signature of a function type would make every method possibly undefined.
     // biome-ignore lint/suspicious/noExplicitAny: nothing is known of the methods

@@ -304,6 +304,18 @@ describe.each(KINDS)('with %s', (kind) => {
     expect(lab.log).toEqual([]);
   });
 
+  it('a quick handler is not logged for the time that its call has spent in the mailbox', async () => {
+    using lab = await start(kind, () => ({ quick: () => sleep(900) }));
+    await lab.call('quick');
+    const room: Any = lab.caller.client(lab.Room('tea'), { timeout: 1_000 });
+    for (let i = 0; i < 10; i++) lab.caller.cast(lab.Room('tea'), 'quick' as never);
+    for (let i = 0; i < 5; i++) room.quick().catch(() => {});
+    await lab.cluster.advance(100);
+    lab.cluster.partition('a', ['b']);
+    await lab.cluster.advance(20_000);
+    expect(lab.log.join()).not.toContain('has been running');
+  });
+
   it('a handler that outlasts its caller for long is logged once, with the call that it awaits', async () => {
     using lab = await start(kind, ({ self }) => {
       const silent = self.spawn(() => new Promise(() => {}));

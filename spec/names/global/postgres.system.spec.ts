@@ -16,9 +16,13 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer();
   let nodes: Nodes;
   let schema: string;
+  const lines: string[] = [];
+  const warn = (line: unknown) => void lines.push(String(line));
+  const log = { debug() {}, info() {}, warn, error: warn };
   beforeEach(async () => {
     nodes = await Nodes.open();
     schema = newSchema();
+    lines.length = 0;
   });
   afterEach(() => nodes.close());
 
@@ -97,7 +101,7 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('nobody gets a lock without the database, and the timeout names it', async () => {
     const port = await freePort();
-    const node = await start({}, port);
+    const node = await start({ log }, port);
     let hasEntered = false;
     const taking = node.global.trans('migration', () => (hasEntered = true), { timeout: 2_000 });
     await expect(taking).rejects.toMatchObject({
@@ -105,11 +109,12 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
       message: expect.stringContaining(`schema ${schema} of 127.0.0.1:${port}/postgres`),
     });
     expect(hasEntered).toBe(false);
+    expect(lines).toEqual([expect.stringMatching(/cannot take the lock "migration".*LOCK_DATABASE_FAILED/)]);
   });
 
   it('a holder that loses the database is told before a rival enters', async () => {
     const relay = await Relay.start(running.server.port);
-    const [a, b] = [await start({ netTickTime: 3_000 }, relay.port), await start()];
+    const [a, b] = [await start({ netTickTime: 3_000, log }, relay.port), await start()];
     let wasTold: boolean | undefined;
     const holding = a.global.trans('migration', async (signal) => {
       await relay.close();
@@ -117,5 +122,6 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
     });
     await expect(holding).rejects.toThrow('migration');
     expect(wasTold).toBe(true);
+    expect(lines.join()).toMatch(/cannot renew the lock "migration".*LOCK_DATABASE_FAILED.*LOCK_LOST/);
   });
 });

@@ -20,7 +20,9 @@ const isBusy = ({ process: { state } }: WatchedKey): boolean => state === BUSY |
 function overdueMs(key: WatchedKey): number {
   const { process, hasBegun, resumedMs = 0, call } = key;
   if (!isBusy(key) || !hasBegun) return Number.POSITIVE_INFINITY;
-  return call?.deadline?.deadlineMs ?? Math.max(process.busySinceMs, resumedMs) + PATIENCE_MS;
+  const sinceMs = Math.max(process.busySinceMs, resumedMs);
+  // A call may have spent its time in the mailbox, which is not the fault of its handler.
+  return Math.max(sinceMs, call?.deadline?.deadlineMs ?? sinceMs + PATIENCE_MS);
 }
 
 /** The keys whose handler has returned a promise, until a tick finds them idle or logs them. */

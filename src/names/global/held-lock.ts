@@ -168,6 +168,7 @@ export class HeldLock {
       return TAKEN;
     } catch (error) {
       signal.throwIfAborted();
+      this.#reportOutage('take', error);
       return { why: `the database has not granted the lock: ${messageOf(error)}`, counts: true };
     }
   }
@@ -200,7 +201,9 @@ export class HeldLock {
   }
 
   #lose(reason: Error): void {
-    if (this.onLost === undefined || this.#loss !== undefined || this.isReleased) return;
+    if (this.#loss !== undefined || this.isReleased) return;
+    this.#o.processes.logger.report('LOCK_LOST', reason.message, { per: this.#resource });
+    if (this.onLost === undefined) return;
     this.#loss = { reason, voters: this.#voters };
     this.onLost(reason);
   }
@@ -267,12 +270,20 @@ export class HeldLock {
   /** Returns whether the database has had the row all the time. */
   async #keepRow(): Promise<boolean> {
     const { rows, row } = this.#wanted.stored!;
-    const answer = await rows.keep(row, this.#o.netTickTimeMs).catch(() => undefined);
+    const answer = await rows
+      .keep(row, this.#o.netTickTimeMs)
+      .catch((error) => this.#reportOutage('renew', error));
     if (answer === 'set' || answer === 'refused') {
       this.#row = 'broken';
       this.#loseTo(DATABASE[0]);
     }
     return answer === 'held' && this.#row !== 'broken';
+  }
+
+  #reportOutage(verb: string, error: unknown): void {
+    if (this.isReleased) return;
+    const line = `cannot ${verb} the lock ${this.#resource} in the database: ${messageOf(error)}`;
+    this.#o.processes.logger.report('LOCK_DATABASE_FAILED', line);
   }
 
   /** @throws the reason of a loss, unless all voters confirm that they have never freed the lock */

@@ -140,6 +140,16 @@ export const PROCESS_WARNINGS = {
    */
   GROUP_LISTENER_FAILED: ['error', 'registry', 'always'],
   /**
+   * PostgreSQL has failed to take or renew a lock. The node tries again, and loses a held lock after two
+   * thirds of `netTickTime`. Check the database.
+   */
+  LOCK_DATABASE_FAILED: ['warn', 'registry', 'minute'],
+  /**
+   * Another process may get a lock that this node has held. The signal of `trans()` has aborted; a lock of
+   * `setLock()` is set again if it is free. Check the cause that the line names.
+   */
+  LOCK_LOST: ['warn', 'registry', 'minute'],
+  /**
    * A process handles messages more slowly than they arrive, so its mailbox takes more and more memory. Let
    * the sender that the line names wait for answers, with a call instead of a cast. Or limit the mailbox with
    * the option `mailbox` of `spawn`. The line repeats only if the mailbox has grown further, and at most once
