@@ -214,10 +214,10 @@ export const NETWORK_WARNINGS = {
   HANDSHAKE_FAILED: ['warn', 'handshake', 'minute'],
   /**
    * A message waited for a connection, and could not be encoded for that node when the connection opened. The
-   * message is dropped. Either it has a value that only Beamish nodes understand and the peer is an Erlang
-   * node, or it is too large. Send plain data, or smaller messages.
+   * call fails, or the process that has sent the message. Either it has a value that only Beamish nodes
+   * understand and the peer is an Erlang node, or it is too large. Send plain data, or smaller messages.
    */
-  MESSAGE_NOT_SERIALIZABLE: ['warn', 'connection', 'minute'],
+  MESSAGE_NOT_SERIALIZABLE: ['error', 'connection', 'minute'],
   /**
    * Another node has sent a message or an exit reason that this node cannot decode, or that exceeds one of
    * its `limits`. The connection stays open, but the receiver does not get that value. The line says what is
