@@ -587,7 +587,8 @@ export class Node {
 
   /**
    * Closes the connection to a node. Returns false if there was none. Unlike a broken connection, it is not
-   * repaired, but a later message or discovery can open a new one.
+   * repaired, unless a network fault keeps the news from that node. A later message or discovery can open a
+   * new one.
    */
   disconnect(node: string): boolean {
     return this.#runtime.connections.disconnect(node);

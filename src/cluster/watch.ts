@@ -41,6 +41,15 @@ interface Link {
   answers: AbortController;
 }
 
+/** A node that was disconnected on purpose. Other nodes may still share its names. */
+interface Parted {
+  readonly link: Link;
+  /** Since this node or a witness has reached it. */
+  checks: number;
+  /** Whether it knows of the disconnection, and so has told the holders of its locks if necessary. */
+  knows: boolean;
+}
+
 export interface WatchOptions {
   readonly self: string;
   readonly netTickTimeMs: number;
@@ -67,11 +76,9 @@ export class Watch {
   readonly #lastCheck: number;
   readonly #detector: Detector;
   readonly #links = new Map<string, Link>();
-  /**
-   * The nodes that were disconnected on purpose, with the checks since a witness has reached them. Other
-   * nodes may still share their names.
-   */
-  readonly #parted = new Map<string, { readonly link: Link; checks: number }>();
+  readonly #parted = new Map<string, Parted>();
+  /** How many voters the last disconnection has left. Later nodes do not know the locks of parted ones. */
+  #votersLeft = 0;
   readonly #repairs = new Set<string>();
   #timer: TimerHandle | undefined;
   #checkedMs = 0;
@@ -139,7 +146,7 @@ export class Watch {
   }
 
   isUninformed(node: string): boolean {
-    return this.#detector.isUninformed(node);
+    return this.#detector.isUninformed(node) || (this.#detector.has(node) && this.partedMajority.length > 0);
   }
 
   /** Whether the node was disconnected on purpose, so that it has freed the locks of this one. */
@@ -147,10 +154,15 @@ export class Watch {
     return this.#parted.has(node);
   }
 
+  /** Whether the locks of the node's program stay although it has no connection. */
+  keepsLocks(node: string): boolean {
+    return this.isWatched(node) || this.#parted.get(node)?.knows === false;
+  }
+
   /** The parted nodes that no witness reaches, if they are more than the voters. */
   get partedMajority(): string[] {
     const unreached = [...this.#parted.keys()].filter((node) => !this.mayLive(node));
-    return unreached.length > 1 && unreached.length > this.voters.length ? unreached : [];
+    return unreached.length > this.#votersLeft ? unreached : [];
   }
 
   /** The parted nodes that this node is about to forget, unless a witness reaches them. */
@@ -168,7 +180,7 @@ export class Watch {
   traffic(node: string): { readonly isMutual: boolean; readonly beatsMs: number } | undefined {
     const link = this.#links.get(node);
     if (link?.connection.isUp !== true) return undefined;
-    return { isMutual: this.silentChecks(node) === 0, beatsMs: link.beats * this.checkMs };
+    return { isMutual: !this.isDoubtful(node), beatsMs: link.beats * this.checkMs };
   }
 
   /** Aborted when the node is silent. */
@@ -222,7 +234,7 @@ export class Watch {
     const link = this.#links.get(node);
     if (link?.connection !== connection) return;
     const isFinal = (goodbye !== undefined || reason === 'disconnect') && !connection.comesBack;
-    if (isFinal && goodbye !== 'stopped') this.#parted.set(node, { link, checks: 0 });
+    if (isFinal && goodbye !== 'stopped') this.#part(node, link);
     if (isFinal || !this.#detector.has(node)) this.#remove(node);
     else this.#clock.setImmediate(() => this.#repair(node));
   }
@@ -231,6 +243,17 @@ export class Watch {
   lastAddress(node: string): Connection['listensAt'] {
     const connection = this.#links.get(node)?.connection;
     return connection?.isUp === false ? connection.listensAt : undefined;
+  }
+
+  #part(node: string, link: Link): void {
+    const { connection } = link;
+    const parted = { link, checks: this.silentChecks(node), knows: connection.goodbye !== undefined };
+    this.#parted.set(node, parted);
+    this.#votersLeft = this.voters.filter((one) => one !== node).length;
+    void connection.closed.then(() => {
+      parted.knows ||= !connection.isGoodbyeLost;
+      this.watcher?.changed();
+    });
   }
 
   /** Says at once that this node has all names again, which spares the other nodes their questions. */

@@ -683,3 +683,48 @@ it('the seventh cut costs the third node as little as the first', async () => {
     await cluster.advance(5_000);
   }
 });
+
+it.each(variants([1, 2, 3, 4, 5, 6], 3))(
+  'a cut amid busy nodes costs the third one at most 8 s: seed %i',
+  async (seed) => {
+    const { cluster, a, b, c } = await start(3, ALONE, simulate({ seed }));
+    let count = 0;
+    for (const node of [a, b])
+      for (const work of [() => register(node, `${count++}`), () => lock(node)])
+        void (async () => {
+          while (count < 200) await work();
+        })().catch(() => {});
+    await cluster.advance(100 + 7 * seed);
+    cluster.partition(a.name, b.name);
+    await timed(cluster, Promise.all([register(c, 'third'), lock(c)]))(0, 8);
+  },
+);
+
+it('a node keeps the locks of a node that its disconnect() has not reached', async () => {
+  const { cluster, a, b, c } = await start(3, ALONE);
+  await enter(cluster, a);
+  cluster.partition(a.name, c.name);
+  a.disconnect(b.name);
+  c.disconnect(a.name);
+  await timed(cluster, lock(b))(55, 65);
+});
+
+it('a new node takes no lock beside a node that has disconnected from a majority', async () => {
+  const { cluster, a, b, c } = await start(3, ALONE);
+  await enter(cluster, b);
+  for (const { name } of [b, c]) a.disconnect(name);
+  const d = await cluster.start('d', ALONE);
+  await cluster.run(d.connect(a.name));
+  await timed(cluster, lock(d))(55, 65);
+});
+
+it('a lock works on a network whose answers take six seconds', async () => {
+  const { cluster, a } = await start(3);
+  cluster.link(cluster.names(), cluster.names(), { latencyMs: 200 });
+  for (const latencyMs of [1_000, 2_000, 3_000]) {
+    await cluster.advance(5_000);
+    cluster.link(cluster.names(), cluster.names(), { latencyMs });
+  }
+  await cluster.advance(10_000);
+  await timed(cluster, lock(a))(0, 60);
+});

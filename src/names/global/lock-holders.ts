@@ -3,7 +3,7 @@
  * So the node frees the lock even if `del_lock` does not arrive, or if it handles `set_lock` much too late.
  */
 import { ExitError } from '../../errors.ts';
-import { waitFor } from '../../platform/wait.ts';
+import { atMost, waitFor } from '../../platform/wait.ts';
 import { NOPROC, NORMAL, type Process, type ProcessSystem } from '../../process/index.ts';
 import { Pid } from '../../term/identifiers.ts';
 import type { Tuple } from '../../term/tuple.ts';
@@ -89,7 +89,12 @@ export class LockHolders {
   /** After an abort, only the end of the holders frees the lock. So it does on nodes that do not answer. */
   async release(nodes: readonly string[], signal?: AbortSignal): Promise<void> {
     const asked = nodes.filter((node) => this.#byNode.get(node)?.alive && this.answers(node));
-    await Promise.allSettled(asked.map((node) => this.#ask(node, delLock(this.#lock), [signal])));
+    let isFreed = false;
+    const answers = asked.map((node) => this.#ask(node, delLock(this.#lock), [signal]));
+    const freed = Promise.allSettled(answers).then(() => (isFreed = true));
+    // A node across a cut learns from a witness that the holder has ended.
+    while (!isFreed && asked.every((node) => this.answers(node)))
+      await atMost(this.#o.processes.clock, this.#o.net.watch.checkMs, freed);
     this.end(nodes);
   }
 

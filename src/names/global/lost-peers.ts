@@ -125,8 +125,8 @@ export class LostPeers {
   /** The connection to the node of a monitored process has ended. */
   disconnected(pid: Pid): void {
     const { machine, net, down } = this.#o;
-    if (!this.#watch.isWatched(pid.node)) down(pid, false);
-    else if (machine.userLockOf(pid) === undefined) down(pid, true);
+    if (!this.#watch.keepsLocks(pid.node)) down(pid, false);
+    else if (machine.userLockOf(pid) === undefined) down(pid, this.#watch.isWatched(pid.node));
     else if (net.isConnected(pid.node)) this.#monitorAgain(pid);
     else this.#unmonitored.add(pid);
   }
@@ -145,7 +145,7 @@ export class LostPeers {
     for (const node of machine.known)
       if (watch.isSilent(node)) step({ type: 'unreachable', node, why: 'it does not answer' });
     for (const pid of this.#unmonitored) {
-      if (watch.isWatched(pid.node)) continue;
+      if (watch.keepsLocks(pid.node)) continue;
       this.#unmonitored.delete(pid);
       down(pid, false);
     }
@@ -198,7 +198,9 @@ export class LostPeers {
   }
 
   told(node: string, { names, ended }: Testimony): void {
-    const { machine, kept, down } = this.#o;
+    const { machine, net, kept, down } = this.#o;
+    // A change of names that was under way at a cut would keep its lock until the node is silent.
+    if (machine.isLocked && net.isConnected(node) && this.#watch.isDoubtful(node)) this.#suspend(node);
     if (!machine.known.includes(node)) kept.replace(node, names);
     for (const pid of ended) {
       this.#unmonitored.delete(pid);
