@@ -108,8 +108,9 @@ describe('the arguments of a spawn', () => {
     },
   );
 
-  it('are those at the call of a remote startChild', async () => {
-    const top = a.client(Top, b.spawn(Top));
+  it.each(['another node', 'a global name'])('are those at the call of startChild to %s', async (to) => {
+    await run(a.spawnOn(a.name, Top, [], { name: global('top') }));
+    const top = a.client(Top, to === 'a global name' ? global('top') : b.spawn(Top));
     const start = (args) => top.startChild(child(Worker, args, { id: `${args[2]}` }));
     expect(await run(spawnThree(start))).toEqual(['111', '222', '333']);
   });

@@ -11,6 +11,7 @@ import {
   type SpawnOptions,
 } from '../process/index.ts';
 import type { SpawnRest } from '../process/program.ts';
+import { copyArgs } from '../term/copy.ts';
 
 /**
  * When a supervisor restarts a child that has ended:
@@ -110,8 +111,8 @@ export const SUPERVISES: unique symbol = Symbol.for('beamish.supervises') as nev
  * ```
  *
  * @param rest - the arguments that the actor's `setup` receives after `self`, at every start, and the
- *   options. The arguments are an array, which can be left out if it is empty and there are no options. On
- *   this node, the child shares the objects in the array, as with `spawn()`
+ *   options. The arguments are an array, which can be left out if it is empty and there are no options. The
+ *   child shares the objects in the array, unless `startChild()` goes to another node or to a global name
  * @throws OptionsError for an unknown option or a wrong value
  */
 export function child<A extends AnyActor>(
@@ -143,5 +144,10 @@ export function child(actor: AnyActor, args: unknown = [], options: ChildOptions
     ...(isGlobal && { globalName: given.name }),
     ...(mailbox !== undefined && { mailbox: { ...mailbox } }),
   };
-  return Object.defineProperty(spec, LOCAL_ONLY, { value: true });
+  return localOnly(spec);
+}
+
+function localOnly(spec: ChildSpec): ChildSpec {
+  const copy = (): ChildSpec => localOnly({ ...spec, args: copyArgs(spec.args) });
+  return Object.defineProperty(spec, LOCAL_ONLY, { value: copy });
 }
