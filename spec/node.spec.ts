@@ -217,7 +217,11 @@ describe('stop()', () => {
     const down = once(a, 'nodedown', b.name);
     const Slow = actor('slow', () => ({ wait: () => new Promise<never>(() => {}) }));
     const call = b.call(b.spawn(Slow), 'wait');
-    const [, , refused] = await Promise.all([b.stop(), b.stop(), call.catch((error: unknown) => error)]);
+    const [, , refused] = await Promise.all([
+      b.stop({ drain: 0 }),
+      b.stop(),
+      call.catch((error: unknown) => error),
+    ]);
     await b.stop();
     expect(refused).toBeInstanceOf(ExitError);
     await down;

@@ -50,7 +50,7 @@ export function viewOf(node: Node, runtime: Runtime, startedMs: number): NodeVie
       (runtime.groups?.scopes ?? []).flatMap((scope) =>
         scope.seen().map((group) => ({ scope: scope.name, ...group })),
       ),
-    stop: (drainMs) => void runtime.stop(drainMs),
+    stop: (drainMs) => void runtime.stop(drainMs || undefined),
     info: () => {
       const { name, creation, hidden, processes, connections } = node.inspect();
       return { name, creation, hidden, processes, connections: connections.length, platform: 'Node.js' };

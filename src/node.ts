@@ -886,13 +886,17 @@ export class Node {
 
   /**
    * Stops the processes, discovery and the connections of this node, and the port mapper if this node runs
-   * it. Resolves when the last timer and socket are closed: within 5 seconds, plus the `shutdown` times that
-   * children of supervisors use. Later calls return the same promise. Entities with a storage backend first
-   * save their states.
+   * it. First the node refuses new calls with the reason `draining`, and gives running and queued handlers
+   * and the tasks of pools up to 3 seconds, also under fake timers. It waits for no stream, deferred reply,
+   * run or other node, and running steps get one second. Meanwhile, handlers can call others through `self`.
    *
-   * With `drain`, the shutdown is graceful: the node first finishes its work, for up to that many
-   * milliseconds more. (`node.drained()` is something else: it waits until the send buffer for another node
-   * has room.)
+   * Then entities with a storage backend save their states. Resolves when the last timer and socket are
+   * closed: within 5 more seconds, plus the `shutdown` times that children of supervisors use. Later calls
+   * wait for the same stop. In a handler, do not await it: the handler's own answer would be lost.
+   *
+   * With `drain`, the shutdown is graceful: in place of the 3 seconds, the node finishes all its work and
+   * moves its keys, for up to that many milliseconds. (`node.drained()` is something else: it waits until the
+   * send buffer for another node has room.)
    *
    * @throws OptionsError if `drain` has a wrong value
    * @example
@@ -907,7 +911,7 @@ export class Node {
    * }));
    * const node = await startNode();
    * node.call(node.spawn(Printer), 'print', 'page 1').then(console.log); // page 1 is printed
-   * await node.stop({ drain: 10_000 });
+   * await node.stop();
    * ```
    */
   stop(options: StopOptions = {}): Promise<void> {

@@ -117,11 +117,11 @@ describe('a pool', () => {
     await expect(other.pool(MODULE)).rejects.toThrow(`${other.name} has stopped`);
   });
 
-  it('finishes its tasks when the node drains', async () => {
+  it.each([{ drain: 60_000 }, {}])('finishes its tasks when the node stops with %j', async (options) => {
     const other = await nodes.start();
     const pool = await other.pool<typeof Worker>(MODULE, { size: 1 });
     const tasks = [pool.client().wait(20), pool.client().wait(21)];
-    await other.stop({ drain: 60_000 });
+    await other.stop(options);
     expect(await Promise.all(tasks)).toEqual([20, 21]);
     await expect(pool.client().echo(1)).rejects.toThrow('the pool has stopped');
   });

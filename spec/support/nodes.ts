@@ -74,7 +74,7 @@ export class Nodes {
   async close(): Promise<void> {
     for (const close of this.#others.splice(0)) await close();
     // The nodes stop in reverse order, because the first node runs the port mapper.
-    for (const node of this.#nodes.splice(0).reverse()) await node.stop();
+    for (const node of this.#nodes.splice(0).reverse()) await node.stop({ drain: 0 });
   }
 }
 

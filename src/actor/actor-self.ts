@@ -106,7 +106,8 @@ export class ActorSelf extends Self {
   /**
    * Lets a method answer its caller later. Return the object, so that callers see the right type, and call
    * its `reply` or `fail` when the answer is known. Meanwhile the process handles other messages. If the
-   * method was called with `cast()`, `reply` and `fail` do nothing.
+   * method was called with `cast()`, `reply` and `fail` do nothing. Once the caller has given up or ended,
+   * the node forgets the call, and no drain waits for it.
    *
    * ```ts
    * import { actor, type Deferred, startNode } from 'beamish';

@@ -30,6 +30,7 @@ import {
   Exit,
   GEN_CALL,
   GEN_CAST,
+  isOfCall,
   isOfProgram,
   isUnsendable,
   methodOf,
@@ -636,7 +637,17 @@ export class ActorBehaviour implements Behaviour {
 
   #settle(caller: TermCaller): void {
     caller.settled = true;
-    if (caller.isDeferred) this.#process.extra.deferredReplies -= 1;
+    this.#release(caller);
+  }
+
+  /** A deferred reply is no longer owed. It may still be sent, because Erlang's callers can await it anew. */
+  #release(caller: Asker): void {
+    const { extras } = this.#process;
+    if (caller instanceof PendingCall) extras?.unanswered?.delete(caller);
+    else if (caller.isDeferred) {
+      caller.isDeferred = false;
+      extras!.deferredReplies -= 1;
+    }
   }
 
   #refuseUnbegun(caller: Asker, reason: unknown): void {
@@ -681,15 +692,25 @@ export class ActorBehaviour implements Behaviour {
     this.#caller = undefined;
     this.#deferred = caller;
     const process = this.#process;
+    const gone = (): void => {
+      this.#release(caller);
+      // A cancellation, or the end of the process, has yet to abort the signal.
+      if (process.alive && !(caller instanceof PendingCall && caller.isCancelled))
+        this.#hooks?.signals?.close(caller);
+    };
     if (caller instanceof PendingCall) {
       // The call must fail if the process ends before it answers.
       const extra = process.extra;
       extra.unanswered ??= new Set();
       extra.unanswered.add(caller);
       process.current = undefined;
+      if (caller.settled) gone();
+      else caller.whenSettled(gone);
     } else {
       caller.isDeferred = true;
       process.extra.deferredReplies += 1;
+      // A caller on a Beamish node has a monitor for as long as it waits.
+      if (!process.system.answers.whenGone(caller.pid, caller.tag, gone) && isOfCall(caller.tag)) gone();
     }
     const once = (settle: () => void): void => {
       if (caller instanceof PendingCall) process.extras?.unanswered?.delete(caller);
@@ -705,6 +726,10 @@ export class ActorBehaviour implements Behaviour {
           else this.#refuse(caller, readable);
         }),
     };
+  }
+
+  get delaysStop(): boolean {
+    return this.#process.hasHandlers;
   }
 
   get hasTerminate(): boolean {

@@ -13,6 +13,7 @@ import {
   PendingCall,
   type Process,
   type ProcessSystem,
+  withoutTick,
 } from '../process/index.ts';
 import { processBytes } from '../process/long-mailboxes.ts';
 import { BodyBehaviour } from '../process/program.ts';
@@ -185,7 +186,7 @@ export class ProcessInfo {
     return Array.from({ length: mailbox?.length ?? 0 }, (_, index) => {
       const message = mailbox!.at(index);
       if (message instanceof Cast) return tuple(GEN_CAST, message.toTerm());
-      if (!(message instanceof PendingCall)) return message;
+      if (!(message instanceof PendingCall)) return withoutTick(message);
       return tuple(GEN_CALL, tuple(message.caller.pid, []), message.toRequest());
     });
   }

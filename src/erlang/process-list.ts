@@ -12,6 +12,7 @@ import {
   PendingCall,
   type Process,
   type ProcessSystem,
+  withoutTick,
 } from '../process/index.ts';
 import { processBytes } from '../process/long-mailboxes.ts';
 import { requestTerm } from '../process/pending-calls.ts';
@@ -145,7 +146,7 @@ export function processDetails(system: ProcessSystem, text: string, globals?: Gl
 
 function messageText(message: unknown): string {
   if (message instanceof Cast) return requestText(message.toTerm(), MESSAGE_CHARACTERS);
-  if (!(message instanceof PendingCall)) return valueText(termOf(message), MESSAGE_CHARACTERS);
+  if (!(message instanceof PendingCall)) return valueText(termOf(withoutTick(message)), MESSAGE_CHARACTERS);
   const { method, args, request, caller } = message;
   const term = method === undefined ? request : requestTerm(method, args);
   return `${requestText(term, MESSAGE_CHARACTERS)} from ${inspectTerm(caller.pid)}`;

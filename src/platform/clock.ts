@@ -27,6 +27,8 @@ export interface Clock {
    * @internal
    */
   readonly afterMicrotasks?: ((fn: () => void) => void) | undefined;
+  /** Tells the real time under a test's fake timers. Its timers fire at the earlier of both. @internal */
+  readonly unfrozen?: Clock | undefined;
   /** Only a simulation has it. Use `upkeepOf`. @internal */
   readonly upkeep?: UpkeepClock | undefined;
 }

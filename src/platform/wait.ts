@@ -153,3 +153,15 @@ export function atMost(clock: Clock, limitMs: number, work: Promise<unknown>): P
     return () => clock.clearTimeout(timer);
   });
 }
+
+/** `await` calls the `then` of a subclass, but not that of a plain promise. */
+class Watched<T> extends Promise<T> {}
+
+/** Returns a promise with the same outcome, which tells when code begins to wait for its value. */
+export function whenAwaited<T>(promise: Promise<T>, listener: () => void): Promise<T> {
+  const then: Promise<T>['then'] = (resolved, rejected) => {
+    if (resolved) listener();
+    return promise.then(resolved, rejected);
+  };
+  return Object.assign(new Watched<T>((resolve) => resolve(promise)), { then });
+}

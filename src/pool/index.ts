@@ -324,6 +324,11 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     );
   }
 
+  /** Whether a task runs or waits. Deferred replies and streams do not count. @internal */
+  get delaysStop(): boolean {
+    return this.#waiting > 0 || [...this.#workers.values()].some(({ tasks }) => tasks.size > 0);
+  }
+
   async #stop(drainMs: number): Promise<void> {
     if (drainMs > 0) await this.finish(drainMs);
     this.#isOver = true;

@@ -84,6 +84,10 @@ export class StandIn implements Behaviour {
 
   terminate(): void {}
 
+  get delaysStop(): boolean {
+    return this.#process.hasHandlers || this.workInWorker() !== undefined;
+  }
+
   workInWorker() {
     const work = this.#worker.work(this.#process.number);
     // Until the previous answer, the request has waited in the worker.

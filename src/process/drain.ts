@@ -2,7 +2,10 @@
  * `stop({ drain })` runs this code before it stops the node: the node refuses new calls, and its processes
  * finish their work. Calls between processes of this node go on, because running handlers may need them.
  * Processes with global names take calls for longer: see `named-in-drain.ts`.
+ *
+ * A plain `stop()` waits only for handlers, and moves no key or name.
  */
+import type { TimerHandle } from '../platform/clock.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { describeReceiver } from './late-calls.ts';
 import type { PendingCall } from './pending-calls.ts';
@@ -11,6 +14,7 @@ import type { ProcessSystem } from './system.ts';
 
 export const CHECK_MS = 10;
 const MAX_NAMED = 5;
+const HANDLERS_MS = 3_000;
 
 /**
  * Whether a process belongs to the user's program. This depends on the top process above it. The top
@@ -66,6 +70,48 @@ export async function finishWork(system: ProcessSystem, limitMs: number, started
     }
     await new Promise<void>((resolve) => clock.setTimeout(resolve, Math.min(CHECK_MS, leftMs)));
   }
+}
+
+/**
+ * Returns a promise if handlers run or are queued. It resolves when they have ended, or the time is up.
+ * @param stoppers - the processes whose handlers await the stop
+ * @param hasOthers - whether there are handlers outside of the node's processes
+ */
+export function finishHandlers(
+  system: ProcessSystem,
+  stoppers: Set<Process>,
+  hasOthers: () => boolean,
+): Promise<void> | undefined {
+  const clock = system.clock.unfrozen ?? system.clock;
+  const hasHandlers = (): boolean => {
+    // Whoever has called such a handler waits for the stop too.
+    for (const { current } of stoppers) if (current?.caller instanceof Process) stoppers.add(current.caller);
+    for (const process of system.each())
+      if (process.behaviour?.delaysStop && !stoppers.has(process) && isOfProgram(process)) return true;
+    return system.router?.awaitsStarts === true || hasOthers();
+  };
+  if (!hasHandlers()) return undefined;
+  return new Promise((resolve) => {
+    let next: TimerHandle;
+    const end = (): void => {
+      clock.clearTimeout(limit);
+      clock.clearTimeout(next);
+      resolve();
+    };
+    const check = (): void => {
+      if (hasHandlers()) next = clock.setTimeout(check, CHECK_MS);
+      else end();
+    };
+    let limit: TimerHandle;
+    // A handler that has just answered ends within this turn.
+    clock.setImmediate(() => {
+      limit = clock.setTimeout(() => {
+        system.logger.info('process', `handlers still run after ${HANDLERS_MS} ms, and the node stops`);
+        end();
+      }, HANDLERS_MS);
+      check();
+    });
+  });
 }
 
 /** Returns a pending call of code outside of all processes, except those that named processes still take. */

@@ -86,7 +86,7 @@ export {
   Mfa,
   mfa,
 } from './destination.ts';
-export { isBusy, isOfProgram } from './drain.ts';
+export { finishHandlers, isBusy, isOfProgram } from './drain.ts';
 export { deadError, stoppedError } from './exits.ts';
 export { workOf } from './late-calls.ts';
 export { Mailbox } from './mailbox.ts';
@@ -138,7 +138,9 @@ export {
   methodOf,
   PendingCall,
   type TaskEvent,
+  Tick,
   tooManyArguments,
+  withoutTick,
 } from './pending-calls.ts';
 export { type Behaviour, BUSY, ENDING, Process, READY, runningProcess } from './process.ts';
 export type { SpawnRest } from './program.ts';
@@ -161,6 +163,7 @@ export {
   KILLED,
   MAILBOX_FULL,
   methodError,
+  movedReason,
   NOCONNECTION,
   NOPROC,
   NORMAL,
@@ -177,6 +180,7 @@ export {
   unreachableError,
   unsendableReason,
 } from './reasons.ts';
+export { isOfCall } from './refs.ts';
 export {
   AWAIT_RUN,
   awaitRun,

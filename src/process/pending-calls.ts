@@ -23,6 +23,7 @@ import type { Process } from './process.ts';
 
 /** The code that has made a call. */
 export interface CallOrigin {
+  readonly pid: Pid;
   /** True while a step or a stream runs. A drain waits for that code, and so lets it make calls. */
   readonly lasts?: boolean;
   callEnded(call: PendingCall, hasFailed: boolean, outcome: unknown): void;
@@ -142,6 +143,15 @@ export class PendingCall {
     return this.mayHaveRun || this.once?.mayHaveRun === true;
   }
 
+  /** The listener runs before `onCancel`. */
+  whenSettled(listener: () => void): void {
+    const { unlisten } = this;
+    this.unlisten = () => {
+      unlisten?.();
+      listener();
+    };
+  }
+
   /** What the process gets. */
   toRequest(): unknown {
     const request = this.method === undefined ? this.request : requestTerm(this.method, this.args);
@@ -175,6 +185,18 @@ export class Cast {
 }
 
 recognise(Cast, 'Cast');
+
+/** The message of an entity's `sendAfter()`. It does not move to the next process of the key. */
+export class Tick {
+  readonly message: unknown;
+
+  constructor(message: unknown) {
+    this.message = message;
+  }
+}
+
+export const withoutTick = (message: unknown): unknown =>
+  message instanceof Tick ? message.message : message;
 
 /** With about twice as many arguments, the call of a function overflows the stack. */
 const MAX_ARGUMENTS = 65_535;

@@ -76,6 +76,8 @@ export interface Behaviour {
   readonly copiesAnswers?: boolean;
   /** Of an entity: whether a drain must wait for work beside its handlers, such as a step. */
   readonly delaysDrain?: boolean;
+  /** Whether a handler of the user runs, or is about to. A plain `stop()` waits for it. */
+  readonly delaysStop?: boolean;
   /** Says what the running handler waits for, if that is known and no call. */
   waitsFor?(): string | undefined;
   /** Called when `init`, `handle` or `terminate` has returned a promise. */
@@ -124,6 +126,8 @@ export class Monitor {
   previous: Monitor = this;
   /** For the monitor of a call from another node: called if the caller cancels the call. */
   onCancel: (() => void) | undefined = undefined;
+  /** For the same monitor: called after that, or if the caller ends or loses its connection. */
+  onGone: (() => void) | undefined = undefined;
   deadline: Deadline | undefined = undefined;
 
   constructor(
@@ -338,6 +342,13 @@ export class Process implements Runnable, Caller, RejectionOwner {
   /** A function that waits for its next message is idle, although it has not returned. A handler is not. */
   get idlesInReceive(): boolean {
     return this.isReceiving && this.mailbox?.handling === undefined;
+  }
+
+  /** A setup may last for ever, so it counts only if messages wait for it. */
+  get hasHandlers(): boolean {
+    const { state, mailbox, extras } = this;
+    if (state > BUSY || extras?.awaitsName || extras?.supervises) return false;
+    return runningProcess === this || Boolean(mailbox?.length) || mailbox?.handling !== undefined;
   }
 
   get isReceiving(): boolean {

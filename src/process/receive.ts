@@ -2,7 +2,7 @@ import { CallTimeoutError, type ExitError } from '../errors.ts';
 import { limitWait } from '../platform/wait.ts';
 import type { Mailbox } from './mailbox.ts';
 import { checkWaiting, type ReceiveOptions } from './options.ts';
-import { Cast, PendingCall } from './pending-calls.ts';
+import { Cast, PendingCall, withoutTick } from './pending-calls.ts';
 import type { Process } from './process.ts';
 
 type Guard = (message: unknown) => boolean;
@@ -174,7 +174,7 @@ export class Receives {
 
   #termOf(message: unknown): unknown {
     const isRequest = message instanceof PendingCall || message instanceof Cast;
-    return isRequest ? this.#process.system.answers.tupleOf(message) : message;
+    return isRequest ? this.#process.system.answers.tupleOf(message) : withoutTick(message);
   }
 
   #take(index: number): unknown {

@@ -41,6 +41,7 @@ import {
   type SpawnOnFromSelfOptions,
   type SpawnOnOptions,
 } from './options.ts';
+import { Tick } from './pending-calls.ts';
 import { DEAD, type Process } from './process.ts';
 import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './program.ts';
 import { describePid, describeReason, NOPROC, toReason } from './reasons.ts';
@@ -444,19 +445,20 @@ export class Self {
   }
 
   /**
-   * Sends a message to this process after `ms` milliseconds.
+   * Sends a message to this process after `ms` milliseconds, unless the process ends before.
    * @returns a function that cancels the message. It returns false if the message was sent already
    */
   sendAfter(ms: number, message: unknown): () => boolean {
     const process = this.#live();
     checkMs('ms', ms);
-    const { clock } = process.system;
+    const { clock, messages, encodeLocal } = process.system;
     const { extra } = process;
     extra.timers ??= new Set();
     const timers = extra.timers;
     const timer = clock.setTimeout(() => {
       timers.delete(timer);
-      process.system.send(process.pid, message);
+      if (process.fullKey === undefined) process.system.send(process.pid, message);
+      else messages.post(process, new Tick(encodeLocal ? encodeLocal(message) : message), process.pid);
     }, ms);
     timers.add(timer);
     return () => {

@@ -31,7 +31,7 @@ export class StopTime {
   #spentMs = 0;
 
   constructor(clock: Clock) {
-    this.#clock = clock;
+    this.#clock = clock.unfrozen ?? clock;
   }
 
   until(limitMs: number): number {

@@ -147,8 +147,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'monitors that processes of a lost node have started are not removed',
     file: 'process/signals.ts',
-    find: 'for (const monitor of peer.watchers.values()) monitor.target!.removeWatcher(monitor);',
-    replace: '',
+    find: 'monitor.target!.removeWatcher(monitor);\n      monitor.onGone',
+    replace: 'monitor.onGone',
     caughtBy: 'actorGuaranteesHold',
     seeds: 30,
     likelySeed: 5,

@@ -26,6 +26,7 @@ import {
   makeClient,
   nameOfTopic,
   Process,
+  Tick,
 } from '../../process/index.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
 import { copyArgs, copyOf } from '../../term/copy.ts';
@@ -186,8 +187,10 @@ export class GatedSelf extends StateSelf {
       const { mailbox } = this.#process;
       // If the timer has never fired, an equal message in the mailbox is not ours.
       if (cancel() || isCancelled || mailbox === undefined) return;
-      for (let at = mailbox.length - 1; at >= 0; at -= 1)
-        if (Object.is(mailbox.at(at), copy)) return void this.#process.takeAt(at);
+      for (let at = mailbox.length - 1; at >= 0; at -= 1) {
+        const tick = mailbox.at(at);
+        if (tick instanceof Tick && Object.is(tick.message, copy)) return void this.#process.takeAt(at);
+      }
     };
     this.#entity.access.output({ send: () => {}, drop });
     return () => {

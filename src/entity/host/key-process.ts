@@ -19,6 +19,8 @@ import {
   type Process,
   reasonOf,
   SHUTDOWN,
+  Tick,
+  withoutTick,
 } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
@@ -220,6 +222,13 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     return this.state.tasks?.delaysDrain === true;
   }
 
+  get delaysStop(): boolean {
+    if (this.isLeaving) return false;
+    // A call that is not deferred waits at the output gate.
+    for (const call of this.process.extras?.unanswered ?? []) if (!this.#deferred?.has(call)) return true;
+    return this.process.hasHandlers;
+  }
+
   /** Leaves out the replies that were deferred after this time. */
   owesReplyOf(untilMs: number): boolean {
     const [deferred, { extras, system }] = [this.#deferred, this.process];
@@ -339,7 +348,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     if (nowMs >= this.#owner.leaseMs) return this.#handleAfter(this.#endPause(), message);
     const turns = state.takeTurns?.();
     if (turns !== undefined) return this.#handleAfter(turns, message);
-    const result = state.handle(message);
+    const result = state.handle(withoutTick(message));
     if (message instanceof Due) return result;
     return this.#owner.storage !== undefined && isPromise(result)
       ? result.then(undefined, (error) => this.#fenced(error))
@@ -592,7 +601,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     const { process } = this;
     const messages: unknown[] = [];
     while (process.mailbox?.length) messages.push(process.system.answers.toCall(process, process.takeAt(0)));
-    return messages.filter((message) => !isOwn(message));
+    return messages.filter((message) => !isOwn(message) && !(message instanceof Tick));
   }
 
   /**

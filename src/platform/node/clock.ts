@@ -4,6 +4,7 @@
  */
 
 import { AsyncResource } from 'node:async_hooks';
+import { performance as realPerformance } from 'node:perf_hooks';
 import { clearTimeout as clearRealTimeout, setImmediate, setTimeout as setRealTimeout } from 'node:timers';
 import type { Clock, TimerHandle } from '../clock.ts';
 import { queueMicrotask } from '../microtasks.ts';
@@ -107,4 +108,23 @@ export const clock: Clock = {
   // Only Node.js documents that it empties the whole queue of microtasks before the next tick.
   afterMicrotasks:
     (process.versions.bun ?? process.versions.deno) ? undefined : (fn) => queueMicrotask(() => nextTick(fn)),
+  get unfrozen() {
+    return unfrozen;
+  },
+};
+
+const unfrozen: Clock = {
+  wallMs: clock.wallMs,
+  nowMs: () => realPerformance.now(),
+  setImmediate: clock.setImmediate,
+  setTimeout: (fn, delayMs) => {
+    const fire = (): void => {
+      clear();
+      fn();
+    };
+    const timers = [clock.setTimeout(fire, delayMs), setRealTimeout(fire, delayMs)];
+    const clear = (): void => timers.forEach(clock.clearTimeout);
+    return clear;
+  },
+  clearTimeout: (clear) => (clear as (() => void) | undefined)?.(),
 };
