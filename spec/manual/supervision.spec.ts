@@ -1,6 +1,6 @@
-/** Runs the fragments of docs/concepts/supervision.md. */
+/** Runs the fragments of docs/concepts/supervision.md and docs/guides/remote-spawn.md. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { actor, atom, child, ReplyError, supervisor } from '../../src/index.ts';
+import { actor, atom, child, global, ReplyError, supervisor } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 function simulate() {
@@ -106,16 +106,50 @@ it('with maxBackoff, a child waits for its database', async () => {
   expect(node.whereis('invoices')).toBeDefined();
 });
 
+it('a child can have a bounded mailbox', async () => {
+  const Importer = actor('importer', () => ({ load() {} }));
+  const App = supervisor('app', () => [child(Importer, [], { name: 'importer', mailbox: { max: 1_000 } })]);
+  const cluster = simulate();
+  const node = await cluster.start('shop');
+  await cluster.run(node.client(node.spawn(App)).whichChildren());
+
+  const taken = Array.from({ length: 1_001 }, () => node.cast('importer', 'load'));
+
+  expect(taken.indexOf(false)).toBe(1_000);
+});
+
 it('startChild() adds a child, whose pid takes calls', async () => {
-  const Room = actor('room', (_self, title) => ({ join: (user) => `${user} in ${title}` }));
-  const Rooms = supervisor('rooms', () => []);
+  const joined = vi.fn();
+  const Room = actor('room', (_self, title) => ({ join: (user) => joined(user, title) }));
   const cluster = simulate();
   const node = await cluster.start('chat');
+  const Rooms = supervisor('rooms', () => []);
   const rooms = node.client(node.spawn(Rooms));
+  const open = async () => {
+    const pid = await rooms.startChild(child(Room, ['lobby'], { id: 'lobby', name: 'lobby' }));
+    await node.client(pid).join('ada');
+  };
 
-  const pid = await cluster.run(rooms.startChild(child(Room, ['lobby'], { id: 'lobby', name: 'lobby' })));
+  await cluster.run(open());
 
-  expect(await cluster.run(node.client(pid).join('ada'))).toBe('ada in lobby');
+  expect(joined.mock.calls).toEqual([['ada', 'lobby']]);
+});
+
+it('two nodes that ask for one temporary room get the same pid', async () => {
+  const Room = actor('room', () => ({}));
+  const cluster = simulate();
+  const nodes = [await cluster.start('a'), await cluster.start('b')];
+  await cluster.advance(3_000);
+  const open = async (node, id) => {
+    const rooms = node.client(node.spawn(supervisor('rooms', () => [])));
+    const pid = await rooms.startChild(child(Room, [id], { id, name: global(id), restart: 'temporary' }));
+    return pid;
+  };
+
+  const pids = await cluster.run(Promise.all(nodes.map((node) => open(node, 'lobby'))));
+
+  expect(pids).toEqual(nodes.map((node) => node.global.whereis('lobby')));
+  expect(pids[0]).toBe(pids[1]);
 });
 
 it('a monitor reports that linked background work has crashed its actor', async () => {
