@@ -100,14 +100,14 @@ describe('the faults of ordinary operation', () => {
     expect(answer === 1).toBe(finishes);
   });
 
-  it('a deploy replaces each running node in turn', async () => {
+  it('a deploy replaces each node in turn, and starts a dead one', async () => {
     const started = [];
     await checkConvergence(planOf(crash(B), { fault: 'deploy', thenMs: 0 }), {
       started: (node) => void started.push(node.name),
       finally: (cluster) =>
-        expect(lives(cluster).slice(3).join()).toBe('a stopped,a up,c stopped,c up,n faults_end,b up'),
+        expect(lives(cluster).slice(3).join()).toBe('a stopped,a up,b up,c stopped,c up,n faults_end'),
     });
-    expect(started.slice(3)).toEqual([A, C, B]);
+    expect(started.slice(3)).toEqual([A, B, C]);
   });
 
   it('a deploy does not hide a predicate of `always` that fails', async () => {

@@ -78,11 +78,14 @@ export class PlanNodes {
   async deploy(): Promise<void> {
     const cluster = this.#cluster;
     for (const name of this.#plan.nodes) {
-      if (!cluster.isRunning(name)) continue;
-      await cluster.run(
-        cluster.drain(name).catch(() => {}),
-        { withinMs: LIMIT_MS },
-      );
+      if (!cluster.hasStarted(name)) continue;
+      // The node may still start or stop.
+      await cluster.moveUntil(() => cluster.isRunning(name) || !cluster.isAlive(name), PATIENCE_MS);
+      if (cluster.isRunning(name))
+        await cluster.run(
+          cluster.drain(name).catch(() => {}),
+          { withinMs: LIMIT_MS },
+        );
       await cluster.run(this.startInFaults(name), { withinMs: LIMIT_MS });
       await cluster.moveUntil(() => this.#waiting().every((node) => node.name !== name), PATIENCE_MS);
       await cluster.advance(READY_MS);

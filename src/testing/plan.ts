@@ -12,8 +12,8 @@ import type { SeededRandom } from '../simulation/seeded-random.ts';
  *
  * - `restartAll`: all nodes crash at the same time, and start again.
  * - `drain`: the node stops with `node.stop({ drain: 10_000 })`.
- * - `deploy`: each running node in turn drains, starts again, and runs for two seconds. The wait for the next
- *   fault begins after the last node.
+ * - `deploy`: each node in turn drains, starts again, and runs for two seconds. A dead node just starts. The
+ *   wait for the next fault begins after the last node.
  * - `join`: the node starts only now, instead of with the other nodes.
  */
 export type Fault =
@@ -175,26 +175,37 @@ export function randomPlan(random: SeededRandom, options: FaultPlanOptions = {})
     thenMs: random.chance(0.3) ? random.between(0, Math.min(50, restMs)) : random.between(0, restMs),
   });
   const length = draw(steps);
-  const ending = options.faults === undefined ? randomEnding(random, names, length) : [];
-  const first = Array.from({ length: length - ending.length }, () =>
+  // A later restart hides what a deploy or a death has broken, so default plans often end with these.
+  const isDefault = options.faults === undefined && length > 0;
+  const deploys = isDefault && random.chance(0.5) ? 1 : 0;
+  const deaths = isDefault ? Math.min(randomDeaths(random, count), length - deploys) : 0;
+  const list = Array.from({ length: length - deploys - deaths }, () =>
     step(randomFault(random, faults[random.between(0, faults.length - 1)]!, names, skewMs)),
   );
-  return { seed, nodes: names, link, steps: [...first, ...ending.map(step)] };
+  if (deploys > 0) list.push(step({ fault: 'deploy' }));
+  if (deaths > 0) {
+    const take = <T>(from: T[]): T | undefined =>
+      from.splice(random.between(0, Math.max(from.length - 1, 0)), 1)[0];
+    const survivor = take(names.filter((name) => isUpAfter(list, name)));
+    const others = names.filter((name) => name !== survivor);
+    while (list.length < length)
+      list.push(step(randomFault(random, take([...DEATHS])!, [take(others)!], skewMs)));
+  }
+  return { seed, nodes: names, link, steps: list };
 }
 
-/**
- * Returns the last faults of a default plan, at most `most`. A later restart hides what a deploy or a death
- * has broken, so evenly mixed faults would rarely test either.
- */
-function randomEnding(random: SeededRandom, names: readonly string[], most: number): Fault[] {
-  const ending: Fault[] = random.chance(0.4) ? [{ fault: 'deploy' }] : [];
-  if (random.chance(0.7)) {
-    const survivor = names[random.between(0, names.length - 1)];
-    for (const name of names)
-      if (name !== survivor && random.chance(0.75))
-        ending.push(randomFault(random, DEATHS[random.between(0, DEATHS.length - 1)]!, [name], 0));
-  }
-  return ending.slice(0, most);
+/** Nobody knows which node the app depends on, so often all but one die. */
+function randomDeaths(random: SeededRandom, nodes: number): number {
+  return random.chance(0.6) ? nodes - 1 : random.between(0, nodes - 1);
+}
+
+function isUpAfter(steps: readonly Fault[], name: string): boolean {
+  const last = steps.findLast((step) =>
+    'node' in step
+      ? step.node === name && [...DEATHS, 'restart', 'join'].includes(step.fault)
+      : step.fault === 'restartAll' || step.fault === 'deploy',
+  );
+  return last === undefined || !DEATHS.includes(last.fault);
 }
 
 export function randomWeather(random: SeededRandom): Partial<LinkSettings> {
