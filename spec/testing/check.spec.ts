@@ -189,6 +189,25 @@ describe('an asynchronous `started`', () => {
     expect(answered.sort()).toEqual([A, B, C]);
   });
 
+  it('runs again after the faults if these have made it fail', async () => {
+    const answered = new Set();
+    const cut = { fault: 'partition', from: [A], to: [C], thenMs: 0 };
+    await checkConvergence(planOf(wait, cut, { fault: 'restart', node: C, thenMs: 20_000 }), {
+      async started(node, cluster) {
+        if (node.name === A) node.spawn(Echo, [], { name: 'echo' });
+        if (cluster.nowMs > 20_000) answered.add(await node.call(at(A, 'echo'), 'echo', node.name));
+      },
+    });
+    expect([...answered]).toEqual([C]);
+  });
+
+  it('fails the check with an error that outlasts the weather', async () => {
+    const started = (node) => node.call(at(A, 'nobody'), 'echo');
+    await expect(checkConvergence({ ...planOf(), link: { loss: 0.1 } }, { started })).rejects.toThrow(
+      'nobody',
+    );
+  });
+
   it('fails the check with its own error, before a predicate can fail', async () => {
     const started = async (node, cluster) => {
       await register(node);

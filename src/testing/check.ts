@@ -29,7 +29,8 @@ export interface CheckOptions {
   /**
    * Called with each node that has started or restarted. Spawn your actors here. If it is asynchronous,
    * virtual time moves while it waits. An error that it throws fails the check, except during the faults for
-   * errors that these can cause, such as a timeout.
+   * errors that these can cause, such as a timeout. Such a node crashes when the faults end, and restarts
+   * with the other dead nodes.
    */
   readonly started?: (node: Node, cluster: SimCluster) => void | Promise<void>;
   /** Predicates that must hold after every step of the simulation, also during the faults. @default none */
@@ -140,6 +141,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
       },
       { withinMs: WITHIN_MS },
     );
+    await nodes.endBroken();
     const down = plan.nodes.filter((name) => !cluster.isRunning(name));
     if (survivors && down.length > 0 && down.length < plan.nodes.length) {
       hint =
@@ -149,7 +151,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
       await cluster.until(at(`among the survivors (without ${down.join(', ')})`, eventually), { withinMs });
       hint = '';
     }
-    await nodes.start(down);
+    await nodes.restart(down);
     const finalCheck = at(down.length > 0 ? 'after the restarts' : 'after the faults', eventually);
     await cluster.until(finalCheck, { withinMs });
     if (isBacklogged && (quietMs > 0 || options.finally !== undefined)) {

@@ -1,6 +1,6 @@
 /** Starts and replaces the nodes of a plan for `checkConvergence`, and calls `started` with each. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BeamishError } from '../errors.ts';
+import { BeamishError, messageOf } from '../errors.ts';
 import type { Node } from '../node.ts';
 import { isPromise } from '../platform/listeners.ts';
 import type { SimCluster } from '../simulation/cluster.ts';
@@ -28,6 +28,8 @@ export class PlanNodes {
   readonly #options: CheckOptions;
   /** The nodes whose `started` still waits. A dead node stays here. */
   readonly #unfinished = new Map<Node, Promise<unknown>>();
+  /** The nodes whose `started` has failed during the faults. */
+  readonly #broken = new Set<Node>();
   #reject = (_error: unknown): void => {};
 
   constructor(cluster: SimCluster, plan: FaultPlan, options: CheckOptions) {
@@ -42,19 +44,33 @@ export class PlanNodes {
   }
 
   async startFirst(): Promise<void> {
-    const { nodes, steps } = this.#plan;
+    const { nodes, link, steps } = this.#plan;
     const late = steps.flatMap((step) => (step.fault === 'join' ? [fullName(step.node)] : []));
     const first = nodes.filter((name) => !late.includes(fullName(name)));
-    if (first.length === nodes.length) return this.start(first);
-    // `started` may wait for a late node, so its absence counts as a fault.
-    await Promise.all(first.map(async (name) => this.#setUp(await this.#launch(name), true)));
-    await this.#cluster.moveUntil(() => this.#waiting().length === 0, PATIENCE_MS);
+    // `started` may also fail because of the weather, or wait for a late node.
+    const isInFaults = late.length > 0 || (link.loss ?? 0) > 0;
+    await Promise.all(first.map(async (name) => this.#setUp(await this.#launch(name), isInFaults)));
+    if (late.length > 0) await this.#cluster.moveUntil(() => this.#waiting().length === 0, PATIENCE_MS);
+    else await this.#finish();
   }
 
-  /** Starts nodes before or after the faults, and waits until no `started` waits any more. */
-  async start(names: readonly string[]): Promise<void> {
+  /** After the faults: ends the nodes whose `started` has failed, as an error ends a program that starts. */
+  async endBroken(): Promise<void> {
     const cluster = this.#cluster;
+    await cluster.moveUntil(() => this.#waiting().length === 0, LIMIT_MS);
+    for (const node of cluster.nodes())
+      if (this.#broken.has(node)) cluster.crash(node.name, { silently: false });
+  }
+
+  /** Starts nodes after the faults. */
+  async restart(names: readonly string[]): Promise<void> {
     await Promise.all(names.map(async (name) => this.#setUp(await this.#launch(name), false)));
+    await this.#finish();
+  }
+
+  /** Waits until `started` has ended on all running nodes. */
+  async #finish(): Promise<void> {
+    const cluster = this.#cluster;
     const isDone = (): boolean => this.#waiting().length === 0;
     if (await cluster.moveUntil(isDone, LIMIT_MS)) return;
     const finished = Promise.all(this.#waiting().map((node) => this.#unfinished.get(node)));
@@ -104,7 +120,11 @@ export class PlanNodes {
     const fail = (error: unknown): void => {
       // During the faults, calls may fail and waits may time out. Other errors are the test's own.
       const isOfFault = error instanceof BeamishError || error instanceof ConvergenceError;
-      if (isInFaults && (isOfFault || !cluster.nodes().includes(node))) return;
+      if (isInFaults && (isOfFault || !cluster.nodes().includes(node))) {
+        cluster.timeline.record(node.name, 'start_failed', messageOf(error).split('\n')[0]);
+        this.#broken.add(node);
+        return;
+      }
       this.#reject(error);
       cluster.always(() => {
         throw error;
