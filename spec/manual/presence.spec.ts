@@ -53,3 +53,28 @@ it('a subscriber gets only the values that are published after it has subscribed
 
   expect((await cluster.run(next)).value).toBe(7);
 });
+
+it('a cache starts afresh when its subscription has missed a value', async () => {
+  const cluster = simulate();
+  const [node, other] = [await cluster.start('a'), await cluster.start('b')];
+  await cluster.advance(10_000);
+  const cache = new Set(['x', 'y', 'z']);
+  const stale = node.subscribe(topic('stale'));
+  void (async () => {
+    let missed = 0;
+    for await (const key of stale) {
+      if (stale.missed > missed) cache.clear();
+      missed = stale.missed;
+      cache.delete(key);
+    }
+  })();
+
+  node.publish(topic('stale'), 'x');
+  await cluster.advance(100);
+  expect([...cache]).toEqual(['y', 'z']);
+  cluster.reset(node.name, other.name);
+  await cluster.advance(1_000);
+  node.publish(topic('stale'), 'y');
+  await cluster.advance(100);
+  expect([...cache]).toEqual([]);
+});

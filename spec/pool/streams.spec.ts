@@ -42,6 +42,26 @@ it('the workers of a pool serve and read streams, publish, and have the context 
   expect((await news.next()).value).toBe('hello');
 });
 
+it('a subscription in a worker counts a value that cannot reach it, and a lost connection', async () => {
+  const [node, other] = await nodes.pair();
+  await node.connect(other.name);
+  const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {
+    size: 1,
+  });
+  const values = await pool.client().listen();
+  await expect.poll(() => node.groups.members('news')).toHaveLength(1);
+  node.publish(
+    topic('news'),
+    new (class Job {
+      run = () => {};
+    })(),
+  );
+  await other.disconnect(node.name);
+  await expect.poll(() => node.nodes()).toEqual([]);
+  node.publish(topic('news'), 'hello');
+  expect([(await values.next()).value, values.missed]).toEqual(['hello', 2]);
+});
+
 it('a worker casts to a method whose atom would arrive as a boolean', async () => {
   const node = await nodes.start();
   const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {

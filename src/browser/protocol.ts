@@ -119,9 +119,15 @@ export type ToPage =
   | readonly ['started', id: number, ticket: string]
   /**
    * The answer is a stream. With `progress`, the browser repeats the call after a lost connection. `ticket`
-   * then proves where it began to read.
+   * then proves where it began to read. With `isTopic`, such a repeat counts as one missed item.
    */
-  | readonly ['stream', id: number, progress?: FeedProgress | undefined, ticket?: string | undefined]
+  | readonly [
+      'stream',
+      id: number,
+      progress?: FeedProgress | undefined,
+      ticket?: string | undefined,
+      isTopic?: true,
+    ]
   | readonly ['item', id: number, value: unknown, progress?: FeedProgress | undefined]
   /**
    * An item that is a list of users, as a change of the last one: the indexes of those who have left, and

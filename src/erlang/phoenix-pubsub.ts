@@ -99,7 +99,7 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
     await scope.join(atom(group), self.pid);
     return {};
   });
-  startPool(node, scope, adapter, asService(worker), poolSize);
+  startPool(node, scope, adapter, asService(receivesInDrain(worker)), poolSize);
   const pace = pacer(node);
 
   const forward = (topic: string, message: unknown, dispatcher = 'Phoenix.PubSub') =>
@@ -129,6 +129,14 @@ export function phoenixPubSub(node: PubSubNode, name: string, poolSize = 1): Pho
     },
     nodes: () => scope.members(atom(adapter)).map((pid) => pid.node),
   };
+}
+
+function receivesInDrain(program: AnyActor): AnyActor {
+  const behave: AnyActor['behave'] = (process, args) => {
+    process.extra.staysInGroups = true;
+    return program.behave(process, args);
+  };
+  return { ...program, behave };
 }
 
 /** Starts a worker for each group of the pool, and later for each further group that another node joins. */

@@ -61,6 +61,11 @@ const OPERATIONS = {
     system.tell(caller, termToAddress(to), method, args),
   publish: ({ system, caller }: Operation, topic: string, value: unknown) =>
     system.publish(caller, topic, value),
+  subscribe: (o: Operation, topic: string) => {
+    const standIn = process(o);
+    standIn.extra.intake = (message) => standIn.behaviour!.handle(message);
+    return o.system.subscribe(standIn, topic);
+  },
   link: (o: Operation, to: Pid) => o.system.signals.link(process(o), to),
   unlink: (o: Operation, to: Pid) => o.system.signals.unlink(process(o), to),
   exit: ({ system, caller }: Operation, to: Pid, reason: unknown) => system.signals.exit(caller, to, reason),

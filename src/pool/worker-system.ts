@@ -193,6 +193,10 @@ export class WorkerSystem extends ProcessSystem {
     return answer.then((value) => (isHandle(value) ? readerOf(this, value, caller, call, options) : value));
   }
 
+  override async subscribe(subscriber: Process, topic: string): Promise<void> {
+    await this.#parent.ask(subscriber, undefined, 'subscribe', topic);
+  }
+
   override publish(from: Caller, topic: string, value: unknown): void {
     this.#parent.tell(from, 'publish', topic, value);
   }

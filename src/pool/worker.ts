@@ -97,7 +97,7 @@ class Worker implements Parent {
     this.#turns = new Turns(tickets, (id) => this.#send({ kind: 'deferred', id }));
     this.#nextNumber = numbers;
     this.#endOfNumbers = numbers + NUMBERS;
-    const { clock, random, rejections, whenCollected } = platformEnv();
+    const { clock, random, rejections, whenCollected, host } = platformEnv();
     const telemetry = new Telemetry(node);
     const log = { write: (record: LogRecord) => this.#send({ kind: 'log', record }) };
     this.#system = new WorkerSystem(
@@ -112,6 +112,7 @@ class Worker implements Parent {
         rejections: asyncContext ? rejections : undefined,
         tracing,
         whenCollected,
+        heapBytes: host.heap?.limitBytes,
         // The number of the process is unique, so the references are unique too.
         refs: new RefSource(node, creation, process * REFERENCES),
       },

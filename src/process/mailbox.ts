@@ -19,13 +19,13 @@ export class Mailbox<T = unknown> {
   handling: T | undefined = undefined;
 
   push(item: T): void {
-    if (this.length === this.#slots.length) this.#grow();
+    if (this.length === this.#slots.length) this.#resize(2 * this.length);
     this.#slots[(this.#head + this.length) & (this.#slots.length - 1)] = item;
     this.length += 1;
   }
 
   unshift(item: T): void {
-    if (this.length === this.#slots.length) this.#grow();
+    if (this.length === this.#slots.length) this.#resize(2 * this.length);
     this.#head = (this.#head - 1) & (this.#slots.length - 1);
     this.#slots[this.#head] = item;
     this.length += 1;
@@ -68,11 +68,17 @@ export class Mailbox<T = unknown> {
     return item;
   }
 
-  #grow(): void {
+  /** Releases slots if more than half of them are free. */
+  shrink(): void {
+    const fitting = 2 ** Math.ceil(Math.log2(this.length + FIRST_CAPACITY));
+    if (fitting < this.#slots.length) this.#resize(fitting);
+  }
+
+  #resize(capacity: number): void {
     const old = this.#slots;
-    const grown: (T | undefined)[] = new Array(old.length * 2);
-    for (let i = 0; i < this.length; i += 1) grown[i] = old[(this.#head + i) & (old.length - 1)];
-    this.#slots = grown;
+    const slots: (T | undefined)[] = new Array(capacity);
+    for (let i = 0; i < this.length; i += 1) slots[i] = old[(this.#head + i) & (old.length - 1)];
+    this.#slots = slots;
     this.#head = 0;
   }
 }

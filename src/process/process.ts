@@ -189,8 +189,10 @@ class Extras {
   unanswered: Set<PendingCall> | undefined = undefined;
   /** Number of calls from other nodes that a handler has received and will answer later. */
   deferredReplies = 0;
-  /** Of a subscriber that a stream reads. It stays in its group in a drain, because the stream goes on. */
-  servesStream = false;
+  /** Of a subscriber. A drain neither takes it out of its groups, nor keeps it from joining one. */
+  staysInGroups = false;
+  /** Of a topic's subscriber. Takes each message in place of the mailbox. */
+  intake: ((message: unknown) => void) | undefined = undefined;
   streams: Set<OpenStream> | undefined = undefined;
   /** Whether this is a supervisor, so that `stop` waits for it without a time limit. */
   supervises = false;

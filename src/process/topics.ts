@@ -1,14 +1,26 @@
 /** Topics: values for all subscribers on all nodes. A topic is a group, and each subscriber is a member. */
 import { checkInteger, checkOptions, checkSignal, checkText, show, wrongOption } from '../checks.ts';
 import type { Clock } from '../platform/clock.ts';
+import { atom } from '../term/atom.ts';
+import { Tuple } from '../term/tuple.ts';
 import { Mailbox } from './mailbox.ts';
 import type { Caller } from './pending-calls.ts';
 import { Process } from './process.ts';
 import { NORMAL } from './reasons.ts';
-import { runningStream } from './streams/producer.ts';
+import { type Producer, runningStream } from './streams/producer.ts';
 import { handling, RESUMES } from './streams/protocol.ts';
 import { Selectable } from './streams/selection.ts';
 import type { ProcessSystem } from './system.ts';
+import { type Backlog, MISSED, sizeOf } from './topic-delivery.ts';
+
+/** Enough for 100,000 values of 300 bytes. */
+const BUFFER_BYTES = 32 * 2 ** 20;
+/** What a value takes in the two queues, which are up to twice as long as needed. */
+const SLOT_BYTES = 32;
+const WAKE = atom('wake');
+const TOO_SLOW = 'its loop is too slow. Read faster, raise the option keep, or end it if nobody reads it';
+const NODE_FULL =
+  'the subscriptions of this node take too much memory. Read faster, or end those that nobody reads';
 
 /** The name of a topic, with the type of its values. Made by `topic()`. */
 export interface Topic<T = unknown> {
@@ -20,7 +32,10 @@ export interface Topic<T = unknown> {
 
 /** Options of `subscribe()`. */
 export interface SubscribeOptions {
-  /** How many values may wait for a slow loop. Then the oldest are dropped. @default 1_000 */
+  /**
+   * How many values may wait for a slow loop. Then the oldest are dropped. All subscriptions of a node
+   * together keep at most a quarter of its heap, and 512 MiB. @default as many as fit into 32 MiB
+   */
   readonly keep?: number;
   /** Ends the loop when it is aborted, without an error. */
   readonly signal?: AbortSignal;
@@ -30,10 +45,13 @@ export interface SubscribeOptions {
  * The values of a topic, from `subscribe()` on. Leaving the loop, or `using`, ends the subscription.
  *
  * If the method of an entity returns it, the caller's loop resumes after moves, crashes and lost connections:
- * the method is then called again. Values that are published meanwhile are lost.
+ * the method is then called again. Values that are published meanwhile are lost, which `missed` shows.
  */
 export interface Subscription<T> extends AsyncIterableIterator<T>, Disposable {
-  /** How many values were dropped, because the loop was too slow. */
+  /**
+   * How many values were dropped, for example because the loop was too slow. It also grows by one when values
+   * may have been lost: if this node loses its connection to another one, and if a caller's loop resumes.
+   */
   readonly missed: number;
   /**
    * Returns a subscription with the values that pass a type guard. It takes the place of this one.
@@ -83,53 +101,137 @@ export function nameOfTopic(given: Pick<Topic, 'name'>): string {
   throw wrongOption('topic', "the result of topic('name')", show(given));
 }
 
-export class Subscriber<T> extends Selectable<T> implements Subscription<T> {
+export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Backlog {
   readonly [RESUMES]: string;
   readonly clock: Clock;
+  override readonly isTopic = true;
   missed = 0;
+  bytes = 0;
+  readonly #name: string;
+  readonly #keep: number | undefined;
   readonly #values = new Mailbox<T>();
+  /** The bytes of each value. */
+  readonly #sizes = new Mailbox<number>();
+  /**
+   * How many values the loop may take before the process has its next turn. So loops that publish to each
+   * other cannot block the event loop.
+   */
+  #released = 0;
   readonly #process: Process;
+  /** Set if a stream reads this subscription. */
+  #stream: Producer | undefined;
+  #toldMissed = 0;
 
   constructor(system: ProcessSystem, caller: Caller, to: Topic<T>, options: SubscribeOptions = {}) {
-    const { keep = 1_000, signal } = checkOptions('', options, ['keep', 'signal']);
-    checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
+    const { keep, signal } = checkOptions('', options, ['keep', 'signal']);
+    if (keep !== undefined) checkInteger('keep', keep, 1, Number.MAX_SAFE_INTEGER);
     checkSignal('signal', signal);
     const name = nameOfTopic(to);
-    const { groups } = system.registry;
+    // Throws if the node has no groups.
+    void system.registry.groups;
     super();
     this[RESUMES] = caller instanceof Process && caller.behaviour?.key !== undefined ? caller.label : '';
     this.clock = system.clock;
-    const receive = (value: unknown): void => {
-      this.#values.push(value as T);
-      if (this.#values.length > keep) {
-        this.#values.shift();
-        this.missed += 1;
-      }
+    this.#name = name;
+    this.#keep = keep;
+    const release = (): void => {
+      this.#released = this.#values.length;
       this.wake();
     };
-    const process = system.start(handling('subscriber', receive), []);
+    const process = system.start(handling('subscriber', release), []);
     this.#process = process;
-    groups.join(name, process.pid).catch((error) => system.fail(process, error));
+    process.extra.intake = (message) => this.#receive(message);
+    system.topics.backlogs.add(this);
+    system.subscribe(process, name).catch((error) => system.fail(process, error));
     const forget = caller instanceof Process ? system.whenEnded(caller, () => this.close()) : undefined;
     system.whenEnded(process, () => {
       // The reader of a stream would take that for the end, and not resume. The caller ends soon, too.
-      if (system.stopping && process.extra.servesStream && forget !== undefined && !this.isOver) return;
+      if (system.stopping && this.#stream !== undefined && forget !== undefined && !this.isOver) return;
+      if (!this.isOver) this.missed += this.#values.length;
       forget?.();
       this.close();
     });
     this.endWith(signal);
   }
 
-  override next(): Promise<IteratorResult<T>> {
-    if (runningStream !== undefined) this.#process.extra.servesStream = true;
-    return super.next();
+  #receive(message: unknown): void {
+    if (message instanceof Tuple && message.elements[0] === MISSED)
+      this.#miss(message.elements[1] as number, message.elements[2] as string | undefined);
+    else this.#add(message as T);
+    if (this.isStarved) this.#askForTurn();
+  }
+
+  #askForTurn(): void {
+    if (this.#process.alive && !this.#process.mailbox?.length) this.#process.post(WAKE);
+  }
+
+  #add(value: T): void {
+    const { topics } = this.#process.system;
+    const values = this.#values;
+    // A loop that waits is about to take its value.
+    const bytes = this.isStarved && values.length === 0 ? 0 : SLOT_BYTES + sizeOf(value);
+    values.push(value);
+    this.#sizes.push(bytes);
+    this.bytes += bytes;
+    topics.bytes += bytes;
+    while (
+      this.#keep === undefined ? this.bytes > BUFFER_BYTES && values.length > 1 : values.length > this.#keep
+    ) {
+      this.#shift();
+      this.#miss(1, TOO_SLOW);
+    }
+    topics.limitMemory();
+  }
+
+  trim(bytes: number): void {
+    let count = 0;
+    for (; this.bytes > bytes; count += 1) this.#shift();
+    if (count === 0) return;
+    this.#miss(count, NODE_FULL);
+    this.#values.shrink();
+    this.#sizes.shrink();
+  }
+
+  #shift(): T {
+    const bytes = this.#sizes.shift();
+    this.#released -= 1;
+    this.bytes -= bytes;
+    this.#process.system.topics.bytes -= bytes;
+    return this.#values.shift();
+  }
+
+  #miss(count: number, why: string | undefined): void {
+    this.missed += count;
+    if (why === undefined) return;
+    this.#process.system.logger.report(
+      'TOPIC_VALUES_DROPPED',
+      `a subscription of the topic ${this.#name} has missed values (${this.missed} so far): ${why}`,
+      // Names often end with an id.
+      { per: /^[a-z]*/i.exec(this.#name)![0] },
+    );
+  }
+
+  override pull(): Promise<IteratorResult<T>> {
+    this.#stream ??= runningStream;
+    return super.pull();
   }
 
   protected take(): IteratorResult<T> | undefined {
-    return this.#values.length === 0 ? undefined : { value: this.#values.shift() };
+    if (this.#values.length > 0) {
+      if (this.#released > 0) return { value: this.#shift() };
+      this.#askForTurn();
+      return undefined;
+    }
+    // No item will tell the stream's reader of this loss.
+    if (this.missed > this.#toldMissed && this.#stream?.resumes === true) this.#stream.tellPosition();
+    this.#toldMissed = this.missed;
+    return undefined;
   }
 
   protected closed(): void {
-    this.#process.system.end(this.#process, NORMAL, undefined);
+    const { system } = this.#process;
+    while (this.#values.length > 0) this.#shift();
+    system.topics.backlogs.delete(this);
+    system.end(this.#process, NORMAL, undefined);
   }
 }

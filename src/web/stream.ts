@@ -73,7 +73,8 @@ export class PageStream implements Sink, Member {
   }
 
   begin(): void {
-    this.#page.send(['stream', this.#id, this.link.progress, this.#ticket()]);
+    const message = ['stream', this.#id, this.link.progress, this.#ticket()] as const;
+    this.#page.send(this.link.isTopic ? [...message, true] : message);
     this.#changed();
   }
 

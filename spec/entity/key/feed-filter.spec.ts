@@ -162,7 +162,7 @@ it('a generator over a subscription gets values while a drain waits for it', asy
   await after(undefined);
   await after(node.publish(cursors, 1));
   await after(stopped);
-  expect([loop.items, own.items]).toEqual([[1], []]);
+  expect([loop.items, own.items]).toEqual([[1], [1]]);
   expect(loop.end).toMatchObject({ code: 'moved' });
 });
 

@@ -10,5 +10,6 @@ export default actor('streams', (self) => ({
     return items;
   },
   castByAtom: (to: Pid, name: string) => self.cast(to, atom(name) as never),
+  listen: () => self.subscribe(topic('news')),
   shout: (text: string) => self.publish(topic('news'), text),
 }));

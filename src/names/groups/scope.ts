@@ -131,11 +131,14 @@ export class Scope implements api.Scope {
 
   /** Removes the processes of this node from their groups, when the node begins to drain. @internal */
   leaveAll(): void {
-    const leaves = (pid: Pid): boolean => this.#o.processes.lookup(pid)?.extras?.servesStream !== true;
     for (const group of this.whichLocal()) {
-      const pids = this.localMembers(group).filter(leaves);
+      const pids = this.localMembers(group).filter((pid) => !this.#stays(pid));
       if (pids.length > 0) this.#step({ type: 'leave', group, pids });
     }
+  }
+
+  #stays(pid: Pid): boolean {
+    return this.#o.processes.lookup(pid)?.extras?.staysInGroups === true;
   }
 
   /**
@@ -156,7 +159,7 @@ export class Scope implements api.Scope {
     if (this.#self === undefined)
       await new Promise<void>((resolve, reject) => this.#waiting.push({ resolve, reject }));
     this.#catchUp();
-    if (type === 'join' && this.#o.processes.draining) return false;
+    if (type === 'join' && this.#o.processes.draining && !list.every((pid) => this.#stays(pid))) return false;
     return this.#step({ type, group: kept, pids: list }) > 0;
   }
 

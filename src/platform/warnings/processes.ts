@@ -163,6 +163,11 @@ export const PROCESS_WARNINGS = {
    */
   MESSAGE_DROPPED: ['warn', 'process', 'minute'],
   /**
+   * A subscriber of a topic does not get some values, and its `missed` counts them. The line says why.
+   * Usually its loop is too slow, or nobody reads it. For events that must not be lost, use a feed.
+   */
+  TOPIC_VALUES_DROPPED: ['warn', 'process', 'minute'],
+  /**
    * The function `aroundCall` has refused a cast to an actor in a worker pool, or has failed. A cast has no
    * answer, so its sender gets no error. If the cast should run, change `aroundCall` or the context of the
    * sender.

@@ -10,6 +10,7 @@
  * |---|---|---|
  * | actor | `{'$stream', Producer}` | the handle |
  * | actor | `{'$stream', Producer, Address, Position, Missed}` | the handle of a stream that resumes |
+ * | actor | the same, and `topic` | the handle of a subscription. Each repeat of the call counts as missed |
  * | reader | `{more, Reader, Count}` | send that many more items. The first names the reader, also with 0 |
  * | reader | `{more, Reader, 0, positions}` | the first message of an Elixir reader that understands `at` |
  * | reader | `{more, Reader, 0, codes}` | even before that, if it wants a `ReplyError` as a `codedReply` |
@@ -18,7 +19,7 @@
  * | reader | `stop` | stop, as when the reader ends |
  * | producer | `{item, Producer, Value}` | an item |
  * | producer | `{item, Producer, Value, Position, Missed}` | an item of a stream that resumes |
- * | producer | `{at, Producer, Position, Missed}` | the answer to `from`. Later: a filter has skipped items |
+ * | producer | `{at, Producer, Position, Missed}` | the answer to `from`. Later: items were skipped or lost |
  * | producer | `{done, Producer, Value}`, `{error, Producer, Reason}` | the last message |
  *
  * A stream that *resumes*, such as a feed, does not depend on one process. If its producer ends without a

@@ -29,6 +29,7 @@ import {
   SHARE,
   SKIPPED,
   STOP,
+  TOPIC,
 } from './protocol.ts';
 
 /** The pauses before a call is repeated. */
@@ -77,6 +78,8 @@ export class Link {
   source: Pid | undefined;
   /** If the shared items are lists of users: the id of the reader's own user. */
   userId: string | undefined;
+  /** Whether the items are lost that come while the call is repeated. */
+  isTopic = false;
   readonly #browser: ForBrowser | undefined;
   readonly #process: Process;
   readonly #call: LinkedCall;
@@ -157,7 +160,7 @@ export class Link {
     this.#send(tuple(PASS, 0));
   }
 
-  /** Counts the last item as missed. */
+  /** Counts one more item as missed. */
   miss(): FeedProgress {
     this.#missedBefore += 1;
     this.progress = { position: this.progress!.position, missed: this.progress!.missed + 1 };
@@ -201,6 +204,7 @@ export class Link {
     this.#watch(this.#producer);
     const [, , address, , , source, userId] = handle.elements;
     this.source = source instanceof Pid ? source : undefined;
+    this.isTopic = source === TOPIC;
     this.userId = userId as string | undefined;
     this.#hasPassed = false;
     this.#isSeeking = request !== undefined;
@@ -322,6 +326,7 @@ export class Link {
         throw new TypeError(`${this.#what} cannot go on: the method now returns a value`);
       this.#missedBefore = this.progress!.missed;
       this.#attach(handle, this.progress!.position);
+      if (this.isTopic) this.#sink.moved(this.miss());
       this.#browser?.changed?.();
     } catch (error) {
       if (!process.alive) return;

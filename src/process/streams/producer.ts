@@ -38,6 +38,7 @@ import {
   SKIPPED,
   STOP,
   STREAM,
+  TOPIC,
 } from './protocol.ts';
 
 /**
@@ -138,7 +139,7 @@ export class Producer implements OpenStream {
   /** Returns the last elements of the handle. */
   #offerSharing(): unknown[] {
     const shared = this.#shared;
-    if (shared === undefined) return [];
+    if (shared === undefined) return this.#items.isTopic ? [TOPIC] : [];
     const { origin, userId } = shared;
     shared.onClose = () => {
       this.#until ??= shared.newest;
@@ -168,7 +169,7 @@ export class Producer implements OpenStream {
     if (system.isBeam(this.#reader!) && !this.#wantsPositions) return;
     const message = tuple(AT, pid, this.#items.position, this.#items.missed);
     const send = (): void => void (this.#process.alive && this.#send(message));
-    if (this.#options.gate === undefined) send();
+    if (this.#options.gate === undefined || !this.#items.runsUserCode) send();
     else this.#options.gate.pass(send, ignore);
   }
 

@@ -22,6 +22,7 @@ export const CODES = atom('codes');
 export const SKIPPED = atom('skipped');
 export const SHARE = atom('share');
 export const PASS = atom('pass');
+export const TOPIC = atom('topic');
 
 export const isHandle = (value: unknown): value is Tuple =>
   typeof value === 'object' &&
@@ -44,6 +45,8 @@ export interface Resumable extends Partial<FeedProgress> {
   readonly [RESUMES]: string;
   /** True after `filter` or `map`. Such a stream may show the state, and its errors end only itself. */
   readonly runsUserCode?: boolean;
+  /** True if the items are lost that come while the reader repeats its call. */
+  readonly isTopic?: boolean;
   /** True if the reader repeats its call also after `self.remove()`. */
   readonly outlivesRemoval?: boolean;
   /** Goes on after this position. `missed` then counts from 0 again. */

@@ -24,6 +24,7 @@ export abstract class Selectable<T> extends Follower<T> implements Resumable {
   abstract readonly [RESUMES]: string;
   abstract readonly clock: Clock;
   abstract readonly missed: number;
+  readonly isTopic: boolean = false;
   declare readonly position?: FeedPosition;
 
   seek?(position: FeedPosition): void;
@@ -43,9 +44,10 @@ export abstract class Selectable<T> extends Follower<T> implements Resumable {
 class Selection implements AsyncIterableIterator<unknown>, Resumable {
   readonly [RESUMES]: string;
   readonly runsUserCode = true;
+  readonly isTopic: boolean;
   /** Unlike those of the source, these two never include an item that a function still looks at. */
   position: FeedPosition | undefined;
-  missed = 0;
+  #missed = 0;
   readonly #source: Selectable<unknown>;
   readonly #steps: readonly Step[];
   /** The latest `next`, until it has settled. */
@@ -58,6 +60,7 @@ class Selection implements AsyncIterableIterator<unknown>, Resumable {
   constructor(source: Selectable<unknown>, earlier: readonly Step[], step: Step) {
     if (typeof step[1] !== 'function') throw wrongOption(step[0], 'a function', show(step[1]));
     this[RESUMES] = source[RESUMES];
+    this.isTopic = source.isTopic;
     this.#source = source;
     this.#steps = [...earlier, step];
     this.#catchUp();
@@ -79,7 +82,12 @@ class Selection implements AsyncIterableIterator<unknown>, Resumable {
 
   #catchUp(): void {
     this.position = this.#source.position;
-    this.missed = this.#source.missed + this.#failures;
+    this.#missed = this.#source.missed;
+  }
+
+  /** The losses of a topic belong to no position, so they count at once. */
+  get missed(): number {
+    return (this.isTopic ? this.#source.missed : this.#missed) + this.#failures;
   }
 
   /** Calls that overlap get their items in order, also if a function is async. */
@@ -103,6 +111,7 @@ class Selection implements AsyncIterableIterator<unknown>, Resumable {
       if (given.done === true) return END;
       let value: unknown;
       let isKept = true;
+      let hasFailed = false;
       try {
         // The feed, and the other readers on this node, may hold the same object.
         value = copyOf(given.value);
@@ -120,6 +129,7 @@ class Selection implements AsyncIterableIterator<unknown>, Resumable {
           throw error;
         }
         this.#failures += 1;
+        hasFailed = true;
         isKept = false;
       }
       const pauses = ++this.#count % CHECK_EVERY === 0 && source.clock.nowMs() >= this.#sliceEndMs;
@@ -130,7 +140,11 @@ class Selection implements AsyncIterableIterator<unknown>, Resumable {
       if (source.isOver) return END;
       this.#catchUp();
       if (isKept) return { done: false, value };
-      if (this.position !== undefined && (pauses || source.isPositionDue?.(skipped) === true)) {
+      if (
+        this.isTopic
+          ? hasFailed
+          : this.position !== undefined && (pauses || source.isPositionDue?.(skipped) === true)
+      ) {
         stream?.tellPosition();
         skipped = 0;
       }
