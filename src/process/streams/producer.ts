@@ -317,10 +317,10 @@ export class Producer implements OpenStream {
   }
 
   #send(message: Tuple): boolean {
-    const { messages } = this.#process.system;
+    const { system } = this.#process;
     return this.#options.copies === true
-      ? messages.sendCopy(this.#process, this.#reader!, message)
-      : messages.send(this.#reader!, message, this.#process);
+      ? system.messages.sendCopy(this.#process, this.#reader!, message)
+      : system.send(this.#reader!, message, this.#process);
   }
 
   #receive(message: unknown): void {
