@@ -11,6 +11,7 @@ import {
   all,
   checkConvergence,
   converged,
+  FAULT_KINDS,
   type FaultKind,
   type FaultPlan,
   groupsAgree,
@@ -65,7 +66,9 @@ async function membershipConverges(seed: number, planner: Planner = randomPlan):
   const discovery = strategyOf(seed);
   const isShort = random.chance(0.5);
   const restMs = 2 * (isShort ? TICK_MS : 60_000);
-  const plan = planner(random, { nodes: [2, 9], steps: [1, 16], restMs });
+  // Deploys take long and replace all connections, so only every fourth seed has a default plan.
+  const faults = FAULT_KINDS.filter((fault) => !['drain', 'deploy', 'join'].includes(fault));
+  const plan = planner(random, { nodes: [2, 9], steps: [1, 16], restMs, ...(seed % 4 !== 0 && { faults }) });
   const netTickTime = isShort ? tickTimeFor(plan) : 60_000;
   await checkConvergence(plan, {
     cluster: { replay: replayOf(seed) },
