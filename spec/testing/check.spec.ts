@@ -170,11 +170,12 @@ describe('an asynchronous `started`', () => {
   });
 
   it('may wait for the real world before it waits for the simulation', async () => {
-    const real = sleep(500);
-    await checkConvergence(planOf(), {
-      started: (node) => real.then(() => register(node)),
-      finally: allAreNamed,
-    });
+    const started = async (node, cluster) => {
+      // However slow the machine is, virtual time then reaches its limit before the real timer is due.
+      if (node.name === A) await cluster.advance(199_000).then(() => sleep(300));
+      await register(node);
+    };
+    await checkConvergence(planOf(), { started, finally: allAreNamed });
   });
 
   it('may wait for a node that joins late', async () => {
