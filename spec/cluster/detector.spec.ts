@@ -84,7 +84,7 @@ describe('a node without a majority', () => {
     checksUntil(detector, 'c', () => detector.silentChecks('a') === 40);
     expect([detector.isAwaited('a'), detector.isUninformed('c')]).toEqual([true, true]);
     detector.vouched('a', 'c');
-    detector.check('c');
+    expect(checksUntil(detector, 'c', () => !detector.isAwaited('a'))).toBe(3);
     expect([detector.isAwaited('a'), detector.isUninformed('c')]).toEqual([false, false]);
   });
 

@@ -135,6 +135,7 @@ export class Detector {
 
   /** `witness` has reached the node. @param isWanted - whether to await the node, if it is new */
   vouched(node: string, witness: string, isWanted = true): void {
+    if ((this.#peers.get(node)?.unheard ?? 0) > SILENT_CHECKS) this.#expectOthers(node, DOUBTFUL_CHECKS);
     const fresh = { age: 0, silent: isWanted ? 0 : this.#lastCheck, isGivenUp: !isWanted };
     this.#peers.set(node, { ...(this.#peers.get(node) ?? fresh), unheard: 0, witness, endedVoters: [] });
   }

@@ -248,8 +248,10 @@ export class HeldLock {
     this.#renew(node, async (askedMs) => {
       const answer = await this.#holders.renew(node);
       if (answer === 'held' || answer === 'set') this.#onNodes.confirmed(node, askedMs, this.#voters);
-      const isRefused = answer === 'refused' || answer instanceof Pid;
-      if (isRefused && this.#onNodes.refused(node, askedMs, answer) >= net.watch.checkMs) this.#loseTo(node);
+      if (answer !== 'refused' && !(answer instanceof Pid)) return;
+      if (this.#onNodes.refused(node, askedMs, answer) >= this.#pauseMs) this.#loseTo(node);
+      // Until it has the lock, the node can help another one to a majority without it.
+      else upkeepOf(processes.clock).setTimeout(() => this.renewOn(node), net.watch.checkMs / 4);
     });
   }
 
