@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { actor, atom, entity, memory, type Node, type NodeOptions, startNode } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import { converged, SimCluster } from '../../src/testing/index.ts';
+import { Nodes } from '../support/nodes.ts';
 
 const DRAINING = { reason: atom('draining'), mayHaveRun: false };
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -121,6 +122,20 @@ describe('a plain stop()', () => {
     expect(await stopMs()).toBeLessThan(100);
   });
 
+  it('waits for the handler of an alarm', async () => {
+    let taken = 0;
+    const Bell = entity('bell', { state: {} }, (self) => {
+      self.onAlarm(() => sleep(100).then(async () => (taken = await self.client(Stock('1')).take())));
+      return { set: () => self.alarm({ in: 0 }) };
+    });
+    await cluster.stop('a');
+    node = await cluster.start('b', { entities: [Bell, Stock], storage: memory() });
+    await cluster.run(node.client(Bell('1')).set());
+    await cluster.advance(50);
+    await stopMs();
+    expect(taken).toBe(1);
+  });
+
   it('waits neither for a handler that awaits it, nor for the caller of that handler', async () => {
     node.cast(node.spawn(Worker), 'ask', node.spawn(Worker) as never, 'shutDown');
     await cluster.advance(101);
@@ -154,4 +169,19 @@ describe('a plain stop() under fake timers', () => {
     await vi.advanceTimersByTimeAsync(3_000);
     await Promise.all([stopped, failure]);
   });
+});
+
+// In virtual time, no turn of a run waits in a mailbox.
+it('a plain stop() waits for no run, however busy', async () => {
+  const Busy = entity('busy', { state: {} }, (self) => {
+    const task = self.task('loop', async ({ step }) => {
+      for (;;) await step('next', () => sleep(1));
+    });
+    return { loop: () => void task.start() };
+  });
+  const nodes = await Nodes.open();
+  node = await nodes.start({ entities: [Busy], storage: memory(), log: 'info' });
+  await Promise.all(Array.from({ length: 200 }, (_, key) => node.client(Busy(`${key}`)).loop()));
+  await node.stop();
+  expect(nodes.log.filter(({ message }) => message.includes('handlers still run'))).toEqual([]);
 });

@@ -18,6 +18,7 @@ import {
   PendingCall,
   type Process,
   reasonOf,
+  runningProcess,
   SHUTDOWN,
   Tick,
   withoutTick,
@@ -226,7 +227,12 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     if (this.isLeaving) return false;
     // A call that is not deferred waits at the output gate.
     for (const call of this.process.extras?.unanswered ?? []) if (!this.#deferred?.has(call)) return true;
-    return this.process.hasHandlers;
+    // The turns of runs do not count, because they may never cease.
+    const isHandler = (message: unknown) => (message instanceof Due ? message.isHandler : message !== WAKE);
+    const { mailbox, hasHandlers } = this.process;
+    if (!hasHandlers || runningProcess === this.process) return hasHandlers;
+    for (let at = 0; at < mailbox!.length; at += 1) if (isHandler(mailbox!.at(at))) return true;
+    return isHandler(mailbox!.handling ?? WAKE);
   }
 
   /** Leaves out the replies that were deferred after this time. */

@@ -162,7 +162,7 @@ export class KeyAlarms {
   #makeAlarms(): Alarms {
     this.#alarms ??= new Alarms({
       clock: this.#system.clock,
-      ring: (name) => this.#life.process.post(new Due(() => this.#ringOrWait(name))),
+      ring: (name) => this.#life.process.post(new Due(() => this.#ringOrWait(name), true)),
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       pauseMs: (name) =>
         this.#deaths.holds(name)

@@ -12,8 +12,11 @@ export const WAKE = Symbol('wake');
  */
 export class Due {
   readonly run: () => unknown;
+  /** Whether it runs a handler of the user, such as that of an alarm. */
+  readonly isHandler: boolean;
 
-  constructor(run: () => unknown) {
+  constructor(run: () => unknown, isHandler = false) {
+    this.isHandler = isHandler;
     this.run = run;
   }
 }

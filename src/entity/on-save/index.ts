@@ -183,7 +183,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       save: () => this.save(),
       after: (delayMs, run) => {
         let isCancelled = false;
-        const due = new Due(() => (isCancelled ? undefined : run()));
+        const due = new Due(() => (isCancelled ? undefined : run()), true);
         this.#delays ??= new Delays(this.life.process.system.clock);
         const cancel = this.#delays.start(delayMs, () => this.life.process.post(due));
         return () => {
