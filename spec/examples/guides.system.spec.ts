@@ -43,9 +43,9 @@ const SLOW = [
   'src/testing/explore/index.ts 1',
   'src/testing/explore/index.ts 2',
 ];
-/** The test of the tutorial fails at first. `following.system.spec.ts` runs it. */
+/** The tests of the tutorials fail at first. `follow()` runs them. */
 const runsHere = ({ name, file }: Block): boolean =>
-  !file.endsWith('tutorial/check.ts') &&
+  !/tutorial\/(check|start\.test)\.ts$/.test(file) &&
   (process.env.BEAMISH_GUIDE !== undefined || SLOW.includes(name) === isDeep);
 
 describeNetns('a program in the documentation', () => {

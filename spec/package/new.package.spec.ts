@@ -98,6 +98,15 @@ it('`beamish doctor` works without the package pg, although DATABASE_URL is set'
   });
 });
 
+it('the project of `beamish new --cluster` installs all that its check and its test need', async () => {
+  writeFileSync(join(user, 'package.json'), '{}');
+  await run(process.execPath, [join(installed, 'dist/cli/main.js'), 'new', '--cluster', 'tickets'], folder);
+  const app = join(folder, 'tickets');
+  await npmInstall(app);
+  await run('npm', ['run', 'check'], app);
+  expect((await run('npm', ['test'], app)).stdout).toContain('pass 1');
+});
+
 describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => {
   const parent = join(folder, 'newcomer');
   const app = join(parent, 'my-app');

@@ -7,6 +7,7 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
 import { compiled } from './compiled.ts';
+import { within } from './netns/ip.ts';
 import { keepErrorsOf } from './output.ts';
 import { freePort } from './ports.ts';
 
@@ -23,16 +24,41 @@ const SHELL = `
     variables
   end)`;
 
+async function emptyProject(modulesFrom: string): Promise<string> {
+  const folder = await mkdtemp(join(tmpdir(), 'beamish-guide-'));
+  onTestFinished(() => rm(folder, { recursive: true }));
+  await symlink(join(modulesFrom, 'node_modules'), join(folder, 'node_modules'));
+  await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
+  return folder;
+}
+
+/** Applies a `diff` block, whose hunks are separated by lines `@@`. */
+function patched(text: string, diff: string): string {
+  return diff.split('\n@@\n').reduce((before, hunk) => {
+    const without = (sign: string) =>
+      hunk
+        .split('\n')
+        .flatMap((line) => (line.startsWith(sign) ? [] : [line.slice(1)]))
+        .join('\n');
+    expect(before).toContain(without('+'));
+    return before.replace(without('+'), () => without('-'));
+  }, text);
+}
+
 /**
  * @param sections - the headings of the parts to follow. Without them, follows the whole guide
  * @param user - a project that has the packed package and tsx. Without it, the programs import the bundle of `compiled.ts`
+ * @param place - an existing folder for the files, which then stay, and a network namespace for the programs
  * @returns the languages of the blocks that were run
  */
-export async function follow(guide: string, sections?: readonly string[], user?: string): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'beamish-guide-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  await symlink(join(user ?? ROOT, 'node_modules'), join(folder, 'node_modules'));
-  await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
+export async function follow(
+  guide: string,
+  sections?: readonly string[],
+  user?: string,
+  place?: { folder: string; namespace: string },
+): Promise<string> {
+  const folder = place?.folder ?? (await emptyProject(user ?? ROOT));
+  const beamish = user ? join(user, 'node_modules/beamish/dist/cli/main.js') : compiled('src/tools/cli/main');
   const { BEAMISH_COOKIE: _, TSX_TSCONFIG_PATH, ...variables } = process.env;
   const env = {
     ...variables,
@@ -44,7 +70,8 @@ export async function follow(guide: string, sections?: readonly string[], user?:
 
   const children: ChildProcess[] = [];
   let stdout = '';
-  const start = (file: string, ...args: string[]) => {
+  const start = (...command: [string, ...string[]]) => {
+    const [file, ...args] = place ? within(place.namespace, command, { cwd: folder }) : command;
     const child = spawn(file, args, { cwd: folder, env });
     keepErrorsOf(child);
     const ended = new Promise((resolve) => child.once('exit', resolve).once('error', resolve));
@@ -87,24 +114,34 @@ export async function follow(guide: string, sections?: readonly string[], user?:
     const [, command] = /^(?:npx tsx|node) (.+)$/.exec(code!) ?? [];
     const [, method = '', url] = /^curl -X (\w+) '(.+)'$/.exec(code!) ?? [];
     const [, cli] = /^npx beamish (.+)$/.exec(code!) ?? [];
-    const [, saved] = /`(\w+\.m?[tj]s)`:$/m.exec(before ?? '') ?? [];
+    const [, saved] = /`([\w.]+\.m?[tj]s)`:$/m.exec(before ?? '') ?? [];
     const [outcome, failure] = /It fails with `(.+?)`|Now it passes/.exec(before ?? '') ?? [];
-    if (/^Kill the first .* Ctrl\+C/.test(before ?? '')) {
-      const first = children.find(({ exitCode, signalCode }) => exitCode === null && signalCode === null)!;
-      first.kill('SIGINT');
-      await once(first, 'exit');
+    const [kill, node] = /^Kill the (?:first .*|node `(\w+)` with) Ctrl\+C/.exec(before ?? '') ?? [];
+    if (kill !== undefined) {
+      const running = children.filter(({ exitCode, signalCode }) => exitCode === null && signalCode === null);
+      const victim = running.find(({ spawnargs }) => node === undefined || spawnargs.at(-1) === node)!;
+      victim.kill('SIGINT');
+      await once(victim, 'exit');
     }
     if (kind === 'diff') {
-      const [old, next] = code!.split('\n').map((line) => line.slice(1));
       const file = join(folder, saved!);
-      await writeFile(file, (await readFile(file, 'utf8')).replace(old!, next!));
+      await writeFile(file, patched(await readFile(file, 'utf8'), code!));
     } else if (outcome !== undefined) {
       const child = start(process.execPath, '--import', 'tsx', command!);
-      const [errors, [exitCode]] = await Promise.all([child.stderr.toArray(), once(child, 'exit')]);
-      expect([exitCode, errors.join('')]).toEqual([failure ? 1 : 0, expect.stringContaining(failure ?? '')]);
-    } else if (cli !== undefined)
-      expect(await run(process.execPath, compiled('src/tools/cli/main'), ...cli.split(' '))).toBe(printed);
-    else if (kind === 'ts' || kind === 'js') {
+      const [out, errors, [exitCode]] = await Promise.all([
+        child.stdout.toArray(),
+        child.stderr.toArray(),
+        once(child, 'exit'),
+      ]);
+      // The guide shows only a part of the report.
+      const report = [...out, ...errors].join('').replace(/^ +/gm, '');
+      expect([exitCode, report]).toEqual([failure ? 1 : 0, expect.stringContaining(failure ?? '')]);
+      expect(report).toContain(printed);
+    } else if (cli !== undefined) {
+      const answer = () => run(process.execPath, beamish, ...cli.split(' '));
+      // A reader types more slowly than nodes connect.
+      await (cli.startsWith('nodes ') ? expect.poll(answer) : expect(await answer())).toBe(printed);
+    } else if (kind === 'ts' || kind === 'js') {
       const file = saved ?? `program${done.length}.ts`;
       await writeFile(join(folder, file), code!);
       if (printed !== '') expect(await runFile(file)).toBe(printed);
@@ -116,7 +153,7 @@ export async function follow(guide: string, sections?: readonly string[], user?:
     } else if (command !== undefined) expect(await runFile(...command.split(' '))).toBe(printed);
     else if (url !== undefined) expect(await (await fetch(`http://${url}`, { method })).text()).toBe(printed);
     else if (kind === 'erlang') {
-      const print = `io:format("~p~n", [${code!.replace(/\.$/, '')}])`;
+      const print = `io:format("~p~n", [begin ${code!.replace(/\.$/, '')} end])`;
       // This node stays, as the shell of the reader does.
       expect(await run('erl', '-noshell', '-name', 'joe@127.0.0.1', '-eval', print)).toBe(printed);
     } else if (kind === 'elixir') {

@@ -12,20 +12,8 @@ import type { Command } from './command.ts';
 import { UsageError } from './errors.ts';
 
 const PACKAGE = fileURLToPath(PACKAGE_FOLDER);
-const TEMPLATE = join(PACKAGE, 'examples/new');
-const COPIED = [
-  '.oxlintrc.json',
-  'AGENTS.md',
-  'run-tests.js',
-  'tsconfig.json',
-  'src/main.ts',
-  'src/page.html',
-  'src/provider.ts',
-  'src/customer.ts',
-  'src/customer.test.ts',
-  'src/shipped.shapes.json',
-  'src/cancelled.shapes.json',
-];
+const APP = join(PACKAGE, 'examples/new');
+const CLUSTER = join(PACKAGE, 'examples/new-cluster');
 const IGNORED = ['node_modules', '/data', '/backups', '.env', '.env.*', '!.env.example'];
 
 interface Manifest {
@@ -43,11 +31,16 @@ export const newProject: Command = {
   synopsis: 'FOLDER',
   minArguments: 1,
   maxArguments: 1,
-  flags: {},
+  flags: {
+    cluster: {
+      type: 'boolean',
+      help: 'create a cluster instead: gossip, a remote spawn, a global name with standbys, and a property test',
+    },
+  },
   notes: [
     'FOLDER must be new or empty. For the current folder, write a dot: beamish new .',
     'The project gets the name of the folder.',
-    'If DATABASE_URL is set when the project starts, it uses this PostgreSQL database for its states and for discovery.',
+    'If DATABASE_URL is set when the app starts, it uses this PostgreSQL database for its states and for discovery.',
   ],
   async run(input, io) {
     const [given = ''] = input.positionals;
@@ -61,14 +54,17 @@ export const newProject: Command = {
     });
     const { version = '' } = await readManifest(PACKAGE);
     const copy = (await isFromRegistry()) ? undefined : await packInto(folder, version);
-    await mkdir(join(folder, 'src'));
-    const manifest = await readManifest(TEMPLATE);
+    const isCluster = input.on('cluster');
+    const template = isCluster ? CLUSTER : APP;
+    const manifest = await readManifest(template);
     const beamishFrom = copy === undefined ? `^${version}` : `file:${copy}`;
     const dependencies = { beamish: beamishFrom, ...manifest.dependencies };
     // For a file, npm would warn about the script `prepare`, which only a build from Git needs.
     const allowScripts = { ...manifest.allowScripts, ...(copy !== undefined && { [beamishFrom]: false }) };
-    // Keeps the project apart from others on this machine. See `src/platform/node/project-cluster.ts`.
-    const beamish = { cluster: `${name}-${randomBytes(4).toString('hex')}` };
+    // The id keeps the project apart from others on this machine. The app derives its cookie from it (see
+    // `src/platform/node/project-cluster.ts`). The cluster gossips with it, and keeps Erlang's cookie.
+    const id = `${name}-${randomBytes(4).toString('hex')}`;
+    const beamish = isCluster ? undefined : { cluster: id };
     await writeFile(
       join(folder, 'package.json'),
       `${JSON.stringify({ name, ...manifest, dependencies, allowScripts, beamish }, null, 2)}\n`,
@@ -77,9 +73,17 @@ export const newProject: Command = {
     // their repositories.
     const ignored = copy === undefined ? IGNORED : [...IGNORED, `!${copy}`];
     await writeFile(join(folder, '.gitignore'), `${ignored.join('\n')}\n`);
-    const readme = await readFile(join(TEMPLATE, 'README.md'), 'utf8');
-    await writeFile(join(folder, 'README.md'), readme.replace(/^# .*/, `# ${name}`));
-    for (const file of COPIED) await copyFile(join(TEMPLATE, file), join(folder, file));
+    await cp(join(template, 'src'), join(folder, 'src'), { recursive: true });
+    for (const file of [
+      'run-tests.js',
+      'tsconfig.json',
+      ...(isCluster ? [] : ['.oxlintrc.json', 'AGENTS.md']),
+    ])
+      await copyFile(join(APP, file), join(folder, file));
+    const fillIn = async (file: string, gap: RegExp, text: string): Promise<void> =>
+      writeFile(join(folder, file), (await readFile(join(template, file), 'utf8')).replace(gap, text));
+    await fillIn('README.md', /^# .*/, `# ${name}`);
+    if (isCluster) await fillIn('src/main.ts', /change me/, id);
     const manager = io.variable('npm_config_user_agent')?.startsWith('pnpm/') ? 'pnpm' : 'npm';
     const pnpmAdvice = manager === 'pnpm' ? await writePnpmSettings(folder) : undefined;
 
@@ -88,13 +92,20 @@ export const newProject: Command = {
     io.out('');
     io.out(`  ${enter}${manager} install && ${manager} start`);
     io.out('');
-    io.out(`It serves a page until Ctrl+C. Then run its tests: ${manager} test`);
-    io.out(`To restart it at each save, with a dashboard: ${manager} run dev`);
-    io.out(
-      io.variable('DATABASE_URL')
-        ? 'DATABASE_URL is set, so the project creates the schema "beamish" in that database, and keeps its states there.'
-        : 'It keeps its states in the folder data, or in PostgreSQL if you set DATABASE_URL.',
-    );
+    if (isCluster) {
+      io.out(
+        'Start it again in two more terminals, and the three nodes find each other. README.md says what to try.',
+      );
+      io.out(`To run its property test: ${manager} test`);
+    } else {
+      io.out(`It serves a page until Ctrl+C. Then run its tests: ${manager} test`);
+      io.out(`To restart it at each save, with a dashboard: ${manager} run dev`);
+      io.out(
+        io.variable('DATABASE_URL')
+          ? 'DATABASE_URL is set, so the project creates the schema "beamish" in that database, and keeps its states there.'
+          : 'It keeps its states in the folder data, or in PostgreSQL if you set DATABASE_URL.',
+      );
+    }
     io.out('The manual is in node_modules/beamish/docs/README.md');
     if (copy !== undefined) io.out(`${copy} is the package Beamish. Commit it with your code.`);
     if (pnpmAdvice !== undefined) io.out(pnpmAdvice);
