@@ -27,6 +27,7 @@ afterEach(async () => {
 async function run(
   folder: string,
   variables: Record<string, string> = {},
+  ...flags: string[]
 ): Promise<{ code: number; out: string; err: string }> {
   const out: string[] = [];
   const err: string[] = [];
@@ -38,7 +39,7 @@ async function run(
     terminal: undefined,
     onStop: () => () => {},
   };
-  const code = await runProgram(['new', folder], '0.0.0', io);
+  const code = await runProgram(['new', ...flags, folder], '0.0.0', io);
   return { code, out: out.join('\n'), err: err.join('\n') };
 }
 
@@ -77,6 +78,15 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
     dependencies: { beamish: `file:${COPY}` },
     allowScripts: { esbuild: false, [`file:${COPY}`]: false }, // else npm warns at each installation
   });
+});
+
+it('`beamish new --cluster` makes a project that keeps the cookie of Erlang, and gossips apart from others', async () => {
+  const { code, out } = await run('tickets', {}, '--cluster');
+  expect([code, out]).toEqual([0, expect.stringContaining('two more terminals')]);
+  expect(out).not.toMatch(/page|DATABASE_URL|run dev/);
+  expect(await readManifest('tickets')).not.toHaveProperty('beamish');
+  expect(await readFile('tickets/src/main.ts', 'utf8')).toMatch(/secret: 'tickets-[0-9a-f]{8}'/);
+  expect(brokenLinks(resolve('tickets'), ['README.md'])).toEqual([]);
 });
 
 it('the copy of Beamish in a new project goes into its repository, although the user ignores such files', async () => {
