@@ -43,9 +43,9 @@ const SLOW = [
   'src/testing/explore/index.ts 1',
   'src/testing/explore/index.ts 2',
 ];
-/** The tests of the tutorials fail at first. `follow()` runs them. */
+/** The tests of the tutorials fail at first, and the cluster tutorial's script needs its nodes. `follow()` runs them. */
 const runsHere = ({ name, file }: Block): boolean =>
-  !/tutorial\/(check|start\.test)\.ts$/.test(file) &&
+  !/tutorial\/check\.ts$|\/cluster-tutorial\//.test(file) &&
   (process.env.BEAMISH_GUIDE !== undefined || SLOW.includes(name) === isDeep);
 
 describeNetns('a program in the documentation', () => {
