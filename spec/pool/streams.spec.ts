@@ -62,6 +62,23 @@ it('a subscription in a worker counts a value that cannot reach it, and a lost c
   expect([(await values.next()).value, values.missed]).toEqual(['hello', 2]);
 });
 
+it('the values that wait for a blocked worker have a limit, and the others count as missed', async () => {
+  const node = await nodes.start();
+  const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {
+    size: 1,
+  });
+  const gate = new Int32Array(new SharedArrayBuffer(4));
+  const result = pool.client({ timeout: 30_000 }).blocked(gate);
+  await expect.poll(() => node.groups.members('news')).toHaveLength(1);
+  const text = 'x'.repeat(2 ** 20);
+  for (let n = 0; n < 100; n++) node.publish(topic('news'), text);
+  Atomics.store(gate, 0, 1);
+  Atomics.notify(gate, 0);
+  await expect.poll(() => nodes.log.at(-1)?.message, { timeout: 20_000 }).toContain('worker is blocked');
+  node.publish(topic('news'), 'last');
+  expect(await result).toEqual([32, 68]);
+});
+
 it('a worker casts to a method whose atom would arrive as a boolean', async () => {
   const node = await nodes.start();
   const pool = await node.pool<typeof Streams>(pathToFileURL(compiled('spec/support/pool/streams')), {

@@ -64,14 +64,54 @@ describe('on real nodes', () => {
     const node = await nodes.start();
     const short = node.subscribe(topic('short'));
     for (let n = 0; n < 1_000; n++) node.publish(topic('short'), n);
-    const stalled = Array.from({ length: 200 }, () => node.subscribe(news));
+    const topics = Array.from({ length: 200 }, (_, n) => topic(`news/${n}`));
+    const stalled = topics.map((one) => node.subscribe(one));
+    const waiting = node.subscribe(news).next();
+    node.publish(news, 'x'.repeat(20 * MIB));
     const text = 'x'.repeat(MIB);
-    for (let n = 0; n < 30; n++) node.publish(news, text);
+    for (let n = 0; n < 30; n++) for (const one of topics) node.publish(one, text);
+    expect((await waiting).value).toHaveLength(20 * MIB);
     const kept = stalled.reduce((sum, { missed }) => sum + 30 - missed, 0);
     expect(kept).toBeLessThanOrEqual(512);
     expect(short.missed).toBe(0);
     expect(warnings()).toEqual([expect.stringContaining('take too much memory')]);
   });
+
+  it('subscriptions of one topic share the values that wait, and each reads its own copy', async () => {
+    const node = await nodes.start();
+    const all = Array.from({ length: 200 }, () => node.subscribe(news));
+    const text = 'x'.repeat(MIB);
+    for (let n = 0; n < 30; n++) node.publish(news, { text, readers: [] });
+    for (const one of all) expect([(await one.next()).value.readers.push(1), one.missed]).toEqual([1, 0]);
+    await Promise.all(all.map((one) => one.return!()));
+    expect(runtimeOf(node).processes.topics.bytes).toBe(0);
+  });
+
+  it.each([{}, { payload: 'etf', binaries: 'bytes' }] as const)(
+    'a value crosses a connection once for all members of the group, in order with other messages: %j',
+    async (options) => {
+      const [a, b] = [await nodes.start(options), await nodes.start(options)];
+      await a.connect(b.name);
+      const got = Array.from({ length: 10 }, () => read(b.subscribe(news)));
+      const seen: unknown[] = [];
+      const Member = actor('member', (self) => {
+        self.onMessage((numbers) => void seen.push((numbers as number[]).shift()));
+        return {};
+      });
+      const members = [b.spawn(Member), b.spawn(Member)];
+      await b.groups.join('news', members);
+      await until(() => a.groups.members('news').length === 12);
+      const connection = runtimeOf(b).connections.up(a.name)!;
+      const before = connection.stats.readBytes;
+      a.publish(news, [1, new Uint8Array(MIB)]);
+      for (const member of members) a.send(member, [2]);
+      a.publish(news, [3]);
+      await until(() => seen.length === 6 && got.every(({ length }) => length === 2));
+      expect(connection.stats.readBytes - before).toBeLessThan(1.1 * MIB);
+      for (const values of got) expect(values.map((value) => (value as number[])[0])).toEqual([1, 3]);
+      expect([seen[0], seen.toSorted(), seen[5]]).toEqual([1, [1, 1, 2, 2, 3, 3], 3]);
+    },
+  );
 
   it('loops that publish to each other let timers run', async () => {
     const node = await nodes.start();

@@ -12,6 +12,7 @@ import {
 import type { Atom } from '../term/atom.ts';
 import type { Pid, Ref } from '../term/identifiers.ts';
 import { termToAddress } from './messages.ts';
+import type { StandIn } from './stand-in.ts';
 
 /** The process that asks the node for an operation, and what the operation needs. */
 export interface Operation {
@@ -63,7 +64,7 @@ const OPERATIONS = {
     system.publish(caller, topic, value),
   subscribe: (o: Operation, topic: string) => {
     const standIn = process(o);
-    standIn.extra.intake = (message) => standIn.behaviour!.handle(message);
+    standIn.extra.intake = (message) => (standIn.behaviour as StandIn).takeValue(message);
     return o.system.subscribe(standIn, topic);
   },
   link: (o: Operation, to: Pid) => o.system.signals.link(process(o), to),

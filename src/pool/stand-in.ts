@@ -7,24 +7,32 @@ import {
   type AnyActor,
   abortError,
   type Behaviour,
+  BUFFER_BYTES,
   Cast,
   Down,
   Exit,
   GEN_CALL,
   GEN_CAST,
+  isNotice,
   isUnsendable,
+  MISSED,
   methodOf,
   NodeDown,
   NodeUp,
   PendingCall,
   type Process,
   unsendableReason,
+  Waiting,
   whenCancelled,
 } from '../process/index.ts';
 import { messageToJson } from '../process/json-messages.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
-import { Tuple } from '../term/tuple.ts';
+import { Tuple, tuple } from '../term/tuple.ts';
 import { type Packed, pack, packAnyway, type ToWorker } from './messages.ts';
+
+/** After so many bytes of a topic, a stand-in asks whether its worker has received them. */
+const CONFIRM_BYTES = 2 ** 20;
+const BLOCKED = 'the thread of its worker is blocked. Let the code there await more often';
 
 type Request = Pick<PendingCall, 'method' | 'args' | 'request' | 'trace' | 'context'>;
 
@@ -47,6 +55,8 @@ export interface StandInWorker {
     process: number,
   ): { readonly method: string; readonly sinceMs: number; readonly waiting: number } | undefined;
   send(message: ToWorker): void;
+  /** Resolves when the worker has received all earlier messages, or has ended. */
+  isAlive(): Promise<void>;
   /** Sends a call, and returns its id. */
   ask(
     process: number,
@@ -72,6 +82,9 @@ export class StandIn implements Behaviour {
   /** Set until `aroundCall` has passed on or refused a request. The next message waits, to keep the order. */
   #undecided: Promise<void> | undefined = undefined;
   #answeredMs = 0;
+  /** Of a subscriber: the bytes of the values that may still wait in the worker's port. */
+  #portBytes = 0;
+  #dropped = 0;
 
   constructor(process: Process, worker: StandInWorker) {
     this.#process = process;
@@ -102,6 +115,29 @@ export class StandIn implements Behaviour {
       this.#process.system.messages.drop(this.#process, message, error);
     }
     return this.#undecided;
+  }
+
+  /** Passes on what a subscriber gets. The port has no limit of its own. */
+  takeValue(message: unknown): void {
+    if (isNotice(message)) this.handle(message);
+    else if (this.#portBytes > BUFFER_BYTES) this.#dropped += 1;
+    else {
+      const { value, bytes } = Waiting.of(message);
+      const isConfirming = this.#portBytes > CONFIRM_BYTES;
+      this.#portBytes += bytes;
+      this.handle(value);
+      if (!isConfirming && this.#portBytes > CONFIRM_BYTES) void this.#confirm();
+    }
+  }
+
+  async #confirm(): Promise<void> {
+    while (this.#portBytes > CONFIRM_BYTES && this.#process.alive) {
+      const bytes = this.#portBytes;
+      await this.#worker.isAlive();
+      this.#portBytes -= bytes;
+      if (this.#dropped > 0 && this.#process.alive) this.handle(tuple(MISSED, this.#dropped, BLOCKED));
+      this.#dropped = 0;
+    }
   }
 
   #pass(message: unknown): void {

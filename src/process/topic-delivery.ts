@@ -1,45 +1,80 @@
 /**
- * What the subscriptions of one node have in common: a limit for their memory, and the losses on the way to
- * them. `topics.ts` has the subscription itself.
+ * How a published value reaches the members of its topic's group, and the limit for the memory of a node's
+ * subscriptions. `topics.ts` has the subscription itself.
  *
- * A value is an ordinary message to each member of the topic's group. A subscriber takes it at once, as
- * `intake`, so no mailbox grows. Whoever drops a value on the way gives the subscriber a notice in its place.
+ * A node with the capability `TOPICS` gets a value once, and passes it to its own members. On any other node,
+ * each member gets a message. A subscriber takes a value at once, as `intake`, so no mailbox grows. Whoever
+ * drops a value on the way gives the subscriber a notice in its place.
  */
 import { queueMicrotask } from '../platform/microtasks.ts';
 import { Atom, atom } from '../term/atom.ts';
+import { copyOf } from '../term/copy.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
+import { At } from './destination.ts';
+import type { Caller } from './pending-calls.ts';
 import type { Process } from './process.ts';
 import type { ProcessSystem } from './system.ts';
 
 /**
- * A subscriber gets the notice `{MISSED, Count, Why}`, without `Why` if no drop is known. Between nodes,
- * it is `{Subscriber, Count}` to this name, because a member of a group can be any process.
+ * Other nodes send values to this name. The topic is in the place of the trace, where it can be read even if
+ * the value cannot.
+ */
+export const PUBLISHED = atom('beamish_published');
+/**
+ * A subscriber gets the notice `{MISSED, Count, Why}`, without `Why` if no drop is known. Other nodes send
+ * a count to this name, with the topic as for a value.
  */
 export const MISSED = atom('beamish_missed');
 
+export const isNotice = (message: unknown): message is Tuple =>
+  message instanceof Tuple && message.elements[0] === MISSED;
+
+/** For one subscription. Enough for 100,000 values of 300 bytes. */
+export const BUFFER_BYTES = 32 * 2 ** 20;
+/** What a value takes in a queue, which is up to twice as long as needed. */
+export const SLOT_BYTES = 16;
 const MOST_BYTES = 512 * 2 ** 20;
 const USUAL_HEAP_BYTES = 2 ** 30;
 /** Deeper values are not measured. An instance of a class soon leads to objects that many values share. */
 const DEPTH = 64;
 const INSTANCE_DEPTH = 4;
 
+/** A value that waits for subscriptions of this node. They share it, and copy it when they read it. */
+export class Waiting {
+  readonly value: unknown;
+  readonly bytes: number;
+  /** How many backlogs have it. */
+  holders = 0;
+
+  constructor(value: unknown) {
+    this.value = value;
+    this.bytes = 48 + sizeOf(value);
+  }
+
+  /** An Erlang node sends a bare value to each member. */
+  static of(message: unknown): Waiting {
+    return message instanceof Waiting ? message : new Waiting(message);
+  }
+}
+
 /** The values that wait for one loop. */
 export interface Backlog {
-  readonly bytes: number;
+  /** The bytes that `trim` may drop from. */
+  readonly spareBytes: number;
   /** Drops the oldest values, until at most so many bytes are left. */
   trim(bytes: number): void;
 }
 
 export class TopicDelivery {
   readonly backlogs = new Set<Backlog>();
-  /** Of all backlogs. */
+  /** Of all backlogs. A value that they share counts once. */
   bytes = 0;
   readonly #system: ProcessSystem;
   readonly #mostBytes: number;
   readonly #subscribers = new Set<Process>();
-  /** How many values were not sent to members on other nodes, which have no notice yet. */
-  readonly #unsent = new Map<Pid, number>();
+  /** By node and topic, how many values were not sent. These nodes have no notice yet. */
+  readonly #unsent = new Map<string, Map<string, number>>();
 
   constructor(system: ProcessSystem, heapBytes = USUAL_HEAP_BYTES) {
     this.#system = system;
@@ -55,42 +90,88 @@ export class TopicDelivery {
     return groups.join(topic, process.pid);
   }
 
+  publish(from: Caller, topic: string, value: unknown): void {
+    const { node, sink, registry, messages } = this.#system;
+    const local: Pid[] = [];
+    const reached: string[] = [];
+    for (const member of registry.groups.members(topic)) {
+      if (member.node === node) local.push(member);
+      else if (reached.includes(member.node)) continue;
+      else if (sink.isNearlyFull?.(member.node) === true) {
+        reached.push(member.node);
+        this.#shed(member.node, topic);
+      } else if (sink.hasTopics?.(member.node) === true) {
+        reached.push(member.node);
+        sink.sendTraced!(from.pid, new At(member.node, PUBLISHED), value, topic);
+      } else sink.send(from.pid, member, value);
+    }
+    if (local.length > 0) this.#deliver(from.pid, local, messages.copy(value));
+  }
+
+  /** Another node has published a value. */
+  arrived(from: Pid, topic: string, value: unknown): void {
+    this.#deliver(from, this.#localMembers(topic), value);
+  }
+
+  #localMembers(topic: string): Pid[] {
+    const { registry } = this.#system;
+    return registry.hasGroups ? registry.groups.localMembers(topic) : [];
+  }
+
+  /** @param value - shares no object with the publisher */
+  #deliver(from: Pid, members: readonly Pid[], value: unknown): void {
+    const system = this.#system;
+    let waiting: Waiting | undefined;
+    for (const member of members) {
+      const intake = system.lookup(member)?.extras?.intake;
+      if (intake === undefined) {
+        const own = members.length === 1 ? value : copyOf(value);
+        system.messages.deliver(member, own, from);
+      } else {
+        waiting ??= new Waiting(value);
+        intake(waiting);
+      }
+    }
+  }
+
   /** Cuts the largest backlogs down to one size, so that a short one loses nothing. */
   limitMemory(): void {
     if (this.bytes <= this.#mostBytes) return;
-    const backlogs = [...this.backlogs].sort((a, b) => a.bytes - b.bytes);
-    // It frees more than it must, so that it seldom sorts.
-    let left = this.#mostBytes * 0.9;
-    backlogs.forEach((backlog, index) => {
-      backlog.trim(left / (backlogs.length - index));
-      left -= backlog.bytes;
-    });
+    let size = 0;
+    for (const { spareBytes } of this.backlogs) size = Math.max(size, spareBytes);
+    // It frees more than it must, so that it seldom runs.
+    while (this.bytes > this.#mostBytes * 0.9 && size >= 1) {
+      size *= 0.9;
+      for (const backlog of this.backlogs) backlog.trim(size);
+    }
   }
 
-  /** Whether a value for this member is dropped, because it could cost all other senders their connection. */
-  sheds(member: Pid, topic: string): boolean {
-    const { node, sink, logger } = this.#system;
-    if (member.node === node || sink.isNearlyFull?.(member.node) !== true) return false;
+  /** Drops a value, because it could cost all other senders their connection. */
+  #shed(node: string, topic: string): void {
     if (this.#unsent.size === 0) queueMicrotask(() => this.#sendNotices());
-    this.#unsent.set(member, (this.#unsent.get(member) ?? 0) + 1);
-    logger.report(
+    const counts = this.#unsent.get(node) ?? new Map<string, number>();
+    this.#unsent.set(node, counts.set(topic, (counts.get(topic) ?? 0) + 1));
+    this.#system.logger.report(
       'TOPIC_VALUES_DROPPED',
-      `a value of the topic ${topic} is not sent to ${member.node}, because the connection is nearly full (limits.unsentBytes). Await drained() between values`,
-      { per: member.node },
+      `a value of the topic ${topic} is not sent to ${node}, because the connection is nearly full (limits.unsentBytes). Await drained() between values`,
+      { per: node },
     );
-    return true;
   }
 
   #sendNotices(): void {
     const { sink, outside } = this.#system;
-    for (const [pid, count] of this.#unsent) sink.sendName(outside.pid, pid.node, MISSED, tuple(pid, count));
+    for (const [node, counts] of this.#unsent)
+      for (const [topic, count] of counts) sink.sendTraced!(outside.pid, new At(node, MISSED), count, topic);
     this.#unsent.clear();
   }
 
-  noticeFrom(node: string, notice: unknown): void {
-    const [pid, count] = notice instanceof Tuple ? notice.elements : [];
-    if (!(pid instanceof Pid && typeof count === 'number' && count > 0)) return;
-    this.miss(pid, count, `${node} publishes faster than its connection sends. Await drained() there`);
+  noticeFrom(node: string, topic: string, count: unknown): void {
+    if (typeof count === 'number' && count > 0)
+      this.missAll(topic, count, `${node} publishes faster than its connection sends. Await drained() there`);
+  }
+
+  missAll(topic: string, count: number, why: string): void {
+    for (const member of this.#localMembers(topic)) this.miss(member, count, why);
   }
 
   /** Does nothing if the process is no subscriber. */

@@ -2,7 +2,7 @@
 import { checkInteger, checkOptions, checkSignal, checkText, show, wrongOption } from '../checks.ts';
 import type { Clock } from '../platform/clock.ts';
 import { atom } from '../term/atom.ts';
-import { Tuple } from '../term/tuple.ts';
+import { copyOf } from '../term/copy.ts';
 import { Mailbox } from './mailbox.ts';
 import type { Caller } from './pending-calls.ts';
 import { Process } from './process.ts';
@@ -11,12 +11,8 @@ import { type Producer, runningStream } from './streams/producer.ts';
 import { handling, RESUMES } from './streams/protocol.ts';
 import { Selectable } from './streams/selection.ts';
 import type { ProcessSystem } from './system.ts';
-import { type Backlog, MISSED, sizeOf } from './topic-delivery.ts';
+import { type Backlog, BUFFER_BYTES, isNotice, SLOT_BYTES, Waiting } from './topic-delivery.ts';
 
-/** Enough for 100,000 values of 300 bytes. */
-const BUFFER_BYTES = 32 * 2 ** 20;
-/** What a value takes in the two queues, which are up to twice as long as needed. */
-const SLOT_BYTES = 32;
 const WAKE = atom('wake');
 const TOO_SLOW = 'its loop is too slow. Read faster, raise the option keep, or end it if nobody reads it';
 const NODE_FULL =
@@ -106,12 +102,10 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   readonly clock: Clock;
   override readonly isTopic = true;
   missed = 0;
-  bytes = 0;
+  #bytes = 0;
   readonly #name: string;
   readonly #keep: number | undefined;
-  readonly #values = new Mailbox<T>();
-  /** The bytes of each value. */
-  readonly #sizes = new Mailbox<number>();
+  readonly #values = new Mailbox<Waiting>();
   /**
    * How many values the loop may take before the process has its next turn. So loops that publish to each
    * other cannot block the event loop.
@@ -155,9 +149,9 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   }
 
   #receive(message: unknown): void {
-    if (message instanceof Tuple && message.elements[0] === MISSED)
+    if (isNotice(message))
       this.#miss(message.elements[1] as number, message.elements[2] as string | undefined);
-    else this.#add(message as T);
+    else this.#add(Waiting.of(message));
     if (this.isStarved) this.#askForTurn();
   }
 
@@ -165,39 +159,44 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
     if (this.#process.alive && !this.#process.mailbox?.length) this.#process.post(WAKE);
   }
 
-  #add(value: T): void {
+  #add(waiting: Waiting): void {
     const { topics } = this.#process.system;
-    const values = this.#values;
-    // A loop that waits is about to take its value.
-    const bytes = this.isStarved && values.length === 0 ? 0 : SLOT_BYTES + sizeOf(value);
-    values.push(value);
-    this.#sizes.push(bytes);
-    this.bytes += bytes;
-    topics.bytes += bytes;
-    while (
-      this.#keep === undefined ? this.bytes > BUFFER_BYTES && values.length > 1 : values.length > this.#keep
-    ) {
+    this.#values.push(waiting);
+    waiting.holders += 1;
+    this.#bytes += SLOT_BYTES + waiting.bytes;
+    topics.bytes += SLOT_BYTES + (waiting.holders === 1 ? waiting.bytes : 0);
+    while (this.#isOverfull) {
       this.#shift();
       this.#miss(1, TOO_SLOW);
     }
     topics.limitMemory();
   }
 
+  get #isOverfull(): boolean {
+    const { length } = this.#values;
+    return this.#keep === undefined ? this.#bytes > BUFFER_BYTES && length > 1 : length > this.#keep;
+  }
+
+  /** A loop that waits is about to take its only value. */
+  get spareBytes(): number {
+    return this.isStarved && this.#values.length === 1 ? 0 : this.#bytes;
+  }
+
   trim(bytes: number): void {
     let count = 0;
-    for (; this.bytes > bytes; count += 1) this.#shift();
+    for (; this.spareBytes > bytes; count += 1) this.#shift();
     if (count === 0) return;
     this.#miss(count, NODE_FULL);
     this.#values.shrink();
-    this.#sizes.shrink();
   }
 
-  #shift(): T {
-    const bytes = this.#sizes.shift();
+  #shift(): Waiting {
+    const waiting = this.#values.shift();
+    waiting.holders -= 1;
     this.#released -= 1;
-    this.bytes -= bytes;
-    this.#process.system.topics.bytes -= bytes;
-    return this.#values.shift();
+    this.#bytes -= SLOT_BYTES + waiting.bytes;
+    this.#process.system.topics.bytes -= SLOT_BYTES + (waiting.holders === 0 ? waiting.bytes : 0);
+    return waiting;
   }
 
   #miss(count: number, why: string | undefined): void {
@@ -218,7 +217,10 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
 
   protected take(): IteratorResult<T> | undefined {
     if (this.#values.length > 0) {
-      if (this.#released > 0) return { value: this.#shift() };
+      if (this.#released > 0) {
+        const { value, holders } = this.#shift();
+        return { value: (holders === 0 ? value : copyOf(value)) as T };
+      }
       this.#askForTurn();
       return undefined;
     }

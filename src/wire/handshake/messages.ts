@@ -16,7 +16,8 @@ export type HandshakeVersion = 5 | 6;
 
 /**
  * Beamish nodes add this after their names: `BM`, version u8, capabilities u8, nonce. Erlang nodes ignore it.
- * Version 2 adds `namesPort` as u16. Later versions of this extension must begin in the same way.
+ * Version 2 adds `namesPort` as u16, which is 0 if there is none. Version 3 adds the high byte of the
+ * capabilities. Later versions of this extension must begin in the same way.
  */
 export interface Extension {
   readonly capabilities: number;
@@ -26,10 +27,7 @@ export interface Extension {
   readonly namesPort?: number | undefined;
 }
 
-/**
- * With the two bits of the role, the byte is full. For another capability, raise the version, and add bytes
- * at the end. All releases accept a higher version, and ignore unknown bits and further bytes.
- */
+/** All releases accept a higher version of the extension, and ignore unknown bits and further bytes. */
 export const Capability = {
   MSGPACK: 1,
   /** The control messages CALL and REPLY. */
@@ -40,6 +38,8 @@ export const Capability = {
   REVERSES: 8,
   /** Each node sets these two bits, because 0.3.0 takes a node without them for an earlier release. */
   BASE: 16 | 128,
+  /** The node passes a published value to its members: see `process/topic-delivery.ts`. */
+  TOPICS: 256,
 } as const;
 
 /**
@@ -302,10 +302,12 @@ function readName(reader: ByteReader, count: number): string {
 
 function writeExtension(writer: ByteWriter, { capabilities, nonce, namesPort }: Extension): void {
   writer.u16(EXTENSION);
-  writer.u8(namesPort === undefined ? 1 : 2);
-  writer.u8(capabilities);
+  const version = capabilities > 0xff ? 3 : namesPort === undefined ? 1 : 2;
+  writer.u8(version);
+  writer.u8(capabilities & 0xff);
   writer.bytes(nonce);
-  if (namesPort !== undefined) writer.u16(namesPort);
+  if (version >= 2) writer.u16(namesPort ?? 0);
+  if (version >= 3) writer.u8(capabilities >> 8);
 }
 
 function readExtension(reader: ByteReader): Extension | undefined {
@@ -313,6 +315,7 @@ function readExtension(reader: ByteReader): Extension | undefined {
   if (version === 0) return undefined;
   const first = { capabilities: reader.u8('capabilities'), nonce: reader.bytes(NONCE_BYTES, 'nonce') };
   const namesPort = version >= 2 && reader.remaining >= 2 ? reader.u16() : 0;
+  if (version >= 3 && reader.remaining >= 1) first.capabilities |= reader.u8() << 8;
   return namesPort === 0 ? first : { ...first, namesPort };
 }
 
