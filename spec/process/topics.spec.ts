@@ -123,6 +123,19 @@ describe('on real nodes', () => {
     expect(count).toBeLessThan(1_000_000);
   });
 
+  it('a browser does not set a timer for each value of a burst', async () => {
+    const node = await nodes.start();
+    const { live } = await connected(nodes, node, { desk: node.spawn(Desk) });
+    const stream = await live.desk().all();
+    const spies = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(Date, 'now').mockReturnValue(Date.now())];
+    onTestFinished(() => {
+      for (const spy of spies) spy.mockRestore();
+    });
+    for (let n = 0; n < 1_000; n++) node.publish(news, n);
+    for await (const n of stream) if (n === 999) break;
+    expect(spies[0]!.mock.calls.length).toBeLessThan(500);
+  });
+
   it('a browser counts what its subscription drops, and each lost connection as one more', async () => {
     const node = await nodes.start();
     const { live, cut } = await connected(nodes, node, { desk: node.spawn(Desk) });
@@ -157,6 +170,19 @@ describe('in a cluster', () => {
     for (let n = 0; n < 100; n++) a.publish(news, n);
     await cluster.advance(1_000);
     expect([got.length, stream.missed]).toEqual([method === 'none' ? 0 : 5, 95]);
+  });
+
+  it('each member on a node without the capability TOPICS gets a message of its own', async () => {
+    const { cluster, a, b } = await pair();
+    const { sink } = runtimeOf(a).processes;
+    const got = [read(b.subscribe(news)), read(b.subscribe(news))];
+    await cluster.advance(100);
+    sink.hasTopics = () => false;
+    const send = vi.spyOn(sink, 'send');
+    a.publish(news, 1);
+    expect(send).toHaveBeenCalledTimes(2);
+    await cluster.advance(100);
+    expect(got).toEqual([[1], [1]]);
   });
 
   it('filter() shows a loss before the next value', async () => {
