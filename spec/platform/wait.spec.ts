@@ -2,7 +2,7 @@ import { getEventListeners } from 'node:events';
 import { afterEach, describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { actor, type Node, type Self, statechart } from '../../src/index.ts';
-import { delay, limitWait, type TimeLimit, waitFor, within } from '../../src/platform/wait.ts';
+import { delay, limitWait, type TimeLimit, waitFor, whenAwaited, within } from '../../src/platform/wait.ts';
 import { VirtualClock } from '../../src/simulation/virtual-clock.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -203,4 +203,16 @@ describe('a signal that many waits share', () => {
       expect(listenersOf(signal), what).toBe(0);
     }
   });
+});
+
+it('whoever catches the error of a watched promise has handled it', async () => {
+  let waits = 0;
+  const watched = whenAwaited(Promise.reject(new Error('no')), () => (waits += 1));
+  const caught = watched.catch((error) => error.message);
+  expect(waits).toBe(0);
+  expect(await caught).toBe('no');
+  await expect((async () => await watched)()).rejects.toThrow('no');
+  expect(waits).toBe(1);
+  // Vitest fails for an unhandled rejection, which Node.js reports after this turn.
+  await new Promise(setImmediate);
 });

@@ -159,9 +159,11 @@ class Watched<T> extends Promise<T> {}
 
 /** Returns a promise with the same outcome, which tells when code begins to wait for its value. */
 export function whenAwaited<T>(promise: Promise<T>, listener: () => void): Promise<T> {
+  const watched = new Watched<T>((resolve) => resolve(promise));
+  const plainThen = watched.then.bind(watched);
   const then: Promise<T>['then'] = (resolved, rejected) => {
     if (resolved) listener();
-    return promise.then(resolved, rejected);
+    return plainThen(resolved, rejected);
   };
-  return Object.assign(new Watched<T>((resolve) => resolve(promise)), { then });
+  return Object.assign(watched, { then });
 }
