@@ -276,5 +276,6 @@ export const beamishProcess = actor('beamish', (_self, view: NodeView) => ({
   standsBy: (names: readonly GlobalName[]) => names.map((name) => standsBy(view.processes, name)),
   makeHeirs: (holders: readonly (readonly [GlobalName, Pid])[]) =>
     holders.map(([name, holder]) => makeHeir(view.processes, name, holder)),
+  // The node of a child that has done its work calls this: see `actor/standbys.ts`.
   endStandbys: (name: GlobalName, holders: readonly Pid[]) => endStandbysHere(view.processes, name, holders),
 }));
