@@ -61,14 +61,15 @@ export function cut(text: string, length: number): string {
 /**
  * Returns a value as JSON, or in Erlang syntax if it has atoms, tuples or other values that JSON does not
  * know. If the value is longer than `characters`, it returns only the beginning, in Erlang syntax.
+ * @param print - replaces the Erlang syntax
  */
-export function toText(value: unknown, characters = Number.POSITIVE_INFINITY): string {
+export function toText(value: unknown, characters = Number.POSITIVE_INFINITY, print = inspectStart): string {
   try {
     if (isJson(value, { left: characters })) return JSON.stringify(value);
   } catch {
     // A getter or a proxy may throw. The lines below handle this.
   }
-  return inspectStart(value, characters);
+  return print(value, characters);
 }
 
 /**

@@ -4,7 +4,7 @@ import { plainText } from '../plain-text.ts';
 import { Atom } from './atom.ts';
 import { AtomMap } from './atom-map.ts';
 import { isDate, isMap, isSet } from './built-ins.ts';
-import { cut, entriesOf, isJson, PRINT } from './print.ts';
+import { cut, entriesOf, PRINT, toText } from './print.ts';
 import { Tuple } from './tuple.ts';
 
 const MAX_DEPTH = 64;
@@ -39,14 +39,7 @@ export function showTerm(value: unknown, characters = 2_000): string {
 }
 
 /** Returns a value as JSON if that loses nothing and fits into `characters`, and else as `showTerm` does. */
-export function showData(value: unknown, characters: number): string {
-  try {
-    if (isJson(value, { left: characters })) return JSON.stringify(value);
-  } catch {
-    // A getter or a proxy may throw.
-  }
-  return showTerm(value, characters);
-}
+export const showData = (value: unknown, characters: number): string => toText(value, characters, showTerm);
 
 /**
  * Returns a request to an actor as the call of a method: `add(3, { twice: true })`. Other requests look as in
