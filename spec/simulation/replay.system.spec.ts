@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { compiled } from '../support/compiled.ts';
 
 const TESTING = compiled('src/testing/index');
-const SIMULATE = `import { SimCluster } from '${TESTING}';
+const SIMULATE = `import { checkConvergence, SimCluster } from '${TESTING}';
 const simulate = async (seed) => { await using cluster = new SimCluster({ seed }); await cluster.advance(1); };`;
 
 /** Runs a program that knows nothing of this test, and returns the commands in its output. */
@@ -20,7 +20,7 @@ function replaysOf(code: string, ...flags: readonly string[]): readonly string[]
     env,
     encoding: 'utf8',
   });
-  return `${stdout}${stderr}`.match(/replay: BEAMISH_SIM_SEED=\d+/g) ?? [];
+  return `${stdout}${stderr}`.match(/replay: (BEAMISH_SIM_SEED=|checkConvergence\(\{"seed":)\d+/g) ?? [];
 }
 
 it('a program that fails after its simulation shows how to repeat that', { tags: 'slow' }, () => {
@@ -36,4 +36,11 @@ it('with node:test, only the simulation of the failed test is shown', { tags: 's
     it('fails', async () => { await simulate(9); throw new Error('wrong'); });
     it('is fine, too', () => simulate(10));`;
   expect(replaysOf(tests, '--test')).toEqual(['replay: BEAMISH_SIM_SEED=9']);
+});
+
+it('only the plan that has failed is shown, not a later one that has passed', { tags: 'slow' }, () => {
+  const shrinks = `const check = (seed) =>
+      checkConvergence({ seed, nodes: ['a'], link: {}, steps: [] }, { finally: () => seed !== 1 });
+    await check(1).finally(() => check(2));`;
+  expect(replaysOf(shrinks)).toEqual(['replay: checkConvergence({"seed":1']);
 });

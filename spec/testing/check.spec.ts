@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
-import { actor, at, global } from '../../src/index.ts';
+import { actor, at, child, global, supervisor } from '../../src/index.ts';
 import {
   checkConvergence,
   describePlan,
@@ -202,10 +202,51 @@ describe('an asynchronous `started`', () => {
     expect([...answered]).toEqual([C]);
   });
 
-  it('fails the check with an error that outlasts the weather', async () => {
-    const started = (node) => node.call(at(A, 'nobody'), 'echo');
-    await expect(checkConvergence({ ...planOf(), link: { loss: 0.1 } }, { started })).rejects.toThrow(
-      'nobody',
+  it('may time out because of latency alone', async () => {
+    const Rooms = supervisor('rooms', () => []);
+    const nodes = [A, B, C, 'd@d.sim', 'e@e.sim'];
+    await checkConvergence(
+      { seed: 1, nodes, link: { latencyMs: [200, 300] }, steps: [] },
+      {
+        async started(node) {
+          await node.client(node.spawn(Rooms)).startChild(child(Echo, [], { name: global('lobby') }));
+        },
+        finally: ({ timeline }) => timeline.events.some(({ event }) => event === 'start_failed'),
+      },
+    );
+  });
+
+  it('may time out after the faults, while TCP still holds bytes up', async () => {
+    const Relay = actor('relay', (self) => ({
+      ask: () => self.call(at(B, 'echo'), 'echo', 1).catch(() => {}),
+    }));
+    const cut = { fault: 'partition', from: [A], to: [B], thenMs: 30_000 };
+    await checkConvergence(planOf(wait, { ...crash(C), silently: false }, cut), {
+      survivors: false,
+      async started(node, cluster) {
+        node.spawn(Echo, [], { name: 'echo' });
+        node.spawn(Relay, [], { name: 'relay' });
+        if (cluster.nowMs > 20_000) await node.call(at(A, 'relay'), 'ask');
+      },
+      finally: ({ timeline }) => timeline.events.some(({ event }) => event === 'start_failed'),
+    });
+  });
+
+  it.each([{}, { latencyMs: 50 }, { loss: 0.1 }])(
+    'is blamed if it always fails, in the weather %o',
+    async (link) => {
+      const started = (node) => (node.name === B ? node.call(at(A, 'nobody'), 'echo') : undefined);
+      await expect(checkConvergence({ ...planOf(), link }, { started })).rejects.toThrow(
+        /\nstarted failed on b@b.sim at \d+ ms, while the network was calm: .*nobody/,
+      );
+    },
+  );
+
+  it('is named if a predicate fails for lack of its node', async () => {
+    const started = (node) => (node.name === B ? node.call(at(A, 'nobody'), 'echo') : undefined);
+    const options = { started, eventually: (cluster) => cluster.isRunning(B), withinMs: 1 };
+    await expect(checkConvergence({ ...planOf(), link: { latencyMs: 50 } }, options)).rejects.toThrow(
+      /^among the survivors.*\nstarted failed on b@b.sim at \d+ ms: /s,
     );
   });
 

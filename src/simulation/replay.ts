@@ -87,6 +87,7 @@ interface TestRunner {
 /** The command for the simulation that began last, until it was shown. */
 let latest: string | undefined;
 let runner: TestRunner | undefined;
+let watchesExit = false;
 
 if (process.env.VITEST !== undefined)
   // The import ends before the first test begins. It fails in programs that a test has started.
@@ -112,16 +113,23 @@ else if (process.env.NODE_TEST_CONTEXT !== undefined) {
  * code that we do not call, such as an assertion after the simulation.
  */
 export function showIfItFails(command: string): void {
-  if (latest === undefined && runner === undefined)
+  if (!watchesExit && runner === undefined) {
+    watchesExit = true;
     process.once('exit', (code) => {
       if (code !== 0) show(undefined);
     });
+  }
   latest = command;
   try {
     runner?.whenTestFails(show);
   } catch {
     // No test runs, for example in a hook.
   }
+}
+
+/** Undoes `showIfItFails`, for a simulation whose outcome is known. */
+export function forgetReplay(): void {
+  latest = undefined;
 }
 
 function show(error: unknown): void {

@@ -14,6 +14,7 @@ import {
   noStreamIsStuck,
   type Predicate,
 } from '../simulation/predicates.ts';
+import { forgetReplay } from '../simulation/replay.ts';
 import type { FaultPlan, FaultStep } from './plan.ts';
 import { PlanNodes } from './plan-nodes.ts';
 
@@ -28,9 +29,9 @@ export interface CheckOptions {
   readonly cluster?: Omit<SimClusterOptions, 'seed'>;
   /**
    * Called with each node that has started or restarted. Spawn your actors here. If it is asynchronous,
-   * virtual time moves while it waits. An error that it throws fails the check, except during the faults for
-   * errors that these can cause, such as a timeout. Such a node crashes when the faults end, and restarts
-   * with the other dead nodes.
+   * virtual time moves while it waits. An error that it throws fails the check. But weather and faults can
+   * cause errors of Beamish, such as a timeout. So such an error counts only while the network is calm.
+   * Otherwise the node crashes after the faults, and restarts with the other dead nodes.
    */
   readonly started?: (node: Node, cluster: SimCluster) => void | Promise<void>;
   /** Predicates that must hold after every step of the simulation, also during the faults. @default none */
@@ -121,7 +122,7 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
   if (report !== undefined) checkText('report', report, 'the name of a file');
   cluster.tellsOfReport = false;
   const nodes = new PlanNodes(cluster, plan, options);
-  let hint = '';
+  let hints: string[] = [];
   try {
     for (const predicate of toList(options.always ?? [])) cluster.always(predicate);
     await nodes.startFirst();
@@ -134,29 +135,27 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
     // This comes before the heal, which sends held bytes on their way at once.
     const isBacklogged = noStreamIsStuck(cluster) !== true || lateMs(cluster) > 0;
     endFaults(cluster, plan, options);
-    // Only then is it known which nodes have survived.
-    await cluster.until(
-      function noNodeStartsOrStops() {
-        return true;
-      },
-      { withinMs: WITHIN_MS },
-    );
-    await nodes.endBroken();
-    const down = plan.nodes.filter((name) => !cluster.isRunning(name));
+    await nodes.settle();
+    const down = nodes.down();
     if (survivors && down.length > 0 && down.length < plan.nodes.length) {
-      hint =
-        '\nThe check among the survivors has failed. If your app cannot work while nodes are down, pass survivors: false';
+      hints = [SURVIVORS_HINT];
       // Until then, a predicate could hold thanks to an actor that is dead.
       await cluster.moveUntil(() => noDeadNodeIsKnown(cluster), WITHIN_MS);
       await cluster.until(at(`among the survivors (without ${down.join(', ')})`, eventually), { withinMs });
-      hint = '';
+      hints = [];
     }
-    await nodes.restart(down);
+    await nodes.restart({ isCalm: false });
+    if (nodes.hasBroken()) {
+      // The aftermath of the faults may be the cause: a death that nobody has noticed yet, or late bytes.
+      await nodes.settle();
+      await cluster.moveUntil(() => noDeadNodeIsKnown(cluster), WITHIN_MS);
+      await deliverBacklog(cluster);
+      await nodes.restart({ isCalm: true });
+    }
     const finalCheck = at(down.length > 0 ? 'after the restarts' : 'after the faults', eventually);
     await cluster.until(finalCheck, { withinMs });
     if (isBacklogged && (quietMs > 0 || options.finally !== undefined)) {
-      await cluster.until(noStreamIsStuck, { withinMs: WITHIN_MS });
-      await cluster.advance(lateMs(cluster) + ARRIVAL_MS);
+      await deliverBacklog(cluster);
       // The user's limit has been kept. It may be too short for the reconnect that late bytes can cause.
       await cluster.until(finalCheck, { withinMs: Math.max(withinMs, WITHIN_MS) });
     }
@@ -173,17 +172,34 @@ export async function checkConvergence(plan: FaultPlan, options: CheckOptions = 
     failIfFalse('finally', await Promise.race([nodes.failed, options.finally?.(cluster)]));
   } catch (error) {
     if (!(error instanceof ConvergenceError)) cluster.timeline.record('network', 'failed', messageOf(error));
-    if (error instanceof Error) {
-      const { message, stack } = error;
-      error.message += `${hint}\nthe plan:\n${describePlan(plan)}\nreport: ${report === undefined ? HOW_TO_REPORT : written(cluster, report)}`;
-      // Node.js prints only the stack of an uncaught error.
-      if (stack !== undefined && message !== '') error.stack = stack.replace(message, () => error.message);
-    }
+    if (error instanceof Error)
+      appendLines(error, [
+        ...nodes.describeFailures(),
+        ...hints,
+        `the plan:\n${describePlan(plan)}`,
+        ...(error instanceof ConvergenceError ? [] : [`replay: ${cluster.replay}`]),
+        `report: ${report === undefined ? HOW_TO_REPORT : written(cluster, report)}`,
+      ]);
     throw error;
   } finally {
     nodes.close();
     cluster.dispose();
+    // The error has the replay. When fast-check shrinks a plan, the last run is often one that has passed.
+    forgetReplay();
   }
+}
+
+function appendLines(error: Error, lines: readonly string[]): void {
+  const { message, stack } = error;
+  error.message = [message, ...lines].join('\n');
+  // Node.js prints only the stack of an uncaught error.
+  if (stack !== undefined && message !== '') error.stack = stack.replace(message, () => error.message);
+}
+
+/** Waits until TCP has delivered the bytes that the faults have held up. */
+async function deliverBacklog(cluster: SimCluster): Promise<void> {
+  await cluster.until(noStreamIsStuck, { withinMs: WITHIN_MS });
+  await cluster.advance(lateMs(cluster) + ARRIVAL_MS);
 }
 
 /** Returns the predicate under a name that tells the error and the report which check has failed. */
@@ -210,6 +226,8 @@ export function failIfFalse(callback: string, result: unknown): void {
   if (result === false) throw new Error(`${callback} returned false. If that is no failure, return nothing`);
 }
 
+const SURVIVORS_HINT =
+  'The check among the survivors has failed. If your app cannot work while nodes are down, pass survivors: false';
 const HOW_TO_REPORT = "checkConvergence(plan, { report: 'story.html' }) writes an HTML report of this run";
 
 /** A report that cannot be written must not hide why the check has failed. */

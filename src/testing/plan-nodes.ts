@@ -1,4 +1,10 @@
-/** Starts and replaces the nodes of a plan for `checkConvergence`, and calls `started` with each. */
+/**
+ * Starts and replaces the nodes of a plan for `checkConvergence`, and calls `started` with each.
+ *
+ * Weather, faults and their aftermath can make a correct `started` fail, for example with a timeout. So an
+ * error of Beamish fails the check only if the network was calm. Otherwise the node counts as broken: it
+ * crashes after the faults, as an error ends a program that starts, and gets another start.
+ */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { BeamishError, messageOf } from '../errors.ts';
 import type { Node } from '../node.ts';
@@ -19,6 +25,12 @@ const READY_MS = 2_000;
 /** Real milliseconds for a `started` that waits for something outside of the simulation, such as a file. */
 const REAL_WAIT_MS = 2_000;
 
+const startsOrStops = (cluster: SimCluster, name: string): boolean =>
+  cluster.isAlive(name) && !cluster.isRunning(name);
+
+const noNodeStartsOrStops = (cluster: SimCluster): boolean =>
+  !cluster.names().some((name) => startsOrStops(cluster, name));
+
 export class PlanNodes {
   /** Rejects when the check has failed outside of its own waits. */
   readonly failed: Promise<never>;
@@ -28,8 +40,10 @@ export class PlanNodes {
   readonly #options: CheckOptions;
   /** The nodes whose `started` still waits. A dead node stays here. */
   readonly #unfinished = new Map<Node, Promise<unknown>>();
-  /** The nodes whose `started` has failed during the faults. */
+  /** The nodes whose `started` has failed while the network was not calm. */
   readonly #broken = new Set<Node>();
+  /** By the name of a node: a line that tells how its `started` failed last. */
+  readonly #failures = new Map<string, string>();
   #reject = (_error: unknown): void => {};
 
   constructor(cluster: SimCluster, plan: FaultPlan, options: CheckOptions) {
@@ -47,25 +61,43 @@ export class PlanNodes {
     const { nodes, link, steps } = this.#plan;
     const late = steps.flatMap((step) => (step.fault === 'join' ? [fullName(step.node)] : []));
     const first = nodes.filter((name) => !late.includes(fullName(name)));
-    // `started` may also fail because of the weather, or wait for a late node.
-    const isInFaults = late.length > 0 || (link.loss ?? 0) > 0;
-    await Promise.all(first.map(async (name) => this.#setUp(await this.#launch(name), isInFaults)));
+    const isCalm = late.length === 0 && Object.keys(link).length === 0;
+    await this.#launchAll(first, isCalm);
+    // `started` may wait for a late node.
     if (late.length > 0) await this.#cluster.moveUntil(() => this.#waiting().length === 0, PATIENCE_MS);
     else await this.#finish();
   }
 
-  /** After the faults: ends the nodes whose `started` has failed, as an error ends a program that starts. */
-  async endBroken(): Promise<void> {
+  /** After the faults: waits for the starts and stops that are under way, and crashes the broken nodes. */
+  async settle(): Promise<void> {
     const cluster = this.#cluster;
+    await cluster.until(noNodeStartsOrStops, { withinMs: LIMIT_MS });
     await cluster.moveUntil(() => this.#waiting().length === 0, LIMIT_MS);
     for (const node of cluster.nodes())
       if (this.#broken.has(node)) cluster.crash(node.name, { silently: false });
   }
 
-  /** Starts nodes after the faults. */
-  async restart(names: readonly string[]): Promise<void> {
-    await Promise.all(names.map(async (name) => this.#setUp(await this.#launch(name), false)));
+  down(): string[] {
+    return this.#plan.nodes.filter((name) => !this.#cluster.isRunning(name));
+  }
+
+  hasBroken(): boolean {
+    return this.#cluster.nodes().some((node) => this.#broken.has(node));
+  }
+
+  /** After the faults: starts the nodes that are down. */
+  async restart({ isCalm }: { readonly isCalm: boolean }): Promise<void> {
+    await this.#launchAll(this.down(), isCalm);
     await this.#finish();
+  }
+
+  /** Returns lines for the error of the check, which may be a mere consequence of a failed `started`. */
+  describeFailures(): string[] {
+    return [...this.#failures.values()];
+  }
+
+  async #launchAll(names: readonly string[], isCalm: boolean): Promise<void> {
+    await Promise.all(names.map(async (name) => this.#setUp(await this.#launch(name), isCalm)));
   }
 
   /** Waits until `started` has ended on all running nodes. */
@@ -86,7 +118,7 @@ export class PlanNodes {
   /** A start may fail during the faults, so the promise never rejects. */
   startInFaults(name: string): Promise<void> {
     return this.#launch(name).then(
-      (node) => this.#setUp(node, true),
+      (node) => this.#setUp(node, false),
       () => {},
     );
   }
@@ -95,8 +127,7 @@ export class PlanNodes {
     const cluster = this.#cluster;
     for (const name of this.#plan.nodes) {
       if (!cluster.hasStarted(name)) continue;
-      // The node may still start or stop.
-      await cluster.moveUntil(() => cluster.isRunning(name) || !cluster.isAlive(name), PATIENCE_MS);
+      await cluster.moveUntil(() => !startsOrStops(cluster, name), PATIENCE_MS);
       if (cluster.isRunning(name))
         await cluster.run(
           cluster.drain(name).catch(() => {}),
@@ -115,17 +146,22 @@ export class PlanNodes {
     return this.#cluster.start(name, typeof node === 'function' ? node(name) : node);
   }
 
-  #setUp(node: Node, isInFaults: boolean): void {
+  #setUp(node: Node, isCalm: boolean): void {
     const cluster = this.#cluster;
     const fail = (error: unknown): void => {
-      // During the faults, calls may fail and waits may time out. Other errors are the test's own.
-      const isOfFault = error instanceof BeamishError || error instanceof ConvergenceError;
-      if (isInFaults && (isOfFault || !cluster.nodes().includes(node))) {
-        cluster.timeline.record(node.name, 'start_failed', messageOf(error).split('\n')[0]);
+      const [text] = messageOf(error).split('\n');
+      const isAlive = cluster.nodes().includes(node);
+      cluster.timeline.record(node.name, 'start_failed', text);
+      const when = `at ${Math.round(cluster.nowMs)} ms${isCalm ? ', while the network was calm' : ''}`;
+      if (isAlive) this.#failures.set(node.name, `started failed on ${node.name} ${when}: ${text}`);
+      // Faults can make calls fail and waits time out. Other errors are the test's own.
+      const mayBeOfFault = error instanceof BeamishError || error instanceof ConvergenceError || !isAlive;
+      if (mayBeOfFault && !isCalm) {
         this.#broken.add(node);
         return;
       }
       this.#reject(error);
+      // This ends whichever wait of the check moves time.
       cluster.always(() => {
         throw error;
       });

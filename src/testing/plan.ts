@@ -123,6 +123,7 @@ const KNOWN: readonly (keyof FaultPlanOptions)[] = [
   'weather',
 ];
 const MAX_NODES = 26;
+/** `crash` is here twice, so that it is half of the deaths. */
 const DEATHS: readonly FaultKind[] = ['crash', 'crash', 'stop', 'drain'];
 
 export function checkPlanOptions(options: FaultPlanOptions): Required<FaultPlanOptions> {
@@ -184,12 +185,16 @@ export function randomPlan(random: SeededRandom, options: FaultPlanOptions = {})
   );
   if (deploys > 0) list.push(step({ fault: 'deploy' }));
   if (deaths > 0) {
-    const take = <T>(from: T[]): T | undefined =>
-      from.splice(random.between(0, Math.max(from.length - 1, 0)), 1)[0];
-    const survivor = take(names.filter((name) => isUpAfter(list, name)));
-    const others = names.filter((name) => name !== survivor);
-    while (list.length < length)
-      list.push(step(randomFault(random, take([...DEATHS])!, [take(others)!], skewMs)));
+    const pick = <T>(from: readonly T[]): T | undefined =>
+      from[random.between(0, Math.max(from.length - 1, 0))];
+    const survivor = pick(names.filter((name) => isUpAfter(list, name)));
+    let victims = names.filter((name) => name !== survivor);
+    while (list.length < length) {
+      const death = pick(DEATHS)!;
+      const victim = pick(victims)!;
+      victims = victims.filter((name) => name !== victim);
+      list.push(step(randomFault(random, death, [victim], skewMs)));
+    }
   }
   return { seed, nodes: names, link, steps: list };
 }
@@ -313,7 +318,6 @@ function* shrinkStep(step: FaultStep): Generator<FaultStep> {
     const inSeconds = Math.floor(step.thenMs / 1_000) * 1_000;
     if (inSeconds > 0 && inSeconds < step.thenMs) yield { ...step, thenMs: inSeconds };
   }
-  if (step.fault === 'restartAll') return;
   if (step.fault === 'crash' && !step.silently) yield { ...step, silently: true };
   if ('from' in step) {
     if (step.from.length > 1) for (const name of step.from) yield { ...step, from: without(step.from, name) };
