@@ -229,7 +229,7 @@ function iterate(this: Promise<unknown>): AsyncIterableIterator<unknown> {
     items = stream?.[Symbol.asyncIterator]?.();
     if (items === undefined)
       throw new TypeError(
-        'for await needs a method that yields, but this one has returned a value. Use await',
+        'for await needs an async generator. Declare the method as async *name(), or use await for its value',
       );
   });
   opened.catch(() => {});

@@ -56,6 +56,9 @@ const setup = (self: Parameters<Parameters<typeof actor>[1]>[0]) => ({
     yield 1;
     throw isReply ? new ReplyError('no more', { data: 7 }) : new RangeError('broken');
   },
+  *sync() {
+    yield 1;
+  },
   async *unsendable() {
     yield () => {};
   },
@@ -208,10 +211,15 @@ it('an item that cannot be sent ends the stream, but not the actor', async () =>
   await client().user();
 });
 
+it.each(['on the same node', 'on another node'])('a synchronous generator %s gets advice', async (place) => {
+  const { client } = await PLACES[place]!();
+  await expect(all(client().sync() as never)).rejects.toThrow('the method as async *name()');
+});
+
 it('a caller on the same node that awaits a Readable gets the object itself', async () => {
   const { client } = await PLACES['on the same node']!();
   expect(await client().readable()).toBeInstanceOf(Readable);
-  await expect(all(client().user() as never)).rejects.toThrow('for await needs a method that yields');
+  await expect(all(client().user() as never)).rejects.toThrow('or use await for its value');
 });
 
 it('the end of the reading process ends the stream, but a call of a process that has ended still runs', async () => {
