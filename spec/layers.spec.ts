@@ -293,7 +293,7 @@ describe('the layers of src', () => {
         imports.filter((path) => folderOf(path) === 'process' && path !== 'process/index.ts'),
       );
     // Lower this number when an import goes. Never raise it: export the name from the index instead.
-    expect(bypassing).toHaveLength(86);
+    expect(bypassing).toHaveLength(85);
   });
 
   it('importing the package does not load folders that only some options need', () => {

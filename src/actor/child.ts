@@ -1,5 +1,4 @@
 import { checkOneOf, show, wrongOption } from '../checks.ts';
-import { LOCAL_ONLY } from '../process/calls.ts';
 import {
   type AnyActor,
   type ArgsOf,
@@ -11,7 +10,7 @@ import {
   type SpawnOptions,
 } from '../process/index.ts';
 import type { SpawnRest } from '../process/program.ts';
-import { copyArgs } from '../term/copy.ts';
+import { copyArgs, LOCAL_ONLY } from '../term/copy.ts';
 
 /**
  * When a supervisor restarts a child that has ended:
