@@ -40,7 +40,9 @@ import {
   type AnyDestination,
   type AnyPid,
   at,
+  type CallArgs,
   type CallOptions,
+  type CallResult,
   type Client,
   type ClientOptions,
   type ClientTarget,
@@ -331,11 +333,11 @@ export class Node {
    *   before it replies. If the node cannot be reached, the `cause` is the error that `connect()` gives
    * @throws CallTimeoutError if there is no reply in time
    */
-  call<T, M extends MethodName<NoInfer<T>>>(
+  call<T, M extends MethodName<NoInfer<T>>, A = never>(
     to: Destination<T>,
     method: M,
-    ...args: MethodArgs<NoInfer<T>, M>
-  ): Reply<MethodResult<T, M>>;
+    ...args: CallArgs<NoInfer<T>, M, A>
+  ): Reply<CallResult<T, M, NoInfer<A>>>;
   call(to: AnyDestination, method: string, ...args: unknown[]): Promise<never> {
     const { processes } = this.#runtime;
     return iterable(processes.ask(processes.outside, to, method, args)) as Promise<never>;

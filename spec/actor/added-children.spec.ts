@@ -21,7 +21,10 @@ const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTi
 const Room = actor('room', (self, id = 'room') => {
   starts.push({ id, node: self.node[0], atMs: cluster.nowMs });
   if (broken.has(id)) throw new Error('broken');
+  const notes = [];
+  self.onMessage((note) => void notes.push(note));
   return {
+    note: (note: string) => [...notes, note].slice(0, notes.push(note)),
     close: (reason: string) => self.exit(reason),
     closeIn: (ms: number) => sleep(ms).then(() => self.exit('normal')),
   };
@@ -99,6 +102,66 @@ describe('a child from startChild that keeps crashing', () => {
     expect(node.whereis('top')).toBeUndefined();
   });
 
+  it('restarts at once if it has run for longer than the period', async () => {
+    await run(spawnTop(node).startChild(child(Room, [], { name: 'room' })));
+    for (let crashes = 1; crashes <= 3; crashes += 1) {
+      node.cast('room', 'close', 'crash');
+      await cluster.advance(10);
+      expect(starts).toHaveLength(crashes + 1);
+      await cluster.advance(6_000);
+    }
+  });
+
+  describe.each([
+    ['local', 'room'],
+    ['global', global('room')],
+  ])('and has a %s name', (kind, name) => {
+    let caller: Node;
+    let top: ReturnType<typeof spawnTop>;
+    // The seventh crash begins a pause of 3.2 s, which is longer than a handover.
+    beforeEach(async () => {
+      caller = kind === 'local' ? node : await cluster.start('b');
+      await cluster.advance(10_000);
+      top = spawnTop(node);
+      await run(top.startChild(child(Room, [], { name })));
+      for (let crashes = 0; crashes < 7; crashes += 1) {
+        await run(caller.call(name, 'close', 'crash').catch(() => {}));
+        await cluster.advance(50);
+      }
+      expect(starts).toHaveLength(7);
+    });
+
+    it('gets the sends, casts and calls of its pause in their order', async () => {
+      caller.send(name, 'send');
+      caller.cast(name, 'note', 'cast');
+      expect(await run(caller.call(name, 'note', 'call'))).toEqual(['send', 'cast', 'call']);
+    });
+
+    it.each(
+      Object.entries({
+        'terminateChild()': () => run(top.terminateChild('room')),
+        'a kill of its supervisor': () => node.exit(node.whereis('top'), 'kill'),
+      }),
+    )('frees the name and fails waiting calls at %s', async (_what, end) => {
+      const waiting = caller.call(name, 'note', 'call').catch((error) => error.reason);
+      await cluster.advance(50);
+      await end();
+      expect(await run(waiting)).toBe(atom('noproc'));
+      await cluster.advance(5_000);
+      expect([starts.length, node.whereis('room'), node.global.whereis('room')]).toEqual([
+        7,
+        undefined,
+        undefined,
+      ]);
+    });
+
+    it.runIf(kind === 'global')('passes to a standby in a drain during its pause', async () => {
+      await run(spawnTop(caller).startChild(child(Room, [], { name })));
+      await run(node.stop({ drain: 10_000 }));
+      expect(await run(caller.call(name, 'note', 'call'))).toEqual(['call']);
+    });
+  });
+
   it('can be terminated by its last pid during a pause', async () => {
     const top = spawnTop(node, { strategy: 'simple_one_for_one' }, [child(Room)]);
     node.exit(await run(top.startChild([])), 'kill');
@@ -155,6 +218,48 @@ describe.each(seedsFor(3))('with seed %i, a child with a global name', (seed) =>
     nodes[0].cast(name, 'close', 'normal');
     await cluster.advance(20_000);
     expect(starts).toHaveLength(1);
+    expect(await counts(tops)).toEqual([0, 0, 0]);
+    for (const top of tops) {
+      await run(nodes[0].call(await run(top.startChild(room(restart))), 'close', 'normal').catch(() => {}));
+      await cluster.advance(100);
+    }
+    expect(sites().slice(1)).toBe('abc');
+  });
+
+  it.each(
+    Object.entries({
+      'just after': (close, reset) => [close(), reset()],
+      'just before': (close, reset) => [reset(), close()],
+      'again and again around': async (close, reset) => {
+        close();
+        for (let resets = 0; resets < 20; resets += 1) {
+          reset();
+          await cluster.advance(7);
+        }
+      },
+    }),
+  )('that is transient stays closed if connections reset %s its end', async (_when, play) => {
+    for (const others of [nodes.slice(1, 2), nodes.slice(1)]) {
+      starts = [];
+      for (const node of nodes)
+        await run(spawnTop(node, {}, [room('transient')], { name: `top${others.length}` }).whichChildren());
+      await play(
+        () => nodes[0].cast(name, 'close', 'normal'),
+        () => others.map((other) => cluster.reset(nodes[0].name, other.name)),
+      );
+      await cluster.advance(30_000);
+      expect(sites()).toBe('a');
+    }
+  });
+
+  it('that is transient passes to a standby after a crash of its node, also if it had closed before', async () => {
+    const tops = await listOnAll(room('transient'));
+    nodes[0].cast(name, 'close', 'normal');
+    await cluster.advance(1_000);
+    for (const top of tops) await run(top.restartChild('room'));
+    cluster.crash(nodes[0].name);
+    await cluster.advance(13_000);
+    expect(sites()).toMatch(/^aa[bc]$/);
   });
 
   it('that is temporary has no standby in a list of children', async () => {

@@ -331,6 +331,27 @@ describe('the pid from startChild', () => {
     });
   });
 
+  it('has that type with call() too', () => {
+    const Top = supervisor('top', () => []);
+    const Rooms = supervisor('rooms', { strategy: 'simple_one_for_one' }, () => [child(Room)]);
+    const Other = actor('other', () => ({ startChild: (_spec: ChildSpec): number => 1 }));
+    void (async (node: Node, untyped: ChildSpec) => {
+      const top = node.spawn(Top);
+      const pid = await node.call(top, 'startChild', child(Room));
+      expectTypeOf(pid).toEqualTypeOf<Pid<typeof Room>>();
+      // @ts-expect-error: no such method
+      await node.client(pid).titel();
+      // @ts-expect-error: no child spec
+      await node.call(top, 'startChild', { actor: Room });
+      expectTypeOf(await node.call(node.spawn(Rooms), 'startChild', [])).toEqualTypeOf<Pid<typeof Room>>();
+      expectTypeOf(await node.call(top, 'startChild', untyped)).toEqualTypeOf<Pid>();
+      expectTypeOf(await node.call(node.spawn(Other), 'startChild', child(Room))).toEqualTypeOf<number>();
+      node.spawn(async (self) => {
+        expectTypeOf(await self.call(top, 'startChild', child(Room))).toEqualTypeOf<Pid<typeof Room>>();
+      });
+    });
+  });
+
   it('has the type of the one child of a simple_one_for_one', () => {
     const Rooms = supervisor('rooms', { strategy: 'simple_one_for_one' }, () => [child(Room)]);
     void (async (node: Node) => {

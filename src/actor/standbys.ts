@@ -2,11 +2,13 @@
  * The supervised children of a node that want a global name, and what other nodes ask of them through the
  * process `beamish`: to inherit the name in a drain, or to end because the holder has done its work.
  */
+import { ExitError } from '../errors.ts';
 import {
   At,
   type GlobalName,
   isCleanExit,
   isOwnExit,
+  NOCONNECTION,
   NORMAL,
   type Process,
   type ProcessSystem,
@@ -21,12 +23,20 @@ import type { ChildName } from './child-name.ts';
 /** Each node has one listener, so that the cost of an event does not grow with the number of children. */
 const watchers = new WeakMap<ProcessSystem, TermMap<Set<ChildName>>>();
 
+/** The latest processes that have done their work, for standbys that were cut off at that moment. */
+const finished = new WeakMap<ProcessSystem, Set<string>>();
+const MAX_FINISHED = 10_000;
+/** How often a standby sends its question, if the connection breaks each time. */
+const MAX_ASKS = 3;
+
+const keyOf = ({ node, creation, serial, id }: Pid): string => `${node} ${creation}.${serial}.${id}`;
+
 export function watchName(system: ProcessSystem, child: ChildName): () => void {
   const { name } = child;
   const byName = watchers.get(system) ?? new TermMap<Set<ChildName>>();
   if (!watchers.has(system)) {
-    system.registry.global.on('unregistered', (released) => {
-      for (const other of byName.get(released) ?? []) other.owner.changed();
+    system.registry.global.on('unregistered', (released, holder) => {
+      for (const other of byName.get(released) ?? []) void other.released(holder);
     });
     watchers.set(system, byName);
   }
@@ -68,21 +78,46 @@ export function hasFinished({ restart, type }: ChildSpec, process: Process): boo
  * Ends the standbys of a child on all nodes. Call it before the end of the process is announced, so that each
  * node gets this request before it sees the name free.
  */
-export function endStandbys({ name, heir }: ChildName, { system, pid }: Process): void {
-  const holders = heir === undefined ? [pid] : [pid, heir];
+export function endStandbys({ name, heir, pids }: ChildName, system: ProcessSystem): void {
+  const holders = heir === undefined ? pids : [...pids, heir];
   endStandbysHere(system, name, holders);
-  // Not `system.outside`, for whose calls a drain waits.
-  const caller = { pid: system.outside.pid, pendingCalls: undefined };
-  const request = tuple(atom('endStandbys'), name, holders);
-  for (const node of system.registry.global.members()) {
-    if (system.sink.isBeam?.(node)) continue;
-    // A node that lacks the method keeps its standby.
-    system.askTerm(new At(node, atom('beamish')), request, { cancels: false }, caller).catch(() => {});
-  }
+  // A node that misses this request asks later. One that lacks the method keeps its standby.
+  for (const node of peersOf(system)) ask(system, node, 'endStandbys', name, holders).catch(() => {});
 }
 
-/** @param holders - the finished process, and its heir. The standbys of any other holder stay */
+/** @param holders - the processes of the finished child, and its heir. The standbys of other holders stay */
 export function endStandbysHere(system: ProcessSystem, name: GlobalName, holders: readonly Pid[]): void {
+  const known = finished.get(system) ?? new Set();
+  finished.set(system, known);
+  for (const pid of holders) known.add(keyOf(pid));
+  for (const oldest of known) {
+    if (known.size <= MAX_FINISHED) break;
+    known.delete(oldest);
+  }
   for (const child of wanting(system, name))
     if (child.holder === undefined || holders.includes(child.holder)) child.finished();
+}
+
+export const knowsFinished = (system: ProcessSystem, holder: Pid): boolean =>
+  finished.get(system)?.has(keyOf(holder)) === true;
+
+/** Asks all nodes, because any of them may have told this node that the holder's name is free. */
+export async function askIfFinished(system: ProcessSystem, holder: Pid): Promise<boolean> {
+  const answerOf = (node: string, asks: number): Promise<unknown> =>
+    ask(system, node, 'knowsFinished', holder).catch((error) => {
+      const isCut = error instanceof ExitError && error.reason === NOCONNECTION;
+      return isCut && asks < MAX_ASKS && answerOf(node, asks + 1);
+    });
+  const nodes = peersOf(system).filter((node) => !system.globals?.isLost(node));
+  return (await Promise.all(nodes.map((node) => answerOf(node, 1)))).includes(true);
+}
+
+const peersOf = (system: ProcessSystem): string[] =>
+  system.registry.global.members().filter((node) => !system.sink.isBeam?.(node));
+
+function ask(system: ProcessSystem, node: string, method: string, ...args: unknown[]): Promise<unknown> {
+  // Not `system.outside`, for whose calls a drain waits.
+  const caller = { pid: system.outside.pid, pendingCalls: undefined };
+  const request = tuple(atom(method), ...args);
+  return system.askTerm(new At(node, atom('beamish')), request, { cancels: false }, caller);
 }

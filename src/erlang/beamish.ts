@@ -1,5 +1,5 @@
 import { actor } from '../actor/actor.ts';
-import { endStandbysHere, makeHeir, standsBy } from '../actor/standbys.ts';
+import { endStandbysHere, knowsFinished, makeHeir, standsBy } from '../actor/standbys.ts';
 import { show } from '../checks.ts';
 import { messageOf } from '../errors.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
@@ -276,6 +276,7 @@ export const beamishProcess = actor('beamish', (_self, view: NodeView) => ({
   standsBy: (names: readonly GlobalName[]) => names.map((name) => standsBy(view.processes, name)),
   makeHeirs: (holders: readonly (readonly [GlobalName, Pid])[]) =>
     holders.map(([name, holder]) => makeHeir(view.processes, name, holder)),
-  // The node of a child that has done its work calls this: see `actor/standbys.ts`.
+  // These two end the standbys of a child that has done its work: see `actor/standbys.ts`.
   endStandbys: (name: GlobalName, holders: readonly Pid[]) => endStandbysHere(view.processes, name, holders),
+  knowsFinished: (holder: Pid) => knowsFinished(view.processes, holder),
 }));

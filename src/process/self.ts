@@ -48,7 +48,16 @@ import { describePid, describeReason, NOPROC, toReason } from './reasons.ts';
 import type { SpawnTies } from './services.ts';
 import { Down, type NodeType } from './system-messages.ts';
 import { nameOfTopic, type SubscribeOptions, Subscriber, type Subscription, type Topic } from './topics.ts';
-import type { AnyActor, Client, MethodArgs, MethodName, MethodResult, Reply } from './types.ts';
+import type {
+  AnyActor,
+  CallArgs,
+  CallResult,
+  Client,
+  MethodArgs,
+  MethodName,
+  MethodResult,
+  Reply,
+} from './types.ts';
 import { type WatchOptions, watch } from './watch.ts';
 
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
@@ -188,11 +197,11 @@ export class Self {
   }
 
   /** Calls a method, and waits up to 5,000 ms for its answer. */
-  call<T, M extends MethodName<NoInfer<T>>>(
+  call<T, M extends MethodName<NoInfer<T>>, A = never>(
     to: Destination<T>,
     method: M,
-    ...args: MethodArgs<NoInfer<T>, M>
-  ): Reply<MethodResult<T, M>>;
+    ...args: CallArgs<NoInfer<T>, M, A>
+  ): Reply<CallResult<T, M, NoInfer<A>>>;
   call(to: AnyDestination, method: string, ...args: unknown[]): Promise<never> {
     const process = this.#process;
     if (process.state === DEAD) return iterable(Promise.reject(deadError(process)));

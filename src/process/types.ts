@@ -143,6 +143,20 @@ export interface GenericMethods<Signatures> {
 
 type GenericOf<Handlers> = Handlers extends GenericMethods<infer Signatures> ? Signatures : unknown;
 
+/** The pid has no type if the actor has none. */
+export type ChildPid<A> = Pid<unknown extends MethodsOf<A> ? unknown : A>;
+
+/** The arguments of `call()`. The second part only infers `A`, the actor in the spec for `startChild`. */
+export type CallArgs<T, M, A> =
+  | MethodArgs<T, M>
+  | (M extends 'startChild' ? MethodArgs<T, M> & [{ readonly actor: A }] : never);
+
+export type CallResult<T, M, A> = [A] extends [never]
+  ? MethodResult<T, M>
+  : [M, typeof generic] extends ['startChild', keyof MethodsOf<T>]
+    ? ChildPid<A>
+    : MethodResult<T, M>;
+
 /** The methods of `T` as functions that call them. Each returns a promise, also an optional method. */
 export type Client<T> = unknown extends T
   ? // With `noUncheckedIndexedAccess`, an index signature of a function type would make every method possibly undefined.
