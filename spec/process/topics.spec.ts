@@ -266,6 +266,15 @@ describe('in a cluster', () => {
     await cluster.run(stopped);
     expect([early, late, orders, unread.missed]).toEqual([[1], [1], [2], 1]);
   });
+
+  it('a stop logs the values that a loop has not read yet', async () => {
+    const { cluster, b } = await pair();
+    const slow = b.subscribe(news);
+    for (let n = 0; n < 10; n++) b.publish(news, n);
+    await cluster.run(slow.next());
+    await cluster.run(b.stop());
+    expect(String(cluster.timeline)).toContain('missed values (9 so far): the node has stopped');
+  });
 });
 
 it('the size of a value includes a large part wherever it is, and a cycle once', () => {

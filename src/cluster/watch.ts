@@ -180,7 +180,7 @@ export class Watch {
   traffic(node: string): { readonly isMutual: boolean; readonly beatsMs: number } | undefined {
     const link = this.#links.get(node);
     if (link?.connection.isUp !== true) return undefined;
-    return { isMutual: !this.isDoubtful(node), beatsMs: link.beats * this.checkMs };
+    return { isMutual: this.silentChecks(node) === 0, beatsMs: link.beats * this.checkMs };
   }
 
   /** Aborted when the node is silent. */

@@ -15,6 +15,7 @@ import { type Backlog, BUFFER_BYTES, isNotice, SLOT_BYTES, Waiting } from './top
 
 const WAKE = atom('wake');
 const TOO_SLOW = 'its loop is too slow. Read faster, raise the option keep, or end it if nobody reads it';
+const STOPPED = 'the node has stopped before its loop had read them';
 const NODE_FULL =
   'the subscriptions of this node take too much memory. Read faster, or end those that nobody reads';
 
@@ -115,6 +116,7 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   /** Set if a stream reads this subscription. */
   #stream: Producer | undefined;
   #toldMissed = 0;
+  #isRead = false;
 
   constructor(system: ProcessSystem, caller: Caller, to: Topic<T>, options: SubscribeOptions = {}) {
     const { keep, signal } = checkOptions('', options, ['keep', 'signal']);
@@ -141,7 +143,8 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
     system.whenEnded(process, () => {
       // The reader of a stream would take that for the end, and not resume. The caller ends soon, too.
       if (system.stopping && this.#stream !== undefined && forget !== undefined && !this.isOver) return;
-      if (!this.isOver) this.missed += this.#values.length;
+      if (!this.isOver && this.#values.length > 0)
+        this.#miss(this.#values.length, system.stopping && this.#isRead ? STOPPED : undefined);
       forget?.();
       this.close();
     });
@@ -211,6 +214,7 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   }
 
   override pull(): Promise<IteratorResult<T>> {
+    this.#isRead = true;
     this.#stream ??= runningStream;
     return super.pull();
   }

@@ -166,7 +166,7 @@ it('a node that stops ends the keys that wait', async () => {
   const { node, seen, burst } = await narrow(cluster);
   const all = burst(500, 'add', 60_000);
   await cluster.advance(100);
-  await cluster.run(node.stop(), { withinMs: 3_000 });
+  await cluster.run(node.stop({ drain: 0 }), { withinMs: 3_000 });
   expect((await cluster.run(all)).succeeded).toBeLessThan(100);
   expect(seen.opens).toBeLessThan(200);
 });
@@ -300,13 +300,14 @@ it('a key that waits holds no more messages than its mailbox would', async () =>
 it('a cast that has waited long for its start survives a drain', { tags: 'slow' }, async () => {
   await using cluster = new SimCluster({ record: false });
   const { node, Order, seen, options } = await start(cluster, 1, () => 100);
-  for (let at = 0; at < 600; at += 1) node.cast(Order(`${at}`), 'add');
+  for (let at = 0; at < 400; at += 1) node.cast(Order(`${at}`), 'add');
   await cluster.advance(31_000);
+  expect(seen.ran.size).toBeLessThan(300);
   const other = await cluster.start('b@b.sim', options);
   await cluster.run(other.connect('a@a.sim'));
   await cluster.run(node.stop({ drain: 60_000 }), { withinMs: 100_000 });
   await cluster.advance(200_000);
-  expect(seen.ran.size).toBe(601);
+  expect(seen.ran.size).toBe(401);
 });
 
 it('a node that stops without a drain hands the calls that wait back to their node', async () => {
