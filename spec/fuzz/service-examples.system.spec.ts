@@ -62,7 +62,7 @@ describe('a bad message', () => {
       {
         level: 'warn',
         count: 1,
-        message: expect.stringMatching(/{forward_to_local,<<255,0>>,1,.*not UTF-8/),
+        message: expect.stringMatching(/{forward_to_local,Uint8Array \[255, 0],1,.*not UTF-8/),
       },
     ]);
   });
