@@ -113,6 +113,22 @@ describe('on real nodes', () => {
     },
   );
 
+  it('a loop that keeps one value is not starved by an actor that publishes in each turn', async () => {
+    const node = await nodes.start();
+    const subscription = node.subscribe(news, { keep: 1 });
+    const got = read(subscription);
+    const Ticker = actor('ticker', (self) => ({
+      tick(id: number) {
+        self.publish(news, id);
+        if (id < 20_000) self.cast(self.pid, 'tick', id + 1);
+      },
+    }));
+    node.cast(node.spawn(Ticker), 'tick', 1);
+    await until(() => got.at(-1) === 20_000);
+    expect(got.length).toBeGreaterThan(1);
+    expect(got.length + subscription.missed).toBe(20_000);
+  });
+
   it('loops that publish to each other let timers run', async () => {
     const node = await nodes.start();
     const subscription = node.subscribe(news);

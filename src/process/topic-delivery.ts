@@ -60,7 +60,7 @@ export class Waiting {
 
 /** The values that wait for one loop. */
 export interface Backlog {
-  /** The bytes that `trim` may drop from. */
+  /** How many bytes `trim` may drop. */
   readonly spareBytes: number;
   /** Drops the oldest values, until at most so many bytes are left. */
   trim(bytes: number): void;

@@ -196,7 +196,6 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   #shift(): Waiting {
     const waiting = this.#values.shift();
     waiting.holders -= 1;
-    this.#released -= 1;
     this.#bytes -= SLOT_BYTES + waiting.bytes;
     this.#process.system.topics.bytes -= SLOT_BYTES + (waiting.holders === 0 ? waiting.bytes : 0);
     return waiting;
@@ -222,6 +221,7 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
   protected take(): IteratorResult<T> | undefined {
     if (this.#values.length > 0) {
       if (this.#released > 0) {
+        this.#released -= 1;
         const { value, holders } = this.#shift();
         return { value: (holders === 0 ? value : copyOf(value)) as T };
       }
