@@ -155,6 +155,16 @@ describe('a child from startChild that keeps crashing', () => {
       ]);
     });
 
+    it.runIf(kind === 'global')('starts only once if a late registration ends during its pause', async () => {
+      await run(caller.call(name, 'note', 'call'));
+      cluster.pause(caller.name);
+      node.exit(node.global.whereis('room'), 'kill');
+      await cluster.advance(4_000);
+      cluster.resume(caller.name);
+      await cluster.advance(20_000);
+      expect(starts).toHaveLength(9);
+    });
+
     it.runIf(kind === 'global')('passes to a standby in a drain during its pause', async () => {
       await run(spawnTop(caller).startChild(child(Room, [], { name })));
       await run(node.stop({ drain: 10_000 }));
