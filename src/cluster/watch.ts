@@ -44,7 +44,7 @@ interface Link {
 /** A node that was disconnected on purpose. Other nodes may still share its names. */
 interface Parted {
   readonly link: Link;
-  /** Since this node or a witness has reached it. */
+  /** The checks since this node or a witness has reached it. */
   checks: number;
   /** Whether it knows of the disconnection, and so has told the holders of its locks if necessary. */
   knows: boolean;
@@ -159,7 +159,7 @@ export class Watch {
     return this.isWatched(node) || this.#parted.get(node)?.knows === false;
   }
 
-  /** The parted nodes that no witness reaches, if they are more than the voters. */
+  /** The parted nodes that no witness reaches, if they outnumber `#votersLeft`. Otherwise it is empty. */
   get partedMajority(): string[] {
     const unreached = [...this.#parted.keys()].filter((node) => !this.mayLive(node));
     return unreached.length > this.#votersLeft ? unreached : [];

@@ -147,7 +147,7 @@ export class HeldLock {
     return nodes.length === 0 ? undefined : { why: `no answer from ${nodes.join(', ')}`, counts: false };
   }
 
-  /** Such nodes have told no holder, and only a row shows their locks. */
+  /** A majority from which this node was disconnected has told no holder. Only a row shows its locks. */
   #waitForParted(): Failure | undefined {
     const { nodes, stored } = this.#wanted;
     const parted = nodes || stored ? [] : this.#o.net.watch.partedMajority;
