@@ -59,8 +59,8 @@ it('a cache starts afresh when its subscription has missed a value', async () =>
   const [node, other] = [await cluster.start('a'), await cluster.start('b')];
   await cluster.advance(10_000);
   const cache = new Set(['x', 'y', 'z']);
-  const stale = node.subscribe(topic('stale'));
   void (async () => {
+    const stale = node.subscribe(topic('stale'));
     let missed = 0;
     for await (const key of stale) {
       if (stale.missed > missed) cache.clear();

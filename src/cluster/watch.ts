@@ -77,8 +77,8 @@ export class Watch {
   readonly #detector: Detector;
   readonly #links = new Map<string, Link>();
   readonly #parted = new Map<string, Parted>();
-  /** How many voters the last disconnection has left. Later nodes do not know the locks of parted ones. */
-  #votersLeft = 0;
+  /** The voters at the last disconnection that are left. Later nodes do not know the locks of parted ones. */
+  #votersLeft = new Set<string>();
   readonly #repairs = new Set<string>();
   #timer: TimerHandle | undefined;
   #checkedMs = 0;
@@ -162,7 +162,7 @@ export class Watch {
   /** The parted nodes that no witness reaches, if they outnumber `#votersLeft`. Otherwise it is empty. */
   get partedMajority(): string[] {
     const unreached = [...this.#parted.keys()].filter((node) => !this.mayLive(node));
-    return unreached.length > this.#votersLeft ? unreached : [];
+    return unreached.length > this.#votersLeft.size ? unreached : [];
   }
 
   /** The parted nodes that this node is about to forget, unless a witness reaches them. */
@@ -249,7 +249,7 @@ export class Watch {
     const { connection } = link;
     const parted = { link, checks: this.silentChecks(node), knows: connection.goodbye !== undefined };
     this.#parted.set(node, parted);
-    this.#votersLeft = this.voters.filter((one) => one !== node).length;
+    this.#votersLeft = new Set(this.voters);
     void connection.closed.then(() => {
       parted.knows ||= !connection.isGoodbyeLost;
       this.watcher?.changed();
@@ -301,6 +301,7 @@ export class Watch {
   #remove(node: string): void {
     if (!this.isWatched(node)) return;
     this.#links.delete(node);
+    this.#votersLeft.delete(node);
     this.#detector.remove(node);
     this.sides.setSize(this.#detector.side.length, this.nowMs());
     this.watcher?.changed();

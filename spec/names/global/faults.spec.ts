@@ -728,3 +728,11 @@ it('a lock works on a network whose answers take six seconds', async () => {
   await cluster.advance(10_000);
   await timed(cluster, lock(a))(0, 60);
 });
+
+it('a node takes no lock if disconnect() has left it half of the nodes, and the other one stops', async () => {
+  const { cluster, a, b, c, d } = await start(4, ALONE);
+  await enter(cluster, a);
+  for (const { name } of [a, c]) b.disconnect(name);
+  await cluster.stop(d.name);
+  await timed(cluster, lock(b))(55, 65);
+});

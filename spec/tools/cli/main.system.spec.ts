@@ -394,7 +394,7 @@ describe('`beamish start`', () => {
     await node.eventOf('up');
     expect(await run('ping', 'sealed@127.0.0.1', '--tls', 'cookie')).toMatchObject({ code: 0, err: '' });
     expect((await run('ping', 'sealed@127.0.0.1')).err).toMatch(/the peer speaks TLS.*option tls/);
-    expect((await run('ping', 'sealed@127.0.0.1', '--tls', 'yes')).err).toMatch(/expected 'cookie'/);
+    expect((await run('ping', 'sealed@127.0.0.1', '--tls', 'yes')).err).toMatch(/expected the word 'cookie'/);
     expect(await node.end('SIGTERM')).toBe(0);
   });
 
