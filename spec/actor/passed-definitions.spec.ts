@@ -13,12 +13,12 @@ it.each(['a global name', 'an entity', 'spawnOn()'])(
     let got: ReturnType<typeof definitions>;
     const definitions = () => ({ Worker, Top, Cart, News, spec: child(Top, [], { name: global('inner') }) });
     function take(given) {
-got = given;
-}
+      got = given;
+    }
     const Taker = actor('taker', (_self, given) => {
-take(given);
-return { take };
-});
+      take(given);
+      return { take };
+    });
     const Keyed = entity('keyed', () => ({ take }));
     const cluster = new SimCluster({ seed: 1 });
     onTestFinished(() => cluster.dispose());

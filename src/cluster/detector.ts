@@ -99,6 +99,11 @@ export class Detector {
     return peer !== undefined && peer.isGivenUp !== true;
   }
 
+  isVouched(node: string): boolean {
+    const peer = this.#peers.get(node);
+    return peer !== undefined && isVouched(peer);
+  }
+
   /** Whether the node is silent, and no witness reaches it. */
   isUnreached(node: string): boolean {
     const peer = this.#peers.get(node);

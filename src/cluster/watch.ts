@@ -46,8 +46,6 @@ interface Parted {
   readonly link: Link;
   /** The checks since this node or a witness has reached it. */
   checks: number;
-  /** Whether it knows of the disconnection, and so has told the holders of its locks if necessary. */
-  knows: boolean;
 }
 
 export interface WatchOptions {
@@ -132,7 +130,7 @@ export class Watch {
   }
 
   mayLive(node: string): boolean {
-    return this.#detector.mayLive(node);
+    return this.#parted.has(node) ? this.#detector.isVouched(node) : this.#detector.mayLive(node);
   }
 
   /** A watched node that has no connection, or was not heard for some checks. */
@@ -152,11 +150,6 @@ export class Watch {
   /** Whether the node was disconnected on purpose, so that it has freed the locks of this one. */
   hasParted(node: string): boolean {
     return this.#parted.has(node);
-  }
-
-  /** Whether the locks of the node's program stay although it has no connection. */
-  keepsLocks(node: string): boolean {
-    return this.isWatched(node) || this.#parted.get(node)?.knows === false;
   }
 
   /** The parted nodes that no witness reaches, if they outnumber `#votersLeft`. Otherwise it is empty. */
@@ -235,7 +228,7 @@ export class Watch {
     if (link?.connection !== connection) return;
     const isFinal = (goodbye !== undefined || reason === 'disconnect') && !connection.comesBack;
     if (isFinal && goodbye !== 'stopped') this.#part(node, link);
-    if (isFinal || !this.#detector.has(node)) this.#remove(node);
+    else if (isFinal || !this.#detector.has(node)) this.#remove(node);
     else this.#clock.setImmediate(() => this.#repair(node));
   }
 
@@ -245,15 +238,18 @@ export class Watch {
     return connection?.isUp === false ? connection.listensAt : undefined;
   }
 
+  /** A node that has not got the goodbye stays a voter and keeps its locks, as across a cut. */
   #part(node: string, link: Link): void {
     const { connection } = link;
-    const parted = { link, checks: this.silentChecks(node), knows: connection.goodbye !== undefined };
-    this.#parted.set(node, parted);
-    this.#votersLeft = new Set(this.voters);
-    void connection.closed.then(() => {
-      parted.knows ||= !connection.isGoodbyeLost;
+    this.#parted.set(node, { link, checks: 0 });
+    this.#votersLeft = new Set(this.voters.filter((one) => !this.#parted.has(one)));
+    if (connection.goodbye !== undefined) this.#remove(node);
+    else {
       this.watcher?.changed();
-    });
+      void connection.closed.then(() => {
+        if (!connection.isGoodbyeLost && this.#links.get(node) === link) this.#remove(node);
+      });
+    }
   }
 
   /** Says at once that this node has all names again, which spares the other nodes their questions. */
@@ -340,7 +336,7 @@ export class Watch {
   #fadeParted(): void {
     const awaited = this.partedMajority;
     for (const [node, parted] of this.#parted) {
-      if (parted.checks++ >= this.#lastCheck) this.#parted.delete(node);
+      if (parted.checks++ >= this.#lastCheck && !this.#detector.has(node)) this.#parted.delete(node);
       else if (awaited.includes(node))
         void this.#hasEnded(parted.link).then((hasEnded) => {
           if (hasEnded && this.#parted.get(node) === parted) this.#parted.delete(node);

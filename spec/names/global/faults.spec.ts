@@ -736,3 +736,12 @@ it('a node takes no lock if disconnect() has left it half of the nodes, and the 
   await cluster.stop(d.name);
   await timed(cluster, lock(b))(55, 65);
 });
+
+it('a node that is cut off gets no majority by disconnecting', async () => {
+  const { cluster, a, b, c } = await start(3, ALONE);
+  cluster.partition(b.name, [a.name, c.name]);
+  b.disconnect(a.name);
+  const minority = [timed(cluster, lock(b)), timed(cluster, register(b, 'x'))];
+  await timed(cluster, lock(a))(10, 13);
+  for (const within of minority) await within(60, 70);
+});

@@ -181,7 +181,8 @@ export class HeldLock {
     const { processes, net } = this.#o;
     for (const node of this.#holders.nodes) if (net.watch.hasParted(node)) this.#parted.add(node);
     for (const node of this.#parted) if (!net.watch.hasParted(node)) this.#parted.delete(node);
-    const hasMostlyParted = this.#parted.size >= Math.max(1, this.#voters.length);
+    const left = this.#voters.filter((node) => !this.#parted.has(node));
+    const hasMostlyParted = this.#parted.size >= Math.max(1, left.length);
     if (this.#server?.alive === false && !processes.stopping && this.#isWanted(processes.node))
       this.#loseBy(NOPROC, 'its name server has ended');
     else if (hasMostlyParted && this.#row === 'none')

@@ -125,8 +125,8 @@ export class LostPeers {
   /** The connection to the node of a monitored process has ended. */
   disconnected(pid: Pid): void {
     const { machine, net, down } = this.#o;
-    if (!this.#watch.keepsLocks(pid.node)) down(pid, false);
-    else if (machine.userLockOf(pid) === undefined) down(pid, this.#watch.isWatched(pid.node));
+    if (!this.#watch.isWatched(pid.node)) down(pid, false);
+    else if (machine.userLockOf(pid) === undefined) down(pid, true);
     else if (net.isConnected(pid.node)) this.#monitorAgain(pid);
     else this.#unmonitored.add(pid);
   }
@@ -145,7 +145,7 @@ export class LostPeers {
     for (const node of machine.known)
       if (watch.isSilent(node)) step({ type: 'unreachable', node, why: 'it does not answer' });
     for (const pid of this.#unmonitored) {
-      if (watch.keepsLocks(pid.node)) continue;
+      if (watch.isWatched(pid.node)) continue;
       this.#unmonitored.delete(pid);
       down(pid, false);
     }
