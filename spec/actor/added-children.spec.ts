@@ -344,3 +344,17 @@ describe.each(seedsFor(3))('with seed %i, a child with a global name', (seed) =>
     expect(sites()).toMatch(/^a[bc]$/);
   });
 });
+
+it.each(['temporary', 'transient'])(
+  'each node answers a repeated start of a %s room with its pid',
+  async (restart) => {
+    simulate(1);
+    const tops = [spawnTop(await cluster.start('a')), spawnTop(await cluster.start('b'))];
+    const open = (top, name = 'lobby') =>
+      run(top.startChild(child(Room, [], { id: 'room', name: global(name), restart })));
+    const pid = await open(tops[0]);
+    for (const top of [...tops, ...tops]) expect(await open(top)).toBe(pid);
+    await expect(open(tops[0], 'other')).rejects.toThrow('already_started');
+    expect(starts).toHaveLength(1);
+  },
+);

@@ -47,9 +47,10 @@ it('copies an error that refers to itself, or has cyclic data', () => {
   expect(copy.circle).toBe(circle);
 });
 
-it('shares errors of other classes, and the error of an exit reason', () => {
-  for (const value of [new (class Own extends Error {})(), new ErrorReason(new Error('no'))])
-    expect(copyOf(value)).toBe(value);
+it('shares errors of other classes, and makes a plain tuple of an exit reason', () => {
+  const own = new (class Own extends Error {})();
+  expect(copyOf(own)).toBe(own);
+  expect(copyOf(new ErrorReason(own)).error).toBeUndefined();
 });
 
 it('leaves out symbol keys, keeps the key __proto__, and shares no memory', () => {

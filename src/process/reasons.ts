@@ -14,6 +14,7 @@ import {
   stackOf,
 } from '../errors.ts';
 import { Atom, atom } from '../term/atom.ts';
+import { copyOf } from '../term/copy.ts';
 import { ErrorReason, JS_ERROR } from '../term/error-reason.ts';
 import type { Pid } from '../term/identifiers.ts';
 import { cut, inspectTerm } from '../term/print.ts';
@@ -332,6 +333,10 @@ export function withOwnReplies(value: unknown, copy: unknown): unknown {
 /** With the option `binaries: 'bytes'`, a string in Erlang's format arrives as bytes. */
 const textIn = (term: unknown): unknown =>
   term instanceof Uint8Array ? new TextDecoder().decode(term) : term;
+
+/** `copyOf` would make a plain tuple of a thrown error, as the hash of a call's arguments needs it. */
+export const copyWithError = (reason: unknown): unknown =>
+  isError(thrownOf(reason)) && !isError(reason) ? reason : copyOf(reason);
 
 /** A reason that cannot be encoded becomes text. */
 export function copiedReason(reason: unknown, copy: (value: unknown) => unknown): unknown {

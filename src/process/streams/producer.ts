@@ -318,7 +318,8 @@ export class Producer implements OpenStream {
 
   #send(message: Tuple): boolean {
     const { system } = this.#process;
-    return this.#options.copies === true
+    // The copy of a reason would lack its error.
+    return this.#options.copies === true && message.elements[0] !== ERROR
       ? system.messages.sendCopy(this.#process, this.#reader!, message)
       : system.send(this.#reader!, message, this.#process);
   }
