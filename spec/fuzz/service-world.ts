@@ -237,6 +237,9 @@ export class World {
         for (const stream of [counter.events(), counter.enter('ada')]) void readAll(stream);
       }
     await cluster.advance(100);
+    // A published value does not pass `deliver`, but the messages of other members of the group do.
+    for (const message of ['hello', tuple(atom('beamish_missed'), 1, 'why')])
+      this.b.send(this.b.groups.members(news.name)[0], message);
     await this.use();
     await cluster.advance(3_000);
     this.messages.push(...recorded());

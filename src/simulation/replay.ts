@@ -75,8 +75,8 @@ export function replayCommand(seed: number, file: string | undefined, faults?: o
   return shellCommand(shell, variables, [process.argv0, ...givenOptions(), ...program]);
 }
 
-/** In a variable, because bundlers would look for the package. */
-const VITEST = 'vitest';
+/** No constant, because bundlers would look for the package. */
+const VITEST = Buffer.from('vitest').toString();
 
 /** What we use of the packages vitest and node:test. Jest has nothing like it. */
 interface TestRunner {

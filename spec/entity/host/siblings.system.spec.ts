@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { Worker } from 'node:worker_threads';
-import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { statesIn } from '../../../src/entity/operations/states/index.ts';
 import { GRACE_MS } from '../../../src/entity/state/index.ts';
 import { actor, entity, files, local, memory, type Node, singleton, sqlite } from '../../../src/index.ts';
@@ -133,6 +133,26 @@ for (const { name, make, needs } of BACKENDS)
     });
   });
 
+/** A process that is frozen inside a write would block SQLite for the others. Its lock is byte 120 of the `-shm` file. */
+async function freeze(pid: number): Promise<void> {
+  if (process.platform !== 'linux') return void process.kill(pid, 'SIGSTOP');
+  const isStopped = (thread: string) =>
+    /\) [TZX] /.test(readFileSync(`/proc/${pid}/task/${thread}/stat`, 'utf8'));
+  const isWriting = () => new RegExp(`WRITE ${pid} \\S+ 120 `).test(readFileSync('/proc/locks', 'utf8'));
+  await vi.waitUntil(
+    async () => {
+      process.kill(pid, 'SIGSTOP');
+      await vi.waitUntil(() => readdirSync(`/proc/${pid}/task`).every(isStopped), {
+        timeout: 30_000,
+        interval: 2,
+      });
+      if (!isWriting()) return true;
+      process.kill(pid, 'SIGCONT');
+    },
+    { timeout: 30_000 },
+  );
+}
+
 describe('a newcomer', () => {
   // The smallest name coordinates.
   it.each(['a', 'z'])('named %s takes keys only from a host that leaves', async (name) => {
@@ -247,7 +267,7 @@ describe('a host of local() that cannot join', () => {
     const first = await startProcess();
     await first.ask('add');
     const [{ pid }] = await livingHosts(join(data, 'keys'));
-    process.kill(pid, 'SIGSTOP');
+    await freeze(pid);
     const added = till(await start()).add();
     await nodes.logged(new RegExp(`gets no keys, because process ${pid} `));
     process.kill(pid, 'SIGCONT');
@@ -257,7 +277,7 @@ describe('a host of local() that cannot join', () => {
   it('takes no global lock until a frozen process has joined', { tags: ['slow'] }, async () => {
     await (await startProcess()).ask('add');
     const [{ pid, node }] = await livingHosts(join(data, 'keys'));
-    process.kill(pid, 'SIGSTOP');
+    await freeze(pid);
     const { global } = await start();
     const outcome = await global.setLock('migration', { timeout: 100 }).catch(String);
     process.kill(pid, 'SIGCONT');
@@ -274,7 +294,7 @@ describe('a host of local() that cannot join', () => {
   it('gives its keys up if an earlier host was wrongly taken for dead', async () => {
     await startProcess(OTHER_COOKIE);
     const [{ pid, id }] = await livingHosts(join(data, 'keys'));
-    process.kill(pid, 'SIGSTOP');
+    await freeze(pid);
     writeFileSync(join(data, '.keys-hosts', id), '');
     const second = await start();
     await till(second).add();

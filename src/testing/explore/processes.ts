@@ -74,8 +74,8 @@ function ownShare(): Share | undefined {
 const isVitest = (): boolean =>
   process.env.VITEST !== undefined && /[\\/]vitest[\\/]/.test(process.argv[1] ?? '');
 
-/** In a variable, because bundlers would look for the package. */
-const VITEST = 'vitest';
+/** No constant, because bundlers would look for the package. */
+const VITEST = Buffer.from('vitest').toString();
 
 const calls = new Map<string, number>();
 
