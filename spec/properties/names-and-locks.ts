@@ -2,8 +2,9 @@
  * Three to five nodes run a supervised leader with standbys, and compete for locks. One or two faults overlap, while a new node
  * may join and another one may drain. These rules must hold:
  *
- * 1. A lock never has two running holders whose signals are alive. Only a partition of over 55 s excuses that. Even then, a holder on
- *    the smaller side is told first, and one holder is left 12 s after all nodes have joined again.
+ * 1. A lock never has two running holders whose signals are alive. Only a partition of over 55 s excuses that, in which two nodes
+ *    have no neighbour in common. Even then, a holder on the smaller side is told first, and one holder is left 12 s after all nodes
+ *    have joined again.
  * 2. The leader keeps its process and its name, unless a fault or a drain has touched its node.
  * 3. On each node that reaches a majority, names, locks and the leader work within 15 s of the last fault. If the faults are only resets
  *    and killed programs, no node waits out a silence.
@@ -318,7 +319,10 @@ class Trial {
   #followPartition(): void {
     const { nowMs } = this.#cluster;
     const running = this.#running;
-    if (running.length === 0 || this.#sideOf(running[0]!).length === running.length) {
+    const reaches = (one: string, other: string) => one === other || this.#cluster.canReach(one, other);
+    const meet = (one: string, other: string) =>
+      running.some((third) => reaches(one, third) && reaches(third, other));
+    if (running.every((one) => running.every((other) => meet(one, other)))) {
       if (this.#excusedUntilMs === 0) this.#partition = undefined;
       return;
     }

@@ -53,7 +53,7 @@ const FOUND: Readonly<Record<string, readonly number[]>> = {
   locksAreFreed: [814_000_239],
   namesAndLocksSurviveFaults: [
     138_023, 500_311, 500_377, 800_162, 801_005, 801_108, 801_520, 801_790, 901_118, 901_400, 920_739,
-    920_871, 920_919, 931_556, 940_414, 950_375,
+    920_871, 920_919, 931_556, 940_414, 950_375, 970_914,
   ],
   crashedNodesAreRemoved: [510_447_023],
   simultaneousDialsConnect: [846_031_076],

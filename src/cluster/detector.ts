@@ -150,13 +150,17 @@ export class Detector {
     this.#peers.set(node, { age: 0, silent, unheard: silent, isGivenUp: true });
   }
 
-  /** The node has ended, or was disconnected on purpose. */
-  remove(node: string): void {
+  /**
+   * The node has ended, or was disconnected on purpose.
+   * @param wasWaiting - whether it awaited nodes that this one has adopted. Then this one waits, if alone.
+   */
+  remove(node: string, wasWaiting = false): void {
     const peer = this.#peers.get(node);
     if (peer !== undefined && peer.silent >= SIDE_CHECKS) this.#expectOthers(node, SIDE_CHECKS);
+    const isUnsure = (peer !== undefined && isUnsteady(peer)) || (wasWaiting && this.side.length <= 2);
     for (const other of this.#peers.values()) {
       const wasWitness = other.witness === node && isVouched(other);
-      if (!wasWitness && !(peer !== undefined && isUnsteady(peer) && other.isGivenUp)) continue;
+      if (!wasWitness && !(isUnsure && other.isGivenUp)) continue;
       other.endedVoters = [...(other.endedVoters ?? []), node];
       other.isGivenUp &&= other.unheard > this.#lastCheck;
     }

@@ -25,6 +25,8 @@ const Beat = {
   DEAF: 1,
   /** The sender has lost a node, or is still joining one. */
   INCOMPLETE: 2,
+  /** The sender awaits a node that was lost before the receiver came. */
+  UNINFORMED: 4,
 } as const;
 
 /** The last connection to a peer. It may have ended. */
@@ -296,9 +298,10 @@ export class Watch {
 
   #remove(node: string): void {
     if (!this.isWatched(node)) return;
+    const wasWaiting = ((this.#links.get(node)?.beat ?? 0) & Beat.UNINFORMED) !== 0;
     this.#links.delete(node);
     this.#votersLeft.delete(node);
-    this.#detector.remove(node);
+    this.#detector.remove(node, wasWaiting);
     this.sides.setSize(this.#detector.side.length, this.nowMs());
     this.watcher?.changed();
   }
@@ -352,7 +355,8 @@ export class Watch {
     const isHeard = link.hasHeard || (link.beat & Beat.DEAF) === 0;
     link.reads = connection.reads;
     link.hasHeard = false;
-    connection.beat((hasRead ? 0 : Beat.DEAF) | (isWhole ? 0 : Beat.INCOMPLETE));
+    const uninformed = !isWhole && this.#detector.isUninformed(connection.peerName) ? Beat.UNINFORMED : 0;
+    connection.beat((hasRead ? 0 : Beat.DEAF) | (isWhole ? 0 : Beat.INCOMPLETE) | uninformed);
     return hasRead && isHeard;
   }
 

@@ -555,6 +555,7 @@ describe('a lock has one holder', () => {
     const { cluster, a, b, c } = await start(3, ALONE);
     const first = await enter(cluster, a);
     cluster.partition(a.name, [b.name, c.name]);
+    cluster.partition('d', [b.name, c.name]);
     await cluster.advance(6_000);
     await cluster.run((await cluster.start('d', ALONE)).connect(a.name));
     await timed(cluster, first.aborted)(25, 35);
@@ -744,4 +745,15 @@ it('a node that is cut off gets no majority by disconnecting', async () => {
   const minority = [timed(cluster, lock(b)), timed(cluster, register(b, 'x'))];
   await timed(cluster, lock(a))(10, 13);
   for (const within of minority) await within(60, 70);
+});
+
+it('a new node goes on waiting when the minority that it has joined stops', async () => {
+  const { cluster, a, b } = await start(2, ALONE);
+  cluster.partition(a.name, [b.name, 'c']);
+  await cluster.advance(15_000);
+  const c = await cluster.start('c', ALONE);
+  await cluster.run(c.connect(b.name));
+  await cluster.advance(5_000);
+  await cluster.stop(b.name);
+  await timed(cluster, lock(c))(38, 65);
 });

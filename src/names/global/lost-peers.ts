@@ -103,7 +103,7 @@ export class LostPeers {
       const lock = machine.userLockOf(pid);
       return lock === undefined ? [] : [tuple(lock, pid)];
     });
-    if (locks.length === 0) return;
+    if (locks.length === 0 && !this.#watch.isAwaited(lost)) return;
     for (const node of nodes) send(node, tuple(LOCKS, atom(lost), this.#watch.silentChecks(lost), locks));
   }
 
