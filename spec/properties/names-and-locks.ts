@@ -158,7 +158,10 @@ class Trial {
     const askers = name === this.#names[0] ? this.#staying : [name];
     const seemsGone = (other: string) =>
       isGone(other) && askers.every((asker) => asker === other || this.#cluster.canReach(asker, other));
-    const voters = this.#cluster.names().filter((other) => !seemsGone(other));
+    // With the node between them, the far end of a cut may have been a majority.
+    const wasWitness = (other: string) =>
+      this.#running.some((far) => !reaches(far) && this.#cluster.canReach(other, far));
+    const voters = this.#cluster.names().filter((other) => !seemsGone(other) || wasWitness(other));
     const isMajorityOf = (all: readonly string[]) =>
       2 * all.filter((other) => this.#staying.includes(other) && reaches(other)).length > all.length;
     return isMajorityOf(voters) && isMajorityOf(voters.filter((other) => other !== this.#names[0]));
