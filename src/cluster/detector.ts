@@ -39,6 +39,8 @@ interface Peer {
   /** Ended nodes with which the peer may have been a majority, and taken locks. They still vote. */
   endedVoters?: readonly string[];
   isGivenUp?: boolean;
+  /** Whether this node knows it only from a node that has lost it. */
+  isAdopted?: boolean;
 }
 
 const isVouched = ({ witness, unheard }: Peer): boolean => witness !== undefined && unheard < SILENT_CHECKS;
@@ -79,7 +81,9 @@ export class Detector {
 
   /** This node and the peers that it has heard within `netTickTime`. A majority of them confirms a lock. */
   get voters(): string[] {
-    return this.#heardWithin(this.#lastCheck).filter((node) => !this.isUninformed(node));
+    const isStranger = (node: string): boolean =>
+      this.#peers.get(node)?.isAdopted === true && !this.mayLive(node);
+    return this.#heardWithin(this.#lastCheck).filter((node) => !this.isUninformed(node) && !isStranger(node));
   }
 
   #heardWithin(checks: number): string[] {
@@ -147,7 +151,7 @@ export class Detector {
 
   /** Another node has lost this one, and keeps its locks. */
   adopt(node: string, silent: number): void {
-    this.#peers.set(node, { age: 0, silent, unheard: silent, isGivenUp: true });
+    this.#peers.set(node, { age: 0, silent, unheard: silent, isGivenUp: true, isAdopted: true });
   }
 
   /**

@@ -335,14 +335,18 @@ export class Watch {
     if (this.#links.size + this.#parted.size + this.peers.length > 0) this.#checkLater();
   }
 
-  /** Locks wait for `partedMajority`, unless these nodes have ended. */
+  /** Locks wait for `partedMajority`, and for nodes that lack the goodbye, unless these nodes have ended. */
   #fadeParted(): void {
     const awaited = this.partedMajority;
     for (const [node, parted] of this.#parted) {
+      const { link } = parted;
+      const lacksGoodbye = link.connection.isGoodbyeLost && this.#links.get(node) === link;
       if (parted.checks++ >= this.#lastCheck && !this.#detector.has(node)) this.#parted.delete(node);
-      else if (awaited.includes(node))
-        void this.#hasEnded(parted.link).then((hasEnded) => {
-          if (hasEnded && this.#parted.get(node) === parted) this.#parted.delete(node);
+      else if (lacksGoodbye || awaited.includes(node))
+        void this.#hasEnded(link).then((hasEnded) => {
+          if (!hasEnded || this.#parted.get(node) !== parted) return;
+          this.#parted.delete(node);
+          this.#remove(node);
         });
     }
   }

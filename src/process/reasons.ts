@@ -334,7 +334,7 @@ export function withOwnReplies(value: unknown, copy: unknown): unknown {
 const textIn = (term: unknown): unknown =>
   term instanceof Uint8Array ? new TextDecoder().decode(term) : term;
 
-/** `copyOf` would make a plain tuple of a thrown error, as the hash of a call's arguments needs it. */
+/** Leaves a reason with a thrown error as it is, because `copyOf` would drop that error. */
 export const copyWithError = (reason: unknown): unknown =>
   isError(thrownOf(reason)) && !isError(reason) ? reason : copyOf(reason);
 

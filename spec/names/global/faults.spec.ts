@@ -757,3 +757,26 @@ it('a new node goes on waiting when the minority that it has joined stops', asyn
   await cluster.stop(b.name);
   await timed(cluster, lock(c))(38, 65);
 });
+
+it('a silent node that came before a new node is no voter for the locks of that node', async () => {
+  const { cluster, a, b } = await start(2, ALONE);
+  cluster.crash(b.name);
+  await cluster.advance(4_000);
+  const c = await cluster.start('c', ALONE);
+  await cluster.run(c.connect(a.name));
+  const { signal } = await enter(cluster, c, 15_000);
+  await cluster.advance(2_000);
+  await cluster.stop(a.name);
+  await cluster.advance(70_000);
+  expect(signal.aborted).toBe(false);
+});
+
+it('nobody waits for a disconnected node that has missed its goodbye, and then ends', async () => {
+  const { cluster, a, b } = await start(2, ALONE);
+  await enter(cluster, a);
+  cluster.pause(a.name);
+  b.disconnect(a.name);
+  await cluster.advance(2_000);
+  cluster.crash(a.name, { silently: false });
+  await timed(cluster, lock(b))(0, 3);
+});
