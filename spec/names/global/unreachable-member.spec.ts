@@ -67,8 +67,8 @@ describe.each(['a@member.sim', 'z@member.sim'])('while a node cannot reach the n
       // A change first waits five seconds for the join.
       await cluster.run(joiner.global.register('joined', idle(joiner)), { withinMs: 7_000 });
       cluster.heal();
-      await cluster.until(() => member.global.whereis('joined') !== undefined, { withinMs: 15_000 });
-      await cluster.until(namesAgree, PROMPTLY);
+      await cluster.until(namesAgree, { withinMs: 15_000 });
+      expect(member.global.whereis('joined')?.node).toBe(joiner.name);
       expect(downs).toEqual([]);
     },
   );
