@@ -79,6 +79,7 @@ class Trial {
   #excusedUntilMs = 0;
   #twoHolders: string | undefined;
   #entries = 0;
+  #drainEndedMs = 0;
   /** The two ends of such a cut begin to wait for each other only after the join, which another fault can delay. */
   #isCutBeforeJoin = false;
 
@@ -193,7 +194,10 @@ class Trial {
       case 'drain': {
         const [node, drain] = [cluster.node(one), pick(random, DRAIN_MS)];
         this.#drains.set(node, 'runs');
-        void node.stop({ drain }).then(() => this.#drains.set(node, 'over'));
+        void node.stop({ drain }).then(() => {
+          this.#drains.set(node, 'over');
+          this.#drainEndedMs = cluster.nowMs;
+        });
         return this.#tell(`drain ${one} for ${drain} ms`);
       }
       case 'pause':
@@ -248,12 +252,17 @@ class Trial {
     }
     await this.#pass(Math.min(faultMs, limitMs));
     if (faultMs < limitMs) return;
+    this.#assert(missing.size === 0, `still missing after ${limitMs} ms: ${[...missing].join(', ')}`);
+    // Across a cut, the end of a leader's drain is a further silence.
+    const moreMs = Math.max(0, this.#drainEndedMs + limitMs - cluster.nowMs);
+    if (faultMs < limitMs + moreMs) return await this.#pass(faultMs - limitMs);
+    await this.#pass(moreMs);
     // A node that is cut off from the leader alone cannot call it, and must not start another one.
     const knowsLeader = (name: string) =>
       this.#running.includes(cluster.node(name).global.whereis('leader')?.node ?? '');
     for (const name of able) if (!this.#sideOf(name).some(knowsLeader)) missing.add(`a leader for ${name}`);
     this.#assert(missing.size === 0, `still missing after ${limitMs} ms: ${[...missing].join(', ')}`);
-    await this.#pass(faultMs - limitMs);
+    await this.#pass(faultMs - limitMs - moreMs);
   }
 
   async #recover(): Promise<void> {
