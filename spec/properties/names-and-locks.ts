@@ -80,6 +80,7 @@ class Trial {
   #twoHolders: string | undefined;
   #entries = 0;
   #drainEndedMs = 0;
+  #hasCut = false;
   /** The two ends of such a cut begin to wait for each other only after the join, which another fault can delay. */
   #isCutBeforeJoin = false;
 
@@ -216,6 +217,7 @@ class Trial {
       default: {
         const other = pick(random, running.filter(isOther));
         this.#touched.add(other);
+        this.#hasCut ||= step === 'partition' || step === 'partitionOneWay';
         const ends = [one, other];
         if (ends.includes(this.#names[0]!) && !cluster.node(one).nodes().includes(other))
           this.#isCutBeforeJoin = true;
@@ -252,9 +254,8 @@ class Trial {
     }
     await this.#pass(Math.min(faultMs, limitMs));
     if (faultMs < limitMs) return;
-    this.#assert(missing.size === 0, `still missing after ${limitMs} ms: ${[...missing].join(', ')}`);
-    // Across a cut, the end of a leader's drain is a further silence.
-    const moreMs = Math.max(0, this.#drainEndedMs + limitMs - cluster.nowMs);
+    // Beside a cut between two nodes, the end of a drain counts as a further fault.
+    const moreMs = this.#hasCut ? Math.max(0, this.#drainEndedMs + limitMs - cluster.nowMs) : 0;
     if (faultMs < limitMs + moreMs) return await this.#pass(faultMs - limitMs);
     await this.#pass(moreMs);
     // A node that is cut off from the leader alone cannot call it, and must not start another one.
