@@ -79,6 +79,7 @@ class Trial {
   #excusedUntilMs = 0;
   #twoHolders: string | undefined;
   #entries = 0;
+  /** When a draining node has last closed a connection. */
   #drainEndedMs = 0;
   #hasCut = false;
   /** The two ends of such a cut begin to wait for each other only after the join, which another fault can delay. */
@@ -195,8 +196,8 @@ class Trial {
       case 'drain': {
         const [node, drain] = [cluster.node(one), pick(random, DRAIN_MS)];
         this.#drains.set(node, 'runs');
-        void node.stop({ drain }).then(() => {
-          this.#drains.set(node, 'over');
+        void node.stop({ drain }).then(() => this.#drains.set(node, 'over'));
+        node.on('nodedown', () => {
           this.#drainEndedMs = cluster.nowMs;
         });
         return this.#tell(`drain ${one} for ${drain} ms`);
