@@ -95,6 +95,21 @@ describe('a plain stop()', () => {
     expect(await answers).toEqual([[1, 2], 1, 'done', 'done']);
   });
 
+  it.each([
+    [true, 'done'],
+    [false, 'Inside an actor, call through self'],
+  ])(
+    "gives a handler's call through node, with asyncContext %s, the answer: %s",
+    async (asyncContext, text) => {
+      node = await cluster.start('b', { asyncContext });
+      const ledger = node.client(Worker, node.spawn(Worker));
+      const Payer = actor('payer', () => ({ pay: () => sleep(100).then(() => ledger.work(0)) }));
+      const paid = node.call(node.spawn(Payer), 'pay').catch((error: Error) => error.message);
+      await stopMs();
+      expect(await paid).toContain(text);
+    },
+  );
+
   it("leaves another node's new calls to the key's next host", async () => {
     const other = await cluster.start('b', options);
     await cluster.until(converged, { withinMs: 10_000 });
