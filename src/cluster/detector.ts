@@ -32,14 +32,14 @@ interface Peer {
   silent: number;
   /** The checks since this node or a witness has heard it. */
   unheard: number;
-  /** Its age when it was last heard after being doubtful. */
+  /** The peer's age when it was last heard after being doubtful. */
   backAt?: number | undefined;
-  /** The last one, while this node does not hear the peer. */
+  /** The last witness, while this node does not hear the peer. */
   witness?: string;
   /** Ended nodes with which the peer may have been a majority, and taken locks. They still vote. */
   endedVoters?: readonly string[];
   isGivenUp?: boolean;
-  /** Whether this node knows it only from a node that has lost it. */
+  /** Whether this node knows the peer only from a node that has lost the peer. */
   isAdopted?: boolean;
 }
 
@@ -49,7 +49,7 @@ const isVouched = ({ witness, unheard }: Peer): boolean => witness !== undefined
 const isUnsteady = ({ age, silent, backAt }: Peer): boolean =>
   silent >= DOUBTFUL_CHECKS || (backAt !== undefined && age - backAt < SILENT_CHECKS);
 
-/** Such a node does not know the lost peer or its locks, and the peer does not count it as a voter. */
+/** A node that came later does not know the lost peer or its locks, and is no voter for that peer. */
 const cameAfter = ({ age }: Peer, lost: Peer): boolean =>
   age + MEETING_CHECKS < lost.silent && !isVouched(lost);
 
@@ -79,7 +79,10 @@ export class Detector {
     return this.#heardWithin(SIDE_CHECKS);
   }
 
-  /** This node and the peers that it has heard within `netTickTime`. A majority of them confirms a lock. */
+  /**
+   * This node and the peers that it has heard within `netTickTime`. A majority of them confirms a lock.
+   * Uninformed nodes do not vote, nor do adopted ones that are given up, which never knew this node.
+   */
   get voters(): string[] {
     const isStranger = (node: string): boolean =>
       this.#peers.get(node)?.isAdopted === true && !this.mayLive(node);

@@ -139,7 +139,7 @@ export class TopicDelivery {
     if (this.bytes <= this.#mostBytes) return;
     let size = 0;
     for (const { spareBytes } of this.backlogs) size = Math.max(size, spareBytes);
-    // It frees more than it must, so that it seldom runs.
+    // Freeing a tenth more makes the next trim rare.
     while (this.bytes > this.#mostBytes * 0.9 && size >= 1) {
       size *= 0.9;
       for (const backlog of this.backlogs) backlog.trim(size);

@@ -161,7 +161,7 @@ export class PlanNodes {
         return;
       }
       this.#reject(error);
-      // This ends whichever wait of the check moves time.
+      // A throwing invariant ends whichever wait of the check moves time.
       cluster.always(() => {
         throw error;
       });

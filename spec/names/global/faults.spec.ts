@@ -313,11 +313,11 @@ describe('a holder that is cut off', () => {
     await expect(cluster.run(result)).rejects.toThrow(/lost the lock.*no majority/);
   });
 
-  it.each(['trans', 'setLock'])('logs the loss of a lock of %s() once', async (how) => {
+  it('logs the loss of a lock of setLock() once', async () => {
     const lines: string[] = [];
     const warn = (line: unknown) => void (String(line).includes('LOCK_LOST') && lines.push(String(line)));
     const { cluster, a, b, c } = await start(3, { log: { debug() {}, info() {}, warn, error: warn } });
-    await (how === 'trans' ? enter(cluster, a) : cluster.run(a.global.setLock('lock')));
+    await cluster.run(a.global.setLock('lock'));
     cluster.partition(a.name, [b.name, c.name]);
     await cluster.advance(55_000);
     expect(lines).toEqual([expect.stringContaining('has lost the lock "lock": no majority')]);

@@ -122,6 +122,6 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
     });
     await expect(holding).rejects.toThrow('migration');
     expect(wasTold).toBe(true);
-    expect(lines.join()).toMatch(/cannot renew the lock "migration".*LOCK_DATABASE_FAILED.*LOCK_LOST/);
+    expect(lines.join()).toMatch(/cannot renew the lock "migration".*LOCK_DATABASE_FAILED/);
   });
 });

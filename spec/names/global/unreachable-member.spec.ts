@@ -139,7 +139,8 @@ it('a name that both ends of the broken link want goes to one of them', async ()
   await expectFreeLock(cluster, hub, 10_000);
   cluster.heal();
   expect((await cluster.run(Promise.all(wanted))).sort()).toEqual([false, true]);
-  await cluster.until(namesAgree, { withinMs: 10_000 });
+  await cluster.until(() => cut.nodes().includes(member.name), { withinMs: 10_000 });
+  await cluster.until(namesAgree, PROMPTLY);
 });
 
 it('a change that has timed out is not made, and does not shorten the attempts to connect', async () => {

@@ -203,8 +203,10 @@ export class HeldLock {
 
   #lose(reason: Error): void {
     if (this.#loss !== undefined || this.isReleased) return;
-    this.#o.processes.logger.report('LOCK_LOST', reason.message, { per: this.#resource });
-    if (this.onLost === undefined) return;
+    if (this.onLost === undefined) {
+      this.#o.processes.logger.report('LOCK_LOST', reason.message, { per: this.#resource });
+      return;
+    }
     this.#loss = { reason, voters: this.#voters };
     this.onLost(reason);
   }

@@ -8,7 +8,7 @@ import type { Pid } from '../../term/identifiers.ts';
 import { TermMap } from '../../term/term-map.ts';
 import type { NameTable } from './names.ts';
 
-export interface NameListener {
+interface NameListener {
   registered(name: unknown, pid: Pid): void;
   unregistered(name: unknown, pid: Pid): void;
 }

@@ -145,8 +145,8 @@ export const PROCESS_WARNINGS = {
    */
   LOCK_DATABASE_FAILED: ['warn', 'registry', 'minute'],
   /**
-   * Another process may get a lock that this node has held. The signal of `trans()` has aborted; a lock of
-   * `setLock()` is set again if it is free. Check the cause that the line names.
+   * Another process may get a lock of `setLock()` that this node has held. The lock is set again if it is
+   * free. Check the cause that the line names, and prefer `trans()`, whose signal tells the holder.
    */
   LOCK_LOST: ['warn', 'registry', 'minute'],
   /**
