@@ -27,7 +27,12 @@ const Beat = {
   INCOMPLETE: 2,
   /** The sender awaits a node that was lost before the receiver came. */
   UNINFORMED: 4,
+  /** The sender has unsent bytes, so this heartbeat may overtake earlier messages. */
+  AHEAD: 8,
 } as const;
+
+const sendBeat = (connection: Connection, beat: number): void =>
+  connection.beat(beat | (connection.stats.unsentBytes > 0 ? Beat.AHEAD : 0));
 
 /** The last connection to a peer. It may have ended. */
 interface Link {
@@ -35,7 +40,7 @@ interface Link {
   reads: number;
   /** The last heartbeat of the peer. */
   beat: number;
-  /** How many heartbeats have arrived. */
+  /** How many heartbeats have arrived that have overtaken no message. */
   beats: number;
   /** Whether a heartbeat since the last check has said that the peer hears this node. */
   hasHeard: boolean;
@@ -171,11 +176,9 @@ export class Watch {
     return this.isWatched(node) && this.#detector.silentChecks(node) >= SILENT_CHECKS;
   }
 
-  /** For the hosts of entities: see `entity/placement/backlogs.ts`. */
-  traffic(node: string): { readonly isMutual: boolean; readonly beatsMs: number } | undefined {
-    const link = this.#links.get(node);
-    if (link?.connection.isUp !== true) return undefined;
-    return { isMutual: this.silentChecks(node) === 0, beatsMs: link.beats * this.checkMs };
+  /** The time in which the node has sent the heartbeats of `Link.beats`: see `placement/backlogs.ts`. */
+  beatsMs(node: string): number {
+    return (this.#links.get(node)?.beats ?? 0) * this.checkMs;
   }
 
   /** Aborted when the node is silent. */
@@ -214,7 +217,7 @@ export class Watch {
     };
     connection.onBeat((beat) => {
       link.beat = beat;
-      link.beats += 1;
+      if ((beat & Beat.AHEAD) === 0) link.beats += 1;
       link.hasHeard ||= (beat & Beat.DEAF) === 0;
     });
     this.#links.set(node, link);
@@ -258,7 +261,7 @@ export class Watch {
   joined(): void {
     if (!this.#seemsIncomplete || !this.isWhole) return;
     this.#seemsIncomplete = false;
-    for (const { connection } of this.#links.values()) if (connection.isUp) connection.beat(0);
+    for (const { connection } of this.#links.values()) if (connection.isUp) sendBeat(connection, 0);
   }
 
   /** `witness` has reached the node. */
@@ -360,7 +363,7 @@ export class Watch {
     link.reads = connection.reads;
     link.hasHeard = false;
     const uninformed = !isWhole && this.#detector.isUninformed(connection.peerName) ? Beat.UNINFORMED : 0;
-    connection.beat((hasRead ? 0 : Beat.DEAF) | (isWhole ? 0 : Beat.INCOMPLETE) | uninformed);
+    sendBeat(connection, (hasRead ? 0 : Beat.DEAF) | (isWhole ? 0 : Beat.INCOMPLETE) | uninformed);
     return hasRead && isHeard;
   }
 

@@ -42,7 +42,7 @@
  * its pause waits for them as after its start.
  *
  * **Heartbeats wait behind an import.** While bytes pass in both directions, no host takes the shards of the
- * other (`placement/backlogs.ts`), except those that need a quorum.
+ * other (`placement/backlogs.ts`), except those that need a quorum. One side takes the shards of a lost host.
  *
  * **The network is split.** Each part has its own coordinator. After 11 s, each part runs all keys, unless
  * the entity has `onPartition: 'stop'` and the part is too small: then its hosts get no lease for the entity.

@@ -7,7 +7,7 @@ import { sendImport } from '../../support/slow-link.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
 import { A, B, C, KEYS } from './arbiter-lab.ts';
 
-async function start(hasArbiter: boolean, names: readonly string[] = [A, B], options = {}) {
+async function start(hasArbiter: boolean, names: readonly string[] = [A, B], options = {}, ofNodes = {}) {
   const cluster = new SimCluster({ seed: 1, record: false });
   onTestFinished(() => cluster.dispose());
   const db = Object.assign(new ArbiterDatabase(), { cluster });
@@ -19,7 +19,7 @@ async function start(hasArbiter: boolean, names: readonly string[] = [A, B], opt
     return { add: () => ++self.state.count };
   });
   for (const name of names)
-    await cluster.start(name, { entities: [Job], storage: hasArbiter ? db.for(name) : shared });
+    await cluster.start(name, { ...ofNodes, entities: [Job], storage: hasArbiter ? db.for(name) : shared });
   await cluster.advance(30_000);
   /** Calls all keys from a node, and returns those that have answered. */
   const answering = async (from: string) => {
@@ -50,6 +50,58 @@ describe.each([true, false])('during an import on a slow link (arbiter: %s)', (h
     await cluster.advance(15_000);
     for (const name of [A, B]) expect(await answering(name)).toEqual(KEYS);
     expect(events).toEqual([]);
+  });
+
+  it.each([
+    { what: 'one way', senders: [A] },
+    { what: 'the other way', senders: [B] },
+    { what: 'both ways', senders: [A, B] },
+    { what: 'one way, without names', senders: [A], ofNodes: { registry: false } },
+    { what: 'both ways, without names', senders: [A, B], ofNodes: { registry: false } },
+  ])(
+    'both hosts keep their keys if one message arrives in rare chunks ($what)',
+    async ({ senders, ofNodes }) => {
+      const { cluster, events, answering } = await start(hasArbiter, [A, B], {}, ofNodes);
+      let missing = senders.length;
+      // The simulator then delivers a chunk each 4.7 s.
+      cluster.link(A, B, { bandwidthBytesPerSec: 14_000, latencyMs: 50 });
+      for (const from of senders) {
+        const sink = cluster.node(from === A ? B : A).spawn(async (self) => {
+          await self.receive();
+          missing -= 1;
+        });
+        cluster.node(from).send(sink, Buffer.alloc(2_000_000));
+      }
+      await cluster.until(() => missing === 0, { withinMs: 200_000 });
+      await cluster.advance(15_000);
+      for (const name of [A, B]) expect(await answering(name)).toEqual(KEYS);
+      expect(events).toEqual([]);
+    },
+  );
+
+  it.each([
+    { lost: C, from: A, to: [B], heir: A, how: 'crash' },
+    { lost: A, from: C, to: [B], heir: B, how: 'pause' },
+    { lost: C, from: A, to: [B, C], heir: B, how: 'crash' },
+    { lost: A, from: C, to: [A, B], heir: B, how: 'pause' },
+  ] as const)('only $heir takes the keys of $lost ($how, from $from to $to)', async (plan) => {
+    const { lost, from, heir } = plan;
+    const { cluster, events, answering, keysOn } = await start(hasArbiter, [A, B, C]);
+    const other = [A, B, C].find((name) => name !== lost && name !== heir)!;
+    for (const to of plan.to) await sendImport(cluster, from, to, 70);
+    await cluster.advance(20_000);
+    cluster[plan.how](lost);
+    await cluster.advance(25_000);
+    expect(await answering(other)).toEqual(keysOn(other));
+    expect(await answering(heir)).toEqual(KEYS.filter((key) => !keysOn(other).includes(key)));
+    expect(events.toSorted()).toEqual(
+      keysOn(lost)
+        .map((key) => `${key} starts`)
+        .toSorted(),
+    );
+    await cluster.advance(50_000);
+    expect(await answering(other)).toEqual(KEYS);
+    expect(events.filter((event) => /stops: (?!moved)/.test(event))).toEqual([]);
   });
 
   it('a host that freezes loses its keys, but not before its lease has ended', async () => {

@@ -50,6 +50,13 @@ export interface Beat {
    * not count.
    */
   readonly lostAgeMs: number;
+  /**
+   * The hosts whose heartbeats are late, each with the time for which no bytes of it have arrived. A sender
+   * without this list is never backlogged (`backlogs.ts`).
+   */
+  readonly unread?: readonly (readonly [name: string, forMs: number])[] | undefined;
+  /** The hosts that have been backlogged for so long that they have noticed it too. */
+  readonly backlogged?: readonly string[] | undefined;
 }
 
 interface Heard {

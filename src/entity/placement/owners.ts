@@ -47,10 +47,10 @@ export class Owners {
   }
 
   /** Gives a host up to `count` free shards, and returns them. */
-  grant(host: string, count: number): number[] {
+  grant(host: string, count: number, among?: ReadonlySet<number>): number[] {
     const granted: number[] = [];
     for (let shard = 0; granted.length < count && shard < this.list.length; shard += 1) {
-      if (this.list[shard] !== undefined) continue;
+      if (this.list[shard] !== undefined || among?.has(shard) === false) continue;
       assert(!this.disputed.has(shard), 'a shard is not free while a rival may still run it');
       this.own(shard, host);
       granted.push(shard);
