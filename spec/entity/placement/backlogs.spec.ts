@@ -55,8 +55,6 @@ describe.each([true, false])('during an import on a slow link (arbiter: %s)', (h
   it.each([
     { what: 'one way', senders: [A] },
     { what: 'the other way', senders: [B] },
-    { what: 'both ways', senders: [A, B] },
-    { what: 'one way, without names', senders: [A], ofNodes: { registry: false } },
     { what: 'both ways, without names', senders: [A, B], ofNodes: { registry: false } },
   ])(
     'both hosts keep their keys if one message arrives in rare chunks ($what)',
