@@ -94,12 +94,7 @@ describe('the package', () => {
         "dist/shared/example-table.js",
         "dist/shared/failure.js",
         "dist/shared/hosts.js",
-        "dist/shared/index.d.cts",
-        "dist/shared/index2.d.cts",
-        "dist/shared/index3.d.cts",
-        "dist/shared/methods.d.cts",
         "dist/shared/missing-nodes.js",
-        "dist/shared/node.d.cts",
         "dist/shared/node.js",
         "dist/shared/per-process.js",
         "dist/shared/pg.cjs",
@@ -109,6 +104,12 @@ describe('the package', () => {
         "dist/shared/strict2.js",
         "dist/shared/tree.js",
         "dist/shared/types.d.cts",
+        "dist/shared/types2.d.cts",
+        "dist/shared/types3.d.cts",
+        "dist/shared/types4.d.cts",
+        "dist/shared/types5.d.cts",
+        "dist/shared/types6.d.cts",
+        "dist/shared/types7.d.cts",
         "dist/testing/index.cjs",
         "dist/testing/index.d.cts",
         "dist/testing/index.d.ts",
@@ -120,6 +121,19 @@ describe('the package', () => {
       ]
     `);
     expect(packed.size).toBeLessThan(2_000_000);
+  });
+
+  it('keeps the names of private methods, which users read in stack traces', () => {
+    const namesIn = (path: string) => readFileSync(path, 'utf8').match(/(?<=this\.)#\w+(?=\()/g) ?? [];
+    for (const [source, built] of [
+      ['process/process.ts', 'dist/shared/runtime.js'],
+      ['simulation/cluster.ts', 'dist/testing/index.js'],
+      ['term/bytes/framer.ts', 'src/elixir/priv/beamish.mjs'],
+    ]) {
+      const names = namesIn(fileURLToPath(new URL(`../../src/${source}`, import.meta.url)));
+      expect(names).not.toEqual([]);
+      expect(namesIn(join(installed, built))).toEqual(expect.arrayContaining(names));
+    }
   });
 
   it('has no `import()` in large files, because tsx would translate such files at each start of a program', () => {
