@@ -588,12 +588,12 @@ export class Node {
   }
 
   /**
-   * Closes the connection to a node. Returns false if there was none. Unlike a broken connection, it is not
-   * repaired, unless a network fault keeps the news from that node. A later message or discovery can open a
-   * new one.
+   * Closes the connection to a node. Returns false if there was none. Neither node repairs the connection,
+   * even if it has just broken. A later message, `connect()` or discovery can open a new one, and so can
+   * a new or repaired connection to a third node that shares its global names with that node.
    */
   disconnect(node: string): boolean {
-    return this.#runtime.connections.disconnect(node);
+    return this.#runtime.connections.dismiss(node);
   }
 
   /**

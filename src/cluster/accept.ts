@@ -41,6 +41,7 @@ export interface IncomingOptions {
 
 export interface IncomingOwner extends ConnectionOwner {
   decide(peerName: string): PeerMachine<Connection>['answer'];
+  isDismissed(peerName: string): boolean;
 }
 
 type Unauthenticated = Pick<Connection, 'remoteHost' | 'close'>;
@@ -201,6 +202,7 @@ export class IncomingConnections {
         this.#claims.set(connection, given.name);
         return given;
       },
+      isDismissed: (peerName) => this.#owner.isDismissed(peerName),
       stillWanted: (decide) => decide(true),
     };
     const connection: Connection = new Connection(settings, stream, questions, this.#owner);

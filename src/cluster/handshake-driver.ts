@@ -22,6 +22,8 @@ export interface HandshakeQuestions {
    * peer still has.
    */
   stillWanted(decide: (isWanted: boolean) => void): void;
+  /** Whether this node wants no repair of its connection to the peer (`goodbye.ts`). */
+  isDismissed?(peerName: string): boolean;
   /** Finds the cookie that the peer proves on another connection (`probe.ts`). Never rejects. */
   probe?(): Promise<string | undefined>;
 }

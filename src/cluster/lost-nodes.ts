@@ -2,7 +2,7 @@
  * Finds out whether a node that a starting node has lost still runs. While that node runs, it may hold a lock
  * or a global name, so the starting node waits for it (`names/global/first-join.ts`). A node that has stopped
  * must not be awaited, but no attempt to connect would show that, because nobody finds that node any more. So
- * this asks the node's machine, unless `watch.ts` does that.
+ * this asks the node's machine, unless `watch.ts` does that. A node whose port is unknown counts as silent.
  */
 import { upkeepOf } from '../platform/clock.ts';
 import type { Env } from '../platform/index.ts';
@@ -20,7 +20,6 @@ const FINAL_REASONS: readonly string[] = ['disconnect', 'net_tick_timeout'];
 
 /** What discovery knows of the nodes that it has found. */
 interface FoundNodes {
-  isTrying(nodeName: string): boolean;
   isLost(nodeName: string): boolean;
   forgetLost(nodeName: string): void;
 }
@@ -52,16 +51,15 @@ export class LostNodes {
   }
 
   nodeUp(connection: Connection): void {
-    const { discovery, isStarting } = this.#o;
     this.#unjoined.delete(connection.peerName);
-    // Discovery awaits this peer even without its port, and the port mapper forgets a peer that has ended.
-    if (discovery()?.isTrying(connection.peerName) && isStarting()) void this.#findPort(connection);
+    // The port mapper forgets a peer that has ended.
+    if (!connection.peer.hidden && this.#o.isStarting()) void this.#findPort(connection);
   }
 
   /** Call this after discovery has heard of the loss, and before the name server handles it. */
   nodeDown(connection: Connection, reason: string): void {
-    const { discovery, isStarting, unsynced } = this.#o;
-    if (discovery() === undefined || !isStarting()) return;
+    const { isStarting, unsynced } = this.#o;
+    if (!isStarting()) return;
     const isFinal = FINAL_REASONS.includes(reason) || connection.goodbye === 'disconnected';
     if (!isFinal && unsynced().includes(connection.peerName))
       this.#unjoined.set(connection.peerName, connection);
@@ -74,11 +72,6 @@ export class LostNodes {
     const isUnjoined = (): boolean => this.#unjoined.get(peerName) === connection;
     const isAwaited = (): boolean =>
       !stopping.aborted && isStarting() && (isUnjoined() || discovery()?.isLost(peerName) === true);
-    if (isUnjoined() && connection.goodbye !== 'stopped') {
-      await this.#findPort(connection);
-      // Without a port, nothing would show the end of the peer.
-      if (connection.listensAt === undefined && isUnjoined()) this.#unjoined.delete(peerName);
-    }
     while (isAwaited() && !(await this.#isGone(connection)))
       await delay(upkeepOf(env.clock), PROBE_PAUSE_MS, stopping).catch(() => {});
     if (isAwaited()) discovery()?.forgetLost(peerName);

@@ -59,7 +59,7 @@ export interface WatchOptions {
   readonly self: string;
   readonly netTickTimeMs: number;
   readonly env: Pick<Env, 'clock' | 'streams'>;
-  readonly connections: Pick<Connections, 'connect' | 'renew'>;
+  readonly connections: Pick<Connections, 'repair' | 'renew'>;
   readonly hostOf: (node: string) => string;
 }
 
@@ -232,7 +232,7 @@ export class Watch {
     const link = this.#links.get(node);
     if (link?.connection !== connection) return;
     const isFinal = (goodbye !== undefined || reason === 'disconnect') && !connection.comesBack;
-    if (isFinal && goodbye !== 'stopped') this.#part(node, link);
+    if (isFinal && goodbye !== 'stopped') this.#part(node, link, connection);
     else if (isFinal || !this.#detector.has(node)) this.#remove(node);
     else this.#clock.setImmediate(() => this.#repair(node));
   }
@@ -243,15 +243,27 @@ export class Watch {
     return connection?.isUp === false ? connection.listensAt : undefined;
   }
 
-  /** A node that has not got the goodbye stays a voter and keeps its locks, as across a cut. */
-  #part(node: string, link: Link): void {
-    const { connection } = link;
-    this.#parted.set(node, { link, checks: 0 });
-    this.#votersLeft = new Set(this.voters.filter((one) => !this.#parted.has(one)));
-    if (connection.goodbye !== undefined) this.#remove(node);
+  /** One of the two nodes has called `disconnect()` while their connection was broken. */
+  parted(node: string, refused: Connection | undefined): void {
+    const link = this.#links.get(node);
+    if (link === undefined || link.connection.isUp) return;
+    if (!this.#parted.has(node)) link.connection.isGoodbyeLost = true;
+    this.#part(node, link, refused);
+  }
+
+  /**
+   * A node that has not got the goodbye stays a voter and keeps its locks, as across a cut.
+   * @param connection - carries the goodbye
+   */
+  #part(node: string, link: Link, connection: Connection | undefined): void {
+    if (!this.#parted.has(node)) {
+      this.#parted.set(node, { link, checks: 0 });
+      this.#votersLeft = new Set(this.voters.filter((one) => !this.#parted.has(one)));
+    }
+    if (connection?.goodbye !== undefined) this.#remove(node);
     else {
       this.watcher?.changed();
-      void connection.closed.then(() => {
+      void connection?.closed.then(() => {
         if (!connection.isGoodbyeLost && this.#links.get(node) === link) this.#remove(node);
       });
     }
@@ -382,7 +394,7 @@ export class Watch {
     if (!isWanted || link?.connection.isUp || this.#repairs.has(node)) return;
     this.#repairs.add(node);
     void this.#o.connections
-      .connect(node)
+      .repair(node)
       .catch(() => link && this.#probe(node, link))
       .finally(() => this.#repairs.delete(node));
   }

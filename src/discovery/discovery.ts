@@ -223,10 +223,6 @@ export class Discovery {
     if (this.isLost(nodeName)) this.#queue.forget(nodeName);
   }
 
-  isTrying(nodeName: string): boolean {
-    return this.#queue.isTrying(nodeName);
-  }
-
   /** Why the node does not know yet whether there are other nodes. Undefined from then on. */
   get whyUnsettled(): string | undefined {
     return this.#settling.check();

@@ -204,6 +204,8 @@ class Extras {
    * repeat a refused message between them, so the heap guard lets their messages pass.
    */
   replicates = false;
+  /** Whether a caller on this other node gets its answer. An answer opens a connection if there is none. */
+  mayAnswer: ((node: string) => boolean) | undefined = undefined;
   /**
    * The process that writes the output of this process. If it is not set, the process `user` of this node
    * does.

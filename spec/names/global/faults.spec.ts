@@ -248,6 +248,64 @@ describe('a broken connection', () => {
   });
 });
 
+describe.each(['ac', 'ca'])('no repair undoes a disconnect() between %s', (roles) => {
+  const FAULTS: Record<string, (cluster: SimCluster, one: Node, other: Node) => unknown> = {
+    'an unnoticed reset': (cluster, one, other) => cluster.reset(one.name, other.name),
+    'a reset': async (cluster, one, other) => {
+      cluster.reset(one.name, other.name);
+      await cluster.until(() => !one.nodes().includes(other.name), PROMPTLY);
+    },
+    'a cut': (cluster, one, other) => cluster.partition(one.name, other.name),
+    'a reset and a cut': async (cluster, one, other) => {
+      cluster.reset(one.name, other.name);
+      cluster.partition(one.name, other.name);
+      await cluster.advance(2_000);
+    },
+  };
+
+  it.each(Object.entries(FAULTS))('after %s, but either program can connect again', async (_, fault) => {
+    const { cluster } = await start(3, ALONE);
+    const [one, other] = [...roles].map((name) => cluster.node(name)) as [Node, Node];
+    const ups: unknown[] = [];
+    for (const node of [one, other]) node.on('nodeup', (name) => ups.push(name));
+    for (const again of [() => other.connect(one.name), () => one.send(idle(other), 'hello')]) {
+      await fault(cluster, one, other);
+      one.disconnect(other.name);
+      await cluster.advance(70_000);
+      cluster.heal();
+      await cluster.advance(70_000);
+      expect([ups, one.nodes(), other.nodes()]).toEqual([[], ['b@b.sim'], ['b@b.sim']]);
+      await cluster.run(Promise.all([lock(one), lock(other)]), PROMPTLY);
+      await cluster.run(Promise.resolve(again()));
+      await cluster.until(joined, PROMPTLY);
+      cluster.reset(one.name, other.name);
+      await cluster.advance(3_000);
+      expect(ups.splice(0)).toHaveLength(4);
+    }
+  });
+});
+
+it('a late answer of the name server does not undo a disconnect()', async () => {
+  const { cluster, a, b, c } = await start(3, ALONE);
+  cluster.pause(a.name);
+  c.disconnect(a.name);
+  await cluster.advance(2_000);
+  c.disconnect(b.name);
+  await cluster.advance(4_000);
+  cluster.resume(a.name);
+  await cluster.advance(15_000);
+  expect(c.nodes()).toEqual([]);
+});
+
+it('two nodes wait for nobody after a reset and a disconnect()', async () => {
+  const { cluster, a, b } = await start(2, ALONE);
+  cluster.reset(a.name, b.name);
+  await cluster.until(() => b.nodes().length === 0, PROMPTLY);
+  b.disconnect(a.name);
+  await cluster.run(Promise.all([a, b].flatMap((node) => [lock(node), register(node, 'x')])), PROMPTLY);
+  expect(b.nodes()).toEqual([]);
+});
+
 describe.each(['partition', 'partitionOneWay'] as const)('a lasting %s between two of three nodes', (cut) => {
   it('costs the third nothing, and the two 11 s', async () => {
     const { cluster, a, b, c } = await start(3);
@@ -698,6 +756,19 @@ it.each(variants([1, 2, 3, 4, 5, 6], 3))(
     await cluster.advance(100 + 7 * seed);
     cluster.partition(a.name, b.name);
     await timed(cluster, Promise.all([register(c, 'third'), lock(c)]))(0, 8);
+  },
+);
+
+it.each([1, 2, 3])(
+  'a lock that is freed across a new cut is free for the third node once the cut is noticed: seed %i',
+  async (seed) => {
+    const { cluster, a, b, c } = await start(3, ALONE, simulate({ seed }));
+    const { leave } = await enter(cluster, a);
+    cluster.partition(a.name, b.name);
+    await cluster.advance(900);
+    leave();
+    await cluster.advance(3_300);
+    expect(await tryLock(cluster, c)).toBe('entered');
   },
 );
 

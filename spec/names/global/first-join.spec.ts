@@ -231,6 +231,31 @@ describe('a starting node that loses a connection which the holder has opened', 
   });
 });
 
+describe('a starting node that loses a holder without heartbeats, and cannot find its port', () => {
+  /** A node that does not listen is treated as an Erlang node. */
+  async function lose() {
+    const b = await holder(B, { discovery: {}, listen: false, hidden: false });
+    const a = await start(A);
+    await cluster.run(b.connect(A));
+    await cluster.until(() => a.nodes().includes(B), { withinMs: 5_000 });
+    cluster.reset(A, B);
+    return { b, locked: a.global.setLock('migration', { retries: 0 }) };
+  }
+
+  it('does not get the lock', async () => {
+    const { b, locked } = await lose();
+    await cluster.advance(55_000);
+    await cluster.run(b.connect(A));
+    expect(await cluster.run(locked)).toBe(false);
+  });
+
+  it('goes on alone in the end, and says so', async () => {
+    const { locked } = await lose();
+    expect(await cluster.run(locked, { withinMs: 95_000 })).toBe(true);
+    expect(warnings.join()).toContain('GLOBAL_JOIN_TIMEOUT');
+  });
+});
+
 it.each([
   ['stops', 100, (name: string) => cluster.stop(name)],
   ['is killed', 200, (name: string) => cluster.crash(name, { silently: false })],

@@ -1,5 +1,6 @@
 /** When a node reports a lost member with OTP's message `lost_connection`. All times are virtual. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { at, atom, tuple } from '../../../src/index.ts';
 import { Partitions } from '../../../src/names/global/partitions.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
@@ -56,3 +57,27 @@ it('a reset that is repaired is not reported beside an Erlang node', async () =>
   expect(reports()).toEqual([]);
   expect(cluster.node('a').global.members()).toHaveLength(3);
 });
+
+it.each([
+  ['nobody', ['a@a.sim', 'b@b.sim']],
+  ['a', ['b@b.sim']],
+  ['e', ['b@b.sim']],
+])(
+  'a node reconnects after a late report, unless one side calls disconnect(): %s',
+  async (caller, expected) => {
+    const cluster = new SimCluster({ seed: 1, record: false });
+    onTestFinished(() => cluster.dispose());
+    const options = { discovery: {}, preventOverlappingPartitions: false };
+    const [a, b] = [await cluster.start('a', options), await cluster.start('b', options)];
+    const e = await cluster.start('e', { ...options, listen: false, hidden: false });
+    await cluster.run(Promise.all([a.connect(b.name), e.connect(a.name), e.connect(b.name)]));
+    await cluster.advance(3_000);
+    a.send(at(e.name, 'global_name_server'), tuple(atom('remove_connection'), atom(a.name)));
+    await cluster.advance(1_000);
+    expect(e.nodes()).toEqual([b.name]);
+    if (caller === 'a') a.disconnect(e.name);
+    if (caller === 'e') e.disconnect(a.name);
+    await cluster.advance(10_000);
+    expect(e.nodes().sort()).toEqual(expected);
+  },
+);

@@ -51,7 +51,7 @@ export type Action =
   | { readonly type: 'stop_timer'; readonly timer: number }
   | { readonly type: 'monitor'; readonly pid: Pid }
   | { readonly type: 'demonitor'; readonly pid: Pid }
-  /** The event `unreachable` reports a failure. */
+  /** For a member, the event `unreachable` reports a failure. For another node, it is only a repair. */
   | { readonly type: 'connect'; readonly node: string }
   /** Unless it `isFinal`, Beamish nodes repair the connection. */
   | { readonly type: 'disconnect'; readonly node: string; readonly isFinal?: true }

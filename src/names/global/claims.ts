@@ -84,7 +84,7 @@ export class Claims {
     const isHeard = net.isConnected(node) && !watch.isDoubtful(node);
     const relays = isHeard ? [] : watch.peers.filter((one) => !watch.isDoubtful(one));
     const askItself = async (signal: AbortSignal): Promise<Claim | undefined> => {
-      await net.connect(node);
+      await net.repair(node);
       if (!watch.isWatched(node)) return undefined;
       return await this.#call(node, tuple(CLAIM, name, atom(rival.node)), signal);
     };

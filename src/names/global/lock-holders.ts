@@ -26,6 +26,9 @@ export interface HoldersOptions {
   readonly patience: Patience;
 }
 
+/** Holders that have sent `del_lock`, and only wait for the answer. Witnesses report them as ended. */
+export const releasing: WeakSet<Process> = new WeakSet();
+
 export class LockHolders {
   readonly #o: HoldersOptions;
   readonly #lock: Lock;
@@ -89,10 +92,11 @@ export class LockHolders {
   /** After an abort, only the end of the holders frees the lock. So it does on nodes that do not answer. */
   async release(nodes: readonly string[], signal?: AbortSignal): Promise<void> {
     const asked = nodes.filter((node) => this.#byNode.get(node)?.alive && this.answers(node));
+    // A node across a cut learns from a witness that the lock is free.
+    for (const node of asked) releasing.add(this.#holderOn(node));
     let isFreed = false;
     const answers = asked.map((node) => this.#ask(node, delLock(this.#lock), [signal]));
     const freed = Promise.allSettled(answers).then(() => (isFreed = true));
-    // A node across a cut learns from a witness that the holder has ended.
     while (!isFreed && asked.every((node) => this.answers(node)))
       await atMost(this.#o.processes.clock, this.#o.net.watch.checkMs, freed);
     this.end(nodes);

@@ -7,6 +7,8 @@ import { GLOBAL_NAME_SERVER } from './messages.ts';
 export interface Net {
   /** @param asksMapper - false: use the address from discovery, if there is one. @default true */
   connect(node: string, asksMapper?: boolean): Promise<void>;
+  /** Tries once to connect again. Rejects if the program of either node has called `disconnect()`. */
+  repair(node: string): Promise<void>;
   /** @param comesBack - whether both nodes repair the connection, and keep each other's names and locks */
   disconnect(node: string, comesBack: boolean): void;
   isConnected(node: string): boolean;

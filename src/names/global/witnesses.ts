@@ -9,6 +9,7 @@ import { Pid } from '../../term/identifiers.ts';
 import { isTerm } from '../../term/term-map.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import type { Named } from './kept-names.ts';
+import { releasing } from './lock-holders.ts';
 import { GLOBAL_NAME_SERVER } from './messages.ts';
 import type { NameTable } from './names.ts';
 import { type Net, nameServerOf } from './net.ts';
@@ -21,7 +22,7 @@ const FEW = 3;
 
 export interface Testimony {
   readonly names: readonly Named[];
-  /** Those of the asked processes that have ended. */
+  /** Those of the asked processes that have ended, or have given their lock back. */
   readonly ended: readonly Pid[];
 }
 
@@ -88,7 +89,9 @@ export class Witnesses {
     const own = [...table.all()].filter(({ pid }) => pid.node === processes.node);
     return tuple(
       own.map(({ name, pid }) => tuple(name, pid)),
-      pidsOf(processes.node, pids).filter((pid) => !processes.isAlive(pid)),
+      pidsOf(processes.node, pids).filter(
+        (pid) => !processes.isAlive(pid) || releasing.has(processes.lookup(pid)!),
+      ),
     );
   }
 

@@ -17,6 +17,7 @@ import {
   UNBOUND,
 } from './handshake.ts';
 import {
+  Capability,
   decodeChallengeReply,
   decodeComplement,
   decodeName,
@@ -38,6 +39,8 @@ export interface AcceptorOptions {
   readonly cookieFor: (peer: string) => string | readonly string[];
   readonly challenge: number;
   readonly authentication?: Authentication;
+  /** Whether this node wants no repair of its connection to the peer. */
+  readonly isDismissed?: ((peer: string) => boolean) | undefined;
 }
 
 export type Decision =
@@ -225,9 +228,17 @@ export class Acceptor {
       challenge,
       creation: local.creation,
       name: local.name,
-      extension: this.#extension === undefined ? undefined : local.extension,
+      extension: this.#ownExtension,
     });
     return [...actions, this.#send(body)];
+  }
+
+  get #ownExtension(): Extension | undefined {
+    const { local, isDismissed } = this.#options;
+    const own = this.#extension && local.extension;
+    const isRepair = ((this.#extension?.capabilities ?? 0) & Capability.REPAIRS) !== 0;
+    if (own === undefined || !isRepair || !isDismissed?.(this.#peerName)) return own;
+    return { ...own, capabilities: own.capabilities | Capability.DISMISSES };
   }
 
   #send(body: Uint8Array): AcceptorAction {

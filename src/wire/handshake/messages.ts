@@ -40,6 +40,10 @@ export const Capability = {
   BASE: 16 | 128,
   /** The node passes a published value to its members: see `process/topic-delivery.ts`. */
   TOPICS: 256,
+  /** The initiator only replaces a broken connection. Its program has not asked for one. */
+  REPAIRS: 512,
+  /** The acceptor's answer to `REPAIRS` after `disconnect()`: see `cluster/goodbye.ts`. */
+  DISMISSES: 1_024,
 } as const;
 
 /**
