@@ -329,8 +329,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a connection through which nothing arrives any more is not replaced',
     file: 'entity/placement/host-machine.ts',
-    find: "for (const node of this.peers.stalled(nowMs)) this.do({ type: 'renew connection', node });",
-    replace: '',
+    find: "if (!this.backlogs.has(node, nowMs)) this.do({ type: 'renew connection', node });",
+    replace: 'void node;',
     caughtBy: 'splitEntitiesMerge',
     likelySeed: 10,
   },
