@@ -7,7 +7,7 @@
  *    have joined again.
  * 2. The leader keeps its process and its name, unless a fault or a drain has touched its node.
  * 3. On each node that reaches a majority, names, locks and the leader work within 15 s of the last fault. If the faults are only resets
- *    and killed programs, no node waits out a silence.
+ *    and killed programs, no node waits out a silence. Beside a cut between two nodes, the end of a drain counts as a fault.
  * 4. After the faults, all nodes agree on one leader.
  */
 import { actor, child, global, type Node, supervisor } from '../../src/index.ts';
@@ -257,14 +257,16 @@ class Trial {
     if (faultMs < limitMs) return;
     // Beside a cut between two nodes, the end of a drain counts as a further fault.
     const moreMs = this.#hasCut ? Math.max(0, this.#drainEndedMs + limitMs - cluster.nowMs) : 0;
-    if (faultMs < limitMs + moreMs) return await this.#pass(faultMs - limitMs);
     await this.#pass(moreMs);
     // A node that is cut off from the leader alone cannot call it, and must not start another one.
     const knowsLeader = (name: string) =>
       this.#running.includes(cluster.node(name).global.whereis('leader')?.node ?? '');
     for (const name of able) if (!this.#sideOf(name).some(knowsLeader)) missing.add(`a leader for ${name}`);
-    this.#assert(missing.size === 0, `still missing after ${limitMs} ms: ${[...missing].join(', ')}`);
-    await this.#pass(faultMs - limitMs - moreMs);
+    this.#assert(
+      missing.size === 0,
+      `still missing after ${limitMs + moreMs} ms: ${[...missing].join(', ')}`,
+    );
+    await this.#pass(Math.max(0, faultMs - limitMs - moreMs));
   }
 
   async #recover(): Promise<void> {

@@ -595,6 +595,23 @@ describe('a lock has one holder', () => {
     expect(first.signal.aborted).toBe(false);
   });
 
+  it.each(['stop', 'kill'])('if the majority admits a new node, and then ends by a %s', async (end) => {
+    const { cluster, a, b } = await start(2, ALONE);
+    cluster.partition(b.name, [a.name, 'c']);
+    const waited = timed(cluster, lock(b));
+    await cluster.advance(4_000);
+    const c = await cluster.start('c', ALONE);
+    await cluster.run(c.connect(a.name));
+    await enter(cluster, c, 15_000);
+    await cluster.advance(3_000);
+    if (end === 'stop') await cluster.stop(a.name);
+    else cluster.crash(a.name, { silently: false });
+    await cluster.advance(2_000);
+    cluster.heal();
+    cluster.partition(b.name, c.name);
+    await waited(60, 65);
+  });
+
   it('if all other nodes restart while its holder is cut off', async () => {
     const { cluster, a, b, c } = await start(3);
     const first = await enter(cluster, c);
