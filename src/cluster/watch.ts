@@ -115,7 +115,7 @@ export class Watch {
 
   // ---- questions
 
-  /** Some may be silent, or not connected. */
+  /** The watched nodes. Some may be silent, or not connected. */
   get peers(): string[] {
     return this.#detector.peers;
   }
@@ -203,7 +203,7 @@ export class Watch {
 
   nodeUp(connection: Connection): void {
     const { peerName: node, peer } = connection;
-    if (this.#links.get(node)?.connection.peer.creation !== peer.creation) this.#remove(node);
+    if (this.#links.get(node)?.connection.peer.creation !== peer.creation) this.#forget(node);
     this.#parted.delete(node);
     if (peer.namesPort === undefined) return;
     connection.listensAt ??= { host: this.#o.hostOf(node), port: peer.namesPort };
@@ -311,7 +311,15 @@ export class Watch {
     this.#clock.clearTimeout(this.#timer);
   }
 
+  /**
+   * The node has ended or left. A minority that has lost it goes on waiting, because the node may have given
+   * locks to nodes that the minority does not know.
+   */
   #remove(node: string): void {
+    if (!this.isUnreached(node) || !this.isAwaited(node)) this.#forget(node);
+  }
+
+  #forget(node: string): void {
     if (!this.isWatched(node)) return;
     const wasWaiting = ((this.#links.get(node)?.beat ?? 0) & Beat.UNINFORMED) !== 0;
     this.#links.delete(node);
