@@ -53,7 +53,11 @@ async function web({ kind, port }) {
   await node.locate(Room('hall'));
   const server = createServer();
   let users = 0;
-  const options = { actors: { room: Room }, authorize: () => `user number ${++users}` };
+  const options = {
+    actors: { room: { actor: Room, methods: { messages: [] } } },
+    authorize: () => `user number ${++users}`,
+    allow: (_user, _actor, key) => key === 'hall',
+  };
   (await import(urlOf('web'))).serve(node, server, options);
   return listen(server);
 }

@@ -35,6 +35,7 @@ serve(node, server, {
     },
   },
   authorize: (request) => urlOf(request).searchParams.get('name'),
+  allow: () => true, // each room is public
   origins,
   limits: { callsPerSecond: 10 },
 });

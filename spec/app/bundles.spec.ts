@@ -47,10 +47,10 @@ it('a browser loses nothing when another copy gives the node its entities and se
         refuse: () => Promise.reject(new ReplyError('members only')),
       };
     });
-    const actors = { counter: Counter };
+    const actors = { counter: { actor: Counter, methods: ['add', 'added', 'refuse'] } };
     const getNode = appNode({ ...options, entities: [Counter], storage: files(folder) }, async (node) => {
       const server = createServer();
-      serve(node, server, { actors, authorize: () => 'ada' });
+      serve(node, server, { actors, authorize: () => 'ada', allow: () => true });
       await once(server.listen(port, '127.0.0.1'), 'listening');
       return () => once(server.close(), 'close');
     });
@@ -134,8 +134,12 @@ it('a stop while a browser reads logs nothing', async () => {
     count: () => self.latest((state) => state.count),
   }));
   const node = await startNode(nodes.options({ entities: [Counter], storage: files(folder) }));
-  const [port, server, actors] = [await freePort(), createServer(), { counter: Counter }];
-  serve(node, server, { actors, authorize: () => 'ada' });
+  const [port, server, actors] = [
+    await freePort(),
+    createServer(),
+    { counter: { actor: Counter, methods: ['count'] } },
+  ];
+  serve(node, server, { actors, authorize: () => 'ada', allow: () => true });
   await once(server.listen(port, '127.0.0.1'), 'listening');
   const live = connect<typeof actors>(`ws://127.0.0.1:${port}/live`, { WebSocket });
   await live.counter('a').count()[Symbol.asyncIterator]().next();

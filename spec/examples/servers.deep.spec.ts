@@ -148,7 +148,10 @@ describe('the guide for other servers', needs('Chromium'), () => {
       "(await getNode().then((node) => (console.log('node', node.name), node)))",
     );
     const [setup] = /, async \(node\) => \{.*?^\}/ms.exec(await app.read('nextjs', ['A live counter']))!;
-    app.edit(ROOMS, "local('data') }", `local('data') }${setup.replace('actors', 'actors: { room: Room }')}`);
+    const serving = setup
+      .replace('actors', "actors: { room: { actor: Room, methods: ['say', 'messages'] } }")
+      .replace("key === 'home'", "key !== ''");
+    app.edit(ROOMS, "local('data') }", `local('data') }${serving}`);
     const imports = { once: 'node:events', createServer: 'node:http', serve: 'beamish/web' };
     for (const [name, from] of Object.entries(imports))
       app.edit(ROOMS, /^/, `import { ${name} } from '${from}';\n`);

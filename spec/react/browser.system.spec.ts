@@ -7,10 +7,10 @@ import { createElement } from 'react';
 import { renderToString } from 'react-dom/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { entity, memory, ReplyError } from '../../src/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
+import { serve } from '../web/open.ts';
 import { app, Rendered } from './room.ts';
 
 const Room = entity('room', { state: { visits: 0 } }, (self) => {

@@ -27,6 +27,7 @@ const server = createServer(({ url }, response) => {
 });
 serve(node, server, {
   actors: { album: { actor: Album, methods: ['add', 'fill', 'pattern', 'user', 'photos'] } },
+  allow: () => true,
   authorize: ({ url }, token) => {
     console.log(`Request ${url}`);
     return typeof token === 'string' && token.startsWith('valid ') && token.trimEnd();

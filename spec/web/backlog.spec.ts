@@ -9,9 +9,10 @@ import { WebSocket } from 'ws';
 import { connect, type Live } from '../../src/browser/index.ts';
 import { encode } from '../../src/browser/protocol.ts';
 import { actor, entity, memory, topic } from '../../src/index.ts';
-import { type PageLimits, serve } from '../../src/web/index.ts';
+import type { PageLimits } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
+import { serve } from './open.ts';
 
 let nodes: Nodes;
 let typed: unknown[];

@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { connect, type Live } from '../../src/browser/index.ts';
 import type { Node } from '../../src/index.ts';
-import { type ServedActors, serve } from '../../src/web/index.ts';
+import { type ServedActors, serve } from './open.ts';
 
 /** The first message of a client. */
 export const HELLO = '["hello",{"binary":false}]';

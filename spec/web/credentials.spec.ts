@@ -6,7 +6,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { actor, startNode } from '../../src/index.ts';
-import { serve } from '../../src/web/index.ts';
+import { serve } from './open.ts';
 
 it('overlong credentials fail a call without a timeout, and shorter ones then connect', async () => {
   await using node = await startNode();

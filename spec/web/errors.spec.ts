@@ -15,9 +15,10 @@ import {
   type NodeOptions,
   ReplyError,
 } from '../../src/index.ts';
-import { type ServedActors, type ServeOptions, serve } from '../../src/web/index.ts';
+import type { ServeOptions } from '../../src/web/index.ts';
 import { compiled } from '../support/compiled.ts';
 import { Nodes } from '../support/nodes.ts';
+import { type ServedActors, serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {

@@ -6,8 +6,8 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, type FeedPosition, type FeedState, hosts, memory, startNode } from '../../src/index.ts';
 import { explore } from '../../src/testing/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { overSeeds, seedsFor } from '../support/seeds.ts';
+import { serve } from './open.ts';
 
 const SERVERS = ['a', 'b', 'c'];
 

@@ -10,9 +10,9 @@ import { entity, type FeedPosition, type FeedState, memory, type Node } from '..
 import { runtimeOf } from '../../src/node.ts';
 import { RELAYS } from '../../src/process/options.ts';
 import { Floor, Link } from '../../src/process/streams/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
+import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {

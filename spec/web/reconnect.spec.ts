@@ -7,8 +7,8 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, memory } from '../../src/index.ts';
 import { reader } from '../../src/react/reader.ts';
-import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {

@@ -49,8 +49,8 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
       });
       onTestFinished(() => node.stop());
       const server = createServer().on('connection', (socket) => sockets.push(socket));
-      const actors = { room: Room };
-      web.serve(node, server, { actors, authorize: () => 'ada' });
+      const actors = { room: { actor: Room, methods: ['say', 'events', 'people'] } };
+      web.serve(node, server, { actors, authorize: () => 'ada', allow: () => true });
       await once(server.listen(0, '127.0.0.1'), 'listening');
       onTestFinished(() => void server.close());
       const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`;

@@ -7,15 +7,10 @@ import { describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, global, memory, type Node, ReplyError, startNode } from '../../src/index.ts';
-import {
-  disconnect,
-  type ServedActors,
-  type ServeOptions,
-  type Serving,
-  serve,
-} from '../../src/web/index.ts';
+import { disconnect, type ServeOptions, type Serving } from '../../src/web/index.ts';
 import { simulate } from '../properties/common.ts';
 import { SEED } from '../support/seeds.ts';
+import { type ServedActors, serve } from './open.ts';
 
 type Options = Partial<ServeOptions<ServedActors, unknown>>;
 
@@ -124,9 +119,13 @@ async function play(options: Options, run: (world: World) => Promise<void>, host
       world.nodes[host] = node;
       for (const other of hosts.slice(0, hosts.indexOf(host))) await node.connect(`${other}@${other}.sim`);
       if (host === 'jobs') return;
+      const mailer = {
+        actor: global('mailer'),
+        methods: ['send', ...Array.from({ length: 100 }, (_, at) => `m${at}`)],
+      };
       const listed = { actor: Room, methods: ['who', 'typo'] };
       world.servings[host] = serve<ServedActors, unknown>(node, createServer().listen(80), {
-        actors: { room: Room, plain: Plain, listed, mailer: global('mailer'), printer: global('printer') },
+        actors: { room: Room, plain: Plain, listed, mailer, printer: global('printer') },
         authorize: (_request, credentials) => credentials,
         ...options,
       });

@@ -3,8 +3,9 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { WebSocket } from 'ws';
 import { entity, hosts, memory, type Node, startNode } from '../../src/index.ts';
-import { type ServedActors, type Serving, serve } from '../../src/web/index.ts';
+import type { Serving } from '../../src/web/index.ts';
 import { simulate } from '../properties/common.ts';
+import { type ServedActors, serve } from './open.ts';
 
 /** What an event or a user carries besides. Browsers cannot get `deep`, and other nodes cannot get `code`. */
 export type Load = 'deep' | 'code' | number;

@@ -6,8 +6,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, memory, ReplyError } from '../../src/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {

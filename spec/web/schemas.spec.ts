@@ -225,23 +225,27 @@ it('the compiler fits the outputs of schemas to the method, and the calls of a b
     },
   } as const;
   const compiles = (node: Node, live: Live<typeof actors>) => {
-    const [server, authorize, actor] = [createServer(), () => true, Stock] as const;
-    serve(node, server, { actors, authorize });
-    serve(node, server, { authorize, actors: { a: { actor, methods: { sell: [v.number()] } } } });
+    const [server, authorize, allow, actor] = [createServer(), () => true, () => true, Stock] as const;
+    serve(node, server, { actors, authorize, allow });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { sell: [v.number()] } } } });
     // @ts-expect-error another type
-    serve(node, server, { authorize, actors: { a: { actor, methods: { sell: [z.string()] } } } });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { sell: [z.string()] } } } });
     // @ts-expect-error another type
-    serve(node, server, { authorize, actors: { a: { actor, methods: { sell: [v.string()] } } } });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { sell: [v.string()] } } } });
     // @ts-expect-error another type
-    serve(node, server, { authorize, actors: { a: { actor, methods: { sell: [type('string')] } } } });
-    // @ts-expect-error the method needs it
-    serve(node, server, { authorize, actors: { a: { actor, methods: { sell: [z.number().optional()] } } } });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { sell: [type('string')] } } } });
+    serve(node, server, {
+      authorize,
+      allow,
+      // @ts-expect-error the method needs it
+      actors: { a: { actor, methods: { sell: [z.number().optional()] } } },
+    });
     // @ts-expect-error too few
-    serve(node, server, { authorize, actors: { a: { actor, methods: { sell: [] } } } });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { sell: [] } } } });
     // @ts-expect-error too many
-    serve(node, server, { authorize, actors: { a: { actor, methods: { notes: [z.number()] } } } });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { notes: [z.number()] } } } });
     // @ts-expect-error no such method
-    serve(node, server, { authorize, actors: { a: { actor, methods: { buy: [] } } } });
+    serve(node, server, { authorize, allow, actors: { a: { actor, methods: { buy: [] } } } });
     const stock = live.stock('tea');
     expectTypeOf(stock.sell('1')).resolves.toEqualTypeOf<number>();
     expectTypeOf(stock.news('a')).toExtend<AsyncIterable<string>>();

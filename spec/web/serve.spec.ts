@@ -11,6 +11,7 @@ import { type ServeOptions, serve } from '../../src/web/index.ts';
 import { Authority } from '../support/certificates.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
+import * as open from './open.ts';
 
 let nodes: Nodes;
 let log: string[];
@@ -54,6 +55,7 @@ const Room = entity('room', (self, key, saved?: FeedState<string>) => {
 const Clock = actor('clock', () => ({ now: () => 12 }));
 
 const authorize = () => true;
+const allow = () => true;
 
 type Options = Partial<ServeOptions<Record<string, unknown>, string | boolean>>;
 
@@ -64,7 +66,7 @@ async function start(
   const node = await nodes.start(nodeOptions);
   const server = createServer(async (incoming, response) => response.end(`page ${await text(incoming)}`));
   const actors = { room: Room, clock: node.spawn(Clock) };
-  const serving = serve(node, server, { authorize, ...options, actors });
+  const serving = open.serve(node, server, { authorize, ...options, actors });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const { port } = server.address() as AddressInfo;
@@ -144,25 +146,6 @@ it('pages of other sites are refused', async () => {
   for (const headers of [{ origin: 'https://other.example' }, { origin: 'null' }])
     expect(await upgrade(url, headers)).toContain('403');
   await nodes.logged(/add it to the option origins/);
-});
-
-it('serve() without authorize throws before it touches the server, and shows the line to add', async () => {
-  const [node, server] = [await nodes.start(), createServer()];
-  const events = server.eventNames();
-  const refusal = expect.objectContaining({
-    name: 'OptionsError',
-    message: expect.stringMatching(
-      /^authorize: .*\n {2}authorize: \(request.*\n {2}authorize: \(\) => true,/,
-    ),
-  });
-  // @ts-expect-error: authorize is required
-  expect(() => serve(node, server, { actors: {} })).toThrow(refusal);
-  const given = (authorize: unknown) => () => serve(node, server, { actors: {}, authorize } as never);
-  for (const nothing of [undefined, null, false]) expect(given(nothing)).toThrow(refusal);
-  expect(given(true)).toThrow('authorize: expected a function');
-  expect(server.eventNames()).toEqual(events);
-  // The path is still free.
-  serve(node, server, { actors: {}, authorize });
 });
 
 it('each limit has a clear error, and counts for each user', async () => {
@@ -287,13 +270,13 @@ it('when a node drains, its pages go on at another node, and no call fails and n
 
 it('wrong options are refused', async () => {
   const node = await nodes.start();
-  expect(() => serve(node, (() => {}) as never, { actors: {}, authorize })).toThrow(
+  expect(() => serve(node, (() => {}) as never, { actors: {}, authorize, allow })).toThrow(
     'server: expected an HTTP server',
   );
-  expect(() => serve(node, createServer(), { actors: { clock: Clock as never }, authorize })).toThrow(
+  expect(() => serve(node, createServer(), { actors: { clock: Clock as never }, authorize, allow })).toThrow(
     'actors.clock: expected an entity',
   );
-  expect(() => serve(node, createServer(), { actors: {}, origins: ['*'], authorize })).toThrow(
+  expect(() => serve(node, createServer(), { actors: {}, origins: ['*'], authorize, allow })).toThrow(
     'origins: expected sites',
   );
 });
@@ -301,7 +284,7 @@ it('wrong options are refused', async () => {
 it('over TLS, a page of the same host without TLS is of another site', async () => {
   const authority = new Authority();
   const server = createSecureServer(authority.issue({ hosts: ['127.0.0.1'] }));
-  serve(await nodes.start(), server, { actors: {}, authorize: () => true });
+  serve(await nodes.start(), server, { actors: {}, authorize, allow });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const host = `127.0.0.1:${(server.address() as AddressInfo).port}`;
@@ -324,17 +307,22 @@ it('a list of methods is checked, by TypeScript also against its actor', async (
   const node = await nodes.start();
   const clock = node.spawn(Clock);
   const unknown = { room: { actor: Room, methods: ['say'] } };
-  serve(node, createServer(), { actors: unknown, authorize });
+  serve(node, createServer(), { actors: unknown, authorize, allow });
   serve(node, createServer(), {
-    actors: { clock: { actor: clock, methods: ['now'] }, room: Room },
+    actors: { clock: { actor: clock, methods: ['now'] } },
     authorize,
+    allow,
   });
-  // @ts-expect-error: a room has no such method
-  serve(node, createServer(), { actors: { room: { actor: Room, methods: ['say', 'sing'] } }, authorize });
+  serve(node, createServer(), {
+    // @ts-expect-error: a room has no such method
+    actors: { room: { actor: Room, methods: ['say', 'sing'] } },
+    authorize,
+    allow,
+  });
   // @ts-expect-error: a clock has no such method
-  serve(node, createServer(), { actors: { clock: { actor: clock, methods: ['then'] } }, authorize });
+  serve(node, createServer(), { actors: { clock: { actor: clock, methods: ['then'] } }, authorize, allow });
   for (const [room, text] of [
-    [{ actor: Room }, 'actors.room.methods: expected a list'],
+    [{ actor: Room, methods: '*' }, 'actors.room.methods: expected a list'],
     [
       { actor: Room, methods: ['say, who'] },
       'actors.room.methods: expected names of methods, got "say, who"',
@@ -342,7 +330,7 @@ it('a list of methods is checked, by TypeScript also against its actor', async (
     [{ actor: Room, method: ['say'] }, 'unknown option actors.room.method'],
     [{ actor: Clock, methods: ['now'] }, 'actors.room.actor: expected an entity'],
   ])
-    expect(() => serve(node, createServer(), { actors: { room: room as never }, authorize })).toThrow(
+    expect(() => serve(node, createServer(), { actors: { room: room as never }, authorize, allow })).toThrow(
       text as string,
     );
 });
@@ -368,7 +356,7 @@ it("a browser repeats a call with retry after a lost connection, and cannot use 
   const node = await nodes.start({ entities: [Till, Room], storage: memory() });
   const server = createServer().on('connection', (socket) => sockets.push(socket));
   const actors = { till: Till, room: Room };
-  serve(node, server, { actors, authorize: ({ url }) => url });
+  open.serve(node, server, { actors, authorize: ({ url }) => url });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const page = (user: string) => {

@@ -6,9 +6,9 @@ import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity } from '../../src/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
+import { serve } from './open.ts';
 
 const Room = entity('room', (self) => {
   const people = self.presence<unknown>();

@@ -7,10 +7,10 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { pack } from '../../src/browser/protocol.ts';
 import { entity, hosts, memory, startNode, topic } from '../../src/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { Dice, mutate } from '../fuzz/mutate.ts';
 import { simulate } from '../properties/common.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
+import { serve } from './open.ts';
 
 const URL = 'ws://web.sim/live';
 const EVENTS = 40;

@@ -8,9 +8,10 @@ import tls from 'node:tls';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { actor, type Node } from '../../src/index.ts';
-import { type HttpServer, serve } from '../../src/web/index.ts';
+import type { HttpServer } from '../../src/web/index.ts';
 import { Authority } from '../support/certificates.ts';
 import { Nodes } from '../support/nodes.ts';
+import { serve } from './open.ts';
 
 let nodes: Nodes;
 let node: Node;

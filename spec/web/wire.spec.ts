@@ -8,10 +8,11 @@ import { connect } from '../../src/browser/index.ts';
 import { Assembler, decode, encode, pack, unpack } from '../../src/browser/protocol.ts';
 import { entity, ReplyError, startNode } from '../../src/index.ts';
 import { Frame } from '../../src/web/frame.ts';
-import { type PageLimits, serve } from '../../src/web/index.ts';
+import type { PageLimits } from '../../src/web/index.ts';
 import { Outbox } from '../../src/web/outbox.ts';
 import { simulate } from '../properties/common.ts';
 import { SEED } from '../support/seeds.ts';
+import { serve } from './open.ts';
 
 const URL = 'ws://web.sim/live';
 

@@ -18,8 +18,8 @@ import {
   statechart,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {

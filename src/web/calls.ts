@@ -14,7 +14,6 @@ import {
   isHandle,
   isHookError,
   Once,
-  OWN_METHOD,
   PASSES_RUNS,
   ticketIn,
 } from '../process/index.ts';
@@ -120,8 +119,7 @@ export class Calls {
     if (served === undefined) throw new Refusal('unknown', 'the server lists no such actor');
     const to = served.addressOf(key);
     if (to === undefined) throw new Refusal('unknown', key === '' ? 'it needs a key' : 'it has no keys');
-    if (served.methods?.has(method) === false || method.startsWith(OWN_METHOD))
-      throw new Refusal('unknown', NO_METHOD);
+    if (!served.methods.has(method)) throw new Refusal('unknown', NO_METHOD);
     if (given !== undefined && !(to instanceof EntityAddress)) throw new Refusal('OptionsError', NO_STATE);
     // The browser has the timeout of this call, so no error on the server would tell of the mistake.
     if (to instanceof EntityAddress && system.router?.lacksHost(to)) {
@@ -166,7 +164,7 @@ export class Calls {
     };
     const value = await (system.tracing?.browserCall({ node: system.node, actor, method }, ask) ?? ask());
     const { args } = request;
-    if (served.methods?.get(method) === undefined && (args.some(isNoValue) || Number.isNaN(value))) {
+    if (served.methods.get(method) === undefined && (args.some(isNoValue) || Number.isNaN(value))) {
       const text = `a browser's call of ${actor}.${method} has run with undefined or NaN, and no schema checks its arguments. In serve(), write actors.${actor} as { actor, methods: { ${method}: [a schema for each argument] } }`;
       log.write({
         code: 'BROWSER_ARGUMENTS_UNCHECKED',
@@ -204,7 +202,7 @@ export class Calls {
    * @throws Refusal, ReplyError, FailedCheck
    */
   #check(request: Request): Promise<void> | undefined {
-    const schemas = this.#page.options.settings.actors.get(request.actor)!.methods?.get(request.method);
+    const schemas = this.#page.options.settings.actors.get(request.actor)!.methods.get(request.method);
     if (schemas === undefined) return this.#allow(request);
     const parsed = (args: unknown): Promise<void> | undefined => {
       request.args = args as unknown[];
@@ -222,7 +220,6 @@ export class Calls {
 
   #allow(request: Request): Promise<void> | undefined {
     const { settings, user } = this.#page.options;
-    if (settings.allow === undefined) return undefined;
     const judge = (answer: unknown): undefined => {
       if (answer !== true) throw new Refusal('forbidden', 'the server does not allow it');
     };

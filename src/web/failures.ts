@@ -80,7 +80,7 @@ const isHostGone = (error: unknown): boolean =>
 
 /** A page learns only what a method wants to tell it. Names of nodes and stacks go to the log. */
 export function failureOf(
-  { system, settings, log }: PageOptions,
+  { system, log }: PageOptions,
   what: string,
   key: string | undefined,
   error: unknown,
@@ -123,14 +123,13 @@ export function failureOf(
     return failed('moved', 'its key has moved to another server. Call it again');
   if (error instanceof ExitError && isMissingMethod(error.reason)) {
     const text = `serve() lists the method ${what}, but the actor has none. Correct actors.${actor}.methods`;
-    if (settings.actors.get(actor)?.methods)
-      log.write({
-        code: 'BROWSER_METHOD_MISSING',
-        topic: `missing methods of ${actor}`,
-        subject: what,
-        text,
-        key,
-      });
+    log.write({
+      code: 'BROWSER_METHOD_MISSING',
+      topic: `missing methods of ${actor}`,
+      subject: what,
+      text,
+      key,
+    });
     return failed('unknown', NO_METHOD);
   }
   if (error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN)

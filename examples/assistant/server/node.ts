@@ -35,6 +35,7 @@ export const getNode = appNode(
       // This is no login: any script can send this header. The IP address is the user for the rate limit.
       // It is no `id`, so a browser whose address changes keeps its calls and hooks.
       authorize: ({ headers, socket }) => headers.origin === ORIGIN && socket.remoteAddress,
+      // Whoever knows the random id of a conversation may use it. With a login, check its owner here.
       allow: (_user, _actor, key) => isId(key),
       origins: [ORIGIN],
       limits: { callsPerSecond: 20 },

@@ -14,7 +14,12 @@ import { WebSocket } from 'ws';
 process.env.NEXT_TELEMETRY_DISABLED = '1';
 const node = await startNode({ listen: false });
 const door = node.spawn(actor('door', () => ({ knock: () => 'open' })));
-const serveOn = (server) => serve(node, server, { actors: { door }, authorize: () => true });
+const serveOn = (server) =>
+  serve(node, server, {
+    actors: { door: { actor: door, methods: { knock: [] } } },
+    authorize: () => true,
+    allow: () => true,
+  });
 const hostOf = (server) => `127.0.0.1:${server.address().port}`;
 const get = async (server, path = '/') => (await fetch(`http://${hostOf(server)}${path}`)).text();
 const listen = (server) => once(server.listen(0, '127.0.0.1'), 'listening');

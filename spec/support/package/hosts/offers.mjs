@@ -15,7 +15,7 @@ import { WebSocket, WebSocketServer } from 'ws';
 
 const { ca, ...identity } = JSON.parse(readFileSync('certificate.json', 'utf8'));
 const node = await startNode({ listen: false });
-const serveOn = (server) => serve(node, server, { actors: {}, authorize: () => true });
+const serveOn = (server) => serve(node, server, { actors: {}, authorize: () => true, allow: () => true });
 const LARGE = 'x'.repeat(1_000_000);
 
 async function answer(request, response) {
