@@ -23,6 +23,7 @@ import {
 } from 'beamish';
 import { connect } from 'beamish/browser';
 import type { SimCluster } from 'beamish/testing';
+import { type HttpServer, serve } from 'beamish/web';
 
 type Count = { n: number };
 const state: Count = { n: 0 };
@@ -209,4 +210,23 @@ export function order<Options extends EntityOptions>(generic: Options, typed: En
   singleton('a', Counter, typed);
   return <S extends object>(initial: S) =>
     entity('a', { state: initial }, (self) => ({ get: () => self.state }));
+}
+
+export function omissionsOfServe(node: Node, server: HttpServer) {
+  const authorize = () => ({ id: 'ada' });
+  const allow = () => true;
+  const actors = { account: { actor: Account, methods: ['add'] } } as const;
+  // @ts-expect-error Property 'authorize' is missing
+  serve(node, server, { actors, allow });
+  // @ts-expect-error Property 'allow' is missing
+  serve(node, server, { actors, authorize });
+  // @ts-expect-error Property 'methods' is missing
+  serve(node, server, { actors: { account: { actor: Account } }, authorize, allow });
+  // @ts-expect-error actor, methods
+  serve(node, server, { actors: { account: Account }, authorize, allow });
+  // @ts-expect-error actor, methods
+  serve(node, server, { actors: { counter: node.spawn(Counter) }, authorize, allow });
+  // @ts-expect-error 'boolean | PromiseLike<boolean>'
+  serve(node, server, { actors, authorize, allow: () => {} });
+  serve(node, server, { actors, authorize, allow: (user, _actor, key) => key === user.id });
 }
