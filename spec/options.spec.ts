@@ -128,7 +128,7 @@ describe('an OptionsError names the option, what was expected and the value', ()
     [{ admin: { path: '/' } }, 'admin.path', /known are: port, host, checks/],
     [{ admin: { hosts: 'ops' as never } }, 'admin.hosts', /expected an array of names, got "ops"/],
     [{ admin: { write: 'yes' as never } }, 'admin.write', /expected true or false, got "yes"/],
-    [{ admin: { hosts: [''] } }, 'admin.hosts', /expected a name, got ""/],
+    [{ admin: { hosts: [5] } }, 'admin.hosts', /expected a name, got 5/],
     [{ admin: { checks: { database: true } } }, 'admin.checks.database', /expected a function, got true/],
     [{ stopOnSignals: 'SIGTERM' }, 'stopOnSignals', /expected true, false or \{ drain \}, got "SIGTERM"/],
     [{ stopOnSignals: { drain: -1 } }, 'stopOnSignals.drain', /from 0 to 2147483647, got -1/],

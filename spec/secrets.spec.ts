@@ -4,11 +4,12 @@ import { inspect } from 'node:util';
 import { expect, it } from 'vitest';
 import { files, gossip, local, OptionsError, sqlite, startNode } from '../src/index.ts';
 import { checkUrl } from '../src/pool/options.ts';
+import { Authority } from './support/certificates.ts';
 
 // The shortest kind of private key.
 const { privateKey } = generateKeyPairSync('ed25519');
 const key = privateKey.export({ type: 'pkcs8', format: 'pem' }) as string;
-const cert = '-----BEGIN CERTIFICATE-----\nAAAA\n-----END CERTIFICATE-----\n';
+const { cert } = new Authority();
 const PASSWORD = 'Zq7hunterXw9LkPq';
 
 const KEYS = [
@@ -66,7 +67,7 @@ it('a database URL is refused as the path of a storage', async () => {
 });
 
 it('an error still shows a mistyped choice, and the path of a missing PEM file', async () => {
-  await expect(start({ authentication: 'Cookie ' })).rejects.toThrow('got "Cookie "');
+  await expect(start({ authentication: 'Cookie ' })).rejects.toThrow('got "Cookie"');
   const path = `/${'nowhere/'.repeat(10)}key.pem`;
   await expect(start({ tls: { cert, key: path } })).rejects.toThrow(
     `"${path}", which cannot be read: ENOENT`,

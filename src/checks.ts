@@ -92,12 +92,6 @@ export function checkText(option: string, value: string, expected = 'text'): str
   throw wrongOption(option, expected, show(value));
 }
 
-/** A database's URL would become a folder with the password in its name. */
-export function checkPath(option: string, value: string, expected: string): string {
-  if (!/^\w{2,}:\/\//.test(checkText(option, value, expected))) return value;
-  throw wrongOption(option, expected, 'a URL. For PostgreSQL, use postgres()');
-}
-
 export function checkInteger(option: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
   throw wrongOption(option, `a whole number from ${min} to ${max}`, show(value));

@@ -29,7 +29,6 @@ describe('a cookie', () => {
     async (cookie, what) => {
       const node = await nodes.start({ cookie, hidden: true });
       expect(await nodes.logged(/cookie has/)).toContain(what);
-      // `cookies` takes a value as it is, like an Erlang node or an earlier release.
       const exact = await nodes.start({ cookies: { [node.name]: cookie } });
       expect(await node.ping(exact.name)).toBe('pong');
       expect(nodes.log.filter(({ message }) => /another cookie, so/.test(message))).toEqual([]);
@@ -48,7 +47,9 @@ describe('a cookie', () => {
   it('is not changed by a wrong value', async () => {
     const node = await nodes.start();
     await expect(node.setCookie([])).rejects.toThrow('cookie: expected 1 to 4 cookies, got 0');
-    await expect(node.setCookie(['new', ''])).rejects.toThrow('cookie[1]: expected 1 to 255 characters');
+    await expect(node.setCookie(['new', 'x'.repeat(256)])).rejects.toThrow(
+      'cookie[1]: expected 1 to 255 characters',
+    );
     await expect(node.setCookie(undefined as never)).rejects.toThrow('cookie: expected text, got undefined');
     expect(await (await nodes.start()).ping(node.name)).toBe('pong');
   });

@@ -101,7 +101,7 @@ describe('two nodes with certificates of the same certificate authority', () => 
     const [a, b] = [await start('a', options), await start('b', tls(good()))];
     expect(await a.ping(b.name)).toBe('pong');
     await expect(start('c', { ...options, passphrase: 'wrong' })).rejects.toThrow(
-      /tls: certificate and key cannot be used/,
+      /tls.key: .* whose passphrase is wrong/,
     );
     expect(logged()).not.toContain('sesame');
   });

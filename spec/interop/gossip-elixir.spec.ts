@@ -41,9 +41,9 @@ describeBeam('an Elixir node that gossips like libcluster', () => {
   }
 
   for (const group of ['230.1.1.251', '233.252.1.32'])
-    for (const secret of ['', 'sésame'])
+    for (const secret of ['', 'sésame', 'sésame\n'])
       it(
-        `forms a cluster with a Beamish node in the multicast group ${group}, ${secret === '' ? 'without' : 'with'} a secret`,
+        `forms a cluster with a Beamish node in the multicast group ${group}, ${secret === '' ? 'without a secret' : `with the secret ${JSON.stringify(secret)}`}`,
         needs('Elixir'),
         async () => {
           const { port } = await freeGossipPort();

@@ -11,6 +11,7 @@ import { platformEnv } from '../platform/node/index.ts';
 import { currentScope } from '../platform/scope.ts';
 import { simulated } from '../platform/simulated.ts';
 import { pendingXState } from '../platform/xstate.ts';
+import { tidy } from '../settings.ts';
 import { App, type Evaluation } from './app.ts';
 
 /** By `globalThis` for the real program, and by its environment for each run of a simulated one. */
@@ -63,7 +64,7 @@ export function appNode(options: NodeOptions, setup?: (node: Node) => unknown): 
     const env = simulated.env?.();
     const program = env ?? globalThis;
     if (!apps.has(program)) {
-      const isProduction = (env ?? platformEnv()).host.variable('NODE_ENV') === 'production';
+      const isProduction = tidy((env ?? platformEnv()).host.variable('NODE_ENV')) === 'production';
       apps.set(program, new App(evaluation, isProduction, currentScope()));
     }
     return apps.get(program)!;

@@ -6,14 +6,17 @@
 import { wrongOption } from '../checks.ts';
 import { hasCode, OptionsError } from '../errors.ts';
 import { OTHER_KEY } from '../platform/streams.ts';
+import { spellings, tidy, withoutBlanks } from '../settings.ts';
 import { isOtherCookie, type PeerNode } from '../wire/handshake/handshake.ts';
 
 /** Each one costs a failed handshake with a node of another cluster. */
 const MAX_COOKIES = 4;
 
-export function checkCookie(option: string, cookie: string): string {
+export function checkCookie(option: string, given: string): string {
   // The cookie must never appear in an error message.
-  if (typeof cookie !== 'string') throw wrongOption(option, 'text', cookie === null ? 'null' : typeof cookie);
+  if (typeof given !== 'string') throw wrongOption(option, 'text', given === null ? 'null' : typeof given);
+  // No peer can have a cookie with a byte order mark, so only its tidy spelling counts.
+  const cookie = given.startsWith('\uFEFF') ? tidy(given) : given;
   if (cookie.length === 0 || cookie.length > 255)
     throw wrongOption(option, '1 to 255 characters', cookie.length);
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the whole of Latin-1 is allowed, as in an Erlang atom
@@ -24,26 +27,19 @@ export function checkCookie(option: string, cookie: string): string {
 
 export function checkOwnCookies(option: string, given: string | readonly string[]): readonly string[] {
   if (!Array.isArray(given)) return [checkCookie(option, given as string)];
-  if (given.length === 0 || given.length > MAX_COOKIES)
-    throw wrongOption(option, `1 to ${MAX_COOKIES} cookies`, given.length);
-  return Array.from(given, (cookie, index) => checkCookie(`${option}[${index}]`, cookie));
+  const cookies = withoutBlanks(given);
+  if (cookies.length === 0 || cookies.length > MAX_COOKIES)
+    throw wrongOption(option, `1 to ${MAX_COOKIES} cookies`, cookies.length);
+  return cookies.map((cookie, index) => checkCookie(`${option}[${index}]`, cookie));
 }
 
-/**
- * Removes what files add to a value: the line end of `echo`, and the spaces and quotes that
- * `docker --env-file` keeps.
- */
-const asMeant = (cookie: string): string => cookie.trim().replace(/^(["'])(.+)\1$/, '$2') || cookie;
-
-const withMeant = (cookies: readonly string[]): readonly string[] => [
-  ...new Set(cookies.flatMap((cookie) => [cookie, asMeant(cookie)])),
-];
+const withMeant = (cookies: readonly string[]): readonly string[] => [...new Set(cookies.flatMap(spellings))];
 
 /** Returns a warning if a cookie probably has characters that nobody meant. */
 export function warningFor(source: string, cookies: readonly string[]): string | undefined {
-  const cookie = cookies.find((one) => asMeant(one) !== one);
+  const cookie = cookies.find((one) => spellings(one).length > 1);
   if (cookie === undefined) return undefined;
-  const what = /[\r\n]/.test(cookie) ? 'a line end' : cookie === cookie.trim() ? 'quotes' : 'spaces';
+  const what = /[\r\n]/.test(cookie) ? 'a line end' : cookie === tidy(cookie) ? 'quotes' : 'spaces';
   return `${source} has ${what}, so it is another cookie than the bare value. This node accepts both: correct it node by node`;
 }
 
@@ -70,7 +66,7 @@ export class Cookies {
   }
 
   get all(): readonly string[] {
-    return [...this.#own, ...this.#ofPeers.values()];
+    return [...this.#own, ...withMeant([...this.#ofPeers.values()])];
   }
 
   /** @param prepare - is awaited before the cookies are used. If calls overlap, the last one wins */
@@ -86,7 +82,7 @@ export class Cookies {
 
   accepted(peer: string): readonly string[] {
     const cookie = this.#ofPeers.get(peer);
-    return cookie === undefined ? this.#own : [cookie];
+    return cookie === undefined ? this.#own : spellings(cookie);
   }
 
   /** Whether the peer may have any of several cookies, and has refused none in the current attempt. */

@@ -3,6 +3,7 @@
  * the same as on plain TCP, with one difference: the length of a handshake message has 4 bytes, not 2.
  * Connections to the port mapper have no TLS.
  */
+import { isUint8Array } from 'node:util/types';
 import { checkBoolean, checkOneOf, checkOptions, conceal, show, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
@@ -21,23 +22,24 @@ import type {
   TlsVersion,
 } from '../platform/streams.ts';
 import { describeReason } from '../process/index.ts';
+import { tidy } from '../settings.ts';
 
 /** A certificate, and which certificates of the other side are accepted. */
 export interface TlsSideOptions {
   /**
-   * The certificate in PEM, followed by intermediate certificates. Either the PEM string or the path of a
-   * file. A changed file is read again, without a restart.
+   * The certificate in PEM, followed by intermediate certificates. It is a string, a `Buffer` or the path of
+   * a file. A changed file is read again, without a restart.
    */
-  readonly cert?: string;
-  /** The private key of the certificate in PEM: a string or the path of a file. */
-  readonly key?: string;
+  readonly cert?: string | Uint8Array;
+  /** The private key of the certificate in PEM: a string, a `Buffer` or the path of a file. */
+  readonly key?: string | Uint8Array;
   /** The passphrase of an encrypted private key. */
   readonly passphrase?: string;
   /**
-   * Trusted certificate authorities in PEM: strings or paths of files. An intermediate authority needs its
-   * root beside it. @default the authorities that Node.js trusts
+   * Trusted certificate authorities in PEM: strings, `Buffer`s or paths of files. An intermediate authority
+   * needs its root beside it. @default the authorities that Node.js trusts
    */
-  readonly ca?: string | readonly string[];
+  readonly ca?: string | Uint8Array | readonly (string | Uint8Array)[];
   /**
    * Whether the certificate of the other side must be valid and signed by a trusted authority. @default true
    */
@@ -153,20 +155,24 @@ function checkSide(
   ownPath: string,
 ): TlsSettings['client'] {
   if (own !== undefined) checkOptions(ownPath, own, SIDE);
-  const of = <K extends keyof TlsSideOptions>(key: K) => own?.[key] ?? common[key];
-  const path = (key: keyof TlsSideOptions) => `${own?.[key] === undefined ? 'tls' : ownPath}.${key}`;
-  const text = (key: 'cert' | 'key' | 'passphrase' | 'ciphers', expected?: string): string | undefined => {
-    const value = of(key);
-    return value === undefined ? undefined : checkSecret(path(key), value, expected);
+  const of = <K extends keyof TlsSideOptions>(key: K) => {
+    const value = own?.[key] ?? common[key];
+    return key === 'passphrase' ? value : tidy(value);
   };
+  const path = (key: keyof TlsSideOptions) => `${own?.[key] === undefined ? 'tls' : ownPath}.${key}`;
+  const text = (key: 'passphrase' | 'ciphers'): string | undefined => {
+    const value = of(key);
+    return value === undefined ? undefined : checkSecret(path(key), value);
+  };
+  const pem = (key: 'cert' | 'key' | 'ca', value: unknown): string | Uint8Array =>
+    isUint8Array(value) ? value : checkSecret(path(key), value, PEM);
   const version = (key: 'minVersion' | 'maxVersion', fallback: TlsVersion): TlsVersion =>
     checkOneOf(path(key), of(key) ?? fallback, VERSIONS);
   const ca = of('ca');
-  const list = ca === undefined || Array.isArray(ca) ? (ca as readonly string[] | undefined) : [ca as string];
+  const list = ca === undefined ? undefined : [ca].flat().map((one) => pem('ca', one));
   if (list?.length === 0) throw wrongOption(path('ca'), PEM, 'an empty array');
-  for (const one of list ?? []) checkSecret(path('ca'), one, PEM);
-  const cert = text('cert', PEM);
-  const key = text('key', PEM);
+  const cert = of('cert') === undefined ? undefined : pem('cert', of('cert'));
+  const key = of('key') === undefined ? undefined : pem('key', of('key'));
   if (cert !== undefined && key === undefined)
     throw wrongOption(path('key'), `${PEM} for tls.cert`, 'nothing');
   if (cert === undefined && key !== undefined)
@@ -177,6 +183,7 @@ function checkSide(
     throw wrongOption(path('minVersion'), `at most maxVersion ${maxVersion}`, minVersion);
   return {
     option: own === undefined ? 'tls' : ownPath,
+    sources: { cert: path('cert'), key: path('key'), ca: path('ca') },
     cert,
     key,
     passphrase: text('passphrase'),

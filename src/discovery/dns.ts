@@ -1,5 +1,6 @@
 import { checkBoolean, checkOneOf, checkOptions, checkText } from '../checks.ts';
 import { hostOf } from '../node-name.ts';
+import { tidyOptions } from '../settings.ts';
 import { checkBasename, pollHosts } from './host-scan.ts';
 import { checkInterval } from './polling.ts';
 import type { Strategy } from './strategy.ts';
@@ -61,6 +62,7 @@ export interface DnsOptions {
  * @throws OptionsError if an option has a wrong value
  */
 export function dns(options: DnsOptions): Strategy {
+  options = tidyOptions(options);
   checkOptions('dns', options, ['query', 'basename', 'records', 'interval', 'disconnectRemoved']);
   const { basename, records = 'addresses', disconnectRemoved = false } = options;
   const query = checkText('dns.query', options.query, 'a DNS name');

@@ -1,3 +1,4 @@
+import { isUtf8 } from 'node:buffer';
 import {
   checkBoolean,
   checkInteger,
@@ -8,6 +9,7 @@ import {
   wrongOption,
 } from '../checks.ts';
 import { familyOf, isAny, isGroup } from '../platform/address.ts';
+import { isBlank, spellings, withoutBlanks } from '../settings.ts';
 import type { Wire } from '../wire/gossip/wire.ts';
 import { MAX_HEARTBEAT_PAUSE_MS } from './gossip-machine.ts';
 
@@ -41,7 +43,10 @@ export interface GossipOptions {
   /**
    * Encrypts the datagrams. It must be the same on all nodes. A string counts as UTF-8. With a list, the node
    * encrypts with the first secret and accepts all of them. So you can rotate the secret without downtime:
-   * set `[old, new]` on every node, then `[new, old]`, then `new`. @default no encryption
+   * set `[old, new]` on every node, then `[new, old]`, then `new`.
+   *
+   * If the first secret has whitespace or quotes around it, the node sends each heartbeat twice: with and
+   * without them. @default no encryption
    */
   readonly secret?: string | Uint8Array | readonly (string | Uint8Array)[];
   /**
@@ -164,10 +169,20 @@ function checkSecrets({ secret, seal, wire }: GossipOptions): void {
     throw wrongOption('gossip.wire', '"sealed" or "both", because seal is set', show(wire));
 }
 
-export function secretsOf({ secret }: GossipOptions): readonly (string | Uint8Array)[] {
-  if (secret === undefined) return [];
-  return typeof secret === 'string' || secret instanceof Uint8Array ? [secret] : [...secret];
+/** Returns the spellings of each secret. Bytes that are text, as from a file, have those of their text. */
+export function spelledSecrets({
+  secret = [],
+}: GossipOptions): readonly (readonly (string | Uint8Array)[])[] {
+  const given = [secret]
+    .flat()
+    .map((one) => (typeof one !== 'string' && isUtf8(one) ? Buffer.from(one).toString() : one));
+  // libcluster allows an empty secret.
+  const secrets = given.every(isBlank) ? given : withoutBlanks(given);
+  return secrets.map((one) => (typeof one === 'string' ? spellings(one) : [one]));
 }
+
+export const secretsOf = (options: GossipOptions): readonly (string | Uint8Array)[] =>
+  spelledSecrets(options).flat();
 
 export function targetsOf({ multicastAddr, broadcastOnly }: GossipOptions): readonly string[] {
   if (multicastAddr === undefined)

@@ -19,6 +19,7 @@ import type { EventPoint } from '../platform/events.ts';
 import type { DatagramSocket, NetworkInterface, RemoteInfo } from '../platform/index.ts';
 import type { WarningCode } from '../platform/logger.ts';
 import { loadXState, withXState, type XState } from '../platform/xstate.ts';
+import { isBlank, tidyOptions } from '../settings.ts';
 import { type IgnoredCause, plainFormat } from '../wire/gossip/datagram.ts';
 import { encryptedFormat } from '../wire/gossip/encrypted.ts';
 import { sealedFormat } from '../wire/gossip/sealed.ts';
@@ -29,6 +30,7 @@ import {
   GOSSIP_DEFAULTS,
   type GossipOptions,
   secretsOf,
+  spelledSecrets,
   targetsOf,
 } from './gossip-options.ts';
 import {
@@ -74,6 +76,7 @@ import type { FirstLookup, Strategy, StrategyContext, StrategyHandle, Whereabout
  *   names an interface that does not exist
  */
 export function gossip(options: GossipOptions = {}): Strategy {
+  options = tidyOptions(options, ['secret']);
   checkGossipOptions(options);
   loadXState();
   const secrets = secretsOf(options);
@@ -82,13 +85,14 @@ export function gossip(options: GossipOptions = {}): Strategy {
     kind === 'sealed' ? undefined : secrets.length === 0 ? plainFormat : encryptedFormat(...secrets);
   // Created once for all runs of the strategy, because it takes a tenth of a second to compute each key.
   const sealed = kind === 'libcluster' ? undefined : sealedFormat(secrets);
+  const spellings = spelledSecrets(options)[0]?.length;
   const strategy: Strategy = {
     kind: 'gossip',
     towards: (interfaces) => destinationOf(options, interfaces),
     interfaceName: options.multicastIf ?? zoneOf(targetsOf(options)[0]!),
     start(context) {
       checkMachine(options, context);
-      const wire = new GossipWire(context.self, open, sealed, context.datagramBytes);
+      const wire = new GossipWire(context.self, open, sealed, context.datagramBytes, spellings);
       return withXState((xstate) => new GossipDriver(xstate, options, wire, context).start());
     },
   };
@@ -111,7 +115,7 @@ export const gossipOptionsOf = (strategy: object): GossipOptions | undefined => 
  */
 function lacksSecret(options: GossipOptions): boolean {
   const secrets = secretsOf(options);
-  return secrets.length === 0 ? 'secret' in options : secrets.some(({ length }) => length === 0);
+  return secrets.length === 0 ? 'secret' in options : secrets.some(isBlank);
 }
 
 const NO_SECRET =

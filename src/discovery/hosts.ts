@@ -1,6 +1,7 @@
 import { checkInteger, checkOptions, checkText, isPlain, show, showName, wrongOption } from '../checks.ts';
 import { hostOf, isMistyped, isNodeName } from '../node-name.ts';
 import { familyOf, isLoopback } from '../platform/address.ts';
+import { tidy, tidyOptions } from '../settings.ts';
 import { pollHosts } from './host-scan.ts';
 import { checkInterval } from './polling.ts';
 import type { Strategy } from './strategy.ts';
@@ -42,7 +43,7 @@ export function hosts(
 ): Strategy {
   if (!Array.isArray(nodes))
     throw wrongOption('hosts', 'a list of node names such as ["app@10.0.0.5"]', show(nodes));
-  const wanted = nodes.map((node, index) => checkHost(`hosts[${index}]`, trimmed(node)));
+  const wanted = tidy(nodes).map((node, index) => checkHost(`hosts[${index}]`, tidyOptions(node)));
   const named = wanted.filter((one) => typeof one !== 'string');
   const unnamed = wanted.filter((one) => typeof one === 'string');
   checkOptions('hosts', options, ['interval']);
@@ -65,9 +66,6 @@ export function hosts(
   };
 }
 
-/** Lists that are split from a variable or a file have spaces and carriage returns. */
-const trimmed = <T>(value: T): T => (typeof value === 'string' ? (value.trim() as T) : value);
-
 const isDialable = (text: unknown): text is string =>
   typeof text === 'string' && (familyOf(text) !== undefined || /^[\w-]+(\.[\w-]+)*$/.test(text));
 
@@ -81,7 +79,7 @@ function checkHost(
   const given: Partial<HostAt> = isPlain(node)
     ? checkOptions(option, node, ['name', 'port', 'host'])
     : { name: node };
-  const [name, host, port] = [trimmed(given.name), trimmed(given.host), given.port];
+  const { name, host, port } = given;
   if (name === undefined && port === undefined && isDialable(host)) return host;
   if (typeof name !== 'string' || !isNodeName(name))
     throw wrongOption(

@@ -7,7 +7,9 @@ import type { IncomingHttpHeaders, IncomingMessage } from 'node:http';
 import { join } from 'node:path';
 import { ConnectionError, messageOf, OptionsError } from '../errors.ts';
 import type { Clock } from '../platform/index.ts';
+import { checkCertificates, tidyPem } from '../platform/pem.ts';
 import { within } from '../platform/wait.ts';
+import { ifSet } from '../settings.ts';
 
 /** As in libcluster. */
 const REQUEST_TIMEOUT_MS = 15_000;
@@ -94,13 +96,15 @@ export async function* list(listing: Listing, clock: Clock, signal: AbortSignal)
 /** Reads the files each time, because the kubelet replaces them. Without TLS, the token is not sent. */
 async function credentialsFor({ server, serviceAccountPath: folder }: Listing): Promise<Credentials> {
   if (server.protocol === 'http:') return {};
-  return { token: await accountFile(folder, 'token'), ca: await accountFile(folder, 'ca.crt') };
+  const bundle = await accountFile(folder, 'ca.crt');
+  const ca = bundle && checkCertificates('ca.crt in kubernetes.serviceAccountPath', tidyPem(bundle)).join('');
+  return { token: await accountFile(folder, 'token'), ca };
 }
 
 /** Undefined if the file is missing or empty. */
 async function accountFile(folder: string, name: string): Promise<string | undefined> {
   try {
-    return (await readFile(join(folder, name), 'utf8')).trim() || undefined;
+    return ifSet(await readFile(join(folder, name), 'utf8'));
   } catch (error) {
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
     throw error;

@@ -2,6 +2,7 @@ import { checkBoolean, checkOneOf, checkOptions, checkText, show, showName, wron
 import { OptionsError } from '../errors.ts';
 import { familyOf } from '../platform/address.ts';
 import type { Host } from '../platform/index.ts';
+import { ifSet, tidy, tidyOptions, withoutBlanks } from '../settings.ts';
 import { checkBasename, pollHosts } from './host-scan.ts';
 import { list } from './kubernetes-api.ts';
 import { checkInterval } from './polling.ts';
@@ -104,11 +105,12 @@ const OPTIONS = [
  *   `server` is set
  */
 export function kubernetes(options: KubernetesOptions): Strategy {
+  options = tidyOptions(options);
   checkOptions('kubernetes', options, OPTIONS);
   const { basename, mode = 'ip', lookup = 'pods', cached = false, disconnectRemoved = false } = options;
   const { serviceAccountPath = '/var/run/secrets/kubernetes.io/serviceaccount' } = options;
   const listing = {
-    selector: checkText('kubernetes.selector', options.selector, 'a label selector, such as "app=shop"'),
+    selector: checkSelector(options.selector),
     namespace: checkDnsName('namespace', options.namespace),
     resource: checkOneOf('kubernetes.lookup', lookup, ['pods', 'endpoints']),
     cached: checkBoolean('kubernetes.cached', cached),
@@ -200,8 +202,8 @@ function membersOfEndpoints(endpoints: unknown): Member[] {
 
 /** Kubernetes sets these variables in each container. Unlike the server's name, they work without DNS. */
 function serverOfPod(machine: Host): URL {
-  const host = machine.variable('KUBERNETES_SERVICE_HOST') ?? '';
-  const port = machine.variable('KUBERNETES_SERVICE_PORT') || '443';
+  const host = ifSet(machine.variable('KUBERNETES_SERVICE_HOST')) ?? '';
+  const port = ifSet(machine.variable('KUBERNETES_SERVICE_PORT')) ?? '443';
   const url = `https://${familyOf(host) === 'IPv6' ? `[${host}]` : host}:${port}`;
   if (URL.canParse(url)) return new URL(url);
   throw new OptionsError(
@@ -209,6 +211,12 @@ function serverOfPod(machine: Host): URL {
     `kubernetes() cannot find the API server: KUBERNETES_SERVICE_HOST is ${showName(host)}, and KUBERNETES_SERVICE_PORT is ${show(port)}. ` +
       'Outside of a pod, set the option server, or use another strategy, such as epmd()',
   );
+}
+
+/** The API refuses a trailing comma. An empty selector would select all pods. */
+function checkSelector(given: string): string {
+  const selector = typeof given === 'string' ? tidy(withoutBlanks(given.split(',')).join(',')) : given;
+  return checkText('kubernetes.selector', selector, 'a label selector, such as "app=shop"');
 }
 
 function checkServer(server: string): URL {

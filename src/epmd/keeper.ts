@@ -26,6 +26,7 @@ import type { Host, Random } from '../platform/index.ts';
 import type { Logger } from '../platform/logger.ts';
 import type { Streams } from '../platform/streams.ts';
 import { delay, within } from '../platform/wait.ts';
+import { tidy } from '../settings.ts';
 import {
   causeCode,
   EPMD_TIMEOUT_MS,
@@ -376,7 +377,7 @@ function listenAddresses(
   listenHost: string | undefined,
   loopback: readonly string[],
 ): (string | undefined)[] {
-  const addresses = (listenHost ?? '').split(/[, ]+/).filter((address) => address !== '');
+  const addresses = tidy((listenHost ?? '').split(/[,\s]/));
   if (addresses.length === 0) return [undefined];
   if (addresses.some((address) => address === '0.0.0.0' || address === '::')) return [undefined];
   return [...new Set([...loopback, ...addresses])];

@@ -53,19 +53,22 @@ export interface Successor {
 export interface TlsMaterial {
   /** The option that these values come from, for error messages: `tls` or `tls.client`, for example. */
   readonly option: string;
+  /** The option of each value, such as an inherited `tls.ca`. Undefined: all are part of `option`. */
+  readonly sources?: { readonly cert: string; readonly key: string; readonly ca: string };
   /**
-   * PEM text or the path of a PEM file: the certificate, followed by the intermediate certificates in order.
+   * PEM as text or bytes, or the path of a PEM file: the certificate, followed by the intermediate
+   * certificates in order.
    */
-  readonly cert: string | undefined;
-  /** The key of the certificate, as PEM text or the path of a PEM file. */
-  readonly key: string | undefined;
+  readonly cert: string | Uint8Array | undefined;
+  /** The key of the certificate, in the same forms. */
+  readonly key: string | Uint8Array | undefined;
   /** Decrypts `key`. Undefined if the key is not encrypted. */
   readonly passphrase: string | undefined;
   /**
-   * Trusted certificate authorities, each as PEM text or a path. Undefined: the authorities that the platform
+   * Trusted certificate authorities, each in the same forms. Undefined: the authorities that the platform
    * trusts.
    */
-  readonly ca: readonly string[] | undefined;
+  readonly ca: readonly (string | Uint8Array)[] | undefined;
   /** The oldest version of TLS that is accepted. */
   readonly minVersion: TlsVersion;
   /** The newest version of TLS that is offered. */

@@ -8,6 +8,7 @@ import process from 'node:process';
 import { inspect } from 'node:util';
 import { wrongOption } from '../checks.ts';
 import { OWN_MODULE } from '../platform/own-files.ts';
+import { ifSet } from '../settings.ts';
 import { callingPlaces, isInPackage } from './functions/callers.ts';
 import { jsonForShell, shellCommand, shellOf } from './shell-command.ts';
 
@@ -17,16 +18,16 @@ const SEED_VARIABLE = 'BEAMISH_SIM_SEED';
 const FAULTS_VARIABLE = 'BEAMISH_SIM_FAULTS';
 
 export function replayedSeed(): number | undefined {
-  const given = process.env[SEED_VARIABLE];
-  if (given === undefined || given === '') return undefined;
+  const given = ifSet(process.env[SEED_VARIABLE]);
+  if (given === undefined) return undefined;
   const seed = Number(given);
   if (!Number.isInteger(seed)) throw wrongOption(SEED_VARIABLE, 'a whole number', `"${given}"`);
   return seed;
 }
 
 export function replayedFaults(): unknown {
-  const given = process.env[FAULTS_VARIABLE];
-  if (given === undefined || given === '') return undefined;
+  const given = ifSet(process.env[FAULTS_VARIABLE]);
+  if (given === undefined) return undefined;
   try {
     return JSON.parse(given);
   } catch {

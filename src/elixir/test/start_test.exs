@@ -25,6 +25,16 @@ defmodule Beamish.StartTest do
       Mix.env(:test)
     end
 
+    test "are the same with stray whitespace in the settings" do
+      System.put_env("NODE_ENV", " ")
+      config = Beamish.Pool.config(path: "\uFEFF#{__DIR__}\r\n", node: "node\n", node_args: ["--no-warnings ", ""])
+      assert {config.dir, config.node_args, settings(config)} == {__DIR__, ["--no-warnings"], @production}
+      System.put_env("NODE_ENV", "production\r")
+      assert settings(Beamish.Pool.config(path: __DIR__)) == @production
+    after
+      System.delete_env("NODE_ENV")
+    end
+
     test "are for production in a program that contains Mix, but was started without it" do
       assert settings_without_mix([:elixir, :logger]) == @production
       assert settings_without_mix([:elixir, :logger, :mix]) == @production

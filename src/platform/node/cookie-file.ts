@@ -3,6 +3,7 @@ import { existsSync, linkSync, readFileSync, rmSync, statSync, utimesSync, write
 import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { OptionsError } from '../../errors.ts';
+import { isBlank, tidy } from '../../settings.ts';
 
 /** As in the cookies that Erlang creates. */
 const COOKIE_LETTERS = 20;
@@ -93,7 +94,7 @@ function readCookie(path: string): string | undefined {
     if (!stat.isFile()) throw failure(`the cookie file ${path} is not a regular file`);
     if (process.platform !== 'win32' && (stat.mode & 0o077) !== 0)
       throw failure(`the cookie file ${path} must be accessible by its owner only (chmod 400)`);
-    content = readFileSync(path, 'latin1');
+    content = readFileSync(path, 'utf8');
   } catch (error) {
     if (error instanceof OptionsError) throw error;
     if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
@@ -102,12 +103,14 @@ function readCookie(path: string): string | undefined {
   return checkedCookie(path, content);
 }
 
-/** A cookie has printable characters. Spaces before the first line end belong to it. */
+/** A cookie has printable characters. For OTP, spaces before the first line end belong to it. */
+const COOKIE_FILE = /^([ -~]*)[\n\r ]*$/;
+
 function checkedCookie(path: string, content: string): string {
-  const cookie = /^([ -~]*)[\n\r ]*$/.exec(content)?.[1];
+  const cookie = (COOKIE_FILE.exec(content) ?? COOKIE_FILE.exec(tidy(content)))?.[1];
   if (cookie === undefined)
     throw failure(`the cookie file ${path} contains characters that a cookie cannot have`);
-  if (cookie === '') throw failure(`the cookie file ${path} is empty`);
+  if (isBlank(cookie)) throw failure(`the cookie file ${path} is empty`);
   return cookie;
 }
 

@@ -1,4 +1,5 @@
 import { X509Certificate } from 'node:crypto';
+import { checkCertificates } from '../pem.ts';
 import { OTHER_KEY, type TlsIdentity } from '../streams.ts';
 import type { Identity } from './tls-identity.ts';
 
@@ -94,12 +95,5 @@ function isSigned(
 }
 
 function certificatesIn(pem: string): X509Certificate[] {
-  const blocks = pem.match(/-----BEGIN CERTIFICATE-----[^-]+-----END CERTIFICATE-----/g) ?? [];
-  return blocks.flatMap((block) => {
-    try {
-      return [new X509Certificate(block)];
-    } catch {
-      return [];
-    }
-  });
+  return checkCertificates('tls', pem).map((block) => new X509Certificate(block));
 }

@@ -1,7 +1,9 @@
+import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { conceal, wrongOption } from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
+import { checkCertificates, checkPrivateKey, pemText, tidyPem } from '../pem.ts';
 import type { TlsIdentity, TlsMaterial, TlsVersion } from '../streams.ts';
 
 interface Pem {
@@ -67,15 +69,14 @@ export function secure(material: TlsMaterial, unusable: (error: Error) => void):
   return new Identity(material, unusable);
 }
 
-/** The quotes and escaped line ends with which PEM text often stands in an environment variable. */
-const FROM_VARIABLE = /(?:\\r)?\\n|["']/g;
 const PEM_FILE = /\.(?:pem|crt|cer|key)$/i;
 
-const isPemText = (given: string): boolean => given.includes('-----BEGIN');
+const isPath = (given: unknown): given is string =>
+  typeof given === 'string' && !given.includes('-----BEGIN');
 
 function stampOf({ cert, key, ca = [] }: TlsMaterial): string {
   const stamps = [cert, key, ...ca].map((given) => {
-    if (given === undefined || isPemText(given)) return '';
+    if (!isPath(given)) return '';
     try {
       const { dev, ino, size, mtimeNs } = statSync(given, { bigint: true });
       return `${dev}.${ino}.${size}.${mtimeNs}`;
@@ -88,11 +89,23 @@ function stampOf({ cert, key, ca = [] }: TlsMaterial): string {
 
 function read(material: TlsMaterial): Content {
   const { option, cert, key, passphrase, ca, minVersion, maxVersion, ciphers } = material;
+  const names = material.sources ?? { cert: `${option}.cert`, key: `${option}.key`, ca: `${option}.ca` };
+  const certificates = (name: string, given: string | Uint8Array): string[] =>
+    checkCertificates(name, readPem(name, given));
+  const chain = cert === undefined ? undefined : certificates(names.cert, cert);
+  const keyText = key === undefined ? undefined : readPem(names.key, key);
+  const privateKey = keyText === undefined ? undefined : checkPrivateKey(names.key, keyText, passphrase);
+  // TLS accepts a key of another algorithm than the certificate's, and then fails each handshake.
+  if (chain && privateKey && !new X509Certificate(chain[0]!).checkPrivateKey(privateKey))
+    throw new OptionsError(
+      option,
+      `${option}: certificate and key cannot be used: a mismatch of ${names.key} and the first certificate of ${names.cert}`,
+    );
   const pem: Pem = {
-    ...(cert === undefined ? {} : { cert: readPem(`${option}.cert`, cert, 'CERTIFICATE') }),
-    ...(key === undefined ? {} : { key: readPem(`${option}.key`, key, 'PRIVATE KEY') }),
+    ...(chain === undefined ? {} : { cert: chain.join('') }),
+    ...(keyText === undefined ? {} : { key: keyText }),
     ...(passphrase === undefined ? {} : { passphrase }),
-    ...(ca === undefined ? {} : { ca: ca.map((one) => readPem(`${option}.ca`, one, 'CERTIFICATE')) }),
+    ...(ca === undefined ? {} : { ca: ca.flatMap((one) => certificates(names.ca, one)) }),
     ...(ciphers === undefined ? {} : { ciphers }),
     minVersion,
     maxVersion,
@@ -106,14 +119,8 @@ function read(material: TlsMaterial): Content {
   }
 }
 
-function readPem(option: string, given: string, label: string): string {
-  const text = isPemText(given) ? given.replace(FROM_VARIABLE, '\n') : readFile(option, given);
-  if (new RegExp(`-----BEGIN [A-Z ]*${label}-----`).test(text)) return text;
-  throw wrongOption(
-    option,
-    `PEM with a ${label}`,
-    isPemText(given) ? 'text without one' : JSON.stringify(given),
-  );
+function readPem(option: string, given: string | Uint8Array): string {
+  return tidyPem(isPath(given) ? readFile(option, given) : pemText(given));
 }
 
 /** The system's error is dropped, because it quotes the path, which may be a key or a passphrase. */

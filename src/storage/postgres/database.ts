@@ -75,8 +75,9 @@ export class Database {
 
   constructor(source: string | PostgresPool | undefined, options: PostgresOptions = {}) {
     checkOptions('', options, ['schema', 'poolSize', 'timeout', 'connectTimeout', 'lease']);
-    const { schema = 'beamish', poolSize, timeout = 3_000, connectTimeout = 3_000 } = options;
-    this.schemaName = checkName('schema', schema);
+    const { poolSize, timeout = 3_000, connectTimeout = 3_000 } = options;
+    const schema = checkName('schema', options.schema ?? 'beamish');
+    this.schemaName = schema;
     this.schema = quoted(schema);
     this.#versionCheck = [versionCheck(schema)];
     this.timeoutMs = checkNumber('timeout', timeout, 1, MAX_MS);

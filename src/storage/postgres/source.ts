@@ -1,9 +1,13 @@
 /**
  * Checks the first argument of `postgres()`, a URL or a `Pool`. No error shows the URL: it has the password.
  */
+import type { ConnectionOptions } from 'node:tls';
+import { isUint8Array } from 'node:util/types';
 import pg from 'pg';
 import { show, wrongOption } from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
+import { checkCertificates, checkPrivateKey, pemText } from '../../platform/pem.ts';
+import { tidy } from '../../settings.ts';
 
 const SEVERAL_HOSTS =
   'postgres: the URL has several hosts, and the package pg supports only one. Use a host name or a proxy that always leads to the primary';
@@ -13,7 +17,8 @@ export function isPool(source: unknown): source is pg.Pool {
   return typeof connect === 'function' && typeof idleCount === 'number' && typeof options === 'object';
 }
 
-export function configOf(source: unknown): pg.PoolConfig {
+export function configOf(given: unknown): pg.PoolConfig {
+  const source = tidy(given);
   // The pool hides the password in a property that is not enumerable.
   if (isPool(source)) return { ...source.options, password: source.options.password };
   const expected = 'a URL such as postgres://user:password@host/database, or a Pool of the package pg';
@@ -51,5 +56,20 @@ export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host'
     throw new OptionsError('postgres', `postgres: the URL cannot be used: ${why}`);
   }
   if (/^[^/].*,/.test(client.host)) throw new OptionsError('postgres', SEVERAL_HOSTS);
+  checkPem(client.ssl, config.connectionString);
   return client;
+}
+
+/** `pg` has read the files of the URL by now. It passes PEM to Node.js as it is, so nothing is tidied. */
+function checkPem(ssl: unknown, url = ''): void {
+  const name = (inUrl: string, inPool: string): string => (url.includes(`${inUrl}=`) ? inUrl : inPool);
+  const { ca, cert, key, passphrase, rejectUnauthorized } = (ssl || {}) as ConnectionOptions;
+  const texts = (given: unknown): string[] =>
+    [given]
+      .flat()
+      .flatMap((one) => ((one && typeof one === 'string') || isUint8Array(one) ? [pemText(one)] : []));
+  if (rejectUnauthorized !== false)
+    for (const text of texts(ca)) checkCertificates(name('sslrootcert', 'ssl.ca'), text);
+  for (const text of texts(cert)) checkCertificates(name('sslcert', 'ssl.cert'), text);
+  for (const text of texts(key)) checkPrivateKey(name('sslkey', 'ssl.key'), text, passphrase);
 }

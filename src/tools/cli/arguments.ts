@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { tidy, tidyOptions } from '../../settings.ts';
 import type { Command, Input } from './command.ts';
 import { UsageError } from './errors.ts';
 
@@ -6,6 +7,11 @@ import { UsageError } from './errors.ts';
  * We put this before negative numbers such as `-2`, because the parser of Node.js would read them as flags.
  */
 const NUMBER_MARK = '\0';
+
+/** These flags have secrets, users' data or stored names, which keep their whitespace. */
+const EXACT_FLAGS = ['cookie', 'secret', 'schema', 'after', 'as', 'match', 'run', 'table'];
+
+const NODE_NAME = /^[^@/]+@[^@/]+$/;
 
 const HELP = { type: 'boolean', short: 'h' } as const;
 
@@ -31,11 +37,14 @@ export function parseCommandLine(command: Command, args: readonly string[]): Inp
   if (parsed.values.help === true) return 'help';
 
   const positionals = parsed.positionals.map(unmark);
+  // The other arguments may be keys or names, which are users' data.
+  for (const at of command.synopsis.startsWith('[ACTION]') ? [0, 1] : [0])
+    if (NODE_NAME.test(tidy(positionals[at] ?? ''))) positionals[at] = tidy(positionals[at]!);
   if (positionals.length < command.minArguments || positionals.length > command.maxArguments) {
     const amount = positionals.length < command.minArguments ? 'few' : 'many';
     throw new UsageError(`${command.name}: too ${amount} arguments; usage: ${usageLine(command)}`);
   }
-  return new ParsedInput(command.name, positionals, parsed.values);
+  return new ParsedInput(command.name, positionals, tidyOptions(parsed.values, EXACT_FLAGS));
 }
 
 function usageLine(command: Command): string {

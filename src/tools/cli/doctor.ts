@@ -1,5 +1,6 @@
 import type { NodeOptions } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
+import { ifSet } from '../../settings.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import { type DatabaseQuestion, examine, type Finding } from '../doctor/index.ts';
 import { CLIENT_FLAGS, checkNodeName, PORT_RANGE, timeoutOf, tlsOf, withClient } from './client.ts';
@@ -101,7 +102,7 @@ function databaseOf(input: Input, io: Io): DatabaseQuestion | undefined {
     if (isAsked) throw new UsageError('doctor: --no-database cannot be combined with --database or --schema');
     return undefined;
   }
-  const url = given ?? io.variable('DATABASE_URL') ?? '';
+  const url = given ?? ifSet(io.variable('DATABASE_URL')) ?? '';
   // The value may contain a password, so the error does not show it.
   if (isAsked && !isPostgresUrl(url))
     throw new UsageError(

@@ -1,3 +1,4 @@
+import { ifSet } from '../../settings.ts';
 import { identify } from '../doctor/identify.ts';
 import { registeredNodes } from '../doctor/index.ts';
 import { CLIENT_FLAGS, PORT_RANGE, timeoutOf, withNode } from './client.ts';
@@ -18,7 +19,7 @@ export const epmd: Command = {
     ...CLIENT_FLAGS,
   },
   async run(input, io) {
-    const fromEnv = Number(io.variable('ERL_EPMD_PORT')?.trim() || Number.NaN);
+    const fromEnv = Number(ifSet(io.variable('ERL_EPMD_PORT')));
     const port =
       input.integer('epmd-port', PORT_RANGE) ?? (Number.isInteger(fromEnv) ? fromEnv : DEFAULT_EPMD_PORT);
     const host = input.text('host') ?? '127.0.0.1';

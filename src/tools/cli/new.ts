@@ -8,6 +8,7 @@ import { promisify } from 'node:util';
 import { readJson } from '../../platform/json-file.ts';
 import { withParents } from '../../platform/node/project-cluster.ts';
 import { PACKAGE_FOLDER } from '../../platform/own-files.ts';
+import { ifSet } from '../../settings.ts';
 import type { Command } from './command.ts';
 import { UsageError } from './errors.ts';
 
@@ -101,7 +102,7 @@ export const newProject: Command = {
       io.out(`It serves a page until Ctrl+C. Then run its tests: ${manager} test`);
       io.out(`To restart it at each save, with a dashboard: ${manager} run dev`);
       io.out(
-        io.variable('DATABASE_URL')
+        ifSet(io.variable('DATABASE_URL'))
           ? 'DATABASE_URL is set, so the project creates the schema "beamish" in that database, and keeps its states there.'
           : 'It keeps its states in the folder data, or in PostgreSQL if you set DATABASE_URL.',
       );

@@ -1,5 +1,6 @@
 /** Makes a storage from an argument of `beamish states`. */
 import { files, local, type Storage, sqlite } from '../../index.ts';
+import { tidy } from '../../settings.ts';
 import { hasPg, isPostgresUrl } from '../doctor/database.ts';
 import { checkStorage, copiesAt } from '../inspect/states.ts';
 import { withClient } from './client.ts';
@@ -20,7 +21,8 @@ export async function withStorage<T>(
   if (kind === 'local') return await work(local(rest));
   if (kind === 'files') return await work(files(rest));
   if (kind === 'sqlite') return await work(sqlite(rest));
-  if (kind === 'copies') return await withClient(input, rest, async (client) => work(await copiesAt(client)));
+  if (kind === 'copies')
+    return await withClient(input, tidy(rest), async (client) => work(await copiesAt(client)));
   if (isPostgresUrl(text)) return await work(await postgresAt(text, input.text('schema'), table));
   if (isModule(text)) return await work(await exportedBy(text));
   // A mistyped URL or a connection string may have a password.

@@ -1,5 +1,6 @@
 /** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
 
+import { tidy } from '../../settings.ts';
 import { Inspector } from '../inspect/index.ts';
 import {
   addChildren,
@@ -240,7 +241,7 @@ function filterOf(input: Input, task: string | undefined): RunFilter {
 }
 
 function statusesOf(input: Input): readonly ListedStatus[] {
-  const given = input.texts('status').flatMap((text) => text.split(','));
+  const given = input.texts('status').flatMap((text) => tidy(text.split(',')));
   const wrong = given.find((text) => !STATUSES.includes(text as ListedStatus));
   if (wrong !== undefined)
     throw new UsageError(`tasks: --status needs one of ${STATUSES.join(', ')}, got ${JSON.stringify(wrong)}`);

@@ -5,6 +5,7 @@ import type { Strategy } from '../../discovery/index.ts';
 import { messageOf } from '../../errors.ts';
 import { hostOf, isNodeName } from '../../node-name.ts';
 import type { Env } from '../../platform/index.ts';
+import { tidy } from '../../settings.ts';
 import { SHOW_ALL_ROWS } from '../../storage/postgres/failure.ts';
 import { OLDEST_SERVER } from '../../storage/postgres/schema.ts';
 import type { DatabaseReader, ListedNode, Server } from './database-reader.ts';
@@ -36,7 +37,7 @@ const RUNNING_MS = 1_500;
 /** How many ports are tried at the same time. */
 const MAX_CONNECTING = 100;
 
-export const isPostgresUrl = (text: string): boolean => /^postgres(?:ql)?:\/\//.test(text);
+export const isPostgresUrl = (text: string): boolean => /^postgres(?:ql)?:\/\//.test(tidy(text));
 
 /** Returns undefined if nodes do not use this database. */
 export async function checkDatabase(

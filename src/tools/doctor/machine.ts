@@ -5,6 +5,7 @@ import { addressElsewhere, unresolvableHost } from '../../platform/advice.ts';
 import type { Env, Host } from '../../platform/index.ts';
 import { existingCookie } from '../../platform/node/cookie-file.ts';
 import { projectCluster, projectCookie } from '../../platform/node/project-cluster.ts';
+import { secretIfSet } from '../../settings.ts';
 import { type Report, reporter } from './finding.ts';
 import { askPortMapper, listNodes, refusalOf } from './port-mapper.ts';
 
@@ -48,7 +49,7 @@ export const explainLookUp = (error: unknown, name: string, from: string | undef
 /** Whether a node on this machine gets this cookie if no option sets another one. */
 export function isDefaultCookie({ host }: Env, cookie: string): boolean {
   try {
-    return cookie === (host.variable('BEAMISH_COOKIE') ?? cookieFromFile(host));
+    return cookie === (secretIfSet(host.variable('BEAMISH_COOKIE')) ?? cookieFromFile(host));
   } catch {
     return false;
   }
@@ -71,7 +72,7 @@ export function checkCookie(
   source = '--cookie',
 ): 'new' | 'generated' | 'chosen' {
   const { ok, fails } = reporter(report, 'cookie');
-  const chosen = given ?? host.variable('BEAMISH_COOKIE');
+  const chosen = given ?? secretIfSet(host.variable('BEAMISH_COOKIE'));
   if (chosen !== undefined) {
     const from = given === undefined ? 'BEAMISH_COOKIE' : source;
     ok(warningFor(from, [chosen]) ?? `comes from ${from}`);

@@ -57,7 +57,8 @@ export type Decoded = { readonly node: string } | { readonly ignored: IgnoredCau
 
 export interface GossipFormat {
   readonly entropyBytes: number;
-  encode(nodeName: string, entropy: Uint8Array): Uint8Array;
+  /** @param secret - the index of the secret, by default 0 */
+  encode(nodeName: string, entropy: Uint8Array, secret?: number): Uint8Array;
   /** Never throws. */
   decode(datagram: Uint8Array, maxBytes?: number): Decoded;
 }

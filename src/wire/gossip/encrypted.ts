@@ -24,16 +24,15 @@ const IV_BYTES = 16;
 const BLOCK_BYTES = 16;
 
 /**
- * Encrypts with the first secret, and decrypts with any of them. A secret that is a string is encoded as
- * UTF-8.
+ * Decrypts with any of the secrets. A secret that is a string is encoded as UTF-8.
  */
 export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): GossipFormat {
   const keys = secrets.map((secret) => createHash('sha256').update(secret).digest());
   const blocks = keys.map((key) => createDecipheriv(BLOCK_CIPHER, key, null).setAutoPadding(false));
   return {
     entropyBytes: IV_BYTES,
-    encode(nodeName, iv) {
-      const cipher = createCipheriv(CIPHER, keys[0]!, iv);
+    encode(nodeName, iv, secret = 0) {
+      const cipher = createCipheriv(CIPHER, keys[secret]!, iv);
       return Buffer.concat([iv, cipher.update(encodeHeartbeat(nodeName)), cipher.final()]);
     },
     decode(datagram, maxBytes = MAX_DATAGRAM_BYTES) {

@@ -53,22 +53,22 @@ export interface SealedHeartbeat {
 }
 
 export interface SealedFormat {
-  seal(heartbeat: SealedHeartbeat, nonce: Uint8Array): Uint8Array;
+  /** @param secret - the index of the secret, by default 0 */
+  seal(heartbeat: SealedHeartbeat, nonce: Uint8Array, secret?: number): Uint8Array;
   /** Never throws. */
   open(datagram: Uint8Array, maxBytes?: number): SealedHeartbeat | { readonly ignored: IgnoredCause };
 }
 
 /**
- * Takes about a tenth of a second for each secret. The first secret seals datagrams. All secrets can open
- * datagrams.
+ * Takes about a tenth of a second for each secret. All secrets can open datagrams.
  */
 export function sealedFormat(secrets: readonly (string | Uint8Array)[]): SealedFormat {
   const keys = secrets.map((secret) => new Uint8Array(scryptSync(secret, SALT, 32, SCRYPT)));
   const decoder = new Decoder(DECODER_LIMITS);
   return {
-    seal(heartbeat, nonce) {
+    seal(heartbeat, nonce, secret = 0) {
       const body = encode({ version: SEALED_VERSION, ...heartbeat });
-      return Buffer.concat([SEALED_PRELUDE, nonce, nacl.secretbox(body, nonce, keys[0]!)]);
+      return Buffer.concat([SEALED_PRELUDE, nonce, nacl.secretbox(body, nonce, keys[secret]!)]);
     },
     open(datagram, maxBytes = MAX_DATAGRAM_BYTES) {
       if (datagram.length > maxBytes) return { ignored: 'oversized' };

@@ -50,16 +50,22 @@ export class GossipWire {
   readonly #open: GossipFormat | undefined;
   readonly #sealed: SealedFormat | undefined;
   readonly #maxBytes: number;
+  readonly #spellings: number;
   readonly #freshness = new Freshness();
   #sequence = 0;
 
-  /** At least one of the two formats is needed. `open` is libcluster's format. */
+  /**
+   * At least one of the two formats is needed. `open` is libcluster's format.
+   * @param spellings - how many of the formats' secrets spell the first one. A heartbeat is sent with each
+   */
   constructor(
     self: GossipSender,
     open: GossipFormat | undefined,
     sealed: SealedFormat | undefined,
     maxBytes = MAX_DATAGRAM_BYTES,
+    spellings = 1,
   ) {
+    this.#spellings = spellings;
     this.#self = self;
     this.#maxBytes = maxBytes;
     this.#open = open;
@@ -73,12 +79,14 @@ export class GossipWire {
   datagrams(wallMs: number, random: (count: number) => Uint8Array): readonly Uint8Array[] {
     const { name, port, creation } = this.#self;
     const datagrams: Uint8Array[] = [];
-    if (this.#open !== undefined) datagrams.push(this.#open.encode(name, random(this.#open.entropyBytes)));
-    if (this.#sealed !== undefined) {
+    for (let secret = 0; secret < this.#spellings; secret++) {
+      if (this.#open !== undefined)
+        datagrams.push(this.#open.encode(name, random(this.#open.entropyBytes), secret));
+      if (this.#sealed === undefined) continue;
       // The sequence starts at the wall clock, so that it also grows when the node restarts.
       this.#sequence = Math.max(this.#sequence + 1, Math.floor(wallMs));
       const heartbeat = { node: name, port, creation, sequence: this.#sequence, wallMs: Math.floor(wallMs) };
-      datagrams.push(this.#sealed.seal(heartbeat, random(NONCE_BYTES)));
+      datagrams.push(this.#sealed.seal(heartbeat, random(NONCE_BYTES), secret));
     }
     return datagrams;
   }

@@ -87,6 +87,7 @@ defmodule Beamish.Pool do
         env: []
       ])
 
+    options = Enum.reduce([:path, :node, :node_args], options, &Keyword.update!(&2, &1, fn value -> tidy(value) end))
     name = options[:name]
     env = for {key, value} <- node_env() ++ options[:env], do: {"#{key}", to_string(value)}
 
@@ -109,6 +110,11 @@ defmodule Beamish.Pool do
       waiting: :atomics.new(1, [])
     }
   end
+
+  # The rule of `settings.ts`: whitespace around a text is not part of it, and a list has no blank items.
+  defp tidy(text) when is_binary(text), do: text |> String.trim_leading("\uFEFF") |> String.trim()
+  defp tidy(list) when is_list(list), do: list |> Enum.map(&tidy/1) |> Enum.reject(&(&1 == ""))
+  defp tidy(other), do: other
 
   defp dir(app, path) do
     dir =
@@ -149,7 +155,13 @@ defmodule Beamish.Pool do
 
   # React and other packages are slow if NODE_ENV is not `production`.
   defp node_env do
-    if development?() or System.get_env("NODE_ENV") != nil, do: [], else: [{"NODE_ENV", "production"}]
+    given = System.get_env("NODE_ENV", "")
+
+    case tidy(given) do
+      "" -> if development?(), do: [], else: [{"NODE_ENV", "production"}]
+      ^given -> []
+      tidied -> [{"NODE_ENV", tidied}]
+    end
   end
 
   # Only if Mix runs this program, its environment is the one of the program. In a release that contains Mix, it would always be :dev. When
