@@ -35,8 +35,9 @@ export function viewOf(node: Node, runtime: Runtime, startedMs: number): NodeVie
     record: () => runtime.record?.read(),
     log: (afterMs) => runtime.logger.recent(afterMs),
     links: () =>
-      Array.from(runtime.connections.all(), ({ peerName, stats }) => ({
+      Array.from(runtime.connections.all(), ({ peerName, isEncrypted, stats }) => ({
         node: peerName,
+        encrypted: isEncrypted,
         sentBytes: stats.writtenBytes,
         receivedBytes: stats.readBytes,
         unsentBytes: stats.unsentBytes,

@@ -126,6 +126,8 @@ export interface NodeSnapshot {
      * The format of messages: `msgpack` between two Beamish nodes, unless one of them has `payload: 'etf'`.
      */
     readonly payload: 'msgpack' | 'etf';
+    /** Whether the connection uses TLS. */
+    readonly encrypted: boolean;
     /** How many bytes have arrived. */
     readonly readBytes: number;
     /** How many bytes wait to be sent, because the other side reads too slowly. */
@@ -751,6 +753,7 @@ export class Node {
         outgoing: connection.outgoing,
         address: connection.remoteAddress,
         payload: connection.payload,
+        encrypted: connection.isEncrypted,
         ...connection.stats,
         received: this.#runtime.inbound.get(connection)?.received ?? 0,
       })),

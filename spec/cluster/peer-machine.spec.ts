@@ -2,7 +2,7 @@
  * Tries every order in which two nodes can connect to each other: when each begins, when messages arrive, when timers end, and which
  * connection breaks. In the end, both must have the same connection, or none.
  */
-import { describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import {
   type PeerAction,
   type PeerConnection,
@@ -14,7 +14,19 @@ const NAMES = ['a', 'b'] as const;
 type Name = (typeof NAMES)[number];
 const other = (name: Name): Name => (name === 'a' ? 'b' : 'a');
 
-type Message = 'name' | 'ok' | 'nok' | 'alive' | 'true' | 'proof' | 'ack' | 'end';
+type Message =
+  | 'name'
+  | 'ok'
+  | 'nok'
+  | 'alive'
+  | 'true'
+  | 'proof'
+  | 'ack'
+  | 'server finished'
+  | 'client finished'
+  | 'end';
+
+let encrypts = false;
 
 /** One side of a connection. */
 class End implements PeerConnection {
@@ -23,6 +35,8 @@ class End implements PeerConnection {
   replacesOld = false;
   /** An incoming connection whose peer has sent its name, and has not proven the cookie yet. */
   isClaim = false;
+  /** TLS reads from the socket itself, so such a connection cannot be held. */
+  isStartingTls = false;
   isOpen = true;
   inbox: Message[] = [];
   opposite!: End;
@@ -47,7 +61,9 @@ class Side {
   }
 
   readable(): End[] {
-    return this.ends.filter((end) => end.isOpen && end.inbox.length > 0 && !this.held.includes(end));
+    return this.ends.filter(
+      (end) => end.isOpen && end.inbox.length > 0 && (end.isStartingTls || !this.held.includes(end)),
+    );
   }
 
   connect(): void {
@@ -58,7 +74,11 @@ class Side {
   step(event: PeerEvent<End>): void {
     const { machine } = this;
     const { attempt } = machine;
-    const actions = machine.step(event, { nowMs: 0, isPeerConnecting: this.ends.some((end) => end.isClaim) });
+    const actions = machine.step(event, {
+      nowMs: 0,
+      isPeerConnecting: this.ends.some((end) => end.isClaim),
+      isPeerStartingTls: this.ends.some((end) => end.isClaim && end.isStartingTls),
+    });
     if (machine.attempt !== attempt) {
       this.isDialling = false;
       this.isWaiting = false;
@@ -122,9 +142,18 @@ class Side {
         break;
       case 'proof':
         send('ack');
-        this.becameUp(end);
+        end.isStartingTls = encrypts;
+        if (!encrypts) this.becameUp(end);
         break;
       case 'ack':
+        if (encrypts) send('server finished');
+        else this.becameUp(end);
+        break;
+      case 'server finished':
+        send('client finished');
+        this.becameUp(end);
+        break;
+      case 'client finished':
         this.becameUp(end);
         break;
       case 'nok':
@@ -240,7 +269,11 @@ function outcomes(mayBreak: boolean, silentOf?: Name): World[] {
   return over;
 }
 
-describe('two nodes that connect to each other', () => {
+describe.each([false, true])('two nodes that connect to each other (TLS: %s)', (withTls) => {
+  beforeAll(() => {
+    encrypts = withTls;
+  });
+
   it('are connected in the end, by a connection that either of them has opened', () => {
     const all = outcomes(false).map(({ sides: { a, b } }) => {
       expect(a.up?.opposite).toBe(b.up);

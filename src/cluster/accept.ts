@@ -105,6 +105,13 @@ export class IncomingConnections {
     return [...this.#claims.values()].includes(peerName);
   }
 
+  /** Whether `peerName` has proven the cookie on a connection that now switches to TLS. */
+  isStartingTls(peerName: string): boolean {
+    return [...this.#claims].some(
+      ([connection, claimed]) => claimed === peerName && connection.isStartingTls,
+    );
+  }
+
   /** Stops reading from connections whose peer calls itself `peerName`, until the promise resolves. */
   hold(peerName: string, until: Promise<void>): void {
     for (const [connection, claimed] of this.#claims) if (claimed === peerName) connection.holdUntil(until);

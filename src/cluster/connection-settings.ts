@@ -14,6 +14,8 @@ export interface ConnectionSettings {
   readonly creation: number;
   readonly flags: DistFlags;
   readonly tls: Tls | undefined;
+  /** Whether the platform has TLS with a shared key. @default false */
+  readonly sharesKeys?: boolean;
   readonly cookies: Cookies;
   readonly authentication: Authentication;
   readonly netTickTimeMs: number;

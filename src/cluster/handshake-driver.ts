@@ -29,6 +29,8 @@ export interface HandshakeQuestions {
 }
 
 export interface HandshakeOwner extends HandshakeQuestions {
+  /** Switches the stream to TLS, and then calls `encrypted` or `unreadable`. */
+  encrypt(key: Uint8Array): void;
   up(action: UpAction): void;
   failed(action: CloseAction): void;
 }
@@ -63,12 +65,21 @@ export class HandshakeDriver {
     return this.#machine.cookie;
   }
 
+  /** Whether both sides have proven the cookie, and now switch to TLS. */
+  get isStartingTls(): boolean {
+    return this.#machine.stage === 'start_tls';
+  }
+
   start(): void {
     this.#perform(this.#machine.start());
   }
 
   frame(body: Uint8Array): void {
     if (!this.#isOver) this.#perform(this.#machine.step({ type: 'frame', body }));
+  }
+
+  encrypted(): void {
+    if (!this.#isOver) this.#perform(this.#machine.step({ type: 'encrypted' }));
   }
 
   closed(cause?: unknown, isLate = false): void {
@@ -104,6 +115,9 @@ export class HandshakeDriver {
             if (!this.#isOver) this.#perform((this.#machine as Initiator).step({ type: 'probed', cookie }));
           });
           break;
+        case 'encrypt':
+          this.#owner.encrypt(action.key);
+          break;
         case 'up':
           this.abandon();
           this.#owner.up(action);
@@ -127,7 +141,7 @@ export class HandshakeDriver {
     // If this program was busy, the last message may have arrived unread. The peer then uses the connection
     // already, and would report its loss to the whole cluster.
     const afterReading = (): void => this.#clock.setImmediate(late);
-    const isLast = machine.stage === 'recv_challenge_ack';
+    const isLast = machine.stage === 'recv_challenge_ack' || this.isStartingTls;
     this.#timer = this.#clock.setTimeout(isLast ? afterReading : late, this.#setupMs);
   }
 

@@ -6,7 +6,7 @@
  * |---|---|---|
  * | apart | Nothing. | `connecting` when this node needs the peer, or `waiting` if the peer is just connecting to this node |
  * | connecting | This node looks for the address of the peer, and opens a stream to it. | `in handshake`, or a failure |
- * | in handshake | Both nodes prove the cookie on this stream. | `flushing`, or `waiting` if the peer refuses because it connects itself, or a failure |
+ * | in handshake | Both nodes prove the cookie on this stream, and may switch it to TLS. | `flushing`, or `waiting` if the peer refuses because it connects itself, or a failure |
  * | waiting | This node gives the peer time to connect. | `flushing`, or after the time `connecting` or `apart` |
  * | flushing | The cookie is proven. The signals that have waited are sent. | `connected`, or `apart` if the connection closes |
  * | connected | The nodes exchange messages. | `apart`, or `renewing` if nothing arrives any more |
@@ -23,7 +23,7 @@
  * its own connection when the greater node has proven the cookie. (OTP closes it earlier, so an attacker can
  * end it by claiming the name of the greater node.) The greater node may already have accepted a connection
  * of the smaller node. It reads nothing from that connection until its own connection has succeeded or
- * failed.
+ * failed. If that connection already switches to TLS, it cannot be held, and the greater node closes its own.
  */
 import { ConnectionError } from '../errors.ts';
 
@@ -52,7 +52,7 @@ export interface PeerConnection {
   readonly outgoing: boolean;
   /** Whether the peer has said that it replaces the earlier connection. */
   readonly replacesOld: boolean;
-  /** How many chunks have arrived. */
+  /** Grows whenever bytes arrive. */
   readonly reads: number;
 }
 
@@ -67,7 +67,7 @@ export type PeerState<C> =
   | Attempt<C>
   | { readonly name: 'flushing'; readonly connection: C }
   | { readonly name: 'connected'; readonly connection: C }
-  /** `reads` is the number of chunks that had arrived on the silent connection when the attempt began. */
+  /** `reads` is that of the silent connection when the attempt began. */
   | {
       readonly name: 'renewing';
       readonly connection: C;
@@ -120,6 +120,8 @@ export interface Around {
   readonly nowMs: number;
   /** Whether an incoming connection claims to come from the peer, and has not proven it yet. */
   readonly isPeerConnecting: boolean;
+  /** Whether such a connection has proven the cookie, and switches to TLS. @default false */
+  readonly isPeerStartingTls?: boolean;
 }
 
 export interface PeerMachineOptions {
@@ -193,6 +195,8 @@ export class PeerMachine<C extends PeerConnection> {
         this.refusedMs = undefined;
         return around.isPeerConnecting ? this.wait(WAIT_FOR_CLAIM_MS) : this.dial();
       case 'opened':
+        if (this.isGreater && around.isPeerStartingTls)
+          return [close(event.connection, 'abandoned'), ...this.wait(WAIT_FOR_PEER_MS)];
         this.try({ name: 'in handshake', connection: event.connection });
         return this.isGreater ? [{ type: 'hold incoming' }] : [];
       case 'failed':

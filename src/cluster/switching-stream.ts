@@ -165,6 +165,10 @@ export class SwitchingStream implements Stream {
     return this.#reading.allocatesReads === true;
   }
 
+  get encryptedBytes(): number {
+    return this.#reading.encryptedBytes ?? 0;
+  }
+
   get remoteHost(): string {
     return this.#reading.remoteHost;
   }

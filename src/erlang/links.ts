@@ -9,6 +9,7 @@ const TIMER_MS = 20;
 
 export interface LinkBytes {
   readonly node: string;
+  readonly encrypted: boolean;
   readonly sentBytes: number;
   readonly receivedBytes: number;
   readonly unsentBytes: number;

@@ -1,3 +1,5 @@
+import type { ConnectionError } from '../errors.ts';
+
 /**
  * TCP connections, with or without TLS.
  *
@@ -235,6 +237,15 @@ export interface StreamHandlers {
   closed(error: Error | undefined): void;
 }
 
+/** How a plain stream goes on in TLS. @internal */
+export interface TlsSwitch {
+  /** The shared key, 32 bytes. */
+  readonly key: Uint8Array;
+  readonly isServer: boolean;
+  /** The first bytes of TLS, which `data` has got already. */
+  readonly received: Uint8Array;
+}
+
 /** One TCP or TLS connection. See `Streams` for the order in which its methods and handlers are called. */
 export interface Stream {
   /** The address of the other side. */
@@ -249,6 +260,14 @@ export interface Stream {
   readonly tlsPeer?: TlsPeer | undefined;
   /** Whether each read takes new memory, which it would not if this side had opened the stream. */
   readonly allocatesReads?: boolean;
+  /** How many bytes have arrived over TLS, including those of an incomplete record. @internal */
+  readonly encryptedBytes?: number;
+  /**
+   * Goes on in TLS. Do not write or pause until `done` is called: without an error if the other side has
+   * proven the key. After an error, destroy the stream. If the stream closes first, only `closed` is called.
+   * @internal
+   */
+  startTls?(options: TlsSwitch, done: (error?: ConnectionError) => void): void;
   /** Starts to read. Call it once, in the turn of the event loop in which the stream was received. */
   start(handlers: StreamHandlers): void;
   /**

@@ -17,6 +17,7 @@ import type {
   Streams,
   TlsIdentity,
   TlsPeer,
+  TlsSwitch,
 } from '../streams.ts';
 import { waitFor } from '../wait.ts';
 import { BusyWait } from './busy-wait.ts';
@@ -26,6 +27,7 @@ import { resolver } from './resolver.ts';
 import { checkServer, refusalOf, secureServer, secureSocket } from './tls.ts';
 import { flawOf, tlsReason } from './tls-errors.ts';
 import { secure } from './tls-identity.ts';
+import { SWITCH_KEY_ID, switchToTls } from './tls-key.ts';
 
 /**
  * After one side has ended a stream, we destroy the stream if it stays open for this time without sending
@@ -42,6 +44,8 @@ const READ_BUFFER = Buffer.allocUnsafeSlow(256 * 1024);
 
 /** Busy waiting keeps a processor busy. If there is only one, the program that sends us data needs it. */
 const MAY_WAIT_BUSILY = availableParallelism() > 1;
+
+const CHANGED_BYTES = 'Check whether a proxy or a firewall between the nodes changes their bytes';
 
 export const streams: Streams = { listen: listenTcp, connect: connectTcp, secure };
 
@@ -191,9 +195,10 @@ export class TcpStream implements Stream {
   readonly remotePort: number;
   readonly localHost: string;
   readonly localPort: number;
-  readonly tlsPeer: TlsPeer | undefined;
-  readonly allocatesReads: boolean;
-  readonly #socket: Socket;
+  tlsPeer: TlsPeer | undefined;
+  readonly #tcp: Socket;
+  /** `#tcp`, or the TLS socket on it. */
+  #socket: Socket;
   /**
    * Our own certificate, as long as the server may still refuse it: until it sends something, or we end the
    * stream.
@@ -220,16 +225,26 @@ export class TcpStream implements Stream {
     this.remotePort = socket.remotePort ?? 0;
     this.localHost = plainAddress(socket.localAddress);
     this.localPort = socket.localPort ?? 0;
+    this.#tcp = socket;
     this.#socket = secured?.socket ?? socket;
     this.tlsPeer = secured?.peer;
     this.#unconfirmed = secured?.shown;
     this.#usesOnread = usesOnread;
-    this.allocatesReads = !usesOnread && secured === undefined;
     // A socket with `onread` reads at once. Other sockets wait for a listener of `data`.
     if (usesOnread) socket.pause();
-    this.#socket.on('error', this.#onError);
-    this.#socket.on('end', this.#onEnd);
-    this.#socket.on('close', this.#onClose);
+    this.#watch();
+  }
+
+  #watch(): void {
+    this.#socket.on('error', this.#onError).on('end', this.#onEnd).on('close', this.#onClose);
+  }
+
+  get allocatesReads(): boolean {
+    return !this.#usesOnread && this.tlsPeer === undefined;
+  }
+
+  get encryptedBytes(): number {
+    return this.tlsPeer === undefined ? 0 : this.#tcp.bytesRead;
   }
 
   static socketOf(stream: TcpStream): Socket {
@@ -239,7 +254,13 @@ export class TcpStream implements Stream {
   #onError = (cause: Error): void => {
     const peer = `${this.remoteHost}, port ${this.remotePort}`;
     this.#error = new ConnectionError(`the connection with ${peer} broke: ${reasonOf(cause)}`, { cause });
+    // Node.js leaves a TLS socket open after a damaged record.
+    this.#socket.destroy();
   };
+
+  #onData = (chunk: Buffer): void => this.#read(chunk, true);
+
+  #onDrain = (): void => this.#handlers?.drain?.();
 
   /** The other side has ended the stream. Node.js now ends our side, after it has sent what is queued. */
   #onEnd = (): void => this.#armGrace();
@@ -275,8 +296,30 @@ export class TcpStream implements Stream {
       return;
     }
     if (this.#usesOnread) this.#socket.resume();
-    else this.#socket.on('data', (chunk: Buffer) => this.#read(chunk, true));
-    if (handlers.drain) this.#socket.on('drain', () => handlers.drain?.());
+    else this.#socket.on('data', this.#onData);
+    if (handlers.drain) this.#socket.on('drain', this.#onDrain);
+  }
+
+  startTls(options: TlsSwitch, done: (error?: ConnectionError) => void): void {
+    const tcp = this.#tcp;
+    // Its `closed` follows. TLS cannot start on a socket that has ended.
+    if (!tcp.readable || !tcp.writable) {
+      tcp.destroy();
+      return;
+    }
+    const proven = (secured: TLSSocket): void => {
+      tcp.off('end', this.#onEnd).off('close', this.#onClose);
+      this.#socket = secured.on('data', this.#onData).on('drain', this.#onDrain);
+      this.tlsPeer = { verifiedBy: 'key', keyId: SWITCH_KEY_ID };
+      this.#watch();
+      done();
+    };
+    const failed = (cause: NodeJS.ErrnoException): void => {
+      if (this.tlsPeer !== undefined || this.#closed) return;
+      if (cause.syscall !== undefined || cause.code === 'ECONNRESET') this.#onError(cause);
+      else done(new ConnectionError(`the switch to TLS failed (${cause.code}). ${CHANGED_BYTES}`, { cause }));
+    };
+    switchToTls(tcp.off('data', this.#onData), options, proven, failed);
   }
 
   waitBusily(ms: number): void {

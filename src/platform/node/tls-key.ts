@@ -6,7 +6,13 @@
 import { constants } from 'node:crypto';
 import type { Socket } from 'node:net';
 import { connect, createServer, type TLSSocket } from 'node:tls';
-import { OTHER_KEY, type SharedKey, type SharedKeyServerOptions, type TlsPeer } from '../streams.ts';
+import {
+  OTHER_KEY,
+  type SharedKey,
+  type SharedKeyServerOptions,
+  type TlsPeer,
+  type TlsSwitch,
+} from '../streams.ts';
 import type { ServerSide } from './tls.ts';
 
 const PROTOCOL = {
@@ -65,13 +71,43 @@ export function notProven(): Error {
   return Object.assign(new Error(NOT_PROVEN), { code: NOT_PROVEN });
 }
 
+/** Such a key belongs to one connection, so its id need not tell it from others. */
+export const SWITCH_KEY_ID = 'beamish handshake 1';
+
+/**
+ * Starts TLS on a socket that has carried plain text. Nobody else may read from the socket any more.
+ * @param failed - may be called more than once
+ */
+export function switchToTls(
+  socket: Socket,
+  { key, isServer, received }: TlsSwitch,
+  proven: (secured: TLSSocket) => void,
+  failed: (error: NodeJS.ErrnoException) => void,
+): void {
+  const sharedKey = { id: SWITCH_KEY_ID, secret: key };
+  const check = (secured: TLSSocket): void => (hasProvenKey(secured) ? proven(secured) : failed(notProven()));
+  // TLS begins with the bytes that the socket has buffered.
+  socket.pause().unshift(received);
+  if (isServer) {
+    const { server } = serverWithKeys({ sharedKeys: [sharedKey] });
+    server.on('tlsClientError', failed).on('secureConnection', check).emit('connection', socket);
+  } else {
+    const secured = secureWithKey(socket, sharedKey);
+    secured.on('error', failed).once('secureConnect', () => check(secured));
+  }
+}
+
 /** The server has no certificate, so the handshake fails for a caller without one of the keys. */
-export function serverWithKeys(options: SharedKeyServerOptions): ServerSide {
+export function serverWithKeys(
+  options: Pick<SharedKeyServerOptions, 'sharedKeys'> & { readonly timeoutMs?: number },
+): ServerSide {
   const secretOf = (id: string) => options.sharedKeys.find((key) => key.id === id)?.secret;
   const offered = new WeakMap<TLSSocket, string>();
   const server = createServer({
     ...PROTOCOL,
     handshakeTimeout: options.timeoutMs,
+    // Otherwise Node.js would load the authorities that it trusts.
+    ca: [],
     // Without tickets, no session can be resumed, so a caller must prove for each connection that it has the
     // key.
     secureOptions: constants.SSL_OP_NO_TICKET,

@@ -123,6 +123,13 @@ export class LengthFramer {
     return true;
   }
 
+  /** Removes the bytes after the frame that `next` has just found, and returns a copy of them. */
+  takeRest(): Buffer {
+    const rest = Buffer.from(this.#chunk.subarray(this.#read));
+    this.#dropChunk();
+    return rest;
+  }
+
   #lengthAt(b: Buffer, at: number): number {
     const length =
       this.prefixBytes === 4

@@ -207,6 +207,7 @@ export const QUESTIONS = {
   // counts unsent bytes.
   links: `
     Links = erlang:system_info(dist_ctrl),
+    HasTls = lists:member(init:get_argument(proto_dist), [{ok, [["inet_tls"]]}, {ok, [["inet6_tls"]]}]),
     Asking = self(),
     [spawn(fun() -> Asking ! {links, N, timer:tc(fun() -> net_adm:ping(N) end)} end) || {N, _} <- Links],
     Times = (fun Wait(0, Got) -> Got;
@@ -220,6 +221,7 @@ export const QUESTIONS = {
         begin
           Stats = case is_port(C) andalso inet:getstat(C, [send_oct, recv_oct, send_pend]) of {ok, L} -> L; _ -> [] end,
           #{<<"node">> => atom_to_binary(N, utf8), <<"roundTripMs">> => maps:get(N, Times, undefined),
+            <<"encrypted">> => if is_port(C) -> false; HasTls -> true; true -> undefined end,
             <<"sentBytes">> => proplists:get_value(send_oct, Stats), <<"receivedBytes">> => proplists:get_value(recv_oct, Stats),
             <<"unsentBytes">> => proplists:get_value(send_pend, Stats)}
         end || {N, C} <- Links]}`,

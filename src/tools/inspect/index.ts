@@ -138,6 +138,8 @@ export interface NodeRecord {
 
 export interface LinkRow {
   readonly node: string;
+  /** Undefined if the node does not tell. */
+  readonly encrypted?: boolean | undefined;
   /** Undefined if the other node has not answered in time. */
   readonly roundTripMs: number | undefined;
   /**

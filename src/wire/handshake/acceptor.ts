@@ -13,6 +13,7 @@ import {
   type HandshakeAction,
   type HandshakeEvent,
   type LocalNode,
+  mustEncrypt,
   peerNode,
   UNBOUND,
 } from './handshake.ts';
@@ -76,6 +77,7 @@ type Stage =
   | 'recv_status_reply'
   | 'recv_complement'
   | 'recv_challenge_reply'
+  | 'start_tls'
   | 'done';
 
 export class Acceptor {
@@ -131,6 +133,7 @@ export class Acceptor {
         return this.#name(event.body);
       case 'mark_pending':
         if (event.type === 'frame') return this.#fail('the peer sent a message too early');
+        assert(event.type === 'decide', 'no TLS was asked for');
         return this.#decision(event);
       case 'recv_status_reply':
         assert(event.type === 'frame', 'no decision was asked for');
@@ -141,6 +144,9 @@ export class Acceptor {
       case 'recv_challenge_reply':
         assert(event.type === 'frame', 'no decision was asked for');
         return this.#challengeReply(event.body);
+      case 'start_tls':
+        assert(event.type === 'encrypted', 'the bytes belong to TLS');
+        return [this.#up()];
       case 'done':
         return [];
       default:
@@ -265,6 +271,12 @@ export class Acceptor {
       .find((cookie) => equalDigests(digest, proofsOf(cookie).initiator));
     if (this.#cookie === undefined) return this.#fail(COOKIES_DIFFER);
     const ack: AcceptorAction = { type: 'send', body: encodeChallengeAck(proofsOf(this.#cookie).acceptor) };
+    if (!mustEncrypt(this.#options.local.extension, this.#extension)) return [ack, this.#up()];
+    this.#stage = 'start_tls';
+    return [ARM, ack, { type: 'encrypt', key: this.#transcript.proofs(this.#cookie, challenge).tlsKey }];
+  }
+
+  #up(): AcceptorAction {
     const peer = peerNode(
       this.#peerName,
       this.#peerCreation,
@@ -273,7 +285,7 @@ export class Acceptor {
       { own: this.#options.local.extension, peer: this.#extension },
     );
     this.#stage = 'done';
-    return [ack, { type: 'up', peer, replacesOld: this.#replacesOld }];
+    return { type: 'up', peer, replacesOld: this.#replacesOld };
   }
 
   /**

@@ -48,7 +48,7 @@ export function isOurs(challenge: number): boolean {
   return challenge >>> 24 === OUR_CHALLENGES;
 }
 
-/** Computes the proofs of both sides from the messages up to the acceptor's challenge. */
+/** Computes the proofs of both sides, and their key for TLS, from the messages up to the acceptor's challenge. */
 export class Transcript {
   readonly #hash = createHash('sha256');
 
@@ -64,14 +64,17 @@ export class Transcript {
   proofs(
     cookie: string,
     challenge: number,
-  ): { readonly initiator: Uint8Array; readonly acceptor: Uint8Array } {
+  ): { readonly initiator: Uint8Array; readonly acceptor: Uint8Array; readonly tlsKey: Uint8Array } {
     const last = new DataView(new ArrayBuffer(4));
     last.setUint32(0, challenge);
     const transcript = this.#hash.copy().update(last).digest();
     const key = createHmac('sha256', cookieBytes(cookie)).update(KEY_LABEL).digest();
-    const proof = (role: string) =>
-      createHmac('sha256', key).update(`${role}\0`).update(transcript).digest().subarray(0, DIGEST_BYTES);
-    return { initiator: proof('initiator'), acceptor: proof('acceptor') };
+    const derive = (use: string) => createHmac('sha256', key).update(`${use}\0`).update(transcript).digest();
+    return {
+      initiator: derive('initiator').subarray(0, DIGEST_BYTES),
+      acceptor: derive('acceptor').subarray(0, DIGEST_BYTES),
+      tlsKey: derive('tls'),
+    };
   }
 }
 

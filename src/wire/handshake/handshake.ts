@@ -6,7 +6,10 @@
  * 1. The initiator sends its name.
  * 2. The acceptor answers with a status, which depends on its other connections, and with a challenge.
  * 3. The initiator proves that it has the cookie, and sends its own challenge.
- * 4. The acceptor proves that it has the cookie. Both sides are now `up`.
+ * 4. The acceptor proves that it has the cookie.
+ * 5. If both have offered it beside their names, they go on in TLS (`mustEncrypt`). The proofs cover the
+ *    offers, so nobody without the cookie can remove one. The acceptor is the client of TLS: so it is `up`
+ *    before the initiator, with or without this step, and `cluster/peer-machine.ts` relies on that order.
  *
  * `cluster/handshake-driver.ts` passes events to `step`, and performs the returned actions in order. The
  * action `arm` restarts the only timer, `up` and `close` stop it. After `up` or `close`, `step` returns no
@@ -51,6 +54,8 @@ export type Authentication = 'cookie' | 'bound';
 export type HandshakeEvent =
   /** `step` does not keep the bytes. */
   | { readonly type: 'frame'; readonly body: Uint8Array }
+  /** The peer has proven the key of the action `encrypt`. */
+  | { readonly type: 'encrypted' }
   | { readonly type: 'timeout'; readonly afterMs: number }
   /** `isLate`: the handshake has lasted so long that the peer may have stopped waiting. */
   | { readonly type: 'closed'; readonly cause?: unknown; readonly isLate?: boolean };
@@ -58,6 +63,8 @@ export type HandshakeEvent =
 export type HandshakeAction =
   | { readonly type: 'send'; readonly body: Uint8Array }
   | { readonly type: 'arm' }
+  /** All further bytes are TLS with this shared key. Answer with `encrypted`. */
+  | { readonly type: 'encrypt'; readonly key: Uint8Array }
   | UpAction
   | CloseAction;
 
@@ -101,6 +108,15 @@ export function peerNode(
   const hidden = !hasFlag(flags, DistFlag.PUBLISHED);
   const isWatched = !hidden && namesPort !== undefined && extensions.own?.namesPort !== undefined;
   return { name, creation, flags, hidden, version, capabilities, ...(isWatched && { namesPort }) };
+}
+
+/**
+ * Two nodes that both offer to encrypt do so, unless they are the two ends of one loopback socket. Behind a
+ * tunnel or a proxy, each of them sees another socket.
+ */
+export function mustEncrypt(own: Extension | undefined, peer: Extension | undefined): boolean {
+  if (own?.route === undefined || peer?.route === undefined) return false;
+  return own.route === '' || own.route !== peer.route;
 }
 
 /** @param capability - a bit of `Capability` */

@@ -14,6 +14,7 @@ import {
   type HandshakeAction,
   type HandshakeEvent,
   type LocalNode,
+  mustEncrypt,
   NO_ANSWER,
   type PeerNode,
   peerNode,
@@ -69,6 +70,7 @@ type Stage =
   | 'recv_challenge'
   | 'probe'
   | 'recv_challenge_ack'
+  | 'start_tls'
   | 'done';
 
 export class Initiator {
@@ -81,6 +83,8 @@ export class Initiator {
   #peerChallenge = 0;
   #cookie: string | undefined;
   #expected: Uint8Array | undefined;
+  #mustEncrypt = false;
+  #tlsKey: Uint8Array | undefined;
 
   constructor(options: InitiatorOptions) {
     this.#options = options;
@@ -143,6 +147,9 @@ export class Initiator {
       case 'recv_challenge_ack':
         assert(event.type === 'frame', 'no decision was asked for');
         return this.#challengeAck(event.body);
+      case 'start_tls':
+        assert(event.type === 'encrypted', 'the bytes belong to TLS');
+        return this.#up();
       case 'send_name':
         assert.fail('call start() first');
         break;
@@ -224,6 +231,7 @@ export class Initiator {
       peer: extension,
     });
     this.#peerChallenge = message.challenge;
+    this.#mustEncrypt = mustEncrypt(local.extension, extension);
     this.#transcript.add(body);
     // C and Java nodes lack this flag. They do one handshake at a time, so a probe would wait.
     const isBeam = extension === undefined && hasFlag(peerFlags, DistFlag.DIST_MONITOR_NAME);
@@ -251,6 +259,7 @@ export class Initiator {
       : this.#transcript.proofs(cookie, challenge);
     this.#cookie = cookie;
     this.#expected = proofs.acceptor;
+    if (this.#mustEncrypt) this.#tlsKey = this.#transcript.proofs(cookie, challenge).tlsKey;
     actions.push({ type: 'send', body: encodeChallengeReply({ challenge, digest: proofs.initiator }) });
     this.#stage = 'recv_challenge_ack';
     return actions;
@@ -258,8 +267,15 @@ export class Initiator {
 
   #challengeAck(body: Uint8Array): readonly InitiatorAction[] {
     const digest = decodeChallengeAck(body);
-    assert(this.#peer !== undefined && this.#expected !== undefined);
+    assert(this.#expected !== undefined);
     if (!equalDigests(digest, this.#expected)) return this.#fail(COOKIES_DIFFER);
+    if (this.#tlsKey === undefined) return this.#up();
+    this.#stage = 'start_tls';
+    return [ARM, { type: 'encrypt', key: this.#tlsKey }];
+  }
+
+  #up(): readonly InitiatorAction[] {
+    assert(this.#peer !== undefined);
     const up: UpAction = { type: 'up', peer: this.#peer, replacesOld: false };
     this.#end();
     return [this.#given === undefined ? up : { ...up, given: this.#given }];
@@ -272,6 +288,7 @@ export class Initiator {
   #end(): void {
     this.#stage = 'done';
     this.#expected = undefined;
+    this.#tlsKey = undefined;
   }
 
   /**

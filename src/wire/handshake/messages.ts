@@ -17,7 +17,8 @@ export type HandshakeVersion = 5 | 6;
 /**
  * Beamish nodes add this after their names: `BM`, version u8, capabilities u8, nonce. Erlang nodes ignore it.
  * Version 2 adds `namesPort` as u16, which is 0 if there is none. Version 3 adds the high byte of the
- * capabilities. Later versions of this extension must begin in the same way.
+ * capabilities. Version 4 offers to encrypt, and adds the length of `route` as u16, and `route`. Later
+ * versions of this extension must begin in the same way.
  */
 export interface Extension {
   readonly capabilities: number;
@@ -25,6 +26,11 @@ export interface Extension {
   readonly nonce: Uint8Array;
   /** Where the node listens, if it has global names and sends heartbeats: see `cluster/watch.ts`. */
   readonly namesPort?: number | undefined;
+  /**
+   * Set if the node offers to encrypt. On a loopback socket, the address and port of the initiator and then
+   * of the acceptor, as this node sees them. On any other socket it is empty.
+   */
+  readonly route?: string | undefined;
 }
 
 /** All releases accept a higher version of the extension, and ignore unknown bits and further bytes. */
@@ -304,14 +310,15 @@ function readName(reader: ByteReader, count: number): string {
   return name;
 }
 
-function writeExtension(writer: ByteWriter, { capabilities, nonce, namesPort }: Extension): void {
+function writeExtension(writer: ByteWriter, { capabilities, nonce, namesPort, route }: Extension): void {
   writer.u16(EXTENSION);
-  const version = capabilities > 0xff ? 3 : namesPort === undefined ? 1 : 2;
+  const version = route !== undefined ? 4 : capabilities > 0xff ? 3 : namesPort === undefined ? 1 : 2;
   writer.u8(version);
   writer.u8(capabilities & 0xff);
   writer.bytes(nonce);
   if (version >= 2) writer.u16(namesPort ?? 0);
   if (version >= 3) writer.u8(capabilities >> 8);
+  if (route !== undefined) writeName(writer, route);
 }
 
 function readExtension(reader: ByteReader): Extension | undefined {
@@ -320,7 +327,8 @@ function readExtension(reader: ByteReader): Extension | undefined {
   const first = { capabilities: reader.u8('capabilities'), nonce: reader.bytes(NONCE_BYTES, 'nonce') };
   const namesPort = version >= 2 && reader.remaining >= 2 ? reader.u16() : 0;
   if (version >= 3 && reader.remaining >= 1) first.capabilities |= reader.u8() << 8;
-  return namesPort === 0 ? first : { ...first, namesPort };
+  const offer = version >= 4 && reader.remaining >= 2 && { route: reader.latin1(reader.u16()) };
+  return { ...first, ...(namesPort !== 0 && { namesPort }), ...offer };
 }
 
 function readVersion5(reader: ByteReader): void {

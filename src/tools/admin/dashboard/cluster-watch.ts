@@ -363,7 +363,7 @@ function linksOf(watches: readonly NodeWatch[]): readonly LinkState[] {
   const names = new Set(watches.map(({ name }) => name));
   const found = new Map<string, LinkState>();
   for (const { name, links } of watches)
-    for (const { node, roundTripMs, bytesPerSecond, unsentBytes = 0 } of links) {
+    for (const { node, encrypted, roundTripMs, bytesPerSecond, unsentBytes = 0 } of links) {
       if (!names.has(node)) continue;
       const [from, to] = name < node ? [name, node] : [node, name];
       const key = `${from} ${to}`;
@@ -371,6 +371,7 @@ function linksOf(watches: readonly NodeWatch[]): readonly LinkState[] {
       found.set(key, {
         from,
         to,
+        encrypted: encrypted ?? other?.encrypted,
         roundTripMs: rounded(roundTripMs) ?? other?.roundTripMs,
         bytesPerSecond: Math.max(Math.round(bytesPerSecond), other?.bytesPerSecond ?? 0),
         unsentBytes: Math.max(unsentBytes, other?.unsentBytes ?? 0),

@@ -239,7 +239,7 @@ const LETTER = 6.5;
 const LINE = 15;
 
 function LineText({ link, places }: LineProps) {
-  const { roundTripMs, bytesPerSecond, unsentBytes, condition } = link;
+  const { encrypted, roundTripMs, bytesPerSecond, unsentBytes, condition } = link;
   const [a, b] = [places.get(link.from)!, places.get(link.to)!];
   // Lines through the middle of the graph cross there, so their texts are nearer to one end.
   const share = places.size > 3 ? 0.36 : 0.5;
@@ -249,6 +249,7 @@ function LineText({ link, places }: LineProps) {
       ? [
           timeText(roundTripMs),
           unsentBytes > STUCK_BYTES ? `${sizeText(unsentBytes)} wait` : `${sizeText(bytesPerSecond)}/s`,
+          ...(encrypted === undefined ? [] : [encrypted ? 'encrypted' : 'plain']),
         ]
       : [condition.text];
   const width = Math.max(...lines.map(({ length }) => length)) * LETTER;

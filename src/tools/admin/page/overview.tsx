@@ -423,22 +423,26 @@ function Links({ snapshot, node }: { readonly snapshot: Snapshot; readonly node:
         <thead>
           <tr>
             <th>Link to</th>
+            <th>Encrypted</th>
             <th class="number">Round trip</th>
             <th class="number">Traffic</th>
             <th class="number">Unsent</th>
           </tr>
         </thead>
         <tbody>
-          {links.slice(0, LISTED_LINKS).map(({ from, to, roundTripMs, bytesPerSecond, unsentBytes }) => (
-            <tr key={`${from} ${to}`}>
-              <td>
-                <NodeName name={from === node ? to : from} />
-              </td>
-              <td class="number">{timeText(roundTripMs)}</td>
-              <td class="number">{sizeText(bytesPerSecond)}/s</td>
-              <td class="number">{sizeText(unsentBytes)}</td>
-            </tr>
-          ))}
+          {links
+            .slice(0, LISTED_LINKS)
+            .map(({ from, to, encrypted, roundTripMs, bytesPerSecond, unsentBytes }) => (
+              <tr key={`${from} ${to}`}>
+                <td>
+                  <NodeName name={from === node ? to : from} />
+                </td>
+                <td>{encrypted === undefined ? 'unknown' : encrypted ? 'yes' : 'no'}</td>
+                <td class="number">{timeText(roundTripMs)}</td>
+                <td class="number">{sizeText(bytesPerSecond)}/s</td>
+                <td class="number">{sizeText(unsentBytes)}</td>
+              </tr>
+            ))}
         </tbody>
       </table>
       {links.length > LISTED_LINKS && (
