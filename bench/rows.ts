@@ -127,6 +127,21 @@ export const ROWS: readonly Row[] = [
     'Remote calls of a plain actor, 64 callers',
     { rivals: ['Moleculer'], goal: 2 },
   ),
+  rowsOf(workloads.ENCRYPTED_CALLS, 'smallUs', 'µs')(
+    'encrypted-cpu',
+    'CPU time of a small encrypted call, 64 callers',
+    {
+      rivals: ['plain text'],
+      goal: 1.2,
+    },
+  ),
+  rowsOf(workloads.ENCRYPTED_CALLS, 'longUs', 'µs')(
+    'encrypted-long-cpu',
+    'The same with 100 KB of bytes each way',
+    {
+      rivals: ['plain text'],
+    },
+  ),
   rowsOf(workloads.LOCAL_CALLS, 'perSecond', 'calls/s')('local-calls', 'Local calls of a plain actor', {
     rivals: ['Erlang'],
     goal: 2,

@@ -1,12 +1,13 @@
 /** Calls that add 1 to a number, and store nothing. */
+import { subscribe } from 'node:diagnostics_channel';
 import { Server } from 'node:net';
 import { beamish, onLoopback } from './beamish.mjs';
-import { callTimes, check, measure, scaled } from './load.mjs';
+import { callTimes, check, cpuUs, measure, scaled } from './load.mjs';
 import { serve } from './serve.mjs';
 import { freePorts, HOST } from './servers.mjs';
 
 const { actor, at, startNode } = beamish;
-const Adder = actor('adder', () => ({ add: (n) => n + 1 }));
+const Adder = actor('adder', () => ({ add: (n) => n + 1, echo: (value) => value }));
 
 /** Moleculer has no option for the address of its TCP server, and would listen on all interfaces. */
 function listenOnlyOnLoopback() {
@@ -62,7 +63,34 @@ async function measureCalls(add, count, callers) {
   return await measure(run);
 }
 
+/** Two nodes encrypt unless both see the same loopback socket. */
+function asIfOnNetwork() {
+  subscribe('net.client.socket', ({ socket }) =>
+    Object.defineProperty(socket, 'localAddress', { value: '192.0.2.1' }),
+  );
+}
+
+let client;
+
 serve({
+  cpuUs,
+  async join({ port, isEncrypted }) {
+    if (isEncrypted) asIfOnNetwork();
+    client = await startNode(onLoopback('client'));
+    await client.connect(`server@${HOST}`, { port });
+    check('encrypted', client.inspect().connections[0].encrypted === true, isEncrypted);
+  },
+  async echo({ bytes, count }) {
+    const [adder, each] = [at(`server@${HOST}`, 'adder'), scaled(count / 64)];
+    const long = bytes === 0 ? undefined : new Uint8Array(bytes).fill(200);
+    const caller = async () => {
+      for (let n = 0; n < each; n += 1) {
+        const answer = await client.call(adder, 'echo', long ?? n);
+        check('an answer', answer.length ?? answer, long?.length ?? n);
+      }
+    };
+    return each * (await callTimes(64, caller, 64));
+  },
   async listen({ kind }) {
     const [port] = await freePorts(1);
     await LIBRARIES[kind].listen(port);

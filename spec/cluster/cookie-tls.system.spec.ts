@@ -138,7 +138,10 @@ describe('an attacker between two nodes', () => {
     const blind = await talk(start);
     expect(blind.text).not.toContain(secret);
     expect(blind.text).not.toContain('sink');
-    expect((await talk((alive) => nodes.start({ name: nodes.name(alive) }))).text).toContain(secret);
+    const { env } = nodes.options();
+    const withoutTls = { ...env!, streams: { ...env!.streams, sharesKeys: false } };
+    const plain = await talk((alive) => nodes.start({ name: nodes.name(alive), env: withoutTls }));
+    expect(plain.text).toContain(secret);
   });
 
   it('cannot change a message, because the receiver then closes the connection', async () => {

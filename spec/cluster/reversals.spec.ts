@@ -124,3 +124,42 @@ it.each(['connect', 'hosts'])('messages do not bypass a proxy whose address %s()
   await stream(a, b);
   expect(opened).toEqual([]);
 });
+
+it('an encrypted connection does not go on in a plain socket', async () => {
+  const env = platformEnv();
+  let opened = 0;
+  // The accepted socket seems to cross a network, and to read slowly although it has TLS.
+  const disguise = { localHost: { value: '192.0.2.1' }, allocatesReads: { value: true } };
+  const streams: typeof env.streams = {
+    ...env.streams,
+    listen: (options, onStream) =>
+      env.streams.listen(options, (stream) => onStream(Object.defineProperties(stream, disguise))),
+    connect: (options) => {
+      if (options.port === a.port) opened++;
+      return env.streams.connect(options);
+    },
+  };
+  const a = await start();
+  const b = await start({ env: { ...env, log: { write: nodes.write }, streams: inFullReads(streams) } });
+  await stream(a, b);
+  await stream(a, b);
+  expect([opened, reversals(b), downs]).toEqual([1, 0, []]);
+  expect(b.inspect().connections).toMatchObject([{ encrypted: true }]);
+});
+
+/** Joins the records of TLS, which are shorter than a full read. */
+function inFullReads(streams: ReturnType<typeof platformEnv>['streams']): typeof streams {
+  return {
+    ...streams,
+    listen: (options, onStream) =>
+      streams.listen(options, (stream) => {
+        const start = stream.start.bind(stream);
+        stream.start = (handlers) => {
+          const chunks: Uint8Array[] = [];
+          const flush = () => handlers.data(Buffer.concat(chunks.splice(0)), true);
+          start({ ...handlers, data: (chunk) => void (chunks.push(chunk) === 1 && setImmediate(flush)) });
+        };
+        onStream(stream);
+      }),
+  };
+}

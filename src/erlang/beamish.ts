@@ -164,6 +164,7 @@ function processFunctions(view: NodeView) {
     record: () => view.record(),
     methods: () => processes.measureMethods(),
     log: (afterMs: unknown) => view.log(Number(afterMs)),
+    encryption: () => view.links().map(({ node, encrypted }) => ({ node, encrypted })),
     links(this: unknown) {
       return measureLinks(processes, () => view.links(), (this as Self).signal);
     },

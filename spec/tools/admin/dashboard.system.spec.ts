@@ -122,7 +122,9 @@ describe('the server of the dashboard', () => {
       uptimeMs: expect.any(Number),
       answerMs: expect.any(Number),
     });
-    expect(links).toMatchObject([{ from: depot.name, to: shop.name, unsentBytes: expect.any(Number) }]);
+    expect(links).toMatchObject([
+      { from: depot.name, to: shop.name, encrypted: false, unsentBytes: expect.any(Number) },
+    ]);
   });
 
   it('says which mailbox grows, and why a node is not connected', { tags: 'slow' }, async () => {

@@ -20,14 +20,24 @@ describeNetns('beamish doctor on one of two machines', () => {
   });
   afterEach(() => lab.close());
 
-  const ask = (...args: string[]): Promise<Result['failures']> => {
+  const findings = (...args: string[]): Promise<Finding[]> => {
     const program = [process.execPath, compiled('src/tools/cli/main'), 'doctor', '--json'];
     const options = ['--cookie', 'netns', '--epmd-port', '5369', ...args];
     const [file, ...argv] = within(here.namespace, [...program, ...options]);
     return new Promise((resolve) =>
-      execFile(file, argv, (_, stdout) => resolve(failuresOf(JSON.parse(stdout) as Finding[]))),
+      execFile(file, argv, (_, stdout) => resolve(JSON.parse(stdout) as Finding[])),
     );
   };
+  const ask = async (...args: string[]): Promise<Result['failures']> => failuresOf(await findings(...args));
+
+  it('says which connections of a node are encrypted', { tags: 'slow' }, async () => {
+    await Promise.all([there.start('app'), here.start('web')]);
+    const text = async () =>
+      (await findings('app@10.77.1.2', '--no-gossip')).find(({ check }) => check === 'connection')?.text;
+    await expect
+      .poll(text, { timeout: 20_000 })
+      .toMatch(/This connection is encrypted\. It has encrypted connections to web@10\.77\.1\.1$/);
+  });
 
   if (isDeep)
     it('reports a loopback address in the name of the other node, and two nodes with the same name', async () => {

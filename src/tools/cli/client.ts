@@ -18,7 +18,7 @@ export const NODE_FLAGS = {
   tls: {
     type: 'string',
     value: 'cookie',
-    help: "use TLS with a key from the cookie, for nodes with the option tls: 'cookie' (default: no TLS)",
+    help: "use TLS with a key from the cookie, for nodes with the option tls: 'cookie' (default: none)",
   },
 } as const satisfies Record<string, Flag>;
 

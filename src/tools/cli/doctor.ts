@@ -2,8 +2,16 @@ import type { NodeOptions } from '../../index.ts';
 import { plainText } from '../../plain-text.ts';
 import { ifSet } from '../../settings.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
-import { type DatabaseQuestion, examine, type Finding } from '../doctor/index.ts';
-import { CLIENT_FLAGS, checkNodeName, PORT_RANGE, timeoutOf, tlsOf, withClient } from './client.ts';
+import { type DatabaseQuestion, type Encryption, examine, type Finding } from '../doctor/index.ts';
+import {
+  CLIENT_FLAGS,
+  type Client,
+  checkNodeName,
+  PORT_RANGE,
+  timeoutOf,
+  tlsOf,
+  withClient,
+} from './client.ts';
 import type { Command, Input, Io } from './command.ts';
 import { UsageError } from './errors.ts';
 import { lookUp } from './look-up.ts';
@@ -53,6 +61,7 @@ export const doctor: Command = {
     'If nodes use the database, gossip is checked only with one of its flags. A database needs the package pg.',
     'In the database, it only reads. It checks the server, the schema and the privileges, and names the nodes that have stopped renewing, have a loopback name or are unreachable.',
     'If the database has no Beamish schema, its problems change the exit code only with --database or --schema.',
+    'For each node that it reaches, it says which connections are encrypted. A connection on loopback is plain.',
     'The exit code is 0 if all checks pass.',
   ],
   async run(input, io) {
@@ -82,7 +91,7 @@ export const doctor: Command = {
         port: input.integer('port', PORT_RANGE),
         lookUp: (host) => lookUp(host, timeoutMs),
         connect: (node, port) =>
-          withClient(input, node, async () => {}, {
+          withClient(input, node, encryptionOf, {
             port,
             ...(authentication === undefined ? {} : { authentication }),
           }),
@@ -94,6 +103,15 @@ export const doctor: Command = {
     if (failed > 0) throw new Error(`${failed} of ${findings.length} checks failed`);
   },
 };
+
+async function encryptionOf({ node, peer, timeoutMs }: Client): Promise<Encryption> {
+  const isEncrypted = node.inspect().connections.some(({ name, encrypted }) => name === peer && encrypted);
+  // An Erlang node has no such function.
+  const all = await node
+    .rpc<Encryption['others']>(peer, 'beamish', 'encryption', [], { timeout: timeoutMs })
+    .catch(() => []);
+  return { isEncrypted, others: all.filter((one) => one.node !== node.name) };
+}
 
 function databaseOf(input: Input, io: Io): DatabaseQuestion | undefined {
   const [given, schema] = [input.text('database'), input.text('schema')];

@@ -18,14 +18,14 @@ import { checkDatabase, checkListedNodes, type DatabaseQuestion } from './databa
 import type { Finding, Report } from './finding.ts';
 import { checkGossip } from './gossip.ts';
 import { checkCookie, checkOwnName, checkPortMapper, isLoopback } from './machine.ts';
-import { checkPeer } from './peer.ts';
+import { checkPeer, type Encryption } from './peer.ts';
 import { askPortMapper, type PortMapperAddress, refusalOf } from './port-mapper.ts';
 
 export type { AbsentNode } from './absent.ts';
 export type { DatabaseQuestion } from './database.ts';
 export type { Finding } from './finding.ts';
 export type { CheckingProgram, MissingNodes, NodeFinding } from './missing-nodes.ts';
-export { isRefused } from './peer.ts';
+export { type Encryption, isRefused } from './peer.ts';
 
 export interface Examination {
   /** Name of the node on this machine. @default the name that `startNode` would choose */
@@ -46,7 +46,7 @@ export interface Examination {
   /**
    * Connects a temporary node to a peer. If `port` is undefined, the node asks the port mapper for the port.
    */
-  connect(peer: string, port: number | undefined): Promise<void>;
+  connect(peer: string, port: number | undefined): Promise<Encryption>;
 }
 
 /** @throws ConnectionError if no port mapper answers */

@@ -301,9 +301,10 @@ export class MissingNodes {
     const { self, epmdPort, usesDatabase = false, usesTls } = this.#program;
     const at = this.#program.addressOf(name);
     let isNameRefused = false;
-    const connect = async (): Promise<void> => {
+    const connect = async (): Promise<undefined> => {
       try {
         await this.#connect(name, at);
+        return undefined;
       } catch (error) {
         isNameRefused = isNotAllowed(error);
         throw error;

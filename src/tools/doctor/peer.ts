@@ -20,6 +20,13 @@ import { askPortMapper, exchange, listNodes, type PortMapper } from './port-mapp
 const BAD_CLIENT_HELLO = Uint8Array.of(0x16, 3, 1, 0, 5, 1, 0, 0, 1, 0);
 const TLS_ALERT = 0x15;
 
+export interface Encryption {
+  /** Whether the connection of the temporary node was encrypted. */
+  readonly isEncrypted: boolean;
+  /** The other connections of the peer. Empty if the peer does not tell. */
+  readonly others: readonly { readonly node: string; readonly encrypted: boolean }[];
+}
+
 export interface PeerQuestion {
   readonly peer: string;
   /** Name of the node on this machine, if the user gave one. */
@@ -39,7 +46,7 @@ export interface PeerQuestion {
    * Connects a temporary node to the peer. If `port` is undefined, the node asks the port mapper for the
    * port. If this function is undefined, we only check that the port is open.
    */
-  readonly connect: ((port: number | undefined) => Promise<void>) | undefined;
+  readonly connect: ((port: number | undefined) => Promise<Encryption | undefined>) | undefined;
 }
 
 export async function checkPeer(env: Env, question: PeerQuestion, report: Report): Promise<void> {
@@ -63,11 +70,21 @@ export async function checkPeer(env: Env, question: PeerQuestion, report: Report
     return;
   }
   try {
-    await question.connect(question.port);
-    ok(`${peer} accepts connections from this machine, with this cookie`);
+    const encryption = await question.connect(question.port);
+    ok(`${peer} accepts connections from this machine, with this cookie${encryptionText(encryption)}`);
   } catch (error) {
     fails(await explain(env, question, at, error));
   }
+}
+
+function encryptionText(encryption: Encryption | undefined): string {
+  if (encryption === undefined) return '';
+  const list = (kind: string, isEncrypted: boolean): string => {
+    const names = encryption.others.filter((one) => one.encrypted === isEncrypted).map(({ node }) => node);
+    return names.length === 0 ? '' : `. It has ${kind} connections to ${names.sort().join(', ')}`;
+  };
+  const own = encryption.isEncrypted ? 'encrypted' : 'plain';
+  return `. This connection is ${own}${list('encrypted', true)}${list('plain', false)}`;
 }
 
 function checkNames(env: Env, { peer, self }: PeerQuestion, report: Report): void {

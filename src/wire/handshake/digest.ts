@@ -48,7 +48,7 @@ export function isOurs(challenge: number): boolean {
   return challenge >>> 24 === OUR_CHALLENGES;
 }
 
-/** Computes the proofs of both sides, and their key for TLS, from the messages up to the acceptor's challenge. */
+/** Computes both proofs, and the key for TLS, from the messages up to the acceptor's challenge. */
 export class Transcript {
   readonly #hash = createHash('sha256');
 
