@@ -229,4 +229,9 @@ export function omissionsOfServe(node: Node, server: HttpServer) {
   // @ts-expect-error 'boolean | PromiseLike<boolean>'
   serve(node, server, { actors, authorize, allow: () => {} });
   serve(node, server, { actors, authorize, allow: (user, _actor, key) => key === user.id });
+  serve(node, server, {
+    actors,
+    authorize: ({ url = '' }) => Promise.resolve(url).then((id) => id && { id }),
+    allow: (user, _actor, key) => key === user.id,
+  });
 }
