@@ -54,7 +54,6 @@ import { ActorSelf } from './actor-self.ts';
 import { type Asker, rememberScope, staysAsItIs, TermCaller, withinCall } from './askers.ts';
 import { CallSignals, type Tracking, trackFromNow, trackingOf } from './call-signals.ts';
 import { inheritedMethod, methodsOf } from './methods.ts';
-import { onlyIfItResumes, REPEAT, withoutMark } from './repeats.ts';
 import { isSystemRequest, replaceVisibleState, Sys, visibleState } from './sys.ts';
 import type { SysDebug } from './sys-debug.ts';
 
@@ -380,18 +379,15 @@ export class ActorBehaviour implements Behaviour {
     handler: Method,
     method: string,
     args: readonly unknown[],
-    given?: CallContext,
+    context?: CallContext,
     timing?: CallTiming,
   ): unknown {
     const process = this.#process;
     const { tracing, node } = process.system;
     const caller = this.#caller;
-    const isRepeat = given?.[REPEAT] === method;
-    const context = isRepeat ? withoutMark(given) : given;
     const plain = (): unknown => {
       if (caller !== undefined) rememberScope(caller);
-      const result = this.#apply(handler, args, caller);
-      return isRepeat ? onlyIfItResumes(result) : result;
+      return this.#apply(handler, args, caller);
     };
     const measured = timing === undefined ? plain : () => timing.meter.run(timing, plain);
     const onHookError =

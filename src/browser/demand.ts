@@ -9,7 +9,7 @@
 import type { Session } from './call.ts';
 import { page } from './dial.ts';
 import type { LiveStatus } from './socket.ts';
-import { allClients, type StatusSource } from './status.ts';
+import { allClients, type StatusSource, type UserChanges } from './status.ts';
 
 export interface Demand extends StatusSource {
   status: LiveStatus | undefined;
@@ -18,8 +18,8 @@ export interface Demand extends StatusSource {
   /** Closes the connection of a replaced client, unless the code that runs now makes another call. */
   ended(): void;
   tell(status: LiveStatus): void;
-  /** Makes the hooks begin again. */
-  userChanged(): void;
+  /** Tells the hooks about the user. @param hasChanged - makes them drop their data */
+  tellUser(news: Omit<UserChanges, 'userChanges'>, hasChanged?: boolean): void;
 }
 
 /** A hot reload may load this module again too, so the page keeps the clients, with their addresses. */
@@ -82,11 +82,10 @@ export function demandOf(
       ended();
     };
   };
-  const userChanged = (): void => {
-    demand.userChanges += 1;
-    allClients().userChanges += 1;
+  const tellUser: Demand['tellUser'] = (news, hasChanged) => {
+    for (const users of [demand, allClients()]) Object.assign(users, news).userChanges += hasChanged ? 1 : 0;
     for (const watcher of allClients().watchers) watcher();
   };
-  const demand: Demand = { status: undefined, userChanges: 0, open, ended, tell, watch, userChanged };
+  const demand: Demand = { status: undefined, userChanges: 0, open, ended, tell, watch, tellUser };
   return demand;
 }

@@ -10,14 +10,17 @@ export class LiveError extends Error {
   readonly mayHaveRun: boolean;
   /** After a `LimitError` of `limits.callsPerSecond`: in how many milliseconds the server takes a call. */
   readonly retryAfterMs: number | undefined;
+  /** @internal Whether a lost connection or node has ended the call before its stream opened. */
+  declare readonly isPassing: boolean;
 
   /** @internal */
-  constructor({ code, message, data, own, mayHaveRun = true, retryAfterMs }: Failure) {
+  constructor({ code, message, data, own, mayHaveRun = true, retryAfterMs, isPassing }: Failure) {
     super(message);
     this.name = own?.name ?? 'LiveError';
     this.code = own?.code ?? code;
     this.data = data;
     this.mayHaveRun = mayHaveRun;
     this.retryAfterMs = retryAfterMs;
+    Object.defineProperty(this, 'isPassing', { value: isPassing });
   }
 }

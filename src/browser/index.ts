@@ -4,9 +4,9 @@
  *
  * `demand.ts` decides when there is a connection. `socket.ts` keeps it, which `dial.ts` opens and
  * `watchdog.ts` tests. `call.ts` is one call: it waits in `queue.ts` while there is no connection, and fails
- * if the connection is lost before its answer. The call of a feed is repeated instead, with its position, and
- * so is a call with an idempotency key. The user of a client changes with `reconnect()`, or when a connection
- * comes back and the server's `hello` tells of another one.
+ * if the connection is lost before its answer. The call of an open feed is repeated instead, with its
+ * position, and so is a call with an idempotency key. The user of a client changes with `reconnect()`, or when
+ * a connection comes back and the server's `hello` tells of another one.
  */
 import type { EntityAddress } from '../process/destination.ts';
 import type { Client } from '../process/types.ts';
@@ -16,7 +16,7 @@ import { Dialer, type WebSocketLike } from './dial.ts';
 import { LiveError } from './error.ts';
 import { Queue } from './queue.ts';
 import { type LiveStatus, Socket } from './socket.ts';
-import { STATUS } from './status.ts';
+import { type CallStatus, STATUS } from './status.ts';
 
 export type { LiveCallOptions } from './call.ts';
 export type { WebSocketLike } from './dial.ts';
@@ -63,20 +63,14 @@ export type Live<Actors> = {
    * Connects anew, and so passes `authorize` again. Call it after a login or logout, when the cookie or the
    * credentials have changed. From then on, nothing is sent as, or received for, the former user.
    *
-   * - Open feeds, views and presences drop their unread items, and begin again at their start, in the same
-   *   loop.
-   * - A generator does too, once the former connection confirms that it still ran: its method runs again, as
-   *   the new user, and its former run goes on until its next `yield`. It fails if the confirmation takes
-   *   over 5 seconds, or with `retry`, true or false.
-   * - A loop that still waits for its stream to open goes on if that is a feed, view or presence. It fails
-   *   if it is a generator, or with `retry: false`.
-   * - A stream that the server has ended never begins again. It fails if it has unread items.
-   * - A stream with an `idempotencyKey` fails, and so do all other unanswered calls, also with `retry`.
-   * - Each hook is emptied and makes a new call, also after its end or an error, and whatever its options.
+   * - Feeds, latest values, presences and subscriptions that have opened drop their unread items, and begin
+   *   again at their start, in the same loop. With an `idempotencyKey`, they fail.
+   * - Generators and all unanswered calls fail, also those that were not sent, and also with `retry`.
+   * - A stream that the server has ended fails if it has unread items.
+   * - Each hook is emptied, and makes a new call unless it reads a generator.
    *
-   * What fails gets a `ConnectionError`. If a lost connection comes back with another `id` from `authorize`,
-   * calls and hooks fare the same, but generators fail, and a loop over a feed resumes after its last item.
-   * Without an `id`, any change of the user's value fails the calls that were sent with a key.
+   * What fails gets a `ConnectionError`. The same happens if a lost connection comes back as another user,
+   * except that a loop over a feed resumes after its last item.
    */
   reconnect(): void;
   /** Closes the connection. Calls that wait, and open streams, end with a `ConnectionError`. */
@@ -174,16 +168,26 @@ export function connect<Actors = Record<string, (key: string) => EntityAddress>>
 ): Live<Actors> {
   const calls = new Map<number, Call>();
   const dialer = new Dialer(url, credentials, WebSocket);
+  /** Stands for the user of the last connection. */
+  let user: string | undefined;
+  /** Whether a call has since found the client closed, so that no call of that user is left. */
+  let wasClosed = false;
   const socket: Socket = new Socket(dialer, {
-    opened: (isOtherUser) => {
-      if (isOtherUser) userChanged(true);
+    opened: (next, mark) => {
+      const isOther = user !== undefined && user !== next;
+      // After `close()`, the calls are those of the new user, but hooks may still have data of the former.
+      if (isOther && !wasClosed) userChanged(true);
+      user = next;
+      wasClosed = false;
+      demand.tellUser({ mark: mark ?? null, isAway: false }, isOther);
       queue.opened([...calls.values()]);
     },
     received: (message) => calls.get(message[1]!)?.received(message),
-    receivedLate: (message) => calls.get(message[1]!)?.receivedLate(message),
+    left: () => demand.tellUser({ isAway: demand.mark !== '' }),
     lost: (isClean, refusal) => {
       queue.lost();
       for (const call of calls.values()) call.lost(isClean, refusal);
+      if (refusal?.code === 'unauthorized') forgetUser(user !== undefined);
       if ([...calls.values()].some((call) => call.isAwaited)) socket.open();
     },
     status: (status) => demand.tell(status),
@@ -195,14 +199,18 @@ export function connect<Actors = Record<string, (key: string) => EntityAddress>>
   const session: Session = { ...parts, reconnects: 0, ended: demand.ended };
   const userChanged = (isAutomatic: boolean): void => {
     session.reconnects += 1;
-    demand.userChanged();
     for (const call of calls.values()) call.userChanged(isAutomatic);
+  };
+  const forgetUser = (hasChanged: boolean): void => {
+    user = undefined;
+    demand.tellUser({ mark: null, isAway: false }, hasChanged);
   };
   const reconnect = (): void => {
     // First, or each call that ends would let a queued one go out.
     queue.lost();
     for (const call of calls.values()) call.answer.catch(() => {});
     userChanged(false);
+    forgetUser(true);
     socket.close();
     demand.open();
   };
@@ -222,12 +230,15 @@ export function connect<Actors = Record<string, (key: string) => EntityAddress>>
       (name: string) =>
       (...args: unknown[]) => {
         // After `close` or a refusal, the next call connects again.
+        wasClosed ||= socket.status === 'closed';
         demand.open();
-        const { answer } = new Call(session, [actor, String(key), name, args], {
+        const call = new Call(session, [actor, String(key), name, args], {
           ...defaults,
           ...(options as object),
         });
-        return Object.defineProperty(answer, STATUS, { value: demand });
+        return Object.defineProperty(call.answer, STATUS, {
+          value: { client: demand, call } satisfies CallStatus,
+        });
       };
     return new Proxy({}, { get: (plain, name) => (isName(name) ? method(name) : Reflect.get(plain, name)) });
   };

@@ -50,7 +50,7 @@ export interface Failure {
   readonly own?: { readonly name?: string | undefined; readonly code?: string | undefined };
   /** @default true */
   readonly mayHaveRun?: boolean;
-  /** Whether a node stops or was lost, so that a loop or a call with an idempotency key tries again. */
+  /** Whether a node stops or was lost, so that a hook or a call with an idempotency key tries again. */
   readonly isPassing?: boolean;
   /** When `limits.callsPerSecond` admits the next call. */
   readonly retryAfterMs?: number;
@@ -66,8 +66,6 @@ export interface CallLimits {
 export interface Marks {
   /** After a limit has refused a call, the server refuses the later ones of its round. */
   readonly round?: number | undefined;
-  /** A loop repeats a call that may have run, and does not know whether its stream resumes. */
-  readonly isRepeat?: boolean | undefined;
   /** For a repeat with a key: the time since the first attempt that may have run. */
   readonly ageMs?: number;
 }
@@ -89,8 +87,7 @@ export type FromPage =
       marks?: Marks | undefined,
     ]
   | readonly ['more', id: number, count: number]
-  /** With `asks`, the answer is `stopped`, or else the call's own end. */
-  | readonly ['cancel', id: number, asks?: boolean]
+  | readonly ['cancel', id: number]
   /** The answer to `tick`. */
   | readonly ['tick']
   /** The first message. Without it, the server refuses the page. */
@@ -100,9 +97,9 @@ export type FromPage =
 
 export type ToPage =
   /**
-   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. A page of 0.3.0
-   * requires `takesKeys`, or it refuses calls with an idempotency key. `user` stands for the user's `id`,
-   * alike on all nodes, and is empty without one. `scope` stands for the scope of idempotency keys.
+   * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. `scope` stands for the
+   * user, alike on all nodes, and `mark` is what `markOf` returns for that user. Only a page of 0.3.0 reads
+   * `takesKeys`, without which it refuses idempotency keys, and `id`, which stands for the user's `id`.
    */
   | readonly [
       'hello',
@@ -110,8 +107,9 @@ export type ToPage =
       messageBytes: number,
       takesKeys: true,
       limits: CallLimits,
-      user: string,
+      id: string,
       scope: string,
+      mark?: string,
     ]
   | readonly ['tick']
   | readonly ['result', id: number, value: unknown]
@@ -141,7 +139,6 @@ export type ToPage =
       progress: FeedProgress,
     ]
   | readonly ['at', id: number, progress: FeedProgress, ticket?: string | undefined]
-  | readonly ['stopped', id: number]
   | readonly ['done', id: number, value: unknown]
   | readonly ['error', id: number, failure: Failure];
 

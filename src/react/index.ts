@@ -12,7 +12,10 @@ import { type Collector, type First, reader, type Snapshot } from './reader.ts';
  * Makes the call that a hook reads, such as `() => live.room(id).messages()`. It runs after the component has
  * mounted, once also under StrictMode. It runs again when a dependency changes, after a Fast Refresh, when a
  * hidden `<Activity>` with an unfinished call is shown, and after `reconnect()` of its client: of any client,
- * if it returns something other than the call itself. To read nothing, it returns `undefined` or another
+ * if it returns something other than the call itself. It also runs again if a connection or a node is lost
+ * before the stream opens, so the method must only read. `useStream()` has its own rules.
+ *
+ * To read nothing, it returns `undefined` or another
  * falsy value. To have ESLint check the dependencies, list the hooks in `additionalHooks` of
  * `react-hooks/exhaustive-deps`.
  *
@@ -60,10 +63,17 @@ export interface FirstOptions<Value> {
    * What the hook shows on the server, during hydration, and until its stream has more.
    *
    * It is read once, and belongs to the dependencies with which the component mounts. After they change, the
-   * hook begins empty: to show another first value, give the component another `key`. After a change of
-   * user, as by `reconnect()`, hooks ignore it until the next page load, because a router may have cached it.
+   * hook begins empty: to show another first value, give the component another `key`.
    */
   readonly first?: Value | undefined;
+  /**
+   * For whom the server has read `first`: the `id` of what `authorize` returns, or that result itself if it is
+   * a string or a number. `true` means that everybody may see `first`. The hook drops `first` when its client
+   * connects as another user, and does not show it while `reconnect()` is under way.
+   *
+   * Without this option, `first` is only for a client that has no user, and never had one.
+   */
+  readonly user?: string | number | true | undefined;
 }
 
 type Options = KeepOptions & Partial<ReduceOptions<unknown, unknown>>;
@@ -90,7 +100,7 @@ function reduced(reduce: NonNullable<Options['reduce']>, initial: unknown): Coll
 
 /**
  * @param name - what the result calls its value
- * @param first - returns what the server has rendered
+ * @param first - returns what the server has rendered. Only the hooks that declare a read have it
  */
 function useItems(
   name: string,
@@ -112,7 +122,7 @@ function useItems(
   const call = useMemo(() => ({}), [...deps, keep]);
   const [callAtMount] = useState(call);
   const { subscribe, snapshot, serverSnapshot } = useMemo(
-    () => reader(open, collect, call === callAtMount ? first?.() : undefined),
+    () => reader(open, collect, call === callAtMount ? first?.() : undefined, first !== undefined),
     [call],
   );
   const state: Snapshot<unknown> = useSyncExternalStore(subscribe, snapshot, serverSnapshot);
@@ -124,24 +134,25 @@ function useItems(
 
 const last = (_earlier: unknown, item: unknown): unknown => item;
 
-const firstValue = (value: unknown): First<unknown> | undefined => (value === undefined ? value : { value });
+const firstValue = ({ first, user }: FirstOptions<unknown>): First<unknown> | undefined =>
+  first === undefined ? first : { value: first, user };
 
 type Positioned = { readonly position: string | number; readonly event?: unknown; readonly value?: unknown };
 
 const hasPosition = (entry: unknown): entry is Positioned =>
   /^\d/.test(String((entry as Positioned | null | undefined)?.position));
 
-function firstOfFeed({ first, reduce }: Options & FirstOptions<unknown>): First<unknown> | undefined {
+function firstOfFeed({ first, user, reduce }: Options & FirstOptions<unknown>): First<unknown> | undefined {
   if (first === undefined) return undefined;
   if (reduce && hasPosition(first) && 'value' in first)
-    return { value: first.value, after: `${first.position}` };
+    return { value: first.value, after: `${first.position}`, user };
   if (!reduce && Array.isArray(first) && first.every((entry) => hasPosition(entry) && 'event' in entry)) {
     const numbers = first.map(({ position }) => Number.parseInt(`${position}`, 10));
     if (numbers.some((number, at) => number < (numbers[at - 1] ?? 0)))
       throw new TypeError(
         "beamish/react: first must have the oldest event first. Reverse the hook's events instead",
       );
-    return { value: first.map(({ event }) => event), after: first.at(-1)?.position.toString() };
+    return { value: first.map(({ event }) => event), after: first.at(-1)?.position.toString(), user };
   }
   throw new TypeError(
     `beamish/react: first is ${Object.prototype.toString.call(first)} without the feed's position. Pass ${reduce ? '{ value, position: feed.position }' : 'the result of await feed.read()'}`,
@@ -162,7 +173,7 @@ function firstOfFeed({ first, reduce }: Options & FirstOptions<unknown>): First<
  * `position`. If history is private, the method must not go below the user's own position.
  *
  * ```js
- * const { events } = useFeed((after) => live.room(id).messages(after), [id], { first });
+ * const { events } = useFeed((after) => live.room(id).messages(after), [id], { first, user });
  * ```
  */
 export function useFeed<Event, Value>(
@@ -185,7 +196,8 @@ export function useFeed(open: OpenStream<unknown>, deps: readonly unknown[], opt
 
 /**
  * Reads a method that yields, and returns its `items` so far. With `reduce`, it returns a `value` instead.
- * Unmounting cancels the method.
+ * Unmounting cancels the method. The hook does not repeat the call by itself: a lost connection gives it an
+ * `error`, and a change of user also empties it.
  *
  * ```js
  * const { items, done, error } = useStream(() => live.speaker().say(text), [text]);
@@ -226,7 +238,7 @@ export function useLatest<Value>(
   deps: readonly unknown[],
   options: FirstOptions<Value> = {},
 ): StreamState & { readonly value: Value | undefined } {
-  return useItems('value', open, deps, { reduce: last }, () => firstValue(options.first));
+  return useItems('value', open, deps, { reduce: last }, () => firstValue(options));
 }
 
 /**
@@ -241,7 +253,7 @@ export function usePresence<User>(
   deps: readonly unknown[],
   options: FirstOptions<readonly User[]> = {},
 ): StreamState & { readonly users: readonly User[] } {
-  return useItems('users', open, deps, { reduce: last, initial: [] }, () => firstValue(options.first));
+  return useItems('users', open, deps, { reduce: last, initial: [] }, () => firstValue(options));
 }
 
 /**

@@ -1,10 +1,12 @@
 /**
  * Reads one stream for one hook and one value of its dependencies, as a store for `useSyncExternalStore`.
  * Making a reader has no effect, so React may drop it. It reads while React is subscribed. When the
- * user of its client changes, it forgets all that it has read and what the server has rendered, and begins
- * again.
+ * user of its client changes, it forgets all that it has read and what the server has rendered. It then begins
+ * again, unless that would run a generator for the next user.
  */
-import { allClients, STATUS, type UserChanges } from '../browser/status.ts';
+import { LiveError } from '../browser/error.ts';
+import { pauseMs } from '../browser/socket.ts';
+import { allClients, type CallStatus, markOf, STATUS, type UserChanges } from '../browser/status.ts';
 
 /** Collects the items of one loop. */
 export interface Collector<Item, Value> {
@@ -18,6 +20,8 @@ export interface First<Value> {
   readonly value: Value;
   /** For a feed: the position of the last event in `value`. */
   readonly after?: string | undefined;
+  /** The option `user`. */
+  readonly user?: unknown;
 }
 
 export interface Snapshot<Value> {
@@ -35,7 +39,7 @@ export interface Reader<Value> {
 }
 
 type Progress = { readonly position?: unknown; readonly missed?: number };
-type Source<Item> = AsyncIterable<Item> & Progress & { readonly [STATUS]?: UserChanges };
+type Source<Item> = AsyncIterable<Item> & Progress & { readonly [STATUS]?: CallStatus };
 
 const FRAME_MS = 16;
 const LONGEST_PAUSE_MS = 1_000;
@@ -75,30 +79,50 @@ function checkStart({ position, missed }: Progress, after: string): void {
   );
 }
 
+/** Whether the server may have rendered `first` for somebody else. A router may have cached it. */
+function isForeign({ user }: First<unknown>, { mark }: UserChanges): boolean {
+  if (user === true) return false;
+  if (user === undefined && allClients().userChanges > 0) return true;
+  return mark !== undefined && mark !== markOf(user);
+}
+
+const NOT_REPEATED = {
+  code: 'ConnectionError',
+  message:
+    'beamish/react: the user has changed, and a generator does not run again by itself. To call it for each user, add the user to the dependencies',
+};
+
+/** @param isRead - whether the hook declares that its method only reads, so that it may run again */
 export function reader<Item, Value>(
   open: (after?: string) => Source<Item> | undefined | null | false | '' | 0,
   collect: (first?: First<Value>) => Collector<Item, Value>,
   first: First<Value> | undefined,
+  isRead: boolean,
 ): Reader<Value> {
-  const atStart = (): Snapshot<Value> => ({
-    value: collect(first).value(),
+  const atStart = (from?: First<Value>): Snapshot<Value> => ({
+    value: collect(from).value(),
     missed: 0,
     error: undefined,
     done: false,
   });
-  const rendered = atStart();
+  const empty = atStart();
+  const rendered = first ? atStart(first) : empty;
   let snapshot = rendered;
-  /**
-   * Whether the user has changed since the last loop began. Before that, any change counts: a router may have
-   * cached `first` for a former user.
-   */
-  let isOutdated: (() => boolean) | undefined = first && (() => allClients().userChanges > 0);
+  /** What the server has rendered, until the user changes. */
+  let owned = first;
+  /** A stream that is no call itself, such as a generator around one, may read from any client. */
+  let client: UserChanges = allClients();
+  /** Those of `client` when the last loop began. */
+  let userChanges: number | undefined;
+  /** The call of the last loop. */
+  let call: CallStatus['call'] | undefined;
+  let hasCalled = false;
   let notify: (() => void) | undefined;
   let stop: (() => void) | undefined;
 
-  async function read(): Promise<void> {
-    const collector = collect(first);
-    const after = first?.after;
+  async function read(from = first, failures = 0): Promise<void> {
+    const collector = collect(from);
+    const after = from?.after;
     // A later loop can go on from a position, but must not bring back an old value.
     if (after === undefined) first = undefined;
     let source: Source<Item> | undefined;
@@ -106,32 +130,35 @@ export function reader<Item, Value>(
     let error: Error | undefined;
     let done = false;
     let isStopped = false;
+    let hasItems = false;
+    let pause: ReturnType<typeof setTimeout> | undefined;
     const show = (): void => {
       snapshot = { value: collector.value(), missed: source?.missed ?? 0, error, done };
-      notify?.();
+      check();
     };
     const throttle = throttled(show);
     const leave = async (): Promise<unknown> => items?.return?.();
     stop = () => {
       isStopped = true;
       throttle.stop();
+      clearTimeout(pause);
       leave().catch(() => {});
     };
-    const follow = (client: UserChanges): void => {
-      const { userChanges } = client;
-      isOutdated = () => client.userChanges !== userChanges;
-    };
-    // A stream that is no call itself, such as a generator around one, may read from any client.
-    follow(allClients());
     try {
+      client = allClients();
+      userChanges = client.userChanges;
       source = (after === undefined ? open() : open(after)) || undefined;
+      call = source?.[STATUS]?.call;
+      hasCalled = source !== undefined;
       if (!source) return;
-      if (source[STATUS]) follow(source[STATUS]);
+      client = source[STATUS]?.client ?? client;
+      userChanges = client.userChanges;
       items = source[Symbol.asyncIterator]?.();
       if (!items)
         throw new TypeError(
           `beamish/react: expected a stream, got ${Object.prototype.toString.call(source)}. Return the call itself, without async: () => live.room(id).messages()`,
         );
+      check();
       if (after !== undefined) {
         await source;
         if (isStopped) return;
@@ -139,6 +166,7 @@ export function reader<Item, Value>(
         if (source.missed) throttle.changed();
       }
       for (let next = await items.next(); !next.done && !isStopped; next = await items.next()) {
+        hasItems = true;
         collector.add(next.value);
         throttle.changed();
       }
@@ -146,6 +174,11 @@ export function reader<Item, Value>(
       error = cause instanceof Error ? cause : new Error(String(cause), { cause });
     }
     if (isStopped) return;
+    if (isRead && !hasItems && (error as LiveError | undefined)?.isPassing) {
+      throttle.stop();
+      pause = setTimeout(() => read(from, failures + 1), pauseMs(failures));
+      return;
+    }
     done = true;
     stop();
     show();
@@ -161,23 +194,29 @@ export function reader<Item, Value>(
     });
 
   const current = (): Snapshot<Value> => {
-    if (isOutdated?.()) {
+    const hasChanged = userChanges !== undefined && userChanges !== client.userChanges;
+    if (hasChanged || (owned && isForeign(owned, client))) {
+      const mayRunAgain = call === undefined || call.isAwaited ? isRead || !hasCalled : !call.isGenerator;
       stop?.();
-      stop = isOutdated = first = undefined;
-      snapshot = atStart();
+      stop = userChanges = owned = first = undefined;
+      snapshot = mayRunAgain ? empty : { ...empty, error: new LiveError(NOT_REPEATED), done: true };
       settle();
     }
-    return snapshot;
+    return client.isAway ? empty : snapshot;
   };
+
+  let told = snapshot;
+  function check(): void {
+    if (told === current()) return;
+    told = current();
+    notify?.();
+  }
 
   return {
     // A hidden component is not subscribed, and learns of a new user here.
     snapshot: current,
     serverSnapshot: () => rendered,
     subscribe: (listener) => {
-      const check = (): void => {
-        if (snapshot !== current()) listener();
-      };
       notify = listener;
       allClients().watchers.add(check);
       check();

@@ -1,6 +1,6 @@
 /** The calls of one browser: it checks each, and makes it. */
 
-import type { Failure } from '../browser/protocol.ts';
+import type { Failure, Marks } from '../browser/protocol.ts';
 import { ReplyError } from '../errors.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import type { TraceContext } from '../platform/tracing.ts';
@@ -23,7 +23,6 @@ import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooManyCalls } from
 import { type CallMessage, read } from './messages.ts';
 import { fullKeyOf } from './options.ts';
 import type { Page } from './page.ts';
-import { marked, Repeats } from './repeats.ts';
 import { Runs } from './runs.ts';
 import { parse } from './schemas.ts';
 import { Turns } from './turns.ts';
@@ -32,6 +31,7 @@ import { Turns } from './turns.ts';
 const LEFT_MS = 5_000;
 /** A cancelled call frees its place at once, but its check runs on. A user may have so many of those. */
 const SPARE_CHECKS = 200;
+const MARKS: readonly string[] = ['round', 'ageMs'] satisfies (keyof Marks)[];
 
 /** What the checks and the method get. The schemas replace the arguments. */
 interface Request {
@@ -136,28 +136,21 @@ export class Calls {
     const ageMs = message[9]?.ageMs;
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;
     const target = describeDestination(to);
-    const repeats = Repeats.of(settings);
     const resumed = this.runs.resumedBy(message, once);
-    const isRepeat = resumed === undefined && message[9]?.isRepeat === true;
-    // A repeat keeps its place in the line, or a loop would miss what the next call pushes.
-    const checking = isRepeat
-      ? repeats.check(`${actor}.${method}`, key, signal).then(() => this.#check(request))
-      : this.#check(request);
-    const check = checking?.finally(() => {
+    // A mark that the server does not know may say that the method must not run.
+    if (resumed === undefined && Object.keys(message[9] ?? {}).some((mark) => !MARKS.includes(mark)))
+      throw new Refusal('ConnectionError', 'this client speaks another protocol. Reload the page');
+    const check = this.#check(request)?.finally(() => {
       usage.checks -= 1;
     });
     if (check !== undefined) usage.checks += 1;
     const ask = async (): Promise<unknown> => {
       const options = { signal, timeout: Number.POSITIVE_INFINITY, trace: system.tracing?.active() };
-      const begin = (given: CallContext | undefined): Promise<unknown> =>
+      const value = await this.#turns.take(target, check, signal, () =>
         resumed === undefined
-          ? this.#ask(request, to, given, { ...options, once })
-          : this.#ask({ method: AWAIT_RUN, args: [resumed] }, to, undefined, options);
-      const answer = this.#turns.take(target, check, signal, () =>
-        isRepeat ? marked(method, context, begin) : begin(context),
+          ? this.#ask(request, to, context, { ...options, once })
+          : this.#ask({ method: AWAIT_RUN, args: [resumed] }, to, undefined, options),
       );
-      repeats.watch(`${actor}.${method}`, key, answer);
-      const value = await answer;
       return ticketIn(value) === undefined
         ? value
         : await this.runs.wait(message, once, value as Tuple, signal);

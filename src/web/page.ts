@@ -231,15 +231,11 @@ export class Page {
         else this.send(['error', message[1], mistake]);
         break;
       }
-      case 'cancel': {
-        const [, id, asks] = message;
-        if (asks && !this.#isInUse(id)) break;
-        this.#calls.waiting.get(id)?.abort();
-        this.outbox.drop(id);
-        this.end(id, this.#streams.get(id));
-        if (asks) this.send(['stopped', id]);
+      case 'cancel':
+        this.#calls.waiting.get(message[1])?.abort();
+        this.outbox.drop(message[1]);
+        this.end(message[1], this.#streams.get(message[1]));
         break;
-      }
       case 'more':
         this.#streams.get(message[1])?.more(message[2]);
         break;
