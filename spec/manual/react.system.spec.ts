@@ -22,6 +22,7 @@ it('the hook renders the history on the server, and then adds only later message
   onTestFinished(() => nodes.close());
   const node = await nodes.start({ entities: [Room], storage: memory() });
   const id = 'tea';
+  const user = 'ada';
   const room = node.client(Room(id));
   await room.say('one');
   const first = await room.history();
@@ -37,14 +38,10 @@ it('the hook renders the history on the server, and then adds only later message
     return null;
   };
   function useMessages() {
-    return useFeed((after) => live.room(id).messages(after), [id], { first });
+    return useFeed((after) => live.room(id).messages(after), [id], { first, user });
   }
-  // Other specs of this process may have changed the user, after which hooks ignore `first`.
-  const { userChanges } = allClients();
-  onTestFinished(() => {
-    allClients().userChanges = userChanges;
-  });
-  allClients().userChanges = 0;
+  // Other specs of this process may have connected as another user.
+  Object.assign(allClients(), { mark: undefined, isAway: false });
   renderToString(createElement(Chat));
   expect(shown).toEqual(['one']);
 

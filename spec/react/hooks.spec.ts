@@ -48,7 +48,7 @@ beforeEach(() => {
   vi.useFakeTimers({ toFake: ['setTimeout', 'clearTimeout', 'performance'] });
   vi.stubGlobal('window', { HTMLIFrameElement: class {} });
   streams = [];
-  allClients().userChanges = 0;
+  Object.assign(allClients(), { userChanges: 0, mark: undefined, isAway: false });
 });
 afterEach(async () => {
   for (const root of roots.splice(0)) root.unmount();

@@ -25,9 +25,12 @@ function Room() {
 /** Shows what the server has read for the room `tea`. */
 export function Rendered({ page, said }: { page: { event: string; position: string }[]; said: number }) {
   const [id, setId] = useState('tea');
-  const { events, missed } = useFeed((after) => live.room(id).messages(after), [id], { first: page });
-  const { value } = useLatest(() => live.room(id).said(), [id], { first: said });
-  const { error } = useFeed(() => live.room(id).messages(), [id], { first: page });
+  const { events, missed } = useFeed((after) => live.room(id).messages(after), [id], {
+    first: page,
+    user: 'ada',
+  });
+  const { value } = useLatest(() => live.room(id).said(), [id], { first: said, user: 'ada' });
+  const { error } = useFeed(() => live.room(id).messages(), [id], { first: page, user: 'ada' });
   const shown = [events, missed, value, error?.message.includes('Pass the position')].join('|');
   return h(
     'main',

@@ -1,6 +1,6 @@
 import { readFile, writeFile } from 'node:fs/promises';
 import { fileURLToPath } from 'node:url';
-import { type Browser, chromium, type Page } from 'playwright-core';
+import { type Browser, chromium, type LaunchOptions, type Page } from 'playwright-core';
 import type { Nodes } from './nodes.ts';
 
 const executablePath = fileURLToPath(new URL('chromium.sh', import.meta.url));
@@ -31,7 +31,8 @@ export async function paleTexts(page: Page): Promise<readonly string[]> {
   return found;
 }
 
-export const launchBrowser = (): Promise<Browser> => chromium.launch({ executablePath, args: OFFLINE });
+export const launchBrowser = (options: LaunchOptions = {}): Promise<Browser> =>
+  chromium.launch({ ...options, executablePath, args: OFFLINE });
 
 /**
  * Opens a page of the dashboard. `errors` collects the errors of its code, and what its security policy has blocked. The test should expect

@@ -2,16 +2,13 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
-import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, type Live } from '../../src/browser/index.ts';
-import { encode } from '../../src/browser/protocol.ts';
-import { actor, entity, memory, topic } from '../../src/index.ts';
+import { actor, entity } from '../../src/index.ts';
 import type { PageLimits } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
-import { HELLO } from './connected.ts';
 import { serve } from './open.ts';
 
 let nodes: Nodes;
@@ -98,31 +95,6 @@ it.each([{ callsPerUser: 6 }, { callsPerSecond: 400 }])(
   },
 );
 
-it('a loop over a feed goes on if its first call is lost', async () => {
-  expect(await first((await start())().live.doc('a').changes())).toBe('hello');
-});
-
-it('a loop over a feed goes on if the host of its key stops during its first call', async () => {
-  const Room = entity('room', (self) => {
-    const feed = self.feed<string>();
-    feed.push('hello');
-    return { messages: () => (typed.push('ran') === 1 ? (self.deferReply() as never) : feed.since()) };
-  });
-  const [node, host] = [await nodes.start(), await nodes.start({ entities: [Room] })];
-  await node.connect(host.name);
-  const server = createServer();
-  serve(node, server, { actors: { room: Room }, authorize: () => true });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  nodes.atEnd(() => server.close());
-  const live = connect(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, { WebSocket });
-  nodes.atEnd(() => live.close());
-  const message = first(live.room!('a').messages());
-  await expect.poll(() => typed).toEqual(['ran']);
-  await host.stop();
-  await node.connect((await nodes.start({ entities: [Room] })).name);
-  expect(await message).toBe('hello');
-});
-
 it('a loop goes on if allow throws in its first call, and a plain call fails', async () => {
   let checks = 0;
   const tab = await start({}, () => ++checks > 2 || JSON.parse('the database is down'));
@@ -137,47 +109,8 @@ it('a lost call of a method that is no feed does not run twice', async () => {
   expect(typed).toEqual(['ran']);
 });
 
-it('a server that has never seen a method repeats a lost call only if that changes nothing', async () => {
-  const Shop = entity('shop', { state: { orders: 0 }, storage: memory() }, (self) => ({
-    async *charge() {
-      typed.push('charged');
-      yield 'paid';
-    },
-    order: async () => {
-      self.state.orders += 1;
-      return Readable.from(['ordered']);
-    },
-    news: () => {
-      typed.push({ ...self.context });
-      return self.subscribe(topic('news'));
-    },
-    orders: () => self.state.orders,
-  }));
-  const [node, host] = [await nodes.start(), await nodes.start({ entities: [Shop] })];
-  await node.connect(host.name);
-  const server = createServer();
-  serve(node, server, { actors: { shop: Shop }, authorize: () => 'Ada' });
-  await once(server.listen(0, '127.0.0.1'), 'listening');
-  nodes.atEnd(() => server.close());
-  const socket = new WebSocket(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`);
-  nodes.atEnd(() => socket.terminate());
-  await once(socket, 'message');
-  socket.send(HELLO);
-  const repeat = async (method: string) => {
-    socket.send(
-      encode(['call', 1, 'shop', 'a', method, [], undefined, undefined, undefined, { isRepeat: true }]),
-    );
-    return JSON.parse(String((await once(socket, 'message'))[0]));
-  };
-  expect(await repeat('charge')).toMatchObject(['error', 1, { code: 'ConnectionError' }]);
-  expect(await repeat('order')).toMatchObject(['error', 1, { code: 'ConnectionError' }]);
-  expect((await repeat('news'))[0]).toBe('stream');
-  expect(await node.call(Shop('a'), 'orders')).toBe(0);
-  expect(typed).toEqual([{ user: 'Ada' }]);
-});
-
-it('with retry: false, a loop does not repeat its first call', async () => {
-  const changes = (await start())().live.doc('a', { retry: false }).changes();
+it('without retry, a loop does not repeat its first call', async () => {
+  const changes = (await start())().live.doc('a').changes();
   await expect(first(changes)).rejects.toMatchObject({ code: 'ConnectionError' });
 });
 

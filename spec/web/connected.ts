@@ -14,18 +14,17 @@ export async function connected<Actors extends ServedActors>(
   nodes: { atEnd(end: () => void): void },
   node: Node,
   actors: Actors,
-): Promise<{ live: Live<Actors>; cut: () => void }> {
+): Promise<{ live: Live<Actors>; cut: () => void; url: string }> {
   const server = createServer();
   const sockets: Socket[] = [];
   server.on('connection', (socket) => sockets.push(socket));
   serve<ServedActors, string>(node, server, { actors, authorize: () => 'ada' });
   await once(server.listen(0, '127.0.0.1'), 'listening');
-  const live = connect<Actors>(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, {
-    WebSocket,
-  });
+  const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`;
+  const live = connect<Actors>(url, { WebSocket });
   nodes.atEnd(() => {
     live.close();
     server.close();
   });
-  return { live, cut: () => void sockets.at(-1)!.destroy() };
+  return { live, url, cut: () => void sockets.at(-1)!.destroy() };
 }

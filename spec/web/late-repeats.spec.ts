@@ -1,8 +1,11 @@
 /** A page loses a call with an idempotency key, and sleeps before it can repeat it. */
+import { on, once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { entity, memory } from '../../src/index.ts';
+import { WebSocket } from 'ws';
+import { encode } from '../../src/browser/protocol.ts';
+import { entity, memory, type Node } from '../../src/index.ts';
 import { Nodes } from '../support/nodes.ts';
-import { connected } from './connected.ts';
+import { connected, HELLO } from './connected.ts';
 
 const HOUR = 3_600_000;
 
@@ -21,11 +24,11 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
     { ttl: undefined, commits: false, outcome: 1, sum: 1 },
     { ttl: 2 * HOUR, commits: true, outcome: 1, sum: 1 },
     { ttl: 100 * HOUR, hours: 50, commits: true, outcome: 1, sum: 1 },
-    { ttl: 100 * HOUR, hours: 50, commits: false, outcome: 1, sum: 1, warns: true },
+    { ttl: 100 * HOUR, hours: 50, commits: false, outcome: 'forgotten', sum: 0 },
     { ttl: undefined, hours: 50, commits: true, outcome: 'forgotten', sum: 1 },
     { ttl: HOUR / 2, commits: true, outcome: 'forgotten', sum: 1 },
-    { ttl: HOUR / 2, commits: false, outcome: 'forgotten', sum: 0 },
-  ])('repeats after its sleep: %o', async ({ ttl, hours = 1, commits, outcome, sum, warns = false }) => {
+    { ttl: HOUR / 2, commits: false, outcome: 1, sum: 1 },
+  ])('repeats after its sleep: %o', async ({ ttl, hours = 1, commits, outcome, sum }) => {
     let cutOff!: () => void;
     const isCut = new Promise<void>((resolve) => {
       cutOff = resolve;
@@ -61,6 +64,64 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
     if (outcome === 'forgotten') await expect(answer).rejects.toMatchObject(forgotten);
     else expect(await answer).toBe(outcome);
     expect(await live.till('1').sum()).toBe(sum);
-    expect(nodes.log.some(({ message }) => message.includes('whether it commits twice'))).toBe(warns);
+    expect(nodes.log.some(({ message }) => message.includes('whether it commits twice'))).toBe(false);
   });
 });
+
+describe.each(['a method', 'a run', 'a removal'])(
+  'after %s, and a deploy that changes idempotencyTtl',
+  (kind) => {
+    it.each([
+      { from: HOUR / 2, to: 9 * HOUR, commits: true, outcome: 'ConnectionError' },
+      { from: HOUR / 2, to: 9 * HOUR, commits: false, outcome: 1 },
+      { from: 24 * HOUR, to: 99 * HOUR, hours: 50, commits: true, outcome: 'ConnectionError' },
+      { from: 9 * HOUR, to: HOUR / 2, commits: true, outcome: 1 },
+      { from: 9 * HOUR, to: HOUR / 2, commits: false, outcome: 1 },
+    ])('a repeat commits once: %o', async ({ from, to, hours = 1, commits, outcome }) => {
+      let runs = 0;
+      const Till = entity('till', { state: { sum: 0 } }, (self) => {
+        const task = self.task('add', async ({ step }) => await step('add', () => ++runs));
+        return {
+          add() {
+            if (kind === 'a run') return task.run();
+            if (kind === 'a removal') self.remove();
+            else self.state.sum += 1;
+            return ++runs;
+          },
+          touch: () => ++self.state.sum,
+        };
+      });
+      const storage = memory();
+      const start = (idempotencyTtl: number) =>
+        nodes.start({ entities: [Till.with({ idempotencyTtl })], storage });
+      const old = await start(from);
+      await old.client(Till('1')).touch();
+      if (commits) expect(await pay(old)).toBe(1);
+      await old.stop();
+      vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + hours * HOUR });
+      const node = await start(to);
+      // A write deletes the receipts that have expired.
+      await node.client(Till('1')).touch();
+      expect([await pay(node, hours * HOUR), runs]).toEqual([outcome, 1]);
+      // A new call may use a key that has expired.
+      expect(await pay(node)).toBe(outcome === 1 ? 1 : 2);
+
+      async function pay(at: Node, ageMs?: number): Promise<unknown> {
+        const { url } = await connected(nodes, at, { till: Till });
+        const socket = new WebSocket(url);
+        await once(socket, 'message');
+        socket.send(HELLO);
+        const marks = ageMs === undefined ? undefined : { ageMs };
+        socket.send(
+          encode(['call', 1, 'till', '1', 'add', [], undefined, undefined, ['k', true, 15_000], marks]),
+        );
+        for await (const [data] of on(socket, 'message')) {
+          const [what, , value] = JSON.parse(String(data));
+          if (what === 'started') continue;
+          socket.terminate();
+          return value.code ?? value;
+        }
+      }
+    });
+  },
+);

@@ -67,12 +67,6 @@ async function shop(options = {}, userOf = (id) => (id === 'NaN' ? Number.NaN : 
       super(...args);
       this.on('message', (data) => world.got.push(String(data)));
     }
-
-    emit(type, ...args) {
-      if (type !== 'message' || !world.held || !String(args[0]).includes('"done"'))
-        return super.emit(type, ...args);
-      return world.held.push(() => super.emit(type, ...args)) > 0;
-    }
   }
   const open = () => {
     const live = connect(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, {
@@ -104,11 +98,12 @@ const next = async (items) => (await items.next()).value;
 const outcome = (call) => call.catch(({ code, mayHaveRun }) => [code, mayHaveRun]);
 
 /** The store of a hook that lists its items. */
-function hook(open) {
-  const { subscribe, snapshot } = reader(open, () => {
-    const items = [];
+function hook(open, { isRead = true, first = undefined } = {}) {
+  const collect = (from) => {
+    const items = from ? [from.value] : [];
     return { add: (item) => items.push(item), value: () => [...items] };
-  });
+  };
+  const { subscribe, snapshot } = reader(open, collect, first, isRead);
   const shows = () => snapshot().error?.code ?? snapshot().value.join();
   let shown = '';
   const show = () => subscribe(() => (shown = shows()));
@@ -136,21 +131,23 @@ it.each([false, true])(
   },
 );
 
-it('a generator that still runs drops its unread items and begins again', async () => {
-  const { tea, login } = await shop();
+it.each([undefined, true])('a generator fails, and drops its unread items, with retry %s', async (retry) => {
+  const { tea, login, world } = await shop({ retry });
   const endless = await tea.count(1e9);
   expect(await next(endless)).toBe('ada 1');
   login('ben');
-  for (let at = 1; at < 300; at++) expect(await next(endless)).toBe(`ben ${at}`);
+  expect(await outcome(endless.next())).toEqual(['ConnectionError', true]);
+  await tea.me();
+  expect(world.calls).toEqual(['ada count', 'ben me']);
 });
 
 it('a stream that has opened may have run, also if its restart is refused', async () => {
   const { tea, login, world } = await shop();
-  const endless = await tea.count(1e9);
-  await next(endless);
+  const watch = await tea.watch();
+  await next(watch);
   world.allow = () => false;
   login('ben');
-  expect(await outcome(endless.next())).toEqual(['forbidden', true]);
+  expect(await outcome(watch.next())).toEqual(['forbidden', true]);
 });
 
 it('the server never says that the method of an open stream has not run', async () => {
@@ -163,36 +160,17 @@ it('the server never says that the method of an open stream has not run', async 
   expect(world.got.join()).not.toContain('"mayHaveRun":false');
 });
 
-it.each(['has arrived', 'is on its way'])('a generator whose end %s does not run again', async (when) => {
+it('a generator whose end has arrived fails only if it has unread items', async () => {
   const { tea, login, world } = await shop();
   const [read, unread] = await Promise.all([tea.count(1), tea.count(3)]);
-  world.held = when === 'has arrived' ? undefined : [];
   expect(await Promise.all([read, unread].map(next))).toEqual(['ada 1', 'ada 1']);
-  await until(() => world.held?.length ?? world.got.join().split('"done"').length - 1).toBe(2);
+  await until(() => world.got.join().split('"done"').length - 1).toBe(2);
   login('ben');
   login('cyd');
-  for (const arrive of world.held ?? []) arrive();
   expect(await read.next()).toEqual({ done: true, value: undefined });
   expect(await outcome(unread.next())).toEqual(['ConnectionError', true]);
   await tea.me();
   expect(world.calls).toEqual(['ada count', 'ada count', 'cyd me']);
-  await until(() => world.sockets.filter((socket) => !socket.destroyed).length).toBe(1);
-});
-
-it.each(['late', 'never'])('a generator does not run again if its end arrives %s', async (when) => {
-  const { tea, login, world } = await shop();
-  const [ended, watch] = await Promise.all([tea.count(1), tea.watch()]);
-  world.held = [];
-  await Promise.all([ended, watch].map(next));
-  await until(() => world.held.length).toBe(1);
-  vi.useFakeTimers({ toFake: ['setTimeout'] });
-  login('ben');
-  expect([await next(watch), await tea.me()]).toEqual(['ben 0', 'ben']);
-  if (when === 'late') world.held[0]();
-  else vi.advanceTimersByTime(5_000);
-  vi.useRealTimers();
-  expect(await outcome(ended.next())).toEqual(when === 'late' ? { done: true } : ['ConnectionError', true]);
-  expect(world.calls).not.toContain('ben count');
   await until(() => world.sockets.filter((socket) => !socket.destroyed).length).toBe(1);
 });
 
@@ -267,12 +245,18 @@ it('a view with an idempotencyKey fails when its connection comes back as anothe
 });
 
 it.each([
-  ['a string', (at) => `guest ${at}`],
-  ['an object', (at) => ({ issued: at })],
-  ['an object with an id', (at) => ({ id: 'ada', issued: at })],
-])('a lost connection keeps its calls and hooks if authorize changes %s', async (_kind, userAt) => {
+  ['a string', (name) => name],
+  ['an object without an id', (sub) => ({ sub })],
+])('a queued call is not sent as another user who is %s', async (_kind, userOf) => {
+  const { tea, own, cut, world } = await shop({}, userOf);
+  world.user = 'ben';
+  await cut();
+  expect([await outcome(tea.buy()), await own.orders()]).toEqual([['ConnectionError', false], []]);
+});
+
+it('a lost connection keeps its calls and hooks if authorize changes all but the id', async () => {
   let connections = 0;
-  const { tea, cut, world } = await shop({}, () => userAt(++connections));
+  const { tea, cut, world } = await shop({}, () => ({ id: 'ada', issued: ++connections }));
   const counted = hook(() => tea.count(1));
   await until(counted.shown).not.toBe('');
   await cut();
@@ -317,7 +301,7 @@ it('a call that waits behind a file is not sent when that one fails', async () =
 });
 
 it.each(['reconnect()', 'itself'])(
-  'when it comes back by %s as another user, queued calls fail and only a feed opens',
+  'when it comes back by %s as another user, all queued calls fail',
   async (how) => {
     const { live, tea, own, login, cut, world } = await shop({ retry: true });
     world.user = 'ben';
@@ -327,11 +311,9 @@ it.each(['reconnect()', 'itself'])(
       [tea.buy(), live.shop('a', { retry: false }).buy(), ...loops.map(next)].map(outcome),
     );
     if (how === 'reconnect()') login('ben');
-    const [unsent, refused] = [
-      ['ConnectionError', false],
-      ['ConnectionError', true],
-    ];
-    expect(await results).toEqual([unsent, unsent, 'ben 0', refused, refused]);
+    expect(await results).toEqual(Array(5).fill(['ConnectionError', false]));
+    await outcome(tea.me());
+    expect(world.calls).toEqual(['ben me']);
     expect(await own.orders()).toEqual([]);
   },
 );
@@ -381,7 +363,7 @@ it('it connects again after close() and after a refusal', async () => {
   expect(await tea.me()).toBe('cyd');
 });
 
-it('hooks are empty at once and begin again, also refused, finished, wrapped and hidden ones', async () => {
+it('hooks are empty at once and begin again, also refused, wrapped and hidden ones, but no generator', async () => {
   const { tea, open, login, world } = await shop();
   const other = open().shop('a');
   world.allow = (user, method) => user === 'ben' || method !== 'people';
@@ -394,7 +376,7 @@ it('hooks are empty at once and begin again, also refused, finished, wrapped and
     }),
     hook(() => other.watch()),
   ];
-  const hidden = hook(() => tea.count(1));
+  const hidden = hook(() => tea.watch());
   const all = () => hooks.map(({ shown }) => shown());
   await until(() => [...all(), hidden.shown()]).toEqual([
     'ada 0',
@@ -402,20 +384,20 @@ it('hooks are empty at once and begin again, also refused, finished, wrapped and
     'ada 1',
     'ada 0',
     'ada 0',
-    'ada 1',
+    'ada 0',
   ]);
   hidden.hide();
   login('ben');
-  expect([...all(), hidden.shows()]).toEqual(['', '', '', '', 'ada 0', '']);
+  expect([...all(), hidden.shows()]).toEqual(['', '', 'ConnectionError', '', 'ada 0', '']);
   await until(() => all().with(1, all()[1].endsWith('ben'))).toEqual([
     'ben 0',
     true,
-    'ben 1',
+    'ConnectionError',
     'ben 0',
     'ada 0',
   ]);
   nodes.atEnd(hidden.show());
-  await until(hidden.shown).toBe('ben 1');
+  await until(hidden.shown).toBe('ben 0');
   login(undefined);
   await until(hooks[0].shown).toBe('unauthorized');
   login('ada');
@@ -430,6 +412,70 @@ it('a hook begins again when its connection comes back as another user', async (
   await cut();
   void outcome(tea.me());
   await until(watch.shown).toBe('ben 0');
+});
+
+it.each([
+  [true, 'ada 0', 2],
+  [false, 'ConnectionError', 1],
+])('a hook whose call is lost before it opens repeats only a read: %s', async (isRead, shown, calls) => {
+  const { tea, cut, world } = await shop();
+  world.allow = () => world.calls.length > 1 || new Promise(() => {});
+  const watch = hook(() => tea.watch(), { isRead });
+  await until(() => world.calls).toEqual(['ada watch']);
+  await cut();
+  await until(watch.shown).toBe(shown);
+  expect(world.calls).toHaveLength(calls);
+});
+
+it('a hook does not repeat its read after close()', async () => {
+  const { live, tea, world } = await shop();
+  world.allow = () => new Promise(() => {});
+  const watch = hook(() => tea.watch());
+  await until(() => world.calls).toEqual(['ada watch']);
+  live.close();
+  await until(watch.shown).toBe('ConnectionError');
+});
+
+it('a hook that declares no read is not sent as another user', async () => {
+  const { tea, cut, login, world } = await shop();
+  await cut();
+  const asked = hook(() => tea.count(1), { isRead: false });
+  await Promise.resolve();
+  login('ben');
+  await tea.me();
+  expect([asked.shown(), world.calls]).toEqual(['ConnectionError', ['ben me']]);
+});
+
+it.each(['a refusal', 'close()'])('a hook drops the data of the former user after %s', async (how) => {
+  const { live, tea, cut, world } = await shop();
+  const { subscribe, snapshot } = reader(
+    () => tea.watch(),
+    () => {
+      let last: unknown;
+      return { add: (item) => (last = item), value: () => last };
+    },
+    undefined,
+    true,
+  );
+  nodes.atEnd(subscribe(() => {}));
+  await until(() => snapshot().value).toBe('ada 0');
+  world.user = how === 'a refusal' ? undefined : 'ben';
+  if (how === 'a refusal') await cut();
+  else live.close();
+  expect(await outcome(tea.me())).toEqual(world.user ?? ['unauthorized', false]);
+  expect(snapshot().value).toBeUndefined();
+});
+
+it.each([
+  ['ada', 'first,ada 0'],
+  [true, 'first,ada 0'],
+  ['ben', 'ada 0'],
+  [undefined, 'ada 0'],
+])('a client of ada shows a first value for %s as %s', async (user, shown) => {
+  const { tea } = await shop();
+  const watch = hook(() => tea.watch(), { first: { value: 'first', user } });
+  expect(watch.shows()).toBe(shown.startsWith('first') ? 'first' : '');
+  await until(watch.shown).toBe(shown);
 });
 
 it('serve() refuses an actor with the name reconnect', async () => {

@@ -1,7 +1,6 @@
 /** Who may connect and call, and what the log says about it, in virtual time. */
 import { once } from 'node:events';
 import { createServer, type IncomingMessage } from 'node:http';
-import type { Writable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
@@ -510,23 +509,13 @@ it.each([
   }),
 );
 
-it('a call does not overtake the repeated call of a loop', () =>
+it('a call with an unknown mark does not run, and its page is told to reload', () =>
   play({}, async ({ noted }) => {
     const client = await raw();
     const nothing = { $: 'undefined' };
-    const repeat = ['call', 1, 'room', '1', 'note', [1], nothing, nothing, nothing, { isRepeat: true }];
-    const frames = [repeat, ['call', 2, 'room', '1', 'note', [2]]];
-    const { _socket: transport } = client.socket as unknown as { _socket: Writable };
-    // One packet, as after a reconnect.
-    transport.write(
-      Buffer.concat(
-        frames
-          .map((frame) => Buffer.from(JSON.stringify(frame)))
-          .flatMap((text) => [Buffer.from([0x81, 0x80 + text.length, 0, 0, 0, 0]), text]),
-      ),
-    );
-    await sleep(100);
-    expect(noted).toEqual([1, 2]);
+    client.send('call', 1, 'room', '1', 'note', [1], nothing, nothing, nothing, { isRepeat: true });
+    const [answer] = await once(client.socket, 'message');
+    expect([String(answer), noted]).toEqual([expect.stringContaining('Reload the page'), []]);
   }));
 
 it('a feed resumes with the arguments that were sent, also if its method has changed them', () => {

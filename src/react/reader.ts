@@ -4,8 +4,7 @@
  * user of its client changes, it forgets all that it has read and what the server has rendered. It then begins
  * again, unless that would run a generator for the next user.
  */
-import { LiveError } from '../browser/error.ts';
-import { pauseMs } from '../browser/socket.ts';
+import type { LiveError } from '../browser/error.ts';
 import { allClients, type CallStatus, markOf, STATUS, type UserChanges } from '../browser/status.ts';
 
 /** Collects the items of one loop. */
@@ -43,6 +42,8 @@ type Source<Item> = AsyncIterable<Item> & Progress & { readonly [STATUS]?: CallS
 
 const FRAME_MS = 16;
 const LONGEST_PAUSE_MS = 1_000;
+const FIRST_RETRY_MS = 100;
+const LONGEST_RETRY_MS = 5_000;
 
 /**
  * Runs `show` soon after each `changed`, at most once in a frame. The time that the page was busy after it is
@@ -86,11 +87,10 @@ function isForeign({ user }: First<unknown>, { mark }: UserChanges): boolean {
   return mark !== undefined && mark !== markOf(user);
 }
 
-const NOT_REPEATED = {
-  code: 'ConnectionError',
-  message:
-    'beamish/react: the user has changed, and a generator does not run again by itself. To call it for each user, add the user to the dependencies',
-};
+const notRepeated = (): Error =>
+  Object.assign(new Error('beamish/react: the user has changed. To call again, change a dependency'), {
+    code: 'ConnectionError',
+  });
 
 /** @param isRead - whether the hook declares that its method only reads, so that it may run again */
 export function reader<Item, Value>(
@@ -176,7 +176,8 @@ export function reader<Item, Value>(
     if (isStopped) return;
     if (isRead && !hasItems && (error as LiveError | undefined)?.isPassing) {
       throttle.stop();
-      pause = setTimeout(() => read(from, failures + 1), pauseMs(failures));
+      const pauseMs = Math.min(FIRST_RETRY_MS * 2 ** failures, LONGEST_RETRY_MS);
+      pause = setTimeout(() => read(from, failures + 1), pauseMs);
       return;
     }
     done = true;
@@ -199,7 +200,7 @@ export function reader<Item, Value>(
       const mayRunAgain = call === undefined || call.isAwaited ? isRead || !hasCalled : !call.isGenerator;
       stop?.();
       stop = userChanges = owned = first = undefined;
-      snapshot = mayRunAgain ? empty : { ...empty, error: new LiveError(NOT_REPEATED), done: true };
+      snapshot = mayRunAgain ? empty : { ...empty, error: notRepeated(), done: true };
       settle();
     }
     return client.isAway ? empty : snapshot;

@@ -133,7 +133,8 @@ export class Calls {
     }
     // With keys of its own, a user can neither read the answers of others, nor use up their keys.
     const once = given && Once.of(`page ${JSON.stringify([userId])}`, ...given, system.clock.nowMs());
-    const ageMs = message[9]?.ageMs;
+    // The entity keeps the receipt of such a call longer, so the first attempt has an age too.
+    const ageMs = message[9]?.ageMs ?? (once?.isExplicit ? 0 : undefined);
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;
     const target = describeDestination(to);
     const resumed = this.runs.resumedBy(message, once);

@@ -28,7 +28,7 @@ import type { PageOptions } from './page.ts';
 export const NO_METHOD = 'there is no such method';
 const SEE_LOG = 'the log of the server says why';
 const FORGOTTEN =
-  'it was interrupted, and the entity may have forgotten its key since (see idempotencyTtl). Read the state before you call again';
+  'it was interrupted, and the entity may have forgotten its key since (after idempotencyTtl, or a day). Read the state before you call again';
 export const NO_STATE = 'only an entity with state takes idempotencyKey and retry';
 
 export class Refusal extends Error {
