@@ -244,7 +244,7 @@ describe('the guide for Next.js', needs('Chromium'), () => {
 
   it('logs a user in and out with a cookie, also in another tab', async () => {
     const app = await nextApp();
-    await app.save('nextjs', ['Login and logout']);
+    await app.save('nextjs', ['Login and logout', 'Server rendering']);
     const authorize = /`(authorize: .*?)`/.exec(await app.read('nextjs', ['Login and logout']))![1]!;
     app.edit('lib/beamish.ts', /^/, "import { Session, sessionOf } from './session';\n");
     app.edit('lib/beamish.ts', '[Counter]', '[Counter, Session]');
@@ -260,6 +260,9 @@ describe('the guide for Next.js', needs('Chromium'), () => {
     for (const one of [page, tab, guest]) await one.getByText('Log in').waitFor();
     await logIn(page, 'Ben');
     await expectClick([page], 1, 2);
+    const rendered = await page.goto(`http://localhost:${port}/rendered`);
+    expect(await rendered!.text()).toContain('Count: <!-- -->2');
+    await page.getByText('Count: 2').waitFor();
     expect(server.output()).not.toMatch(COMPLAINT);
   });
 

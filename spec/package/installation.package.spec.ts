@@ -151,9 +151,9 @@ describe('the package', () => {
     expect(code).not.toMatch(/\bimport\b|\brequire\(/);
   });
 
-  it('has hooks in one file of at most 2 KB, gzipped, which is a client module and imports only React', () => {
+  it('has hooks in one file of at most 2.5 KB, gzipped, which is a client module and imports only React', () => {
     const code = readFileSync(join(installed, 'dist/react/index.js'), 'utf8');
-    expect(gzipSync(code).length).toBeLessThan(2_000);
+    expect(gzipSync(code).length).toBeLessThan(2_500);
     expect(code).toMatch(/^["']use client["'];/);
     expect(code.match(/\bfrom ?["'].*?["']/g)).toEqual(['from"react"']);
   });

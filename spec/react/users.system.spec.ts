@@ -48,7 +48,10 @@ it('no method runs twice, and nobody sees the data of another user', needs('Chro
         yield `answer for ${me()}`;
         await new Promise(() => {});
       },
-      pay: () => void ran.push(`pay ${me()}`),
+      pay() {
+        ran.push(`pay ${me()}`);
+        if (ran.length === 2) cut();
+      },
     };
   });
   const storage = memory();
@@ -70,24 +73,15 @@ it('no method runs twice, and nobody sees the data of another user', needs('Chro
       <script>props = ${JSON.stringify(props)}</script><script src="/app.js"></script>`);
   });
   const sockets: Socket[] = [];
-  server.on('upgrade', (_request, socket) => sockets.push(socket as Socket));
-  let cutsAtPay = false;
+  server.on('connection', (socket) => sockets.push(socket));
   const deploy = async () => {
-    const node = await nodes.start({
-      entities: [Shop],
-      storage,
-      aroundCall: async ({ method }, next) => {
-        const answer = await next();
-        if (method === 'pay' && cutsAtPay) cut();
-        return answer;
-      },
-    });
-    const serving = serve(node, server, {
+    const node = await nodes.start({ entities: [Shop], storage });
+    serve(node, server, {
       actors: { shop: { actor: Shop, methods: ['notes', 'balance', 'answer', 'pay'] } },
       authorize: ({ headers }) => userOf(headers.cookie) && { id: userOf(headers.cookie) },
       allow: (_user, _actor, key) => key === 'a',
     });
-    return { node, serving };
+    return node;
   };
   const cut = () => sockets.splice(0).map((socket) => socket.destroy());
   const old = await deploy();
@@ -114,13 +108,11 @@ it('no method runs twice, and nobody sees the data of another user', needs('Chro
 
   await page.goto(origin);
   await ask('ada', 'note of ada');
-  cutsAtPay = true;
   expect(await pay()).toBe('ConnectionError');
-  cutsAtPay = false;
   await shows('note of ada', 'balance of ada', 'answer for ada ConnectionError');
 
   await ask('ada', 'note of ada');
-  await old.node.stop({ drain: 50 });
+  await old.stop({ drain: 50 });
   await deploy();
   expect(await pay()).toBeUndefined();
   await expect.poll(() => page.locator('p').last().textContent()).toMatch(/^answer for ada \w+/);

@@ -34,6 +34,10 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
             feed.push(event);
             return ++self.state.count;
           },
+          lost() {
+            if (++self.state.count === 4) sockets[1]!.destroy();
+            return feed.since();
+          },
           events: () => feed.since(),
           people: () => people.enter(self.context.user),
         };
@@ -49,7 +53,7 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
       });
       onTestFinished(() => node.stop());
       const server = createServer().on('connection', (socket) => sockets.push(socket));
-      const actors = { room: { actor: Room, methods: ['say', 'events', 'people'] } };
+      const actors = { room: { actor: Room, methods: ['say', 'lost', 'events', 'people'] } };
       web.serve(node, server, { actors, authorize: () => 'ada', allow: () => true });
       await once(server.listen(0, '127.0.0.1'), 'listening');
       onTestFinished(() => void server.close());
@@ -66,6 +70,14 @@ describe(`beside ${LAST_RELEASE}`, needsCommit(LAST_RELEASE), () => {
       }
       expect((await (await room.people()).next()).value).toEqual(['ada']);
       expect(sockets).toHaveLength(2);
+
+      const loop = live.room('tea').lost()[Symbol.asyncIterator]();
+      const message = side === 'client' ? 'Reload the page' : 'the connection was lost';
+      await expect(loop.next()).rejects.toMatchObject({
+        mayHaveRun: true,
+        message: expect.stringContaining(message),
+      });
+      expect(await room.say('last')).toBe(5);
     },
   );
 });

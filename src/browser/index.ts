@@ -5,8 +5,8 @@
  * `demand.ts` decides when there is a connection. `socket.ts` keeps it, which `dial.ts` opens and
  * `watchdog.ts` tests. `call.ts` is one call: it waits in `queue.ts` while there is no connection, and fails
  * if the connection is lost before its answer. The call of an open feed is repeated instead, with its
- * position, and so is a call with an idempotency key. The user of a client changes with `reconnect()`, or when
- * a connection comes back and the server's `hello` tells of another one.
+ * position, and so is a call with an idempotency key. The user of a client changes with `reconnect()`, or
+ * when a connection comes back and the server's `hello` tells of another one.
  */
 import type { EntityAddress } from '../process/destination.ts';
 import type { Client } from '../process/types.ts';

@@ -67,9 +67,9 @@ export interface FirstOptions<Value> {
    */
   readonly first?: Value | undefined;
   /**
-   * For whom the server has read `first`: the `id` of what `authorize` returns, or that result itself if it is
-   * a string or a number. `true` means that everybody may see `first`. The hook drops `first` when its client
-   * connects as another user, and does not show it while `reconnect()` is under way.
+   * For whom the server has read `first`: the `id` of what `authorize` returns, or that result itself if it
+   * is a string or a number. `true` means that everybody may see `first`. The hook drops `first` when its
+   * client connects as another user, and does not show it while `reconnect()` is under way.
    *
    * Without this option, `first` is only for a client that has no user, and never had one.
    */

@@ -1,8 +1,8 @@
 /**
  * Reads one stream for one hook and one value of its dependencies, as a store for `useSyncExternalStore`.
  * Making a reader has no effect, so React may drop it. It reads while React is subscribed. When the
- * user of its client changes, it forgets all that it has read and what the server has rendered. It then begins
- * again, unless that would run a generator for the next user.
+ * user of its client changes, it forgets all that it has read and what the server has rendered. It then
+ * begins again, unless that would run a generator for the next user.
  */
 import type { LiveError } from '../browser/error.ts';
 import { allClients, type CallStatus, markOf, STATUS, type UserChanges } from '../browser/status.ts';

@@ -161,8 +161,8 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    * A key from `retry` is stored only if the call changed something, and is kept for the call's timeout plus
    * two minutes. That is also the minimum for an `idempotencyKey`.
    *
-   * A browser's repeat is refused if its key has expired, or if it finds no key and is a day old. For that, the
-   * key of a browser stays in the storage, with its answer, for at least a day.
+   * A browser's repeat is refused if its key has expired, or if it finds no key and is a day old. For that,
+   * the key of a browser stays in the storage, with its answer, for at least a day.
    * @default 86_400_000
    */
   readonly idempotencyTtl?: number;
