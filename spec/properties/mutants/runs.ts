@@ -70,15 +70,15 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'the result of a run is not kept',
     CALLERS,
-    'untilMs: parts.nowMs + keepMs }',
-    'untilMs: parts.nowMs + 1 }',
+    'timesOf(parts.nowMs, keepMs, lingerMs) }',
+    'timesOf(parts.nowMs, 1) }',
     1,
   ),
   mutant(
     'a result stays only as long as one without a key',
     CALLERS,
-    'untilMs: parts.nowMs + keepMs }',
-    'untilMs: parts.nowMs + 600_000 }',
+    'timesOf(parts.nowMs, keepMs, lingerMs) }',
+    'timesOf(parts.nowMs, 600_000) }',
     'an idempotency key holds its run for days, and its result for a day after the end',
   ),
   mutant(
@@ -359,7 +359,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a receiver runs what it may have forgotten',
     ACTOR,
-    'if (keyed.mayBeForgotten)',
+    'if (keyed.mayBeForgotten(receipt))',
     'if (false)',
     'a receiver refuses a send and a call that it may have forgotten',
   ),
