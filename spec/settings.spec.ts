@@ -1,4 +1,4 @@
-import { generateKeyPairSync } from 'node:crypto';
+import { createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
 import pg from 'pg';
@@ -165,7 +165,14 @@ describe('stray whitespace', () => {
   });
 
   it("stays in passphrases, in users' data, and in names under which states may be stored", () => {
-    expect(pemOf({ cert, key, passphrase: 'open\n' }).passphrase).toBe('open\n');
+    const passphrase = 'open\n';
+    const locked = createPrivateKey(key).export({
+      type: 'pkcs8',
+      format: 'pem',
+      cipher: 'aes-256-cbc',
+      passphrase,
+    });
+    expect(pemOf({ cert, key: locked, passphrase }).key).toBe(key);
     const input = command('entities', 'a@b', 'user', 'ada@shop ', '--after', 'a ', '--cookie', 'own\n');
     expect([input.positionals[2], input.text('after'), input.text('cookie')]).toEqual([
       'ada@shop ',

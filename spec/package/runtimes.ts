@@ -2,6 +2,7 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it } from 'vitest';
+import { Authority } from '../support/certificates.ts';
 import { needs } from '../support/needs.ts';
 import { npmInstall, run, sharedPackage } from '../support/packed.ts';
 
@@ -27,6 +28,10 @@ export function itRunsOn([from, command]: Runtime, { concurrent = false } = {}):
     onTestFinished(() => rmSync(user, { recursive: true, force: true }));
     writeFileSync(join(user, 'package.json'), '{ "type": "module" }');
     cpSync(join(import.meta.dirname, '../support/package/calls.mjs'), join(user, 'calls.mjs'));
+    const authority = new Authority();
+    const { cert, key } = authority.issue({ commonName: 'node', hosts: ['127.0.0.1'] });
+    writeFileSync(join(user, 'ca.pem'), authority.cert);
+    writeFileSync(join(user, 'node.pem'), `${cert}${key}\n`);
     await npmInstall(user, from, (await sharedPackage()).filename);
     const [program, ...args] = command.split(' ');
     await expect(

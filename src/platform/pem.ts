@@ -9,9 +9,17 @@ import { tidy } from '../settings.ts';
 /** The quotes and escaped line ends with which PEM often stands in an environment variable. */
 const FROM_VARIABLE = /(?:\\r)?\\n|["']/g;
 
-/** `X509Certificate` reads only the first certificate of a text, so a bundle is cut around each block. */
 const BETWEEN_BLOCKS = /^(?=.*-----BEGIN)|(?<=-----END.*\n)/m;
 const OF_CERTIFICATE = /-----(?:BEGIN|END) [A-Z\d ]*CERTIFICATE(?! REQUEST)/;
+
+const OF_KEY = /-----BEGIN [A-Z ]*PRIVATE KEY/;
+
+/** `X509Certificate` reads only the first block of a text, and Deno reads no key with anything beside it. */
+const blocksIn = (text: string, kind: RegExp): string[] =>
+  text
+    .replaceAll('\r\n', '\n')
+    .split(BETWEEN_BLOCKS)
+    .filter((block) => kind.test(block));
 
 export const pemText = (given: string | Uint8Array): string =>
   typeof given === 'string' ? given : new TextDecoder().decode(given);
@@ -25,10 +33,7 @@ export const tidyPem = (text: string): string =>
  * @throws OptionsError if there is none, or one is damaged
  */
 export function checkCertificates(option: string, text: string): string[] {
-  const blocks = text
-    .replaceAll('\r\n', '\n')
-    .split(BETWEEN_BLOCKS)
-    .filter((block) => OF_CERTIFICATE.test(block));
+  const blocks = blocksIn(text, OF_CERTIFICATE);
   if (blocks.length === 0) throw wrongOption(option, 'PEM with a CERTIFICATE', 'text without one');
   for (const [index, block] of blocks.entries())
     try {
@@ -43,7 +48,10 @@ export function checkCertificates(option: string, text: string): string[] {
 /** @throws OptionsError if the key is missing or damaged, or the passphrase does not decrypt it */
 export function checkPrivateKey(option: string, key: string, passphrase: string | undefined): KeyObject {
   try {
-    return createPrivateKey({ key, ...(passphrase === undefined ? {} : { passphrase }) });
+    return createPrivateKey({
+      key: blocksIn(key, OF_KEY)[0] ?? '',
+      ...(passphrase === undefined ? {} : { passphrase }),
+    });
   } catch {
     const got = key.includes('ENCRYPTED')
       ? 'an encrypted key that is damaged, or whose passphrase is wrong or missing'

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { statSync } from 'node:fs';
+import { readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { createServer } from 'node:net';
 import { actor, at, atom, local, startNode, tuple } from 'beamish';
@@ -50,6 +50,12 @@ const call = [tuple(atom('counter'), atom(b.name)), tuple(atom('add'), 2)];
 assert.equal(await a.rpc(beamName, 'gen_server', 'call', call), 42);
 await a.rpc(beamName, 'init', 'stop', []);
 await ended;
+
+const tls = { cert: 'node.pem', key: readFileSync('node.pem'), ca: readFileSync('ca.pem') };
+const c = await startNode({ ...options, name: 'c@127.0.0.1', tls });
+const d = await startNode({ ...options, name: 'd@127.0.0.1', tls });
+await c.connect(d.name);
+await Promise.all([c.stop(), d.stop()]);
 await Promise.all([a.stop(), b.stop()]);
 
 const storage = local('data');

@@ -9,7 +9,6 @@ import type { TlsIdentity, TlsMaterial, TlsVersion } from '../streams.ts';
 interface Pem {
   readonly cert?: string;
   readonly key?: string;
-  readonly passphrase?: string;
   readonly ca?: string[];
   readonly minVersion: TlsVersion;
   readonly maxVersion: TlsVersion;
@@ -93,8 +92,8 @@ function read(material: TlsMaterial): Content {
   const certificates = (name: string, given: string | Uint8Array): string[] =>
     checkCertificates(name, readPem(name, given));
   const chain = cert === undefined ? undefined : certificates(names.cert, cert);
-  const keyText = key === undefined ? undefined : readPem(names.key, key);
-  const privateKey = keyText === undefined ? undefined : checkPrivateKey(names.key, keyText, passphrase);
+  const privateKey =
+    key === undefined ? undefined : checkPrivateKey(names.key, readPem(names.key, key), passphrase);
   // TLS accepts a key of another algorithm than the certificate's, and then fails each handshake.
   if (chain && privateKey && !new X509Certificate(chain[0]!).checkPrivateKey(privateKey))
     throw new OptionsError(
@@ -103,8 +102,9 @@ function read(material: TlsMaterial): Content {
     );
   const pem: Pem = {
     ...(chain === undefined ? {} : { cert: chain.join('') }),
-    ...(keyText === undefined ? {} : { key: keyText }),
-    ...(passphrase === undefined ? {} : { passphrase }),
+    ...(privateKey === undefined
+      ? {}
+      : { key: privateKey.export({ type: 'pkcs8', format: 'pem' }) as string }),
     ...(ca === undefined ? {} : { ca: ca.flatMap((one) => certificates(names.ca, one)) }),
     ...(ciphers === undefined ? {} : { ciphers }),
     minVersion,
