@@ -60,6 +60,7 @@ const ONLY: Readonly<Record<string, readonly string[]>> = {
   lint: [],
   'platform/node': ['copies.ts', 'plain-text.ts', 'errors.ts', 'checks.ts', 'settings.ts', 'platform'],
   'tools/cli': [
+    'checks.ts',
     'plain-text.ts',
     'settings.ts',
     'index.ts',

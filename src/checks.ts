@@ -12,7 +12,12 @@ export function wrongOption(option: string, expected: string, got: string | numb
 /** Each private key is longer, in any encoding. */
 const MAX_SHOWN_CHARACTERS = 60;
 const MAX_NAME_CHARACTERS = 300;
-const WITH_PASSWORD = /:\/\/.*@|password\s*=/is;
+const MIN_PASSWORD_CHARACTERS = 8;
+
+export const mayBeSecret = (text: string): boolean => text.length >= MIN_PASSWORD_CHARACTERS;
+
+/** Whether a text is a URL with a user, or a connection string with a password. */
+export const hasPassword = (text: string): boolean => /:\/\/.*@|(?:password|pwd)\s*=/is.test(text);
 
 /**
  * Describes a wrong value for an error. A secret may have been put in the wrong place, so this shows only the
@@ -20,9 +25,7 @@ const WITH_PASSWORD = /:\/\/.*@|password\s*=/is;
  */
 export function show(value: unknown): string {
   if (typeof value === 'string')
-    return value.length > MAX_SHOWN_CHARACTERS || WITH_PASSWORD.test(value)
-      ? conceal(value)
-      : JSON.stringify(value);
+    return value.length > MAX_SHOWN_CHARACTERS || hasPassword(value) ? conceal(value) : JSON.stringify(value);
   if (typeof value === 'bigint') return `${value}n`;
   if (Array.isArray(value)) return `an array of ${value.length}`;
   if (typeof value === 'function') return 'a function';
@@ -39,11 +42,18 @@ export function show(value: unknown): string {
  * them. It still conceals a connection string, and a text of several lines such as a PEM file.
  */
 export function showName(value: unknown): string {
-  if (typeof value !== 'string' || value.trim().includes('\n') || WITH_PASSWORD.test(value))
-    return show(value);
+  if (typeof value !== 'string' || value.trim().includes('\n') || hasPassword(value)) return show(value);
   return JSON.stringify(
     value.length > MAX_NAME_CHARACTERS ? `${value.slice(0, MAX_NAME_CHARACTERS)}…` : value,
   );
+}
+
+/**
+ * Like `show`, for an option that takes no free text. A short string there is a slip, such as "true" or
+ * "5000". A longer one belongs to another option, and may be a cookie.
+ */
+export function showWord(value: unknown): string {
+  return typeof value === 'string' && mayBeSecret(value) ? conceal(value) : show(value);
 }
 
 /** Like `show`, for a place where even a short string may be a secret. */
@@ -92,40 +102,50 @@ export function checkText(option: string, value: string, expected = 'text'): str
   throw wrongOption(option, expected, show(value));
 }
 
+/** Refuses a secret in place of a path, where errors and the file system would show it. */
+export function checkPathText(option: string, value: string, expected: string): string {
+  const path = checkText(option, value, expected).trim();
+  if (/^\w{2,}:\/\//.test(path) || hasPassword(path))
+    throw wrongOption(option, expected, 'a URL. For PostgreSQL, use postgres()');
+  // A key has several lines, and a token is longer than the name of a file can be.
+  if (/\n|[^/\\]{256}/.test(path)) throw wrongOption(option, expected, conceal(path));
+  return value;
+}
+
 export function checkInteger(option: string, value: number, min: number, max: number): number {
   if (Number.isInteger(value) && value >= min && value <= max) return value;
-  throw wrongOption(option, `a whole number from ${min} to ${max}`, show(value));
+  throw wrongOption(option, `a whole number from ${min} to ${max}`, showWord(value));
 }
 
 export function checkNumber(option: string, value: number, min: number, max: number): number {
   if (typeof value === 'number' && value >= min && value <= max) return value;
-  throw wrongOption(option, `a number from ${min} to ${max}`, show(value));
+  throw wrongOption(option, `a number from ${min} to ${max}`, showWord(value));
 }
 
 /** @param max - `Infinity` allows a wait without end */
 export function checkMs(option: string, value: number, max = Number.MAX_VALUE): number {
   if (typeof value === 'number' && value >= 0 && value <= max) return value;
-  throw wrongOption(option, '0 or more milliseconds', show(value));
+  throw wrongOption(option, '0 or more milliseconds', showWord(value));
 }
 
 export function checkBoolean(option: string, value: boolean): boolean {
   if (typeof value === 'boolean') return value;
-  throw wrongOption(option, 'true or false', show(value));
+  throw wrongOption(option, 'true or false', showWord(value));
 }
 
 export function checkOneOf<const T extends string>(option: string, value: string, allowed: readonly T[]): T {
   if (allowed.includes(value as T)) return value as T;
-  // A longer value is no mistyped choice. It may be the cookie itself, in place of the word 'cookie'.
-  const isNear = allowed.some((choice) => typeof value !== 'string' || value.length <= choice.length + 2);
-  throw wrongOption(option, `one of ${allowed.join(', ')}`, isNear ? show(value) : conceal(value));
+  // Another value may be the cookie itself, in place of the word 'cookie'.
+  const isNear = typeof value === 'string' && allowed.includes(value.trim().toLowerCase() as T);
+  throw wrongOption(option, `one of ${allowed.join(', ')}`, isNear ? show(value) : showWord(value));
 }
 
 export function checkSignal(option: string, value: AbortSignal | undefined): AbortSignal | undefined {
   if (value === undefined || typeof value?.addEventListener === 'function') return value;
-  throw wrongOption(option, 'an AbortSignal', show(value));
+  throw wrongOption(option, 'an AbortSignal', showWord(value));
 }
 
 export function checkFunction<T>(option: string, value: T): T {
   if (typeof value === 'function') return value;
-  throw wrongOption(option, 'a function', show(value));
+  throw wrongOption(option, 'a function', showWord(value));
 }

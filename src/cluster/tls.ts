@@ -4,7 +4,7 @@
  * Connections to the port mapper have no TLS.
  */
 import { isUint8Array } from 'node:util/types';
-import { checkBoolean, checkOneOf, checkOptions, conceal, show, wrongOption } from '../checks.ts';
+import { checkBoolean, checkOneOf, checkOptions, conceal, showWord, wrongOption } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { hostOf } from '../node-name.ts';
 import { isPromise } from '../platform/listeners.ts';
@@ -136,7 +136,7 @@ export function checkTls(given: TlsOptions | 'cookie'): TlsSettings | 'cookie' {
   const checkHost = checkBoolean('tls.checkHost', given.checkHost ?? client.verify);
   const { checkNodeName = false } = given;
   if (typeof checkNodeName !== 'boolean' && typeof checkNodeName !== 'function')
-    throw wrongOption('tls.checkNodeName', 'true, false or a function', show(checkNodeName));
+    throw wrongOption('tls.checkNodeName', 'true, false or a function', showWord(checkNodeName));
   const needs = (option: string, isSet: boolean, other: string, hasOther: boolean): void => {
     if (isSet && !hasOther) throw wrongOption(option, `false while ${other} is false`, 'true');
   };

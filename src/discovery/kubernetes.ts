@@ -1,4 +1,14 @@
-import { checkBoolean, checkOneOf, checkOptions, checkText, show, showName, wrongOption } from '../checks.ts';
+import {
+  checkBoolean,
+  checkOneOf,
+  checkOptions,
+  checkPathText,
+  checkText,
+  show,
+  showName,
+  showWord,
+  wrongOption,
+} from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { familyOf } from '../platform/address.ts';
 import type { Host } from '../platform/index.ts';
@@ -114,7 +124,7 @@ export function kubernetes(options: KubernetesOptions): Strategy {
     namespace: checkDnsName('namespace', options.namespace),
     resource: checkOneOf('kubernetes.lookup', lookup, ['pods', 'endpoints']),
     cached: checkBoolean('kubernetes.cached', cached),
-    serviceAccountPath: checkText('kubernetes.serviceAccountPath', serviceAccountPath, 'a folder'),
+    serviceAccountPath: checkPathText('kubernetes.serviceAccountPath', serviceAccountPath, 'a folder'),
   };
   checkBasename('kubernetes.basename', basename);
   checkOneOf('kubernetes.mode', mode, ['ip', 'dns', 'hostname']);
@@ -225,7 +235,7 @@ function checkServer(server: string): URL {
   if (String(server).includes('@'))
     throw wrongOption('kubernetes.server', expected, 'a URL with credentials');
   if (url?.protocol === 'https:' || url?.protocol === 'http:') return url;
-  throw wrongOption('kubernetes.server', expected, show(server));
+  throw wrongOption('kubernetes.server', expected, showWord(server));
 }
 
 function checkDnsName(option: string, name: string | undefined): string | undefined {

@@ -11,6 +11,7 @@ import {
   checkOptions,
   isPlain,
   show,
+  showWord,
   wrongOption,
 } from '../checks.ts';
 import { messageOf, OptionsError } from '../errors.ts';
@@ -381,7 +382,7 @@ export function checkEntities(
   isSimulated: boolean,
   defaultStorage: Storage | undefined,
 ): readonly Definition[] {
-  if (!Array.isArray(given)) throw wrongOption('entities', 'an array of entities', show(given));
+  if (!Array.isArray(given)) throw wrongOption('entities', 'an array of entities', showWord(given));
   if (defaultStorage !== undefined) checkStorage('storage', defaultStorage);
   if (hidden && given.length > 0) {
     const cause = listen === false ? 'listen: false' : 'hidden: true';

@@ -24,6 +24,7 @@ const BADARG = atom('badarg');
 const BADRPC = atom('badrpc');
 const EXIT_TERM = atom('EXIT');
 const NORMAL = atom('normal');
+const SET_COOKIE = atom('set_cookie');
 
 /**
  * How a call ended: with a value, with one of Erlang's three classes of exceptions, or with a `signal`,
@@ -53,18 +54,20 @@ export async function invoke(
   args: unknown,
 ): Promise<Outcome> {
   const found = exports.find(module, fn);
+  // The stack trace becomes an exit reason, which events and the dashboard show.
+  const shown = fn === SET_COOKIE ? [args].flat().length : args;
   if (!Array.isArray(args)) {
-    const stack = [tuple(atom('erlang'), atom('apply'), [module, fn, args], [])];
+    const stack = [tuple(atom('erlang'), atom('apply'), [module, fn, shown], [])];
     return { kind: 'error', reason: BADARG, stack };
   }
-  if (found === undefined) return { kind: 'error', reason: UNDEF, stack: [tuple(module, fn, args, [])] };
+  if (found === undefined) return { kind: 'error', reason: UNDEF, stack: [tuple(module, fn, shown, [])] };
   try {
     return { kind: 'return', value: await found.apply(self, args) };
   } catch (thrown) {
     if (thrown instanceof ExitError) return { kind: 'exit', reason: thrown.reason };
     // In Erlang, the stack trace of a built-in function shows its arguments.
     if (thrown instanceof ErlangError)
-      return { kind: 'error', reason: thrown.reason, stack: [tuple(module, fn, args, [])] };
+      return { kind: 'error', reason: thrown.reason, stack: [tuple(module, fn, shown, [])] };
     // An Erlang stack trace cannot show JavaScript code, so it has the called function only.
     const stack = [tuple(module, fn, args.length, [])];
     if (!(thrown instanceof Error)) return { kind: 'throw', value: thrown };
@@ -123,15 +126,12 @@ export function spawnedFunction(
   };
 }
 
-/** The reason of their failure quotes the arguments, so it must stay out of the log. */
-const TAKE_A_COOKIE = ['erlang:set_cookie', "'Elixir.Node':set_cookie"];
-
 /** Counts and logs a failed cast, because its caller gets no error. */
 export function reportFailedCast(processes: ProcessSystem, [module, fn, args]: Tuple, reason: unknown): void {
   processes.telemetry.count('rpc.failed_cast');
   const arity = Array.isArray(args) ? args.length : '?';
   const called = `${inspectTerm(module)}:${inspectTerm(fn)}`;
-  const why = TAKE_A_COOKIE.includes(called) ? 'it takes one atom' : describeReason(reason);
+  const why = fn === SET_COOKIE ? 'it takes one atom' : describeReason(reason);
   processes.logger.report('RPC_CAST_FAILED', `cast of ${called}/${arity} from another node failed: ${why}`);
 }
 

@@ -1,4 +1,4 @@
-import { isPlain, show, wrongOption } from '../checks.ts';
+import { isPlain, show, showWord, wrongOption } from '../checks.ts';
 import { recognise } from '../copies.ts';
 import { Atom } from '../term/atom.ts';
 import { fromTerm, toTerm } from '../term/json.ts';
@@ -178,7 +178,7 @@ const EXPECTED = 'functions by module, as in { math: { add: (a, b) => a + b } }'
 
 export function checkExports(given: unknown): ExportOptions {
   if (given === undefined) return {};
-  if (!isPlain(given)) throw wrongOption('exports', EXPECTED, show(given));
+  if (!isPlain(given)) throw wrongOption('exports', EXPECTED, showWord(given));
   for (const [module, functions] of Object.entries(given)) {
     if (functions instanceof JsonFunctions || (functions === true && READY_MADE.includes(module))) continue;
     const expected = functions === true ? 'functions; only erlang and tools can be true' : EXPECTED;

@@ -1,8 +1,9 @@
 /**
  * Credentials travel as a WebSocket subprotocol, because that is the only header which a browser's script can
- * set. They must appear in no response and no log.
+ * set. They must appear in no response and no log, and neither must the cookies of the request.
  */
 import type { IncomingMessage } from 'node:http';
+import { unescape as decoded } from 'node:querystring';
 
 const PROTOCOL = 'beamish';
 const PREFIX = 'beamish.credentials.';
@@ -10,6 +11,8 @@ const PREFIX = 'beamish.credentials.';
 const MAX_CHARACTERS = 8_192;
 /** Shorter values are no secrets, and occur in any text. */
 const SHORTEST_SECRET = 4;
+/** Cookies and queries also have ordinary words, which the reader of the log needs. */
+const SHORTEST_TOKEN = 8;
 
 export const BAD_CREDENTIALS = `its credentials are malformed, or more than ${(MAX_CHARACTERS / 4) * 3} bytes of JSON`;
 
@@ -19,14 +22,23 @@ export interface Credentials {
   readonly secrets: readonly string[];
 }
 
+/** Returns what else `authorize` may take for a login: as it was sent, decoded, and in parts. */
+function tokensOf({ url = '', headers: { cookie = '', authorization = '' } }: IncomingMessage): string[] {
+  const sent = `${cookie} ${authorization} ${url.replace(/^[^?]*\??/, '')}`;
+  return [sent, decoded(sent)]
+    .flatMap((text) => [...text.split(/[\s;&=]/), ...text.split(/[^\w-]/)])
+    .filter(({ length }) => length >= SHORTEST_TOKEN);
+}
+
 /** Returns undefined if they are malformed or too long. */
-export function credentialsOf({ headers }: IncomingMessage): Credentials | undefined {
+export function credentialsOf(request: IncomingMessage): Credentials | undefined {
+  const { headers } = request;
   const offered = (headers['sec-websocket-protocol'] ?? '').split(',').map((name) => name.trim());
   const [first, second] = offered.filter((name) => name.startsWith(PREFIX));
-  if (first === undefined) return { value: undefined, secrets: [] };
+  if (first === undefined) return { value: undefined, secrets: tokensOf(request) };
   const encoded = first.slice(PREFIX.length);
   if (second !== undefined || encoded.length > MAX_CHARACTERS || !/^[\w-]+$/.test(encoded)) return undefined;
-  const secrets = [encoded];
+  const secrets = [encoded, ...tokensOf(request)];
   try {
     const json = new TextDecoder('utf-8', { fatal: true }).decode(Buffer.from(encoded, 'base64url'));
     const value: unknown = JSON.parse(json, (name, part: unknown) => {

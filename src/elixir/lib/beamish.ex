@@ -142,7 +142,8 @@ defmodule Beamish do
 
   @doc false
   def child_spec(options) do
-    %{id: Keyword.get(options, :name, __MODULE__), type: :supervisor, start: {__MODULE__, :start_link, [options]}}
+    # A supervisor's reports print the arguments of a child, and the option :env has secrets. A function hides them.
+    %{id: options[:name] || __MODULE__, type: :supervisor, start: {Pool, :start_link, [fn -> options end]}}
   end
 
   @doc "Starts a pool. The first calls wait until its processes are ready."

@@ -41,6 +41,38 @@ defmodule Beamish.StartTest do
     end
   end
 
+  describe "a secret in the option :env" do
+    @secret "Zq7hunterXw9"
+
+    defp refute_secret(term) do
+      text = inspect(term, limit: :infinity, printable_limit: :infinity)
+      refute text =~ @secret
+    end
+
+    test "is in no state and in no argument that a crash report would print" do
+      spec = Beamish.child_spec(name: Secretive, path: __DIR__, size: 1, env: [{"API_KEY", @secret}])
+      refute_secret(spec)
+      pool = start_supervised!(spec)
+      assert Beamish.call({"node:path", :extname}, ["a.js"], name: Secretive) == {:ok, ".js"}
+      children = Supervisor.which_children(pool) ++ Supervisor.which_children(Secretive.Workers)
+      for pid <- [pool | Enum.map(children, &elem(&1, 1))], do: refute_secret(:sys.get_state(pid))
+    end
+
+    test "is in no error about the options" do
+      right = [{"API_KEY", @secret}]
+      wrong = [@secret, [@secret], [{"API_KEY=" <> @secret, ""}], [{"A", {@secret}}], [{"A", @secret <> <<0>>}]]
+
+      for options <- [[envs: right], [env: right, sise: 1], right | Enum.map(wrong, &[env: &1])] do
+        try do
+          Beamish.start_link([name: Refused, path: __DIR__] ++ options)
+          flunk("the pool has started")
+        rescue
+          error in ArgumentError -> refute_secret({error, __STACKTRACE__})
+        end
+      end
+    end
+  end
+
   describe "a pool does not start" do
     defp refusal(options),
       do: Exception.message(catch_error(Beamish.start_link([name: Refused, path: __DIR__] ++ options)))

@@ -4,11 +4,12 @@
 import type { ConnectionOptions } from 'node:tls';
 import { isUint8Array } from 'node:util/types';
 import pg from 'pg';
-import { show, wrongOption } from '../../checks.ts';
+import { hasPassword, show, wrongOption } from '../../checks.ts';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { checkCertificates, checkPrivateKey, pemText } from '../../platform/pem.ts';
 import { tidy } from '../../settings.ts';
 
+const EXPECTED = 'a URL such as postgres://user:password@host/database, or a Pool of the package pg';
 const SEVERAL_HOSTS =
   'postgres: the URL has several hosts, and the package pg supports only one. Use a host name or a proxy that always leads to the primary';
 
@@ -21,27 +22,34 @@ export function configOf(given: unknown): pg.PoolConfig {
   const source = tidy(given);
   // The pool hides the password in a property that is not enumerable.
   if (isPool(source)) return { ...source.options, password: source.options.password };
-  const expected = 'a URL such as postgres://user:password@host/database, or a Pool of the package pg';
   if (source === undefined || source === '')
-    throw wrongOption('postgres', expected, `${show(source)}. Is DATABASE_URL set?`);
-  if (typeof source !== 'string') throw wrongOption('postgres', expected, show(source));
-  const scheme = /^[a-z][a-z\d+.:-]*:\/\//i.exec(source)?.[0];
+    throw wrongOption('postgres', EXPECTED, `${show(source)}. Is DATABASE_URL set?`);
+  if (typeof source !== 'string') throw wrongOption('postgres', EXPECTED, show(source));
+  const scheme = /^(?:jdbc:)?[a-z][a-z\d+.-]*:\/\//i.exec(source)?.[0];
   if (scheme !== 'postgres://' && scheme !== 'postgresql://')
-    throw wrongOption('postgres', expected, scheme ? `a URL that begins with ${scheme}` : 'another string');
-  if (/^\w+:\/\/[^@/?#]*:[^@]*[/?#][^=]*@/.test(source))
-    throw wrongOption('postgres', expected, 'a URL with /, ? or # in its password. Use encodeURIComponent()');
-  // The name of the database appears in errors.
-  if (/^\w+:\/\/[^/?#]*\/[^?#]*(?:@|password=)/i.test(source))
-    throw wrongOption(
-      'postgres',
-      expected,
-      'a URL with @ or a password in the name of its database. Use encodeURIComponent() for the password, and ? before parameters',
-    );
+    throw wrongOption('postgres', EXPECTED, scheme ? `a URL that begins with ${scheme}` : 'another string');
   return { connectionString: source, fallback_application_name: 'beamish' };
 }
 
-/** Lets `pg` combine the URL, the options and the environment. This does not connect. */
+/** Refuses a URL in which `pg` would take a part of the password for a name. */
+function checkPassword(url: string): void {
+  const refuse = (got: string): never => {
+    throw wrongOption('postgres', EXPECTED, got);
+  };
+  if (/^\w+:\/\/[^@/?#]*:(?:[^@]*|[^/?#]*)[/?#][^=]*@/.test(url))
+    refuse('a URL with /, ? or # in its password. Use encodeURIComponent()');
+  if (/^\w+:\/\/[^:@/]*%3A[^:@/]*@/i.test(url))
+    refuse('a URL with %3A in the name of its user. Encode the user and the password apart');
+  if (/^\w+:\/\/[^/?#]*\/[^?#]*@/.test(url))
+    refuse('a URL with @ in the name of its database. Use encodeURIComponent() for the password');
+}
+
+/**
+ * Lets `pg` combine the URL, the options and the environment. This does not connect. Errors show the names of
+ * the user, the host and the database, so none may contain a password.
+ */
 export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host' | 'port' | 'database'> {
+  checkPassword(config.connectionString ?? '');
   const [, hostsInUrl = ''] = /^\w+:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(config.connectionString ?? '') ?? [];
   if (hostsInUrl.includes(',')) throw new OptionsError('postgres', SEVERAL_HOSTS);
   let client: pg.Client;
@@ -55,6 +63,12 @@ export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host'
       : messageOf(error);
     throw new OptionsError('postgres', `postgres: the URL cannot be used: ${why}`);
   }
+  for (const part of ['user', 'host', 'database'] as const)
+    if (hasPassword(client[part] ?? '') || /:.*@/.test(client[part] ?? ''))
+      throw new OptionsError(
+        'postgres',
+        `postgres: the name of the ${part} contains a password or a URL. Check the URL, the options of the Pool, and PG${part.toUpperCase()}. In a URL, ? comes before the first parameter and & before the others`,
+      );
   if (/^[^/].*,/.test(client.host)) throw new OptionsError('postgres', SEVERAL_HOSTS);
   checkPem(client.ssl, config.connectionString);
   return client;

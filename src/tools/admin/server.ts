@@ -53,7 +53,8 @@ export async function serve(
     const methods = methodsOf(path);
     if (methods.length === 0) {
       const known = Object.keys(pages).filter((route) => !route.includes('/api/'));
-      return { status: 404, body: `there is no ${path}; use ${known.join(', ')}\n` };
+      // After a mistyped `?`, the token is part of the path.
+      return { status: 404, body: `there is no ${path.split('=')[0]}; use ${known.join(', ')}\n` };
     }
     const headers = { allow: [...methods, 'OPTIONS'].join(', ') };
     if (method === 'OPTIONS') return { status: 200, body: '', headers };

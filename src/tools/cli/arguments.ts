@@ -1,4 +1,5 @@
 import { parseArgs } from 'node:util';
+import { mayBeSecret, showWord } from '../../checks.ts';
 import { tidy, tidyOptions } from '../../settings.ts';
 import type { Command, Input } from './command.ts';
 import { UsageError } from './errors.ts';
@@ -35,6 +36,17 @@ export function parseCommandLine(command: Command, args: readonly string[]): Inp
     throw new UsageError(`${command.name}: ${readable(error, command)}`);
   }
   if (parsed.values.help === true) return 'help';
+
+  // Errors repeat arguments, such as the path of a file or the name of a key.
+  const { database, cookie, secret, ...others } = parsed.values;
+  const repeated = [
+    ...Object.values(others).flat(),
+    ...(command.name === 'states' ? [] : parsed.positionals),
+  ];
+  if (repeated.some((value) => /^postgres(?:ql)?:\/\//.test(String(value))))
+    throw new UsageError(
+      `${command.name}: the URL of a database is in the wrong place; usage: ${usageLine(command)}`,
+    );
 
   const positionals = parsed.positionals.map(unmark);
   // The other arguments may be keys or names, which are users' data.
@@ -100,7 +112,7 @@ class ParsedInput implements Input {
     const value = /^-?\d{1,15}$/.test(text) ? Number(text) : Number.NaN;
     if (!(value >= range.min && value <= range.max)) {
       throw new UsageError(
-        `${this.#command}: --${flag} needs a whole number from ${range.min} to ${range.max}, got ${JSON.stringify(text)}`,
+        `${this.#command}: --${flag} needs a whole number from ${range.min} to ${range.max}, got ${showWord(text)}`,
       );
     }
     return value;
@@ -111,11 +123,17 @@ function unmark(text: string): string {
   return text.startsWith(NUMBER_MARK) ? text.slice(NUMBER_MARK.length) : text;
 }
 
+/** Returns the flag without a value that clings to it, as in `--cookie:sesame` or `--cookieSESAME`. */
+export function flagIn(argument: string): string {
+  const [, name = '', rest = ''] = /^(-*[a-z-]*)([^=]*)/.exec(argument)!;
+  return name + (mayBeSecret(rest) ? '…' : rest);
+}
+
 /** Replaces the parser's error texts, which explain the API of Node.js and not our flags. */
 function readable(error: unknown, command: Command): string {
   const message = error instanceof Error ? error.message : String(error);
   const code = (error as { code?: unknown }).code;
-  const flag = /'(-[^',\s]+)/.exec(message)?.[1] ?? 'that flag';
+  const flag = flagIn(/'(-[^',\s]+)/.exec(message)?.[1] ?? 'that flag');
   if (code === 'ERR_PARSE_ARGS_UNKNOWN_OPTION') {
     const known = [...Object.keys(command.flags), 'help'].map((name) => `--${name}`);
     return `unknown flag ${flag}; the flags are ${known.join(', ')}`;

@@ -1,5 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
+import { showWord } from '../../checks.ts';
 import { type Node, type NodeOptions, startNode } from '../../index.ts';
 import type { Flag, Input } from './command.ts';
 import { CannotConnectError, UsageError } from './errors.ts';
@@ -124,7 +125,7 @@ export function checkNodeName(name: string): void {
   if (name.includes('://'))
     throw new UsageError('expected the name of a node, such as shop@127.0.0.1, got a URL');
   if (!/^[^@\s]+@[^@\s]+$/.test(name)) {
-    throw new UsageError(`expected the name of a node, such as shop@127.0.0.1, got ${JSON.stringify(name)}`);
+    throw new UsageError(`expected the name of a node, such as shop@127.0.0.1, got ${showWord(name)}`);
   }
 }
 

@@ -1,4 +1,4 @@
-import { helpLines, parseCommandLine } from './arguments.ts';
+import { flagIn, helpLines, parseCommandLine } from './arguments.ts';
 import { call } from './call.ts';
 import type { Command, Io } from './command.ts';
 import { completion } from './completion.ts';
@@ -98,5 +98,5 @@ function overview(): string[] {
 
 function unknown(name: string): string {
   const known = COMMANDS.map((command) => command.name).join(', ');
-  return `unknown ${name.startsWith('-') ? 'flag' : 'command'} ${name.split(/[=:]/, 1)[0]}; the commands are ${known}`;
+  return `unknown ${name.startsWith('-') ? 'flag' : 'command'} ${flagIn(name)}; the commands are ${known}`;
 }

@@ -45,6 +45,8 @@ defmodule Beamish.Pool do
               __STACKTRACE__
   end
 
+  def start_link(options) when is_function(options), do: start_link(options.())
+
   def start_link(options) do
     pool = config(options)
     # For `Beamish.Encoder`. If one does not exist, a search for each struct would take long.
@@ -71,7 +73,7 @@ defmodule Beamish.Pool do
   # Checks the options and adds the defaults. The module `Beamish` explains the options.
   def config(options) do
     options =
-      Keyword.validate!(options, [
+      validate(options, [
         :otp_app,
         path: "priv/js",
         name: Beamish,
@@ -89,7 +91,7 @@ defmodule Beamish.Pool do
 
     options = Enum.reduce([:path, :node, :node_args], options, &Keyword.update!(&2, &1, fn value -> tidy(value) end))
     name = options[:name]
-    env = for {key, value} <- node_env() ++ options[:env], do: {"#{key}", to_string(value)}
+    env = variables(options[:env])
 
     %{
       name: name,
@@ -101,9 +103,11 @@ defmodule Beamish.Pool do
       max_waiting: if(options[:max_waiting] == :infinity, do: :infinity, else: positive(options, :max_waiting)),
       reload: options[:reload],
       allow: Enum.map(options[:allow], &allowed/1),
-      node: executable(options[:node], options[:node_args], env),
+      node: executable(options[:node], options[:node_args], node_env() ++ env),
       node_args: options[:node_args],
-      env: for({key, value} <- env, do: {to_charlist(key), to_charlist(value)}),
+      env: charlists(node_env()),
+      # The option :env has secrets. Crash reports print states and arguments, but not what a function holds.
+      user_env: fn -> charlists(env) end,
       program: program(),
       # If a Node.js process does not answer a ping for this time, another one takes its place.
       blocked_ms: 80,
@@ -115,6 +119,35 @@ defmodule Beamish.Pool do
   defp tidy(text) when is_binary(text), do: text |> String.trim_leading("\uFEFF") |> String.trim()
   defp tidy(list) when is_list(list), do: list |> Enum.map(&tidy/1) |> Enum.reject(&(&1 == ""))
   defp tidy(other), do: other
+
+  # The errors of `Keyword.validate!/2` print all options, and so the secrets in :env.
+  defp validate(options, known) do
+    if not Keyword.keyword?(options), do: raise(ArgumentError, "Beamish: the options must be a keyword list")
+
+    case Keyword.validate(options, known) do
+      {:ok, options} ->
+        options
+
+      {:error, keys} ->
+        names = for option <- known, do: with({name, _} <- option, do: name)
+
+        raise ArgumentError,
+              "Beamish: unknown keys #{inspect(keys)} in the options; known, once each, are: #{inspect(names)}"
+    end
+  end
+
+  # Elixir's own errors for a wrong variable print its value.
+  defp variables(env) do
+    Enum.map(env, fn {key, value} ->
+      {key, value} = {to_string(key), to_string(value)}
+      true = String.valid?(key <> value) and not String.contains?(key <> value, <<0>>) and key =~ ~r/^[^=]+$/
+      {key, value}
+    end)
+  rescue
+    _ -> raise ArgumentError, ~s(Beamish: the option :env must be a list of names and texts, such as [{"API_KEY", key}])
+  end
+
+  defp charlists(env), do: for({key, value} <- env, do: {to_charlist(key), to_charlist(value)})
 
   defp dir(app, path) do
     dir =

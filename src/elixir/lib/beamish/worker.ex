@@ -88,7 +88,7 @@ defmodule Beamish.Worker do
     })
   end
 
-  defp open_port(%{node: node, node_args: args, program: program, env: env}) do
+  defp open_port(%{node: node, node_args: args, program: program, env: env, user_env: user_env}) do
     # The frames travel through the file descriptors 3 and 4, and not through stdin and stdout, because programs that the user's code starts
     # may print to stdout. What they print goes to the stderr of the Elixir program.
     #
@@ -112,7 +112,7 @@ defmodule Beamish.Worker do
       # Without these two options, callers would have to wait while the Node.js process does not read its pipe.
       {:busy_limits_port, :disabled},
       {:busy_limits_msgq, :disabled},
-      env: env,
+      env: env ++ user_env.(),
       args: ["-c", script, "sh", node] ++ args ++ [program, "3", "4"]
     ])
   end
