@@ -11,6 +11,7 @@ import { dirname } from 'node:path';
 import pg from 'pg';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
+import { Dialer } from '../src/browser/dial.ts';
 import { connect } from '../src/browser/index.ts';
 import {
   actor,
@@ -169,6 +170,9 @@ const PLACES: Place[] = [
   ...each('token ca cached', ALL, 'kubernetes.', pods),
   ['kubernetes.server', [...ALL, `https://a:${MARK}@api`, `api?token=${MARK}`], (server) => pods({ server })],
   ...each('token port write', ALL, 'admin.', (admin) => start({ admin })),
+  ...['admin', 'listen', 'epmd'].flatMap((name) =>
+    each('host', URLS, `${name}.`, (value) => start({ [name]: value })),
+  ),
   ['postgres()', [...ALL, ...DATABASES, new URL(URLS[0]!), { password: MARK }], postgres],
   ['the options of postgres()', ALL, (value) => postgres('postgres://127.0.0.1/shop', value)],
   ...each('password timeout', ALL, 'postgres.', (options) => postgres('postgres://127.0.0.1/shop', options)),
@@ -191,8 +195,16 @@ const PLACES: Place[] = [
   ...each('credentials token timeout', ALL, 'connect.', (options) => connect('/live', options).close()),
   [
     'the address of connect()',
-    [...WRAPPED, `ws://ada:${MARK}@a b/live`, `ws://a b/live?token=${MARK}`, `ws://a b/live#${MARK}`],
-    (address) => connect(address).close(),
+    [
+      MARK,
+      [[MARK]],
+      { MARK },
+      Buffer.from(MARK),
+      `ws://ada:${MARK}@a b/live`,
+      `ws://a b/live?token=${MARK}`,
+      `ws://a b/live#${MARK}`,
+    ],
+    (address) => Promise.reject(new Dialer(address, undefined, WebSocket).mistake),
   ],
 ];
 

@@ -16,8 +16,9 @@ const MIN_PASSWORD_CHARACTERS = 8;
 
 export const mayBeSecret = (text: string): boolean => text.length >= MIN_PASSWORD_CHARACTERS;
 
-/** Whether a text is a URL with a user, or a connection string with a password. */
-export const hasPassword = (text: string): boolean => /:\/\/.*@|(?:password|pwd)\s*=/is.test(text);
+/** Whether a value is a URL with a user, or a connection string with a password. */
+export const hasPassword = (value: unknown): boolean =>
+  typeof value === 'string' && /:\/\/.*@|(?:password|pwd)\s*=/is.test(value);
 
 /**
  * Describes a wrong value for an error. A secret may have been put in the wrong place, so this shows only the

@@ -37,8 +37,11 @@ function resolved(url: unknown, base = page.location?.href): string {
   try {
     if (typeof url === 'string') return new URL(url, base).href.replace(/^http/, 'ws');
   } catch {}
-  // The user, the query and the fragment may have a token.
-  const got = typeof url === 'string' ? `'${url.replace(/\/\/.*@/s, '//').split(/[?#]/)[0]}'` : typeof url;
+  // The user, the query and the fragment may have a token, and a text without a slash may be one.
+  const got =
+    typeof url === 'string' && url.includes('/')
+      ? `'${url.replace(/\/\/.*@/s, '//').split(/[?#]/)[0]}'`
+      : typeof url;
   throw new TypeError(
     `connect: expected an address, or in a browser a path such as '/live', got ${got}. On a server, give a full address, or do not call while it renders`,
   );

@@ -64,7 +64,7 @@ export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host'
     throw new OptionsError('postgres', `postgres: the URL cannot be used: ${why}`);
   }
   for (const part of ['user', 'host', 'database'] as const)
-    if (hasPassword(client[part] ?? '') || /:.*@/.test(client[part] ?? ''))
+    if (hasPassword(client[part]) || /:.*@/.test(client[part] ?? ''))
       throw new OptionsError(
         'postgres',
         `postgres: the name of the ${part} contains a password or a URL. Check the URL, the options of the Pool, and PG${part.toUpperCase()}. In a URL, ? comes before the first parameter and & before the others`,
