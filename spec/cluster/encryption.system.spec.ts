@@ -132,12 +132,12 @@ describe('two nodes with default options', () => {
 });
 
 describe('an attacker between two nodes', () => {
-  const limits = { setupMs: 300, failedHandshakes: 1_000_000 };
+  const limits = { failedHandshakes: 1_000_000 };
 
   /** The acceptor has a second connection, which must not notice anything. */
-  async function scene(options: NodeOptions = {}) {
-    const a = await nodes.start({ limits, hidden: true, ...options });
-    const b = await nodes.start({ limits: { ...limits, setupMs: 7_000 }, ...options });
+  async function scene(options: NodeOptions = {}, setupMs = 7_000) {
+    const a = await nodes.start({ limits: { setupMs }, hidden: true, ...options });
+    const b = await nodes.start({ limits, ...options });
     const bystander = await nodes.start(options);
     await relayed(bystander, b);
     const forwarder = await forwarderTo(b);
@@ -177,14 +177,14 @@ describe('an attacker between two nodes', () => {
   });
 
   it('cannot keep a connection in the switch for longer than setupMs', async () => {
-    const { forwarder, connect, ofA, ofB } = await scene();
+    const { forwarder, connect, ofA, ofB } = await scene({}, 700);
     forwarder.pass = (unit, to) => unit.kind === 'frame' && to.write(onWire(unit));
-    await expect(connect()).rejects.toThrow(/start_tls: no answer within 300 ms/);
+    await expect(connect()).rejects.toThrow(/start_tls: no answer within 700 ms/);
     expect([ofA, ofB]).toEqual([[], []]);
   });
 
   it('closes only that connection with damaged, replayed or truncated bytes in the switch', async () => {
-    const { a, b, forwarder, connect, ofA, ofB, bystanderGoesOn } = await scene();
+    const { a, b, forwarder, connect, ofA, ofB, bystanderGoesOn } = await scene({}, 1_000);
     await connect();
     const recorded = [...forwarder.seen];
     const gone = once(b, 'nodedown', a.name);

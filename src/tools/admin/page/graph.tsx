@@ -249,7 +249,8 @@ function LineText({ link, places }: LineProps) {
       ? [
           timeText(roundTripMs),
           unsentBytes > STUCK_BYTES ? `${sizeText(unsentBytes)} wait` : `${sizeText(bytesPerSecond)}/s`,
-          ...(encrypted === undefined ? [] : [encrypted ? 'encrypted' : 'plain']),
+          // With more nodes, a third line would cover other texts.
+          ...(encrypted === undefined || places.size > 4 ? [] : [encrypted ? 'encrypted' : 'plain']),
         ]
       : [condition.text];
   const width = Math.max(...lines.map(({ length }) => length)) * LETTER;
