@@ -24,7 +24,9 @@ const BADARG = atom('badarg');
 const BADRPC = atom('badrpc');
 const EXIT_TERM = atom('EXIT');
 const NORMAL = atom('normal');
-const SET_COOKIE = atom('set_cookie');
+
+const takesCookie = (module: unknown, fn: unknown): boolean =>
+  fn === atom('set_cookie') && (module === atom('erlang') || module === atom('Elixir.Node'));
 
 /**
  * How a call ended: with a value, with one of Erlang's three classes of exceptions, or with a `signal`,
@@ -55,7 +57,7 @@ export async function invoke(
 ): Promise<Outcome> {
   const found = exports.find(module, fn);
   // The stack trace becomes an exit reason, which events and the dashboard show.
-  const shown = fn === SET_COOKIE ? [args].flat().length : args;
+  const shown = takesCookie(module, fn) ? [args].flat().length : args;
   if (!Array.isArray(args)) {
     const stack = [tuple(atom('erlang'), atom('apply'), [module, fn, shown], [])];
     return { kind: 'error', reason: BADARG, stack };
@@ -131,7 +133,7 @@ export function reportFailedCast(processes: ProcessSystem, [module, fn, args]: T
   processes.telemetry.count('rpc.failed_cast');
   const arity = Array.isArray(args) ? args.length : '?';
   const called = `${inspectTerm(module)}:${inspectTerm(fn)}`;
-  const why = fn === SET_COOKIE ? 'it takes one atom' : describeReason(reason);
+  const why = takesCookie(module, fn) ? 'it takes one atom' : describeReason(reason);
   processes.logger.report('RPC_CAST_FAILED', `cast of ${called}/${arity} from another node failed: ${why}`);
 }
 
