@@ -137,7 +137,7 @@ export const ROWS: readonly Row[] = [
   ),
   rowsOf(workloads.ENCRYPTED_CALLS, 'longUs', 'µs')(
     'encrypted-long-cpu',
-    'The same with 100 KB of bytes each way',
+    'CPU time of an encrypted call with 100 KB each way',
     {
       rivals: ['plain text'],
     },

@@ -343,6 +343,7 @@ describe('a secret stays secret', () => {
 
 it('an error still shows a mistyped choice, and the path of a missing PEM file', async () => {
   await expect(start({ authentication: 'Cookie ' })).rejects.toThrow('got "Cookie"');
+  await expect(start({ log: 'warnings' })).rejects.toThrow('got "warnings"');
   const path = `/${'nowhere/'.repeat(10)}key.pem`;
   await expect(start({ tls: { cert, key: path } })).rejects.toThrow(
     `"${path}", which cannot be read: ENOENT`,

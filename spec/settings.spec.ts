@@ -148,9 +148,10 @@ describe('stray whitespace', () => {
   });
 
   it.each(['', ' \n'])('such as %j leaves a variable unset', (blank) => {
-    const names = ['BEAMISH_COOKIE', 'BEAMISH_STRICT', 'ERL_EPMD_PORT', 'ERL_EPMD_ADDRESS'];
-    const { cookie, strict, epmd } = resolve({}, Object.fromEntries(names.map((name) => [name, blank])));
-    expect([cookie.all, strict, epmd.port, epmd.host]).toEqual([['FILE'], false, 4369, undefined]);
+    const names = ['BEAMISH_STRICT', 'ERL_EPMD_PORT', 'ERL_EPMD_ADDRESS'];
+    const { strict, epmd } = resolve({}, Object.fromEntries(names.map((name) => [name, blank])));
+    expect([strict, epmd.port, epmd.host]).toEqual([false, 4369, undefined]);
+    expect(() => resolve({}, { BEAMISH_COOKIE: blank })).toThrow('BEAMISH_COOKIE is empty');
   });
 
   it('is refused if an option has nothing else', () => {
@@ -159,6 +160,7 @@ describe('stray whitespace', () => {
       { allow: [' '] },
       { listen: { host: ' ' } },
       { cookie: [''] },
+      { cookie: '\n' },
       { tls: { cert, key, ca: [''] } },
     ])
       expect(() => resolve(options as NodeOptions)).toThrow(Object.keys(options)[0]);

@@ -57,6 +57,14 @@ export function showWord(value: unknown): string {
   return typeof value === 'string' && mayBeSecret(value) ? conceal(value) : show(value);
 }
 
+/** Like `showWord`, but shows a long string too if it looks like a mistyped choice. */
+export function showChoice(value: unknown, choices: readonly string[]): string {
+  const word = typeof value === 'string' ? value.trim().toLowerCase() : '';
+  const isNear = (choice: string): boolean =>
+    word.startsWith(choice.slice(0, 3).toLowerCase()) && word.length <= choice.length + 'ings'.length;
+  return choices.some(isNear) ? show(value) : showWord(value);
+}
+
 /** Like `show`, for a place where even a short string may be a secret. */
 export function conceal(value: unknown): string {
   return typeof value === 'string' && value !== '' ? `a string of length ${value.length}` : show(value);
@@ -136,9 +144,7 @@ export function checkBoolean(option: string, value: boolean): boolean {
 
 export function checkOneOf<const T extends string>(option: string, value: string, allowed: readonly T[]): T {
   if (allowed.includes(value as T)) return value as T;
-  // Another value may be the cookie itself, in place of the word 'cookie'.
-  const isNear = typeof value === 'string' && allowed.includes(value.trim().toLowerCase() as T);
-  throw wrongOption(option, `one of ${allowed.join(', ')}`, isNear ? show(value) : showWord(value));
+  throw wrongOption(option, `one of ${allowed.join(', ')}`, showChoice(value, allowed));
 }
 
 export function checkSignal(option: string, value: AbortSignal | undefined): AbortSignal | undefined {

@@ -3,7 +3,7 @@
  * part of it, a list has no blank items, and a blank environment variable is not set. Whitespace includes
  * line ends and the byte order mark.
  *
- * A blank option stays, so that its check refuses it: as a default, it could turn off TLS or open a port.
+ * A blank option or cookie stays, so that its check refuses it: a default could turn off TLS or open a port.
  * Users' data and passwords never pass through this file. A secret that nodes share has `spellings`.
  */
 import { isPlain } from './checks.ts';
@@ -27,10 +27,6 @@ export function tidyOptions<T>(options: T, except: readonly string[] = []): T {
 
 /** Tidies the content of an environment variable or of a file. A blank one is undefined. */
 export const ifSet = (text: string | undefined): string | undefined => tidy(text) || undefined;
-
-/** Like `ifSet`, but keeps each byte of a secret. */
-export const secretIfSet = (text: string | undefined): string | undefined =>
-  isBlank(text) ? undefined : text;
 
 /**
  * Returns a shared secret as it was given, and then without whitespace and quotes around it, if that differs.

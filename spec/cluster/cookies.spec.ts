@@ -29,6 +29,7 @@ describe('a cookie', () => {
     async (cookie, what) => {
       const node = await nodes.start({ cookie, hidden: true });
       expect(await nodes.logged(/cookie has/)).toContain(what);
+      expect(new Cookies([cookie]).offered('a@b')).toBe(cookie);
       const exact = await nodes.start({ cookies: { [node.name]: cookie } });
       expect(await node.ping(exact.name)).toBe('pong');
       expect(nodes.log.filter(({ message }) => /another cookie, so/.test(message))).toEqual([]);

@@ -10,6 +10,7 @@ import { Authority } from '../support/certificates.ts';
 import { Forwarder, onWire, type Unit } from '../support/forwarder.ts';
 import { collector, history, Nodes, once } from '../support/nodes.ts';
 import { Relay } from '../support/relay.ts';
+import { EarlierRelease, LAST_RELEASE, needsCommit } from '../support/releases/earlier.ts';
 import { runs, SEED } from '../support/seeds.ts';
 import { watchedStreams } from '../support/watched-streams.ts';
 
@@ -71,6 +72,19 @@ describe('two nodes with default options', () => {
     await exchange(plain, other);
     expect(relay.text).toContain(CARD);
     expect([encrypted(plain), encrypted(other)]).toEqual([[false], [false]]);
+  });
+
+  it('connect to the last release in plain text, in both directions', needsCommit(LAST_RELEASE), async () => {
+    const built = await EarlierRelease.build(LAST_RELEASE);
+    nodes.atEnd(() => built.remove());
+    const { startNode } = await import(built.file);
+    for (const isOldFirst of [true, false]) {
+      const old: Node = await startNode(nodes.options({ hidden: true }));
+      nodes.atEnd(() => old.stop());
+      const node = await nodes.start();
+      await (isOldFirst ? relayed(old, node) : relayed(node, old));
+      expect([await old.ping(node.name), encrypted(node)]).toEqual(['pong', [false]]);
+    }
   });
 
   it('take the key from the cookie that they have proven, out of several', async () => {

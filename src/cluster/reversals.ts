@@ -3,6 +3,8 @@
  * accepted. So a node that receives much on an accepted socket reverses the connection: it opens another
  * socket to the peer, both prove the cookie again, and the connection goes on there (`switching-stream.ts`).
  * Processes notice nothing. If no socket can be opened, the connection stays as it is.
+ *
+ * That holds only for plain connections, because TLS reads both kinds of sockets alike.
  */
 import { can } from '../wire/handshake/handshake.ts';
 import { Capability } from '../wire/handshake/messages.ts';

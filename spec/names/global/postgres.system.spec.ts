@@ -123,5 +123,6 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
     await expect(holding).rejects.toThrow('migration');
     expect(wasTold).toBe(true);
     expect(lines.join()).toMatch(/cannot renew the lock "migration".*LOCK_DATABASE_FAILED/);
+    expect(lines.join()).not.toContain('LOCK_LOST');
   });
 });

@@ -4,7 +4,7 @@ import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { readFileSync, statSync } from 'node:fs';
 import { createRequire } from 'node:module';
-import { createServer } from 'node:net';
+import { connect, createServer } from 'node:net';
 import { actor, at, atom, local, startNode, tuple } from 'beamish';
 
 assert.equal(createRequire(import.meta.url)('beamish').startNode, startNode);
@@ -28,6 +28,19 @@ a.spawn(
   { name: 'echo' },
 );
 assert.deepEqual(await b.call(at(a.name, 'echo'), 'say', bytes), bytes);
+
+// Through a forwarder, nodes encrypt if their runtime can, and connect in any case.
+const forwarder = createServer((near) => {
+  const far = connect(b.port, '127.0.0.1');
+  for (const side of [near, far]) side.on('error', () => {});
+  near.pipe(far).pipe(near);
+});
+await once(forwarder.listen(0, '127.0.0.1'), 'listening');
+const e = await startNode({ ...options, name: 'e@127.0.0.1', hidden: true });
+await e.connect(b.name, { port: forwarder.address().port });
+assert.equal(e.inspect().connections[0].encrypted, !process.versions.bun && !process.versions.deno);
+await e.stop();
+forwarder.close();
 
 const beamIsUp = new Promise((resolve) =>
   a.on('nodeup', (name) => name.startsWith('beam@') && resolve(name)),

@@ -1,6 +1,7 @@
 import { parseArgs } from 'node:util';
 import { mayBeSecret, showWord } from '../../checks.ts';
 import { tidy, tidyOptions } from '../../settings.ts';
+import { isPostgresUrl } from '../doctor/database.ts';
 import type { Command, Input } from './command.ts';
 import { UsageError } from './errors.ts';
 
@@ -43,7 +44,7 @@ export function parseCommandLine(command: Command, args: readonly string[]): Inp
     ...Object.values(others).flat(),
     ...(command.name === 'states' ? [] : parsed.positionals),
   ];
-  if (repeated.some((value) => /^postgres(?:ql)?:\/\//.test(String(value))))
+  if (repeated.some((value) => isPostgresUrl(String(value))))
     throw new UsageError(
       `${command.name}: the URL of a database is in the wrong place; usage: ${usageLine(command)}`,
     );

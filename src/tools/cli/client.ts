@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { showWord } from '../../checks.ts';
+import { mayBeSecret, showWord } from '../../checks.ts';
 import { type Node, type NodeOptions, startNode } from '../../index.ts';
 import type { Flag, Input } from './command.ts';
 import { CannotConnectError, UsageError } from './errors.ts';
@@ -125,7 +125,8 @@ export function checkNodeName(name: string): void {
   if (name.includes('://'))
     throw new UsageError('expected the name of a node, such as shop@127.0.0.1, got a URL');
   if (!/^[^@\s]+@[^@\s]+$/.test(name)) {
-    throw new UsageError(`expected the name of a node, such as shop@127.0.0.1, got ${showWord(name)}`);
+    const got = mayBeSecret(name) && !name.includes('@') ? 'a name without "@" and a host' : showWord(name);
+    throw new UsageError(`expected the name of a node, such as shop@127.0.0.1, got ${got}`);
   }
 }
 

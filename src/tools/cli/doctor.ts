@@ -108,9 +108,9 @@ async function encryptionOf({ node, peer, timeoutMs }: Client): Promise<Encrypti
   const isEncrypted = node.inspect().connections.some(({ name, encrypted }) => name === peer && encrypted);
   // An Erlang node has no such function.
   const all = await node
-    .rpc<Encryption['others']>(peer, 'beamish', 'encryption', [], { timeout: timeoutMs })
-    .catch(() => []);
-  return { isEncrypted, others: all.filter((one) => one.node !== node.name) };
+    .rpc<NonNullable<Encryption['others']>>(peer, 'beamish', 'encryption', [], { timeout: timeoutMs })
+    .catch(() => undefined);
+  return { isEncrypted, others: all?.filter((one) => one.node !== node.name) };
 }
 
 function databaseOf(input: Input, io: Io): DatabaseQuestion | undefined {

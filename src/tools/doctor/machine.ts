@@ -5,7 +5,7 @@ import { addressElsewhere, unresolvableHost } from '../../platform/advice.ts';
 import type { Env, Host } from '../../platform/index.ts';
 import { existingCookie } from '../../platform/node/cookie-file.ts';
 import { projectCluster, projectCookie } from '../../platform/node/project-cluster.ts';
-import { secretIfSet } from '../../settings.ts';
+import { isBlank } from '../../settings.ts';
 import { type Report, reporter } from './finding.ts';
 import { askPortMapper, listNodes, refusalOf } from './port-mapper.ts';
 
@@ -49,7 +49,7 @@ export const explainLookUp = (error: unknown, name: string, from: string | undef
 /** Whether a node on this machine gets this cookie if no option sets another one. */
 export function isDefaultCookie({ host }: Env, cookie: string): boolean {
   try {
-    return cookie === (secretIfSet(host.variable('BEAMISH_COOKIE')) ?? cookieFromFile(host));
+    return cookie === (host.variable('BEAMISH_COOKIE') ?? cookieFromFile(host));
   } catch {
     return false;
   }
@@ -72,9 +72,13 @@ export function checkCookie(
   source = '--cookie',
 ): 'new' | 'generated' | 'chosen' {
   const { ok, fails } = reporter(report, 'cookie');
-  const chosen = given ?? secretIfSet(host.variable('BEAMISH_COOKIE'));
+  const chosen = given ?? host.variable('BEAMISH_COOKIE');
   if (chosen !== undefined) {
     const from = given === undefined ? 'BEAMISH_COOKIE' : source;
+    if (isBlank(chosen)) {
+      fails(`${from} is empty, so no node starts. Fill it, or remove it.`);
+      return 'new';
+    }
     ok(warningFor(from, [chosen]) ?? `comes from ${from}`);
     return 'chosen';
   }

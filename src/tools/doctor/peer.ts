@@ -23,8 +23,8 @@ const TLS_ALERT = 0x15;
 export interface Encryption {
   /** Whether the connection of the temporary node was encrypted. */
   readonly isEncrypted: boolean;
-  /** The other connections of the peer. Empty if the peer does not tell. */
-  readonly others: readonly { readonly node: string; readonly encrypted: boolean }[];
+  /** The other connections of the peer. Undefined if the peer does not tell. */
+  readonly others: readonly { readonly node: string; readonly encrypted: boolean }[] | undefined;
 }
 
 export interface PeerQuestion {
@@ -79,12 +79,14 @@ export async function checkPeer(env: Env, question: PeerQuestion, report: Report
 
 function encryptionText(encryption: Encryption | undefined): string {
   if (encryption === undefined) return '';
-  const list = (kind: string, isEncrypted: boolean): string => {
-    const names = encryption.others.filter((one) => one.encrypted === isEncrypted).map(({ node }) => node);
+  const { others, isEncrypted } = encryption;
+  const own = `. This connection is ${isEncrypted ? 'encrypted' : 'plain'}`;
+  if (others === undefined) return `${own}. The node does not tell of its other connections`;
+  const list = (kind: string, encrypted: boolean): string => {
+    const names = others.filter((one) => one.encrypted === encrypted).map(({ node }) => node);
     return names.length === 0 ? '' : `. It has ${kind} connections to ${names.sort().join(', ')}`;
   };
-  const own = encryption.isEncrypted ? 'encrypted' : 'plain';
-  return `. This connection is ${own}${list('encrypted', true)}${list('plain', false)}`;
+  return `${own}${list('encrypted', true)}${list('plain', false)}`;
 }
 
 function checkNames(env: Env, { peer, self }: PeerQuestion, report: Report): void {

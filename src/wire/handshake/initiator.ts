@@ -254,12 +254,14 @@ export class Initiator {
         body: encodeComplement({ flagsHigh: local.flags >> 32n, creation: local.creation }),
       });
     const cookie = cookieFor(peer, probed);
-    const proofs = isErlang
-      ? { initiator: genDigest(cookie, this.#peerChallenge), acceptor: genDigest(cookie, challenge) }
-      : this.#transcript.proofs(cookie, challenge);
+    const bound = isErlang ? undefined : this.#transcript.proofs(cookie, challenge);
+    const proofs = bound ?? {
+      initiator: genDigest(cookie, this.#peerChallenge),
+      acceptor: genDigest(cookie, challenge),
+    };
     this.#cookie = cookie;
     this.#expected = proofs.acceptor;
-    if (this.#mustEncrypt) this.#tlsKey = this.#transcript.proofs(cookie, challenge).tlsKey;
+    if (this.#mustEncrypt) this.#tlsKey = bound!.tlsKey;
     actions.push({ type: 'send', body: encodeChallengeReply({ challenge, digest: proofs.initiator }) });
     this.#stage = 'recv_challenge_ack';
     return actions;
