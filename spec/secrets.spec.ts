@@ -18,6 +18,7 @@ import {
   atom,
   files,
   gossip,
+  hosts,
   kubernetes,
   local,
   type Node,
@@ -347,6 +348,20 @@ it('an error still shows a mistyped choice, and the path of a missing PEM file',
   const path = `/${'nowhere/'.repeat(10)}key.pem`;
   await expect(start({ tls: { cert, key: path } })).rejects.toThrow(
     `"${path}", which cannot be read: ENOENT`,
+  );
+});
+
+it('an error shows no secret that stands in place of a node', async () => {
+  const url = 'postgres://shop:opensesame@127.0.0.1:5432/shop';
+  expect(() => hosts([url])).toThrow('got a string of length');
+  await using node = await witness.start({ listen: false, epmd: { mode: 'off' } });
+  for (const name of [url, 'opensesame'])
+    await expect(node.connect(name)).rejects.toThrow(/"name@host", got a string of length \d+$/);
+});
+
+it('an error names tls.ciphers if no cipher matches', async () => {
+  await expect(start({ tls: { cert, key, ca: cert, ciphers: 'none' } })).rejects.toThrow(
+    'tls.ciphers cannot',
   );
 });
 

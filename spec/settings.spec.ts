@@ -154,6 +154,13 @@ describe('stray whitespace', () => {
     expect(() => resolve({}, { BEAMISH_COOKIE: blank })).toThrow('BEAMISH_COOKIE is empty');
   });
 
+  it('is refused as a sealing secret, and so is a comma in a name', () => {
+    expect(() => gossip({ seal: 'secretbox', secret: '' })).toThrow('gossip.secret');
+    expect(() => hosts(['a@127.0.0.1,'])).toThrow('commas');
+    expect(() => resolve({ name: 'a@127.0.0.1,' })).toThrow('commas');
+    expect(() => resolve({ allow: ['a@127.0.0.1,'] })).toThrow('allow[0]');
+  });
+
   it('is refused if an option has nothing else', () => {
     for (const options of [
       { tls: ' ' },
@@ -161,6 +168,7 @@ describe('stray whitespace', () => {
       { listen: { host: ' ' } },
       { cookie: [''] },
       { cookie: '\n' },
+      { cookie: '""' },
       { tls: { cert, key, ca: [''] } },
     ])
       expect(() => resolve(options as NodeOptions)).toThrow(Object.keys(options)[0]);

@@ -22,9 +22,9 @@ export function isHost(text: string): boolean {
   return isShort(text) && HOST.test(text);
 }
 
-/** Whether a host or a node name has quotes, brackets or a port. No resolver finds such a host. */
+/** Whether a host or a node name has quotes, brackets, commas, slashes or a port. No resolver finds it. */
 export function isMistyped(text: string): boolean {
-  return /["'[\]]|^[^:]*:[^:]*$/.test(text);
+  return /["'[\],/]|^[^:]*:[^:]*$/.test(text);
 }
 
 export function hostOf(nodeName: string): string {

@@ -590,9 +590,12 @@ export class Node {
   }
 
   /**
-   * Closes the connection to a node. Returns false if there was none. Neither node repairs the connection,
-   * even if it has just broken. A later message, `connect()` or discovery can open a new one, and so can
-   * a new or repaired connection to a third node that shares its global names with that node.
+   * Closes the connection to a node. Returns false if there was none. Unsent messages get one more second,
+   * but those to an Erlang node are dropped.
+   *
+   * Neither node repairs the connection, even if it has just broken. A later message, `connect()` or
+   * discovery can open a new one. So can a new or repaired connection to a third node that shares its global
+   * names with that node.
    */
   disconnect(node: string): boolean {
     return this.#runtime.connections.dismiss(node);

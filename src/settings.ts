@@ -8,7 +8,9 @@
  */
 import { isPlain } from './checks.ts';
 
-export const isBlank = (value: unknown): boolean => typeof value === 'string' && value.trim() === '';
+/** `docker --env-file` keeps the quotes of an empty value. */
+export const isBlank = (value: unknown): boolean =>
+  typeof value === 'string' && ['', '""', "''"].includes(value.trim());
 
 /** Tidies a text or a list. Any other value stays, for the check of its option. */
 export function tidy<T>(value: T): T {

@@ -324,6 +324,17 @@ describe.each<[string, NodeOptions]>([
     },
   );
 
+  it('disconnect() delivers a long message and the goodbye', async () => {
+    const [a, b] = await connected();
+    const sink = collector(b, 'last');
+    const down = once(b, 'nodedown', a.name);
+    a.send(at(b.name, 'last'), 'x'.repeat(3_000_000));
+    a.disconnect(b.name);
+    await down;
+    expect(warnings()).toEqual([]);
+    expect(String(await sink.take(1))).toHaveLength(3_000_000);
+  });
+
   it('a sender waits for a receiver that has paused, and loses nothing', async () => {
     let stream: Stream | undefined;
     const watched = watchedStreams(platformEnv().streams, (_, heard) => {

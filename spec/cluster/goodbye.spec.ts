@@ -30,7 +30,6 @@ function disconnectBehind(messages: number, bytes: number): void {
 }
 
 it.each([
-  ['disconnects behind a backlog', () => disconnectBehind(20, 1_000_000), 'connection_closed'],
   ['is killed', () => cluster.crash(B, { silently: false }), 'connection_closed'],
   ['is cut off', () => cluster.partition([A], [B]), 'net_tick_timeout'],
   [
@@ -54,6 +53,7 @@ it.each([
   ['stops', () => cluster.stop(B), false],
   ['disconnects', () => cluster.node(B).disconnect(A), false],
   ['disconnects behind a few messages', () => disconnectBehind(3, 10), false],
+  ['disconnects behind a backlog', () => disconnectBehind(20, 1_000_000), false],
   ['is hidden and killed', () => cluster.crash(B, { silently: false }), true],
 ])('a node that %s is no warning', async (_, happen, hidden) => {
   expect(await warningsAfter(happen, hidden)).toEqual([]);

@@ -1,3 +1,4 @@
+import { hasPassword, showName, showWord } from '../checks.ts';
 import { LOWEST_CREATION } from '../epmd/messages.ts';
 import { isLongName, isNodeName } from '../node-name.ts';
 import type { Random } from '../platform/index.ts';
@@ -22,8 +23,8 @@ export class AllowedNodes {
     const { self, longNames } = this.#options;
     const { name } = self;
     if (nodeName === name) return `${nodeName} is this node itself`;
-    if (!isNodeName(nodeName))
-      return `expected a node name "name@host", got ${JSON.stringify(nodeName.slice(0, 260))}`;
+    if (!isNodeName(nodeName) || hasPassword(nodeName))
+      return `expected a node name "name@host", got ${nodeName.includes('@') ? showName(nodeName) : showWord(nodeName)}`;
     const isLong = isLongName(nodeName);
     if (isLong !== longNames)
       return (

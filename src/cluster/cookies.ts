@@ -19,7 +19,7 @@ export function checkCookie(option: string, given: string): string {
   const cookie = given.startsWith('\uFEFF') ? tidy(given) : given;
   if (cookie.length === 0 || cookie.length > 255)
     throw wrongOption(option, '1 to 255 characters', cookie.length);
-  if (isBlank(cookie)) throw wrongOption(option, 'a secret', 'only whitespace');
+  if (isBlank(cookie)) throw wrongOption(option, 'a secret', 'a blank text');
   // biome-ignore lint/suspicious/noControlCharactersInRegex: the whole of Latin-1 is allowed, as in an Erlang atom
   if (!/^[\u0000-\u00ff]*$/.test(cookie))
     throw new OptionsError(option, `${option}: expected Latin-1 characters only, like cookies of Erlang`);

@@ -155,7 +155,8 @@ function checkSecrets({ secret, seal, wire }: GossipOptions): void {
     throw wrongOption('gossip.secret', 'a string, bytes, or a list of them', 'something else');
   if (seal !== undefined) {
     checkOneOf('gossip.seal', seal, ['secretbox']);
-    if (secret === undefined) throw wrongOption('gossip.secret', 'a secret, because seal is set', 'none');
+    if (secret === undefined || [secret].flat().every(isBlank))
+      throw wrongOption('gossip.secret', 'a secret, because seal is set', 'none');
   }
   if (wire === undefined) return;
   checkOneOf('gossip.wire', wire, ['libcluster', 'sealed', 'both']);

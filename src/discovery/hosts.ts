@@ -90,7 +90,7 @@ function checkHost(
   if (host === undefined && isMistyped(name))
     throw wrongOption(
       option,
-      'a node name without quotes, brackets or a port (for a port, use { name, port })',
+      'a node name without quotes, brackets, commas or a port (for a port, use { name, port })',
       showName(name),
     );
   if (port === undefined && host === undefined) return { name };

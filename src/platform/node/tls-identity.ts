@@ -2,7 +2,7 @@ import { X509Certificate } from 'node:crypto';
 import { readFileSync, statSync } from 'node:fs';
 import { createSecureContext, type SecureContext } from 'node:tls';
 import { conceal, wrongOption } from '../../checks.ts';
-import { messageOf, OptionsError } from '../../errors.ts';
+import { hasCode, messageOf, OptionsError } from '../../errors.ts';
 import { checkCertificates, checkPrivateKey, pemText, tidyPem } from '../pem.ts';
 import type { TlsIdentity, TlsMaterial, TlsVersion } from '../streams.ts';
 
@@ -113,7 +113,8 @@ function read(material: TlsMaterial): Content {
   try {
     return { pem, context: createSecureContext(pem) };
   } catch (cause) {
-    throw new OptionsError(option, `${option}: certificate and key cannot be used: ${messageOf(cause)}`, {
+    const what = hasCode(cause, 'ERR_SSL_NO_CIPHER_MATCH') ? `${option}.ciphers` : 'certificate and key';
+    throw new OptionsError(option, `${option}: ${what} cannot be used: ${messageOf(cause)}`, {
       cause,
     });
   }
