@@ -2,8 +2,8 @@
 import { on, once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { encode } from '../../src/browser/protocol.ts';
-import { entity, memory, type Node } from '../../src/index.ts';
+import { encode, type Marks } from '../../src/browser/protocol.ts';
+import { type AnyEntity, entity, memory, type Node } from '../../src/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { connected, HELLO } from './connected.ts';
 
@@ -17,6 +17,20 @@ afterEach(() => {
   vi.useRealTimers();
   return nodes.close();
 });
+
+async function pay(at: Node, Till: AnyEntity, marks?: Marks): Promise<unknown> {
+  const { url } = await connected(nodes, at, { till: { actor: Till, methods: ['add'] } });
+  const socket = new WebSocket(url);
+  await once(socket, 'message');
+  socket.send(HELLO);
+  socket.send(encode(['call', 1, 'till', '1', 'add', [], undefined, undefined, ['k', true, 15_000], marks]));
+  for await (const [data] of on(socket, 'message')) {
+    const [what, , value] = JSON.parse(String(data));
+    if (what === 'started') continue;
+    socket.terminate();
+    return value.code ?? value;
+  }
+}
 
 describe.each(['its host', 'another node'])('a page that is connected to %s', (server) => {
   it.each([
@@ -50,7 +64,7 @@ describe.each(['its host', 'another node'])('a page that is connected to %s', (s
     const host = await nodes.start({ entities, storage: memory() });
     const web = server === 'its host' ? host : await nodes.start();
     if (web !== host) await web.connect(host.name);
-    const { live, cut } = await connected(nodes, web, { till: Till });
+    const { live, cut } = await connected(nodes, web, { till: { actor: Till, methods: ['add', 'sum'] } });
 
     const answer = live.till('1', { idempotencyKey: 'order 7' }).add();
     await isCut;
@@ -96,32 +110,34 @@ describe.each(['a method', 'a run', 'a removal'])(
         nodes.start({ entities: [Till.with({ idempotencyTtl })], storage });
       const old = await start(from);
       await old.client(Till('1')).touch();
-      if (commits) expect(await pay(old)).toBe(1);
+      if (commits) expect(await pay(old, Till)).toBe(1);
       await old.stop();
       vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + hours * HOUR });
       const node = await start(to);
       // A write deletes the receipts that have expired.
       await node.client(Till('1')).touch();
-      expect([await pay(node, hours * HOUR), runs]).toEqual([outcome, 1]);
+      expect([await pay(node, Till, { ageMs: hours * HOUR, lingers: true }), runs]).toEqual([outcome, 1]);
       // A new call may use a key that has expired.
-      expect(await pay(node)).toBe(outcome === 1 ? 1 : 2);
-
-      async function pay(at: Node, ageMs?: number): Promise<unknown> {
-        const { url } = await connected(nodes, at, { till: Till });
-        const socket = new WebSocket(url);
-        await once(socket, 'message');
-        socket.send(HELLO);
-        const marks = ageMs === undefined ? undefined : { ageMs };
-        socket.send(
-          encode(['call', 1, 'till', '1', 'add', [], undefined, undefined, ['k', true, 15_000], marks]),
-        );
-        for await (const [data] of on(socket, 'message')) {
-          const [what, , value] = JSON.parse(String(data));
-          if (what === 'started') continue;
-          socket.terminate();
-          return value.code ?? value;
-        }
-      }
+      expect(await pay(node, Till)).toBe(outcome === 1 ? 1 : 2);
     });
   },
 );
+
+describe.each(['its host', 'another node'])('a repeat at %s whose receipt may not linger', (server) => {
+  it.each([
+    { ageMs: 60_000, commits: false, outcome: 1, sum: 1 },
+    { ageMs: HOUR / 2, commits: true, outcome: 1, sum: 1 },
+    { ageMs: HOUR / 2, commits: false, outcome: 'ConnectionError', sum: 0 },
+  ])('runs only while it is young: %o', async ({ ageMs, commits, outcome, sum }) => {
+    const Till = entity('till', { state: { sum: 0 }, storage: memory() }, (self) => ({
+      add: () => ++self.state.sum,
+      sum: () => self.state.sum,
+    }));
+    const host = await nodes.start({ entities: [Till] });
+    const web = server === 'its host' ? host : await nodes.start();
+    if (web !== host) await web.connect(host.name);
+    if (commits) await pay(web, Till);
+    vi.useFakeTimers({ toFake: ['Date'], now: Date.now() + ageMs });
+    expect([await pay(web, Till, { ageMs }), await host.call(Till('1'), 'sum')]).toEqual([outcome, sum]);
+  });
+});

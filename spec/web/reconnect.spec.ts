@@ -7,8 +7,8 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, memory } from '../../src/index.ts';
 import { reader } from '../../src/react/reader.ts';
+import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
-import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -56,7 +56,24 @@ async function shop(options = {}, userOf = (id) => (id === 'NaN' ? Number.NaN : 
   const world = { user: 'ada', calls: [], statuses: [], got: [], sockets, allow: () => true };
   server.on('connection', (socket) => sockets.push(socket));
   serve(node, server, {
-    actors: { shop: Shop },
+    actors: {
+      shop: {
+        actor: Shop,
+        methods: [
+          'me',
+          'buy',
+          'orders',
+          'tell',
+          'news',
+          'people',
+          'watch',
+          'join',
+          'order',
+          'count',
+          'restart',
+        ],
+      },
+    },
     authorize: (_request, user) => userOf(user),
     allow: (user, _actor, _key, method) =>
       world.calls.push(`${nameOf({ user })} ${method}`) && world.allow(nameOf({ user }), method),
@@ -466,6 +483,44 @@ it.each(['a refusal', 'close()'])('a hook drops the data of the former user afte
   expect(snapshot().value).toBeUndefined();
 });
 
+it('a hook that mounts after close() does not show the first value of the former user', async () => {
+  const { live, tea, world } = await shop();
+  live.close();
+  world.user = 'ben';
+  const watch = hook(() => tea.watch(), { first: { value: 'first', user: 'ada' } });
+  expect(watch.shows()).toBe('');
+  await until(watch.shown).toBe('ben 0');
+});
+
+it('close() ends a hook that has a first value, and the hook does not connect again', async () => {
+  const { live, tea, world } = await shop();
+  const watch = hook(() => tea.watch(), { first: { value: 'first', user: 'ada' } });
+  await until(watch.shown).toBe('first,ada 0');
+  live.close();
+  await until(watch.shown).toBe('ConnectionError');
+  expect([world.statuses.at(-1), world.calls]).toEqual(['closed', ['ada watch']]);
+});
+
+it('a hook that pauses before its next attempt does not open a closed client', async () => {
+  const { live, tea, world } = await shop();
+  world.allow = () => world.calls.length > 1 || new Promise(() => {});
+  const watch = hook(() => {
+    const call = tea.watch();
+    call.catch(() => setImmediate(live.close));
+    return call;
+  });
+  await until(() => world.calls).toEqual(['ada watch']);
+  world.sockets.at(-1).destroy();
+  await until(watch.shown).toBe('ConnectionError');
+  expect([world.statuses.at(-1), world.calls]).toEqual(['closed', ['ada watch']]);
+});
+
+it.each([undefined, null, ''])('a user whose id is %j is refused', async (none) => {
+  const { tea, login } = await shop({}, (id) => ({ id: id === 'ada' ? id : none }));
+  login('nobody');
+  expect(await outcome(tea.me())).toEqual(['unauthorized', false]);
+});
+
 it.each([
   ['ada', 'first,ada 0'],
   [true, 'first,ada 0'],
@@ -480,7 +535,11 @@ it.each([
 
 it('serve() refuses an actor with the name reconnect', async () => {
   const node = await nodes.start();
-  expect(() => serve(node, createServer(), { actors: { reconnect: Shop }, authorize: () => true })).toThrow(
-    /actors\.reconnect.*another name/,
-  );
+  expect(() =>
+    serve(node, createServer(), {
+      actors: { reconnect: { actor: Shop, methods: ['me'] } },
+      authorize: () => true,
+      allow: () => true,
+    }),
+  ).toThrow(/actors\.reconnect.*another name/);
 });

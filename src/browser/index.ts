@@ -221,6 +221,8 @@ export function connect<Actors = Record<string, (key: string) => EntityAddress>>
       call.cancel(new LiveError({ code: 'ConnectionError', message: 'the client closed the connection' }));
     }
     socket.close();
+    // Anybody may log in before the next call.
+    demand.tellUser({ closing: {}, ...(demand.mark && { mark: null }) });
     if (demand.status) demand.tell('closed');
   };
   const client = (actor: string, ...given: readonly unknown[]): object => {

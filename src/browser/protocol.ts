@@ -68,6 +68,8 @@ export interface Marks {
   readonly round?: number | undefined;
   /** For a repeat with a key: the time since the first attempt that may have run. */
   readonly ageMs?: number;
+  /** For such a repeat: whether each attempt went to a server whose `hello` has `lingers`. */
+  readonly lingers?: boolean;
 }
 
 export type FromPage =
@@ -100,6 +102,7 @@ export type ToPage =
    * The page is authorized. If nothing arrives for `silentMs`, the connection is lost. `scope` stands for the
    * user, alike on all nodes, and `mark` is what `markOf` returns for that user. Only a page of 0.3.0 reads
    * `takesKeys`, without which it refuses idempotency keys, and `id`, which stands for the user's `id`.
+   * `lingers` says that the receipt of a page's own idempotency key stays for at least a day.
    */
   | readonly [
       'hello',
@@ -110,6 +113,7 @@ export type ToPage =
       id: string,
       scope: string,
       mark?: string,
+      lingers?: boolean,
     ]
   | readonly ['tick']
   | readonly ['result', id: number, value: unknown]

@@ -19,6 +19,8 @@ export interface UserChanges {
   mark?: string | null | undefined;
   /** True from the back/forward cache until a server has answered, because anybody may have logged in. */
   isAway?: boolean;
+  /** Stands for the last `close()`. */
+  closing?: object;
 }
 
 /** The promise of each call has this, in place of a `StatusSource`. */

@@ -68,8 +68,11 @@ export interface FirstOptions<Value> {
   readonly first?: Value | undefined;
   /**
    * For whom the server has read `first`: the `id` of what `authorize` returns, or that result itself if it
-   * is a string or a number. `true` means that everybody may see `first`. The hook drops `first` when its
-   * client connects as another user, and does not show it while `reconnect()` is under way.
+   * is a string or a number. `true` means that everybody may see `first`. If `authorize` returns an object
+   * without an `id`, no user matches, so give it one.
+   *
+   * The hook drops `first` when its client connects as another user, and at `reconnect()`. A hook that mounts
+   * after `reconnect()` or `close()`, and before the next connection has opened, drops it too.
    *
    * Without this option, `first` is only for a client that has no user, and never had one.
    */
@@ -100,14 +103,15 @@ function reduced(reduce: NonNullable<Options['reduce']>, initial: unknown): Coll
 
 /**
  * @param name - what the result calls its value
- * @param first - returns what the server has rendered. Only the hooks that declare a read have it
+ * @param isRead - whether the hook declares that its method only reads, so that it may run again
+ * @param first - returns what the server has rendered
  */
 function useItems(
   name: string,
   open: OpenStream<unknown>,
   deps: readonly unknown[],
   options: Options,
-  first?: () => First<unknown> | undefined,
+  { isRead, first }: { readonly isRead: boolean; readonly first?: () => First<unknown> | undefined },
 ): never {
   const { keep = Infinity, reduce, initial } = options;
   if (typeof open !== 'function' || !Array.isArray(deps))
@@ -122,7 +126,7 @@ function useItems(
   const call = useMemo(() => ({}), [...deps, keep]);
   const [callAtMount] = useState(call);
   const { subscribe, snapshot, serverSnapshot } = useMemo(
-    () => reader(open, collect, call === callAtMount ? first?.() : undefined, first !== undefined),
+    () => reader(open, collect, call === callAtMount ? first?.() : undefined, isRead),
     [call],
   );
   const state: Snapshot<unknown> = useSyncExternalStore(subscribe, snapshot, serverSnapshot);
@@ -189,9 +193,10 @@ export function useFeed<Event>(
   options?: KeepOptions & FirstOptions<readonly { readonly event: Event; readonly position: string }[]>,
 ): StreamState & { readonly events: readonly Event[] };
 export function useFeed(open: OpenStream<unknown>, deps: readonly unknown[], options: object = {}): unknown {
-  return useItems((options as Options).reduce ? 'value' : 'events', open, deps, options, () =>
-    firstOfFeed(options),
-  );
+  return useItems((options as Options).reduce ? 'value' : 'events', open, deps, options, {
+    isRead: true,
+    first: () => firstOfFeed(options),
+  });
 }
 
 /**
@@ -222,7 +227,7 @@ export function useStream(
 ): unknown {
   if ((options as FirstOptions<unknown>).first !== undefined)
     throw new TypeError('useStream: first is given, but a generator cannot go on from it. Use useFeed()');
-  return useItems((options as Options).reduce ? 'value' : 'items', open, deps, options);
+  return useItems((options as Options).reduce ? 'value' : 'items', open, deps, options, { isRead: false });
 }
 
 /**
@@ -238,7 +243,7 @@ export function useLatest<Value>(
   deps: readonly unknown[],
   options: FirstOptions<Value> = {},
 ): StreamState & { readonly value: Value | undefined } {
-  return useItems('value', open, deps, { reduce: last }, () => firstValue(options));
+  return useItems('value', open, deps, { reduce: last }, { isRead: true, first: () => firstValue(options) });
 }
 
 /**
@@ -253,7 +258,13 @@ export function usePresence<User>(
   deps: readonly unknown[],
   options: FirstOptions<readonly User[]> = {},
 ): StreamState & { readonly users: readonly User[] } {
-  return useItems('users', open, deps, { reduce: last, initial: [] }, () => firstValue(options));
+  return useItems(
+    'users',
+    open,
+    deps,
+    { reduce: last, initial: [] },
+    { isRead: true, first: () => firstValue(options) },
+  );
 }
 
 /**

@@ -114,11 +114,15 @@ export function reader<Item, Value>(
   let client: UserChanges = allClients();
   /** Those of `client` when the last loop began. */
   let userChanges: number | undefined;
+  let closing: object | undefined;
   /** The call of the last loop. */
   let call: CallStatus['call'] | undefined;
   let hasCalled = false;
   let notify: (() => void) | undefined;
   let stop: (() => void) | undefined;
+
+  /** Whether the app has closed the client since the last loop began. A new call would open it again. */
+  const isClosed = (): boolean => userChanges !== undefined && closing !== client.closing;
 
   async function read(from = first, failures = 0): Promise<void> {
     const collector = collect(from);
@@ -146,13 +150,13 @@ export function reader<Item, Value>(
     };
     try {
       client = allClients();
-      userChanges = client.userChanges;
+      ({ userChanges, closing } = client);
       source = (after === undefined ? open() : open(after)) || undefined;
       call = source?.[STATUS]?.call;
       hasCalled = source !== undefined;
       if (!source) return;
       client = source[STATUS]?.client ?? client;
-      userChanges = client.userChanges;
+      ({ userChanges, closing } = client);
       items = source[Symbol.asyncIterator]?.();
       if (!items)
         throw new TypeError(
@@ -177,8 +181,11 @@ export function reader<Item, Value>(
     if (isRead && !hasItems && (error as LiveError | undefined)?.isPassing) {
       throttle.stop();
       const pauseMs = Math.min(FIRST_RETRY_MS * 2 ** failures, LONGEST_RETRY_MS);
-      pause = setTimeout(() => read(from, failures + 1), pauseMs);
-      return;
+      await new Promise((resolve) => {
+        pause = setTimeout(resolve, pauseMs);
+      });
+      if (isStopped) return;
+      if (!isClosed()) return void read(from, failures + 1);
     }
     done = true;
     stop();
@@ -196,7 +203,9 @@ export function reader<Item, Value>(
 
   const current = (): Snapshot<Value> => {
     const hasChanged = userChanges !== undefined && userChanges !== client.userChanges;
-    if (hasChanged || (owned && isForeign(owned, client))) {
+    // A hook that `close()` has ended keeps its data, until another user connects.
+    const isKept = isClosed() && client.mark === null;
+    if (hasChanged || (owned && !isKept && isForeign(owned, client))) {
       const mayRunAgain = call === undefined || call.isAwaited ? isRead || !hasCalled : !call.isGenerator;
       stop?.();
       stop = userChanges = owned = first = undefined;

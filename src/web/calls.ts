@@ -31,7 +31,7 @@ import { Turns } from './turns.ts';
 const LEFT_MS = 5_000;
 /** A cancelled call frees its place at once, but its check runs on. A user may have so many of those. */
 const SPARE_CHECKS = 200;
-const MARKS: readonly string[] = ['round', 'ageMs'] satisfies (keyof Marks)[];
+const MARKS: readonly string[] = ['round', 'ageMs', 'lingers'] satisfies (keyof Marks)[];
 
 /** What the checks and the method get. The schemas replace the arguments. */
 interface Request {
@@ -136,6 +136,7 @@ export class Calls {
     // The entity keeps the receipt of such a call longer, so the first attempt has an age too.
     const ageMs = message[9]?.ageMs ?? (once?.isExplicit ? 0 : undefined);
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;
+    if (once) once.lingers = message[9]?.ageMs === undefined || message[9].lingers === true;
     const target = describeDestination(to);
     const resumed = this.runs.resumedBy(message, once);
     // A mark that the server does not know may say that the method must not run.

@@ -32,9 +32,8 @@ export const getNode = appNode(
     await once(server.listen(LIVE_PORT, 'localhost'), 'listening');
     serve(node, server, {
       actors,
-      // This is no login: any script can send this header. The IP address is the user for the rate limit.
-      // It is no `id`, so a browser whose address changes keeps its calls and hooks.
-      authorize: ({ headers, socket }) => headers.origin === ORIGIN && socket.remoteAddress,
+      // This is no login: any script can send this header. All visitors are one user, and share its limits.
+      authorize: ({ headers }) => headers.origin === ORIGIN && { id: 'guest' },
       // Whoever knows the random id of a conversation may use it. With a login, check its owner here.
       allow: (_user, _actor, key) => isId(key),
       origins: [ORIGIN],
