@@ -141,7 +141,7 @@ describe('on real nodes', () => {
 
   it('a browser does not set a timer for each value of a burst', async () => {
     const node = await nodes.start();
-    const { live } = await connected(nodes, node, { desk: node.spawn(Desk) });
+    const { live } = await connected(nodes, node, { desk: { actor: node.spawn(Desk), methods: ['all'] } });
     const stream = await live.desk().all();
     const spies = [vi.spyOn(globalThis, 'setTimeout'), vi.spyOn(Date, 'now').mockReturnValue(Date.now())];
     onTestFinished(() => {
@@ -154,7 +154,9 @@ describe('on real nodes', () => {
 
   it('a browser counts what its subscription drops, and each lost connection as one more', async () => {
     const node = await nodes.start();
-    const { live, cut } = await connected(nodes, node, { desk: node.spawn(Desk) });
+    const { live, cut } = await connected(nodes, node, {
+      desk: { actor: node.spawn(Desk), methods: ['all'] },
+    });
     const stream = await live.desk().all(5);
     const got = read(stream);
     for (let n = 0; n < 100; n++) node.publish(news, n);

@@ -7,10 +7,10 @@ import { createElement } from 'react';
 import { renderToString } from 'react-dom/server';
 import { expect, it, onTestFinished } from 'vitest';
 import { entity, memory, ReplyError } from '../../src/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { launchBrowser, openPage } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
-import { serve } from '../web/open.ts';
 import { app, Rendered } from './room.ts';
 
 const Room = entity('room', { state: { visits: 0 } }, (self) => {
@@ -52,7 +52,7 @@ it('a page hydrates, makes each call once, resumes, and changes its key', needs(
   const calls: string[] = [];
   let admitted: Promise<unknown> = Promise.resolve();
   serve(node, server, {
-    actors: { room: Room },
+    actors: { room: { actor: Room, methods: ['say', 'messages', 'people', 'visits', 'visit', 'secrets'] } },
     authorize: () => admitted.then(() => 'ada'),
     allow: (_user, _actor, _key, method) => calls.push(method) > 0,
   });
@@ -113,7 +113,11 @@ it('a page goes on from its first values, until its key or its user changes', {
   });
   let admit!: () => void;
   const admitted = new Promise<void>((resolve) => (admit = resolve));
-  serve(node, server, { actors: { room: Chat }, authorize: () => admitted.then(() => 'ada') });
+  serve(node, server, {
+    actors: { room: { actor: Chat, methods: ['say', 'first', 'messages', 'said'] } },
+    authorize: () => admitted.then(() => 'ada'),
+    allow: () => true,
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const { port } = server.address() as AddressInfo;

@@ -6,10 +6,10 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, type Live } from '../../src/browser/index.ts';
-import { actor, entity } from '../../src/index.ts';
-import type { PageLimits } from '../../src/web/index.ts';
+import { actor, entity, memory } from '../../src/index.ts';
+import { type PageLimits, serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
-import { serve } from './open.ts';
+import { connected } from './connected.ts';
 
 let nodes: Nodes;
 let typed: unknown[];
@@ -47,7 +47,7 @@ const Doc = entity('doc', (self) => {
     },
   };
 });
-const actors = { doc: Doc };
+const actors = { doc: { actor: Doc, methods: ['type', 'changes', 'ask', 'endless'] } } as const;
 
 async function start(limits: PageLimits = {}, allow = () => true) {
   const node = await nodes.start({ entities: [Doc] });
@@ -112,6 +112,25 @@ it('a lost call of a method that is no feed does not run twice', async () => {
 it('without retry, a loop does not repeat its first call', async () => {
   const changes = (await start())().live.doc('a').changes();
   await expect(first(changes)).rejects.toMatchObject({ code: 'ConnectionError' });
+});
+
+it('a loop over a feed with retry goes on if the host of its key stops during its first call', async () => {
+  const Room = entity('room', { state: {}, storage: memory() }, (self) => {
+    const feed = self.feed<string>('said');
+    return {
+      say: (text: string) => void feed.push(text),
+      messages: () => (typed.push('ran') === 1 ? (self.deferReply() as never) : feed.since()),
+    };
+  });
+  const [node, host] = [await nodes.start(), await nodes.start({ entities: [Room] })];
+  await node.connect(host.name);
+  await node.call(Room('a'), 'say', 'hello');
+  const { live } = await connected(nodes, node, { room: { actor: Room, methods: ['messages'] } });
+  const message = first(live.room('a', { retry: true }).messages());
+  await expect.poll(() => typed).toEqual(['ran']);
+  await host.stop();
+  await node.connect((await nodes.start({ entities: [Room] })).name);
+  expect(await message).toBe('hello');
 });
 
 it('blobs arrive as bytes in the order of their calls, and a bad one fails only its call', async () => {

@@ -4,7 +4,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { WebSocket } from 'ws';
 import { connect, type Live } from '../../src/browser/index.ts';
 import type { Node } from '../../src/index.ts';
-import { type ServedActors, serve } from './open.ts';
+import { type ServedActors, serve } from '../../src/web/index.ts';
 
 /** The first message of a client. */
 export const HELLO = '["hello",{"binary":false}]';
@@ -18,7 +18,7 @@ export async function connected<Actors extends ServedActors>(
   const server = createServer();
   const sockets: Socket[] = [];
   server.on('connection', (socket) => sockets.push(socket));
-  serve<ServedActors, string>(node, server, { actors, authorize: () => 'ada' });
+  serve<ServedActors, string>(node, server, { actors, authorize: () => 'ada', allow: () => true });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`;
   const live = connect<Actors>(url, { WebSocket });

@@ -6,13 +6,15 @@ import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { actor, startNode } from '../../src/index.ts';
-import { serve } from './open.ts';
+import { serve } from '../../src/web/index.ts';
 
 it('overlong credentials fail a call without a timeout, and shorter ones then connect', async () => {
   await using node = await startNode();
-  const actors = { greeter: node.spawn(actor('greeter', () => ({ greet: () => 'hello' }))) };
+  const actors = {
+    greeter: { actor: node.spawn(actor('greeter', () => ({ greet: () => 'hello' }))), methods: ['greet'] },
+  };
   const server = createServer();
-  serve(node, server, { actors, authorize: () => 'ada' });
+  serve(node, server, { actors, authorize: () => 'ada', allow: () => true });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const errors: string[] = [];
   let token = 'x'.repeat(6_143);

@@ -15,10 +15,9 @@ import {
   type NodeOptions,
   ReplyError,
 } from '../../src/index.ts';
-import type { ServeOptions } from '../../src/web/index.ts';
+import { type ServedActors, type ServeOptions, serve } from '../../src/web/index.ts';
 import { compiled } from '../support/compiled.ts';
 import { Nodes } from '../support/nodes.ts';
-import { type ServedActors, serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -51,9 +50,9 @@ const Front = actor(
 );
 
 // biome-ignore lint/suspicious/noExplicitAny: the tests list different actors
-async function browserOf(node: Node, options: ServeOptions<ServedActors, unknown>): Promise<any> {
+async function browserOf(node: Node, options: Partial<ServeOptions<ServedActors, unknown>>): Promise<any> {
   const server = createServer();
-  serve(node, server, { authorize: () => true, ...options });
+  serve(node, server, { authorize: () => true, allow: () => true, ...options });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const live = connect(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, { WebSocket });
   nodes.atEnd(() => live.close());
@@ -72,7 +71,7 @@ it.each<[string, NonNullable<NodeOptions['aroundCall']>, string]>([
   async (_, aroundCall, text) => {
     const node = await nodes.start({ aroundCall });
     const safe = node.spawn(Safe);
-    const live = await browserOf(node, { actors: { safe } });
+    const live = await browserOf(node, { actors: { safe: { actor: safe, methods: ['open'] } } });
     await expect(live.safe().open()).rejects.toMatchObject(neutral('safe.open'));
     await nodes.logged(new RegExp(`safe.open: .*${text}`));
     const error = await node.call(safe, 'open').catch((thrown) => thrown);
@@ -88,7 +87,12 @@ it.each<NodeOptions>([{}, { payload: 'etf' }, { payload: 'etf', binaries: 'bytes
     const [web, middle] = await nodes.pair(options);
     const safe = (await nodes.start({ ...options, aroundCall: fail })).spawn(Safe);
     const front = middle.spawn(Front, [safe as never]);
-    const live = await browserOf(web, { actors: { safe, front } });
+    const live = await browserOf(web, {
+      actors: {
+        safe: { actor: safe, methods: ['open'] },
+        front: { actor: front, methods: ['pass', 'stream'] },
+      },
+    });
     await expect(live.safe().open()).rejects.toMatchObject(neutral('safe.open'));
     await expect(live.front().pass()).rejects.toMatchObject(neutral('front.pass'));
     await expect((await live.front().stream()).next()).rejects.toMatchObject(neutral('front.stream'));
@@ -106,7 +110,9 @@ it('the text stays hidden for a worker of a pool, also if the error passes throu
   const via = node.spawn(
     actor('via', (self) => ({ read: () => self.call(worker as never, 'read', counter) })),
   );
-  const live = await browserOf(node, { actors: { worker, via } });
+  const live = await browserOf(node, {
+    actors: { worker: { actor: worker, methods: ['count'] }, via: { actor: via, methods: ['read'] } },
+  });
   await expect(live.worker().count(1)).rejects.toMatchObject(neutral('worker.count'));
   await expect(live.via().read()).rejects.toMatchObject(neutral('via.read'));
   await expect(node.call(via, 'read')).rejects.toMatchObject({ code: 'ReplyError', message: SECRET });
@@ -118,7 +124,12 @@ it("a browser gets a ReplyError of aroundCall without its cause, and the answers
     aroundCall: ({ actor: name }, next) => (name === 'safe' ? Promise.reject(refusal) : next()),
   });
   const safe = node.spawn(Safe);
-  const live = await browserOf(node, { actors: { safe, front: node.spawn(Front, [safe as never]) } });
+  const live = await browserOf(node, {
+    actors: {
+      safe: { actor: safe, methods: ['open'] },
+      front: { actor: node.spawn(Front, [safe as never]), methods: ['fail'] },
+    },
+  });
   const error = await live
     .safe()
     .open()
@@ -135,7 +146,11 @@ it('errors of allow, of a storage and of a getter in a result stay on the server
   const node = await nodes.start({ entities: [Stored] });
   const safe = node.spawn(Safe);
   const live = await browserOf(node, {
-    actors: { safe, front: node.spawn(Front, [safe as never]), stored: Stored },
+    actors: {
+      safe: { actor: safe, methods: ['open'] },
+      front: { actor: node.spawn(Front, [safe as never]), methods: ['getter'] },
+      stored: { actor: Stored, methods: ['read'] },
+    },
     allow: (_user, name) => name !== 'safe' || fail(),
   });
   await expect(live.front().getter()).rejects.toMatchObject(neutral('front.getter', 'EncodeError'));
@@ -162,7 +177,9 @@ it("a browser's feed goes on after aroundCall has failed in its repeated calls",
     entities: [Room.with({ storage: memory() })],
     aroundCall: ({ method }, next) => (method === 'news' && failures-- > 0 ? fail() : next()),
   });
-  const news = await (await browserOf(node, { actors: { room: Room } })).room('tea').news();
+  const news = await (await browserOf(node, { actors: { room: { actor: Room, methods: ['news'] } } }))
+    .room('tea')
+    .news();
   const room = node.client(Room('tea'));
   failures = 2;
   await room.crash().catch(() => {});
@@ -183,7 +200,9 @@ it.each(['SOLD_OUT', 'moved', 'LimitError'])(
       },
     }));
     const node = await nodes.start();
-    const live = await browserOf(node, { actors: { show: node.spawn(Show) } });
+    const live = await browserOf(node, {
+      actors: { show: { actor: node.spawn(Show), methods: ['buy', 'seats'] } },
+    });
     const error = { name: 'SoldOut', code, message: 'sold out', data: 0 };
     await expect(live.show().buy()).rejects.toMatchObject(error);
     const read = async () => {

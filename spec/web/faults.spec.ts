@@ -6,8 +6,8 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, type FeedPosition, type FeedState, hosts, memory, startNode } from '../../src/index.ts';
 import { explore } from '../../src/testing/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { overSeeds, seedsFor } from '../support/seeds.ts';
-import { serve } from './open.ts';
 
 const SERVERS = ['a', 'b', 'c'];
 
@@ -34,7 +34,7 @@ const Log = entity('log', (self, _key, saved?: FeedState<string>) => {
     all: () => events.state().events,
   };
 });
-const actors = { log: Log };
+const actors = { log: { actor: Log, methods: ['add', 'events', 'all'] } };
 
 function programs() {
   Object.assign(run, { saved: 0, hasStaleRead: false });
@@ -52,7 +52,7 @@ function programs() {
       netTickTime: 8_000,
       stopOnSignals: { drain: 3_000 },
     });
-    serve(node, createServer().listen(80), { actors, authorize: () => true });
+    serve(node, createServer().listen(80), { actors, authorize: () => true, allow: () => true });
   };
   return Object.fromEntries(SERVERS.map((name) => [name, main(name)]));
 }

@@ -35,7 +35,10 @@ const Room = entity('room', { state: { joined: 0 as FeedPosition } }, (self) => 
 
 async function start() {
   const node = await nodes.start({ entities: [Room.with({ storage: memory() })] });
-  const actors = { room: Room, board: node.spawn(Board) };
+  const actors = {
+    room: { actor: Room, methods: ['say', 'join', 'sinceJoin', 'news', 'broken', 'cursors'] },
+    board: { actor: node.spawn(Board), methods: ['cursors'] },
+  };
   const { live, cut } = await connected(nodes, node, actors);
   return { node, live, room: node.client(Room('tea')), cut };
 }

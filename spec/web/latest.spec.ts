@@ -36,7 +36,9 @@ const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
 
 async function start() {
   const node = await nodes.start({ entities: [Counter.with({ storage: memory() })] });
-  const actors = { counter: Counter };
+  const actors = {
+    counter: { actor: Counter, methods: ['add', 'count', 'mine', 'missing', 'broken', 'remove', 'late'] },
+  };
   const { live, cut } = await connected(nodes, node, actors);
   return {
     page: live.counter('a'),

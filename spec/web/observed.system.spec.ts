@@ -44,7 +44,12 @@ const Order = entity('order', { state: {} }, (self) => {
 
 async function start(options = {}) {
   const node = await nodes.start({ entities: [Order], storage: memory(), ...options });
-  return { node, ...(await connected(nodes, node, { order: Order })) };
+  return {
+    node,
+    ...(await connected(nodes, node, {
+      order: { actor: Order, methods: ['place', 'decline', 'linger', 'method', 'step', 'alarm'] },
+    })),
+  };
 }
 
 it('each call is a trace with its steps, and no name has a key', async () => {

@@ -40,7 +40,14 @@ async function start() {
   const room = node.client(Room('tea'));
   await room.push(1, 1_000);
   await room.end().catch(() => {});
-  return { room, counts, browser: () => connected(nodes, node, { room: Room }) };
+  return {
+    room,
+    counts,
+    browser: () =>
+      connected(nodes, node, {
+        room: { actor: Room, methods: ['push', 'hideUpTo', 'events', 'history', 'end'] },
+      }),
+  };
 }
 
 async function upTo(last: number, stream: AsyncIterator<number>): Promise<number[]> {

@@ -10,9 +10,9 @@ import { entity, type FeedPosition, type FeedState, memory, type Node } from '..
 import { runtimeOf } from '../../src/node.ts';
 import { RELAYS } from '../../src/process/options.ts';
 import { Floor, Link } from '../../src/process/streams/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
-import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -71,11 +71,34 @@ const Room = entity('room', (self, _key, saved?: { events: FeedState<string>; jo
     people: () => people.enter(self.context.user),
   };
 });
-const actors = { room: Room };
+const actors = {
+  room: {
+    actor: Room,
+    methods: [
+      'say',
+      'join',
+      'joinLater',
+      'sayAndCrash',
+      'pause',
+      'sinceJoin',
+      'erase',
+      'leave',
+      'joinAndRead',
+      'sinceJoinLater',
+      'news',
+      'newsLater',
+      'people',
+    ],
+  },
+};
 
 async function listen(node: Node) {
   const server = createServer();
-  const serving = serve(node, server, { actors, authorize: ({ url }) => url!.split('?')[1] });
+  const serving = serve(node, server, {
+    actors,
+    authorize: ({ url }) => url!.split('?')[1],
+    allow: () => true,
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   return { serving, url: `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live` };

@@ -6,10 +6,15 @@ import { describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, global, memory, type Node, ReplyError, startNode } from '../../src/index.ts';
-import { disconnect, type ServeOptions, type Serving } from '../../src/web/index.ts';
+import {
+  disconnect,
+  type ServedActors,
+  type ServeOptions,
+  type Serving,
+  serve,
+} from '../../src/web/index.ts';
 import { simulate } from '../properties/common.ts';
 import { SEED } from '../support/seeds.ts';
-import { type ServedActors, serve } from './open.ts';
 
 type Options = Partial<ServeOptions<ServedActors, unknown>>;
 
@@ -124,7 +129,14 @@ async function play(options: Options, run: (world: World) => Promise<void>, host
       };
       const listed = { actor: Room, methods: ['who', 'typo'] };
       world.servings[host] = serve<ServedActors, unknown>(node, createServer().listen(80), {
-        actors: { room: Room, plain: Plain, listed, mailer, printer: global('printer') },
+        actors: {
+          room: { actor: Room, methods: ['say', 'messages', 'note', 'who', 'wait', 'crash', 'restart'] },
+          plain: { actor: Plain, methods: ['taking', 'restart'] },
+          listed,
+          mailer,
+          printer: { actor: global('printer'), methods: ['print'] },
+        },
+        allow: () => true,
         authorize: (_request, credentials) => credentials,
         ...options,
       });
@@ -533,12 +545,15 @@ it('a feed resumes with the arguments that were sent, also if its method has cha
 });
 
 it('the log names an entity that is served, but that no node hosts', () =>
-  play({ actors: { poll: entity('poll', () => ({ vote() {} })) } }, async (world) => {
-    await sleep(1_000);
-    const client = await raw();
-    for (const key of ['1', '2']) client.call(key, 'vote', [], 'poll');
-    await sleep(1_000);
-    expect(lines(world, /poll/)).toEqual([
-      expect.stringContaining('no connected node has poll in its option entities'),
-    ]);
-  }));
+  play(
+    { actors: { poll: { actor: entity('poll', () => ({ vote() {} })), methods: ['vote'] } } },
+    async (world) => {
+      await sleep(1_000);
+      const client = await raw();
+      for (const key of ['1', '2']) client.call(key, 'vote', [], 'poll');
+      await sleep(1_000);
+      expect(lines(world, /poll/)).toEqual([
+        expect.stringContaining('no connected node has poll in its option entities'),
+      ]);
+    },
+  ));

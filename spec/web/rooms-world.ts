@@ -3,9 +3,8 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { WebSocket } from 'ws';
 import { entity, hosts, memory, type Node, startNode } from '../../src/index.ts';
-import type { Serving } from '../../src/web/index.ts';
+import { type ServedActors, type Serving, serve } from '../../src/web/index.ts';
 import { simulate } from '../properties/common.ts';
-import { type ServedActors, serve } from './open.ts';
 
 /** What an event or a user carries besides. Browsers cannot get `deep`, and other nodes cannot get `code`. */
 export type Load = 'deep' | 'code' | number;
@@ -170,6 +169,27 @@ const OWNER_KNOWN_MS = 15_000;
 export async function worldOf(seed: number, names: readonly string[], keep = 10_000, netTickTime = 8_000) {
   const cluster = simulate(seed, { latencyMs: 2, record: false });
   const actors = entitiesOf(keep);
+  const served = {
+    room: {
+      actor: actors.room,
+      methods: [
+        'say',
+        'all',
+        'fresh',
+        'join',
+        'sinceJoin',
+        'untilKick',
+        'kick',
+        'people',
+        'list',
+        'counts',
+        'restart',
+        'remove',
+        'sayAndRemove',
+      ],
+    },
+    hall: { actor: actors.hall, methods: ['say', 'all', 'people'] },
+  };
   const storage = memory();
   const nodes: Record<string, Node> = {};
   const servings: Record<string, Serving> = {};
@@ -190,7 +210,7 @@ export async function worldOf(seed: number, names: readonly string[], keep = 10_
       nodes[name] = node;
       if (name.startsWith('web'))
         servings[name] = serve<ServedActors, unknown>(node, createServer().listen(80), {
-          actors,
+          actors: served,
           authorize: ({ url }) => url!.split('?')[1],
           allow: (user) => !banned.has(user),
         });

@@ -6,8 +6,8 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity, memory, ReplyError } from '../../src/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
-import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -49,7 +49,13 @@ async function start(count = 1) {
   for (let at = 0; at < count; at++) {
     const server = createServer().on('connection', (socket) => world.sockets.push(socket));
     const authorize = (_request, user) => user;
-    world.served.push(serve(node, server, { actors: { job: Job }, authorize, allow: () => world.isAllowed }));
+    world.served.push(
+      serve(node, server, {
+        actors: { job: { actor: Job, methods: ['run', 'answer', 'cancel', 'starts'] } },
+        authorize,
+        allow: () => world.isAllowed,
+      }),
+    );
     await once(server.listen(0, '127.0.0.1'), 'listening');
     nodes.atEnd(() => void server.close());
     world.urls.push(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`);

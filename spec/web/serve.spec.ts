@@ -11,7 +11,6 @@ import { type ServeOptions, serve } from '../../src/web/index.ts';
 import { Authority } from '../support/certificates.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
-import * as open from './open.ts';
 
 let nodes: Nodes;
 let log: string[];
@@ -57,6 +56,19 @@ const Clock = actor('clock', () => ({ now: () => 12 }));
 const authorize = () => true;
 const allow = () => true;
 
+const METHODS = [
+  'say',
+  'messages',
+  'people',
+  'echo',
+  'who',
+  'refuse',
+  'crash',
+  'pid',
+  'never',
+  'flood',
+] as const;
+
 type Options = Partial<ServeOptions<Record<string, unknown>, string | boolean>>;
 
 async function start(
@@ -65,8 +77,11 @@ async function start(
 ) {
   const node = await nodes.start(nodeOptions);
   const server = createServer(async (incoming, response) => response.end(`page ${await text(incoming)}`));
-  const actors = { room: Room, clock: node.spawn(Clock) };
-  const serving = open.serve(node, server, { authorize, ...options, actors });
+  const actors = {
+    room: { actor: Room, methods: METHODS },
+    clock: { actor: node.spawn(Clock), methods: ['now' as const] },
+  };
+  const serving = serve(node, server, { authorize, allow, ...options, actors });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const { port } = server.address() as AddressInfo;
@@ -355,8 +370,11 @@ it("a browser repeats a call with retry after a lost connection, and cannot use 
   }));
   const node = await nodes.start({ entities: [Till, Room], storage: memory() });
   const server = createServer().on('connection', (socket) => sockets.push(socket));
-  const actors = { till: Till, room: Room };
-  open.serve(node, server, { actors, authorize: ({ url }) => url });
+  const actors = {
+    till: { actor: Till, methods: ['add'] },
+    room: { actor: Room, methods: METHODS },
+  } as const;
+  serve(node, server, { actors, allow, authorize: ({ url }) => url });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const page = (user: string) => {

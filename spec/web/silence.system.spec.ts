@@ -6,22 +6,22 @@ import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { entity } from '../../src/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { HELLO } from './connected.ts';
-import { serve } from './open.ts';
 
 const Room = entity('room', (self) => {
   const people = self.presence<unknown>();
   return { people: () => people.enter(self.context.user), who: () => self.context.user };
 });
-const actors = { room: Room };
+const actors = { room: { actor: Room, methods: ['people', 'who'] } };
 
 it('a silent page leaves the list of users', { tags: 'slow' }, async () => {
   const nodes = await Nodes.open();
   onTestFinished(() => nodes.close());
   const node = await nodes.start({ entities: [Room], netTickTime: 8_000 });
   const server = createServer();
-  serve(node, server, { actors, authorize: ({ url }) => url!.split('?')[1] });
+  serve(node, server, { actors, authorize: ({ url }) => url!.split('?')[1], allow: () => true });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const url = `ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`;

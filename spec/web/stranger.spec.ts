@@ -7,10 +7,10 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
 import { pack } from '../../src/browser/protocol.ts';
 import { entity, hosts, memory, startNode, topic } from '../../src/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { Dice, mutate } from '../fuzz/mutate.ts';
 import { simulate } from '../properties/common.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
-import { serve } from './open.ts';
 
 const URL = 'ws://web.sim/live';
 const EVENTS = 40;
@@ -29,7 +29,9 @@ const Room = entity('room', { state: {} }, (self, key) => {
     },
   };
 });
-const actors = { room: Room };
+const actors = {
+  room: { actor: Room, methods: ['say', 'shout', 'messages', 'people', 'cursors', 'letters', 'constructor'] },
+};
 
 const deep = (depth: number): string => '['.repeat(depth) + ']'.repeat(depth);
 const VALUES = [
@@ -144,7 +146,11 @@ it('a stranger harms only itself', { tags: 'slow', timeout: timeoutFor(seeds) },
           entities: name === host ? entities : [],
           log: 'silent',
         });
-        serve(node, createServer().listen(80), { actors, authorize: ({ url }) => url!.split('?')[1] });
+        serve(node, createServer().listen(80), {
+          actors,
+          authorize: ({ url }) => url!.split('?')[1],
+          allow: () => true,
+        });
       });
     await cluster.advance(3_000);
     const [answers, seen] = await cluster.as('browsers', () => Promise.all([stranger(seed), guest()]));

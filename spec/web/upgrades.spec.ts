@@ -8,10 +8,9 @@ import tls from 'node:tls';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { actor, type Node } from '../../src/index.ts';
-import type { HttpServer } from '../../src/web/index.ts';
+import { type HttpServer, serve } from '../../src/web/index.ts';
 import { Authority } from '../support/certificates.ts';
 import { Nodes } from '../support/nodes.ts';
-import { serve } from './open.ts';
 
 let nodes: Nodes;
 let node: Node;
@@ -23,7 +22,12 @@ afterEach(() => nodes.close());
 
 const Door = actor('door', () => ({ knock: () => 'open' }));
 const serveAt = (server: HttpServer, path = '/live') =>
-  serve(node, server, { path, actors: { door: node.spawn(Door) }, authorize: () => true });
+  serve(node, server, {
+    path,
+    actors: { door: { actor: node.spawn(Door), methods: ['knock'] } },
+    authorize: () => true,
+    allow: () => true,
+  });
 
 async function listen(server: net.Server): Promise<string> {
   await once(server.listen(0, '127.0.0.1'), 'listening');

@@ -8,11 +8,10 @@ import { connect } from '../../src/browser/index.ts';
 import { Assembler, decode, encode, pack, unpack } from '../../src/browser/protocol.ts';
 import { entity, ReplyError, startNode } from '../../src/index.ts';
 import { Frame } from '../../src/web/frame.ts';
-import type { PageLimits } from '../../src/web/index.ts';
+import { type PageLimits, serve } from '../../src/web/index.ts';
 import { Outbox } from '../../src/web/outbox.ts';
 import { simulate } from '../properties/common.ts';
 import { SEED } from '../support/seeds.ts';
-import { serve } from './open.ts';
 
 const URL = 'ws://web.sim/live';
 
@@ -34,7 +33,7 @@ const Doc = entity('doc', (self) => {
     },
   };
 });
-const actors = { doc: Doc };
+const actors = { doc: { actor: Doc, methods: ['fill', 'changes', 'echo', 'file', 'refuse', 'parts'] } };
 
 async function world(down: number, { limits = {} as PageLimits, latencyMs = 50 } = {}) {
   const cluster = simulate(SEED, { latencyMs, record: false });
@@ -42,7 +41,7 @@ async function world(down: number, { limits = {} as PageLimits, latencyMs = 50 }
   await cluster.program('web', async () => {
     const node = await startNode({ name: 'web@web.sim', entities: [Doc], log: 'silent' });
     const server = createServer().on('connection', () => seen.connections++);
-    serve(node, server.listen(80), { actors, authorize: () => true, limits });
+    serve(node, server.listen(80), { actors, authorize: () => true, limits, allow: () => true });
     seen.stop = () => node.stop({ drain: 60_000 });
   });
   const phone = <T>(run: (doc: Client) => Promise<T>) =>

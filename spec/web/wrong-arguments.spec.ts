@@ -18,8 +18,8 @@ import {
   statechart,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
-import { serve } from './open.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -64,7 +64,16 @@ it.each<[string, AnyEntity, NodeOptions | undefined]>([
   const web = remote === undefined ? host : await nodes.start(remote);
   if (web !== host) await web.connect(host.name);
   const server = createServer();
-  serve(web, server, { actors: { game: served as typeof Game }, authorize: () => true });
+  serve(web, server, {
+    actors: {
+      game: {
+        actor: served as typeof Game,
+        methods: ['hit', 'nextScore', 'rename', 'renameLater', 'names', 'refuse'],
+      },
+    },
+    authorize: () => true,
+    allow: () => true,
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   nodes.atEnd(() => server.close());
   const open = () => {

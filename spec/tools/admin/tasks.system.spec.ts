@@ -7,10 +7,10 @@ import { connect } from '../../../src/browser/index.ts';
 import { idOf } from '../../../src/entity/key/deaths/work.ts';
 import { entity, limiter, memory, type Node } from '../../../src/index.ts';
 import { pack } from '../../../src/storage/envelope.ts';
+import { serve } from '../../../src/web/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
-import { serve } from '../../web/open.ts';
 import { bankOf } from '../compose-cases.ts';
 import { startTrips } from '../scope-cases.ts';
 import { HOSTILE, SOON, shopOf } from '../task-cases.ts';
@@ -117,7 +117,13 @@ it('a browser that uses serve() can neither retry nor cancel a task', async () =
   await cases.place(node, { a: 'stuck' });
   cases.world.isBankUp = true;
   const server = createServer();
-  serve(node, server, { actors: { order: cases.Order }, authorize: () => true });
+  // Even a list that names them does not reach the commands of a task.
+  const methods = ['status', 'commandTask', 'retry', 'cancel', 'end', 'fulfil'];
+  serve(node, server, {
+    actors: { order: { actor: cases.Order, methods } },
+    authorize: () => true,
+    allow: () => true,
+  });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   type Any = Record<string, (key: string) => Record<string, (...args: unknown[]) => Promise<unknown>>>;
   const live = connect(`ws://127.0.0.1:${(server.address() as AddressInfo).port}/live`, { WebSocket });
