@@ -101,7 +101,7 @@ it('another render keeps the call and the result, and unmounting leaves nothing'
 });
 
 it.runIf(Activity)('a hidden component reads nothing, and starts again only if it was not done', async () => {
-  const { render, last } = await mount(() => useStream(open, []));
+  const { render, last } = await mount(() => useFeed(open, []));
   const hideAndShow = async () => {
     render('a', 'hidden');
     await pass();
@@ -114,8 +114,24 @@ it.runIf(Activity)('a hidden component reads nothing, and starts again only if i
   streams[1]!.inbox.done(undefined);
   await pass();
   await hideAndShow();
-  expect([last().items, streams.length, streams[0]!.isClosed]).toEqual([[1, 2], 2, true]);
+  expect([last().events, streams.length, streams[0]!.isClosed]).toEqual([[1, 2], 2, true]);
 });
+
+it.runIf(Activity)(
+  'useStream() calls when it is first shown, and not again after it was hidden',
+  async () => {
+    const { render, last } = await mount(() => useStream(open, []), 'hidden');
+    render('a');
+    await pass();
+    await push(1);
+    render('a', 'hidden');
+    await pass();
+    render('a');
+    await pass();
+    expect(streams.map(({ isClosed }) => isClosed)).toEqual([true]);
+    expect(last()).toMatchObject({ items: [1], done: true, error: { code: 'ConnectionError' } });
+  },
+);
 
 it('a hook whose function returns nothing reads nothing', async () => {
   const { render, last } = await mount((key) => useLatest(() => key === 'b' && open(), [key]));

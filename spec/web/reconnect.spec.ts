@@ -5,7 +5,7 @@ import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../src/browser/index.ts';
-import { entity, memory } from '../../src/index.ts';
+import { entity, memory, topic } from '../../src/index.ts';
 import { reader } from '../../src/react/reader.ts';
 import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
@@ -43,6 +43,11 @@ const Shop = entity('shop', { state: { orders: [] } }, (self) => {
         for (;;) yield 'ordered';
       })();
     },
+    async *charge() {
+      await self.commit(() => self.state.orders.push('charged'));
+      yield 'charged';
+    },
+    hear: () => self.subscribe(topic('news')),
     async *count(until) {
       for (let at = 1; at <= until; at++) yield `${nameOf(self.context)} ${at}`;
     },
@@ -69,6 +74,8 @@ async function shop(options = {}, userOf = (id) => (id === 'NaN' ? Number.NaN : 
           'watch',
           'join',
           'order',
+          'charge',
+          'hear',
           'count',
           'restart',
         ],
@@ -83,6 +90,14 @@ async function shop(options = {}, userOf = (id) => (id === 'NaN' ? Number.NaN : 
     constructor(...args) {
       super(...args);
       this.on('message', (data) => world.got.push(String(data)));
+    }
+    override emit(event, ...args) {
+      if (event !== 'message' || !world.losesAnswer || !String(args[0]).startsWith('["stream"'))
+        return super.emit(event, ...args);
+      world.losesAnswer = false;
+      this.removeAllListeners('message');
+      sockets.at(-1).destroy();
+      return true;
     }
   }
   const open = () => {
@@ -107,7 +122,7 @@ async function shop(options = {}, userOf = (id) => (id === 'NaN' ? Number.NaN : 
     sockets.at(-1).destroy();
     await until(() => world.statuses.at(-1)).toBe('connecting');
   };
-  return { live, open, login, cut, world, tea: live.shop('a'), own: node.client(Shop('a')) };
+  return { live, open, login, cut, world, tea: live.shop('a'), node, own: node.client(Shop('a')) };
 }
 
 const until = (read) => expect.poll(read, { interval: 2 });
@@ -248,6 +263,37 @@ it.each([{ retry: true }, { idempotencyKey: 'k' }])(
     expect(await next(view)).toBe('ada,ada');
   },
 );
+
+it.each([{ retry: true }, { idempotencyKey: 'k' }])(
+  'after a lost answer, a generator does not run again, and the streams that resume open: %o',
+  async (options) => {
+    const { live, own, world } = await shop();
+    world.losesAnswer = true;
+    await expect(live.shop('a', options).charge()).rejects.toMatchObject({
+      code: 'ExitError',
+      message: expect.stringContaining('an earlier attempt has begun'),
+      mayHaveRun: true,
+    });
+    expect(await own.orders()).toEqual(['charged']);
+    for (const method of ['news', 'watch', 'people', 'hear']) {
+      world.losesAnswer = true;
+      await (await live.shop(method, options)[method]()).return();
+      expect(world.calls.slice(-2)).toEqual(Array(2).fill(`ada ${method}`));
+    }
+    world.losesAnswer = true;
+    expect(await outcome(live.shop('join', options).join())).toEqual(['ExitError', true]);
+  },
+);
+
+it("a node's generator runs once for its idempotencyKey, also after a restart of the key", async () => {
+  const { node, own } = await shop();
+  const keyed = node.client(Shop('a'), { idempotencyKey: 'k' });
+  expect(await next(await keyed.charge())).toBe('charged');
+  await expect(keyed.charge()).rejects.toMatchObject({ mayHaveRun: true });
+  await own.restart().catch(() => {});
+  await expect(keyed.charge()).rejects.toThrow('has begun a generator');
+  expect(await own.orders()).toEqual(['charged']);
+});
 
 it('a view with an idempotencyKey fails when its connection comes back as another user', async () => {
   const { live, own, cut, world } = await shop();
@@ -490,6 +536,33 @@ it('a hook that mounts after close() does not show the first value of the former
   const watch = hook(() => tea.watch(), { first: { value: 'first', user: 'ada' } });
   expect(watch.shows()).toBe('');
   await until(watch.shown).toBe('ben 0');
+});
+
+it.each([true, false])(
+  "a hook of a new client drops the former user's first value, if the closed one had connected: %s",
+  async (hadConnected) => {
+    const { live, open, world } = await shop();
+    (hadConnected ? live : open()).close();
+    world.user = 'ben';
+    const tea = open().shop('a');
+    const watch = hook(() => tea.watch(), { first: { value: 'first', user: 'ada' } });
+    expect(watch.shows()).toBe('');
+    await until(watch.shown).toBe('ben 0');
+  },
+);
+
+it.each([
+  ['count', 'ConnectionError', 1],
+  ['watch', 'ada 1', 2],
+])('a hook that declares no read is hidden during %s, and shows %s', async (method, shown, calls) => {
+  const { tea, world } = await shop();
+  const stream = hook(() => (method === 'count' ? tea.count(1e9) : tea.watch()), { isRead: false });
+  await until(stream.shown).not.toBe('');
+  stream.hide();
+  await tea.buy();
+  nodes.atEnd(stream.show());
+  await until(stream.shown).toBe(shown);
+  expect(world.calls.filter((call) => call.endsWith(method))).toHaveLength(calls);
 });
 
 it('close() ends a hook that has a first value, and the hook does not connect again', async () => {

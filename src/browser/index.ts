@@ -73,7 +73,10 @@ export type Live<Actors> = {
    * except that a loop over a feed resumes after its last item.
    */
   reconnect(): void;
-  /** Closes the connection. Calls that wait, and open streams, end with a `ConnectionError`. */
+  /**
+   * Closes the connection. Calls that wait, and open streams, end with a `ConnectionError`. Mounted hooks
+   * keep their data, so call `reconnect()` at a logout.
+   */
   close(): void;
 };
 
@@ -221,8 +224,8 @@ export function connect<Actors = Record<string, (key: string) => EntityAddress>>
       call.cancel(new LiveError({ code: 'ConnectionError', message: 'the client closed the connection' }));
     }
     socket.close();
-    // Anybody may log in before the next call.
-    demand.tellUser({ closing: {}, ...(demand.mark && { mark: null }) });
+    // Anybody may log in before the next call. Only a client that is known to have no user keeps its mark.
+    demand.tellUser({ closing: {}, ...(demand.mark !== '' && { mark: null }) });
     if (demand.status) demand.tell('closed');
   };
   const client = (actor: string, ...given: readonly unknown[]): object => {

@@ -44,11 +44,12 @@ export interface ClientOptions extends CallOptions {
   /**
    * Makes a call commit at most once: a repetition with the same key gets the first answer, and the same key
    * with another method or other arguments fails with an `OptionsError`. After a lost node or a failed write,
-   * the call is repeated until its `timeout`, ahead of the caller's later calls. The body of a generator may
-   * then run again. The entity remembers the key for a day: see its option `idempotencyTtl`.
+   * the call is repeated until its `timeout`, ahead of the caller's later calls. The entity remembers the key
+   * for a day: see its option `idempotencyTtl`.
    *
-   * If the method has committed without a reply, as after `self.save()` and an error, the repetition fails
-   * with `mayHaveRun: true`. An entity without `state` refuses the call without running it.
+   * If the method has begun a generator, or has committed without a reply, as after `self.save()` and an
+   * error, the repetition fails with `mayHaveRun: true`. An entity without `state` refuses the call without
+   * running it.
    */
   readonly idempotencyKey?: string | undefined;
   /**

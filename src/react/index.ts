@@ -202,7 +202,7 @@ export function useFeed(open: OpenStream<unknown>, deps: readonly unknown[], opt
 /**
  * Reads a method that yields, and returns its `items` so far. With `reduce`, it returns a `value` instead.
  * Unmounting cancels the method. The hook does not repeat the call by itself: a lost connection gives it an
- * `error`, and a change of user also empties it.
+ * `error`, and so does an `<Activity>` that hides it before the end. A change of user also empties it.
  *
  * ```js
  * const { items, done, error } = useStream(() => live.speaker().say(text), [text]);

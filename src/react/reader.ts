@@ -2,7 +2,8 @@
  * Reads one stream for one hook and one value of its dependencies, as a store for `useSyncExternalStore`.
  * Making a reader has no effect, so React may drop it. It reads while React is subscribed. When the
  * user of its client changes, it forgets all that it has read and what the server has rendered. It then
- * begins again, unless that would run a generator for the next user.
+ * begins again, unless that would run a generator for the next user. Hiding a component ends its call, and
+ * only a read begins again when the component is shown.
  */
 import type { LiveError } from '../browser/error.ts';
 import { allClients, type CallStatus, markOf, STATUS, type UserChanges } from '../browser/status.ts';
@@ -87,8 +88,8 @@ function isForeign({ user }: First<unknown>, { mark }: UserChanges): boolean {
   return mark !== undefined && mark !== markOf(user);
 }
 
-const notRepeated = (): Error =>
-  Object.assign(new Error('beamish/react: the user has changed. To call again, change a dependency'), {
+const notRepeated = (why: string): Error =>
+  Object.assign(new Error(`beamish/react: ${why}. To call again, change a dependency`), {
     code: 'ConnectionError',
   });
 
@@ -123,6 +124,10 @@ export function reader<Item, Value>(
 
   /** Whether the app has closed the client since the last loop began. A new call would open it again. */
   const isClosed = (): boolean => userChanges !== undefined && closing !== client.closing;
+
+  /** Until a call has opened its stream, only the hook says whether its method is a read. */
+  const mayRunAgain = (): boolean =>
+    call === undefined || call.isAwaited ? isRead || !hasCalled : !call.isGenerator;
 
   async function read(from = first, failures = 0): Promise<void> {
     const collector = collect(from);
@@ -196,6 +201,12 @@ export function reader<Item, Value>(
   const settle = (): void =>
     queueMicrotask(() => {
       if (!notify) {
+        if (!snapshot.done && !isRead && !mayRunAgain())
+          snapshot = {
+            ...snapshot,
+            error: notRepeated('hiding the component has ended its call'),
+            done: true,
+          };
         stop?.();
         stop = undefined;
       } else if (!stop && !snapshot.done) read();
@@ -206,10 +217,9 @@ export function reader<Item, Value>(
     // A hook that `close()` has ended keeps its data, until another user connects.
     const isKept = isClosed() && client.mark === null;
     if (hasChanged || (owned && !isKept && isForeign(owned, client))) {
-      const mayRunAgain = call === undefined || call.isAwaited ? isRead || !hasCalled : !call.isGenerator;
       stop?.();
       stop = userChanges = owned = first = undefined;
-      snapshot = mayRunAgain ? empty : { ...empty, error: notRepeated(), done: true };
+      snapshot = mayRunAgain() ? empty : { ...empty, error: notRepeated('the user has changed'), done: true };
       settle();
     }
     return client.isAway ? empty : snapshot;

@@ -12,6 +12,7 @@ import {
 import {
   DRAINING,
   describeThrown,
+  IDEMPOTENCY_BEGUN,
   IDEMPOTENCY_CONFLICT,
   IDEMPOTENCY_FORGOTTEN,
   IDEMPOTENCY_UNSUPPORTED,
@@ -29,6 +30,8 @@ export const NO_METHOD = 'there is no such method';
 const SEE_LOG = 'the log of the server says why';
 const FORGOTTEN =
   'it was interrupted, and the entity may have forgotten its key since (after idempotencyTtl, or a day). Read the state before you call again';
+const BEGUN =
+  'an earlier attempt has begun a generator, or has committed without an answer, so it does not run again. Read the state before you make a new call';
 export const NO_STATE = 'only an entity with state takes idempotencyKey and retry';
 
 export class Refusal extends Error {
@@ -134,6 +137,7 @@ export function failureOf(
   }
   if (error instanceof ExitError && error.reason === IDEMPOTENCY_FORGOTTEN)
     return failed('ConnectionError', FORGOTTEN);
+  if (error instanceof ExitError && error.reason === IDEMPOTENCY_BEGUN) return failed('ExitError', BEGUN);
   const reason = error instanceof OptionsError ? error.cause : undefined;
   if (reason === IDEMPOTENCY_UNSUPPORTED) return failed('OptionsError', NO_STATE);
   if (reason === IDEMPOTENCY_CONFLICT)

@@ -24,11 +24,11 @@ function allowAdvice(entries: readonly Entry[]): string {
   const others = entries.length > 1 ? '. Add a rule for each other actor' : '';
   const rule =
     entry !== undefined && hasKeys(entry)
-      ? `(user, actor, key) => ${isActor}key === user.id, // each user reaches only their own key`
+      ? `(user, actor, key) => ${isActor}key === user.id, // each user reaches only their own key, if authorize returns { id }. For a string, write key === user`
       : `(user, actor) => ${isActor}mayUse(user), // your check of the user's rights`;
   return `serve() needs this option, which says who may call what. Add one of these lines to its options:
   allow: ${rule}${others}
-  allow: () => true, // for public data: each admitted client reaches every key`;
+  allow: () => true, // for public data, as with authorize: () => true. Each admitted client reaches every key`;
 }
 
 /** Only a setup knows the names of its methods, and it may have effects. So the line has a placeholder. */

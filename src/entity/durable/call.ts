@@ -13,10 +13,11 @@
  * | The outcome is | With `hasChanged` | Without |
  * |---|---|---|
  * | final | a receipt with the outcome | the same, unless `retry` has made the key and no `begun` is stored |
- * | missing, or not final | a receipt that says only `begun` | no receipt |
+ * | a stream that does not resume | a receipt that says only `begun` | the same, because its code may commit |
+ * | missing, or otherwise not final | a receipt that says only `begun` | no receipt |
  *
  * Where there is no receipt, `receipt()` returns undefined. A repetition that finds none runs the method
- * again. One that finds `begun` is refused, because the call has committed and its answer is unknown.
+ * again. One that finds `begun` is refused, because the call may have committed and its answer is unknown.
  *
  * Beside ordinary callers, there are two *senders*, which repeat their calls from a storage: the outbox of a
  * key, whose messages are *sends*, and a *parent*, which is a task that has used `call()`. A *run* is one

@@ -29,7 +29,8 @@ defmodule Beamish.Entity do
     * `{:nodedown, host}`, `:shutdown` - the host that took the call, or the key's owner, was lost or stopped without a drain. The
       method may have run
     * `:idempotency_conflict` - the idempotency key was used with another method or other arguments
-    * `:idempotency_begun` - an earlier call with this idempotency key has committed changes, but left no answer
+    * `:idempotency_begun` - an earlier call with this idempotency key has begun a generator, or has committed changes
+      but left no answer
     * `:idempotency_unsupported` - the entity has no option `state`
     * `{:stuck, why}` - the method has returned `task.run()`, and that task is stuck
     * `{:forgotten, why}` - its run has ended while the caller was cut off, and the result is no longer kept
