@@ -113,6 +113,7 @@ it('one error has the line for each omission, with the names of the call', () =>
       `account: { actor: BankAccount, ${methods}`,
     ],
   });
+  expect(refusal({ actors, authorize }).message).toMatch(/user\.id, .*returns \{ id \}.*key === user$/m);
   const keyless = { authorize, actors: { board: { actor: Board, methods: ['top'] } } };
   expect(adviceFor(keyless).code[0]).toBe("allow: (user, actor) => actor === 'board' && mayUse(user),");
   expect(adviceFor(undefined).options).toEqual(['authorize', 'allow']);

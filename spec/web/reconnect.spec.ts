@@ -267,21 +267,23 @@ it.each([{ retry: true }, { idempotencyKey: 'k' }])(
 it.each([{ retry: true }, { idempotencyKey: 'k' }])(
   'after a lost answer, a generator does not run again, and the streams that resume open: %o',
   async (options) => {
-    const { live, own, world } = await shop();
-    world.losesAnswer = true;
-    await expect(live.shop('a', options).charge()).rejects.toMatchObject({
+    const { open, own, world } = await shop();
+    // One client would pause longer after each loss.
+    const lossy = (key) => {
+      world.losesAnswer = true;
+      return open().shop(key, options);
+    };
+    await expect(lossy('a').charge()).rejects.toMatchObject({
       code: 'ExitError',
       message: expect.stringContaining('an earlier attempt has begun'),
       mayHaveRun: true,
     });
     expect(await own.orders()).toEqual(['charged']);
     for (const method of ['news', 'watch', 'people', 'hear']) {
-      world.losesAnswer = true;
-      await (await live.shop(method, options)[method]()).return();
+      await (await lossy(method)[method]()).return();
       expect(world.calls.slice(-2)).toEqual(Array(2).fill(`ada ${method}`));
     }
-    world.losesAnswer = true;
-    expect(await outcome(live.shop('join', options).join())).toEqual(['ExitError', true]);
+    expect(await outcome(lossy('join').join())).toEqual(['ExitError', true]);
   },
 );
 

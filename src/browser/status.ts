@@ -19,7 +19,7 @@ export interface UserChanges {
   mark?: string | null | undefined;
   /** True from the back/forward cache until a server has answered, because anybody may have logged in. */
   isAway?: boolean;
-  /** Stands for the last `close()`. */
+  /** A new object after each `close()`, so that a hook can tell whether one has come since its call. */
   closing?: object;
 }
 

@@ -113,7 +113,7 @@ export function reader<Item, Value>(
   let owned = first;
   /** A stream that is no call itself, such as a generator around one, may read from any client. */
   let client: UserChanges = allClients();
-  /** Those of `client` when the last loop began. */
+  /** These two are what `client` had when the last loop began. */
   let userChanges: number | undefined;
   let closing: object | undefined;
   /** The call of the last loop. */

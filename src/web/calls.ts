@@ -136,6 +136,7 @@ export class Calls {
     // The entity keeps the receipt of such a call longer, so the first attempt has an age too.
     const ageMs = message[9]?.ageMs ?? (once?.isExplicit ? 0 : undefined);
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;
+    // Without an age, this is the first attempt, so no earlier one has left a short-lived receipt.
     if (once) once.lingers = message[9]?.ageMs === undefined || message[9].lingers === true;
     const target = describeDestination(to);
     const resumed = this.runs.resumedBy(message, once);
