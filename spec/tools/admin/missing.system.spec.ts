@@ -142,7 +142,9 @@ describe('the dashboard of a cluster with missing nodes', () => {
       { name: lonely.name, problem: expect.stringContaining('no other node has found it') },
     ]);
     expect(strangers).toEqual([{ name: stranger.name, problem: expect.stringContaining('another cookie') }]);
-    expect(problems.map(({ title }) => title)).toEqual([`${lonely.name} is not connected`]);
+    // On a busy machine, the node is slow too.
+    const titles = problems.map(({ title }) => title).filter((title) => !title.endsWith('is slow'));
+    expect(titles).toEqual([`${lonely.name} is not connected`]);
     expect(failuresOf(await check(shop, lonely.name))).toEqual([
       expect.stringContaining('discovery: lonely@127.0.0.1 runs, but no other node has found it'),
     ]);
