@@ -1,5 +1,5 @@
 /** Runs the fragments of docs/operations/discovery.md, and that of configuration.md on whitespace. */
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { hosts, type NodeOptions } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
@@ -24,10 +24,9 @@ it('one known node is enough to connect to all others', async () => {
 
 it('a list of peers may have spaces and a trailing comma', async () => {
   await using cluster = new SimCluster({ seed: 1 });
-  vi.stubEnv('PEERS', 'shop@10.0.0.5, shop@10.0.0.6,');
-  onTestFinished(() => void vi.unstubAllEnvs());
+  const process = { env: { PEERS: 'shop@10.0.0.5, shop@10.0.0.6,' } };
   // PEERS="shop@10.0.0.5, shop@10.0.0.6," names two nodes.
-  const discovery = hosts(process.env.PEERS!.split(','));
+  const discovery = hosts(process.env.PEERS.split(','));
   for (const name of ['shop@10.0.0.5', 'shop@10.0.0.6']) await cluster.start(name, { discovery: {} });
   const node = await cluster.start('shop@10.0.0.4', { discovery });
   await cluster.advance(5_000);
