@@ -139,6 +139,7 @@ const OUTSIDE_FILES = [
   'storage/files/alarm-files.ts',
   'storage/files/disk.ts',
   'storage/files/fence.ts',
+  'storage/files/folders.ts',
 
   'storage/files/index.ts',
   'storage/files/inspection.ts',

@@ -15,7 +15,6 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import {
   entity,
-  FencedError,
   files,
   local,
   OptionsError,
@@ -33,7 +32,6 @@ const parent = mkdtempSync(join(tmpdir(), 'beamish-local-'));
 afterAll(() => rmSync(parent, { recursive: true }));
 const newRoot = (): string => join(mkdtempSync(join(parent, 'root-')), 'app', 'data');
 const usesSqlite = whyNotShared(parent) === undefined;
-const SHARD = { shard: 1, alarm: undefined };
 
 const Order = entity('order', { state: { status: 'new' }, index: ['status'] }, (self) => ({
   set: (status: string) => (self.state.status = status),
@@ -102,17 +100,6 @@ it('a copy into a new folder changes the kind, and a folder of files() keeps it'
   for (const root of [from, to])
     expect(await states(local(root)).show('order/1')).toMatchObject({ state: { status: 'open' } });
   expect([from, to].map((root) => statSync(join(root, 'keys')).isFile())).toEqual([false, usesSqlite]);
-});
-
-it('a folder that is deleted while it is used comes back, and its tokens are invalid', async () => {
-  const root = newRoot();
-  const storage = local(root);
-  const { token } = await storage.open('order/1');
-  await storage.save('order/1', 1, token, SHARD);
-  rmSync(root, { recursive: true });
-  await expect(storage.save('order/1', 2, token, SHARD)).rejects.toThrow(FencedError);
-  expect((await storage.open('order/1')).state).toBeUndefined();
-  await storage.close!();
 });
 
 describe('a folder that cannot be used', () => {

@@ -70,7 +70,7 @@ function userConnection(file: string, sql = 'SELECT 1 FROM entities') {
 function transactionsOn(file: string): Transactions {
   const connection = new Connection(file, {
     acceptsAppLocks: true,
-    beforeConnect: undefined,
+    mayCreate: () => true,
     connected: () => {},
     endangered: () => {},
   });

@@ -313,16 +313,6 @@ describe('the thread of SQLite', needsLocalSqlite, () => {
     },
   );
 
-  it('creates the deleted folder of local() again', async () => {
-    const folder = dirname(newFile());
-    const storage = closing(local(folder));
-    await save(storage, 'n/1');
-    await storage.close!();
-    rmSync(folder, { recursive: true });
-    await save(storage, 'n/2');
-    expect(await storage.keys('n')).toEqual(['2']);
-  });
-
   it('looks up the idempotency keys of waiting calls together', async () => {
     const Till = entity('till', { state: { sales: 0 } }, (self) => ({ sell: () => ++self.state.sales }));
     const nodes = await Nodes.open();

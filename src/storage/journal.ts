@@ -153,12 +153,18 @@ export class JournalIndex {
   /** A hash table of pairs: the hash of an id, and the position of its entry. Position 0 is a free slot. */
   #slots = new Uint32Array(8);
   #receipts = 0;
+  #heads = 0;
 
   /** @param isOwn - whether this owner has written the bytes. Otherwise its first write replaces them */
   constructor(bytes: Buffer, isOwn: boolean) {
     this.#compactsAt = isOwn ? GROWTH * bytes.length + SLACK_BYTES : 0;
     this.#isAbsent = bytes[bytes[0] === FRAME ? endOf(bytes, 0) : 0] === ABSENT;
     this.add(bytes);
+  }
+
+  /** Whether a later write has replaced a head, and perhaps rows or events. */
+  get hasOverwritten(): boolean {
+    return this.#heads > 1;
   }
 
   /** Whether the entries of a write may be appended. If not, the journal must be compacted with them. */
@@ -168,6 +174,7 @@ export class JournalIndex {
 
   add(entries: Buffer): void {
     for (let at = 0; at < entries.length; at = endOf(entries, at)) {
+      if (entries[at]! <= ABSENT) this.#heads += 1;
       if (entries[at] !== RECEIPT) continue;
       this.#receipts += 1;
       if (3 * this.#receipts > this.#slots.length) this.#grow();

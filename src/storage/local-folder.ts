@@ -3,16 +3,27 @@
  *
  * ```text
  * keys                   a file: the database of SQLite, which adds keys-wal and keys-shm
+ * keys-new               only until a new database has its tables. Without it, an empty database is a lost one
  * keys/                  a folder: that of files(), in any format
  * ```
  *
  * Both kinds need the same name, so the file system decides a race: the first process that creates `keys`
  * wins, and the others look at what is there.
  */
-import { closeSync, existsSync, fsyncSync, lstatSync, mkdirSync, openSync, statSync } from 'node:fs';
+import {
+  closeSync,
+  existsSync,
+  fsyncSync,
+  lstatSync,
+  mkdirSync,
+  openSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf, OptionsError } from '../errors.ts';
 import { CANNOT_SYNC, isCode } from './files/disk.ts';
+import { creationMarkOf, endCreation } from './sqlite/file.ts';
 import { createDatabase } from './sqlite/sharing.ts';
 
 export type Kind = 'SQLite' | 'files';
@@ -63,7 +74,8 @@ export class LocalFolder {
         mkdirSync(root, { recursive: true });
         if (wanted === 'files') mkdirSync(keys);
         else {
-          syncPathOf(root);
+          writeFileSync(creationMarkOf(keys), '');
+          syncPathOf(keys);
           createDatabase(keys);
         }
       }
@@ -71,6 +83,7 @@ export class LocalFolder {
       failure = error;
     }
     const kind = this.kind();
+    if (kind === 'files') endCreation(keys);
     if (kind !== undefined) return kind;
     throw this.refusal(
       `cannot create ${keys}: ${messageOf(failure)}. Check that the program may write there, and that the disk is not read-only`,
@@ -79,8 +92,8 @@ export class LocalFolder {
 }
 
 /** SQLite syncs the names of its files, but not those of the folders above them. */
-function syncPathOf(folder: string): void {
-  for (let at = folder; at !== dirname(at); at = dirname(at)) {
+function syncPathOf(file: string): void {
+  for (let at = file; at !== dirname(at); at = dirname(at)) {
     let descriptor: number | undefined;
     try {
       descriptor = openSync(dirname(at), 'r');

@@ -50,10 +50,15 @@ export interface Sweeper {
   readonly deletesFinished?: true;
   /** One pass. It yields after each bounded batch, and the host may end it there. */
   sweep(host: SweepingHost): AsyncIterable<void>;
-  /** Deletes the blank rows that still have these tokens. */
+  /**
+   * Deletes the blank rows that still have these tokens. With `usesTokens`, it gets the token of each process
+   * that has ended, and also erases the overwritten values of these keys.
+   */
   release?(blanks: readonly Blank[]): Promise<void>;
   /** Makes the token valid again, unless the key has a row. */
   restore?(blank: Blank): Promise<void>;
+  /** Erases the last traces of overwritten values, after the last write of a host or a tool. */
+  finish?(): Promise<void>;
 }
 
 /** For a storage that chooses its backend at its first use. */
@@ -64,6 +69,7 @@ export const forwardingSweeper = (current: () => Sweeper): Sweeper => ({
   sweep: (host) => current().sweep(host),
   release: async (blanks) => await current().release?.(blanks),
   restore: async (blank) => await current().restore?.(blank),
+  finish: async () => await current().finish?.(),
 });
 
 /** A pass through memory looks at so many keys between two yields. Each rewrite counts a hundredfold. */

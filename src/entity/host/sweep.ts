@@ -6,7 +6,7 @@
  * no key, so a simulation skips idle time as if it were not there.
  *
  * It also watches the tokens of keys without a value: it releases one when its process has ended, and
- * restores its row if that is gone at the first write.
+ * restores its row if that is gone at the first write. A sweeper with `usesTokens` gets all tokens back.
  */
 import { FencedError, messageOf } from '../../errors.ts';
 import { atMost, delay } from '../../platform/wait.ts';
@@ -99,7 +99,7 @@ export class Sweep implements SweepingHost {
   ended(key: string): void {
     const held = this.#held.get(key);
     this.#held.delete(key);
-    if (held?.blankSinceMs !== undefined) this.#ended.push([key, held.token]);
+    if (held !== undefined) this.#ended.push([key, held.token]);
   }
 
   #release(): void {
@@ -173,5 +173,8 @@ export class Sweep implements SweepingHost {
     if (this.#pass ?? this.#releasing)
       await atMost(this.#system.clock, PATIENCE_MS, Promise.all([this.#pass, this.#releasing]));
     this.#ended.length = 0;
+    // The storage's `close` reports a failure that lasts.
+    const finished = this.#sweeper.finish?.().catch(() => {});
+    if (finished) await atMost(this.#system.clock, PATIENCE_MS, finished);
   }
 }

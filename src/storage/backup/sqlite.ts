@@ -3,12 +3,18 @@
  * may open a live database: when `node:fs` closes the file, this OS process loses all its locks on it.
  */
 import { accessSync, constants } from 'node:fs';
+import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
+import type { Database } from '../sqlite/appends.ts';
+import { checkedState, damagedKey, HEAD_COLUMNS, type HeadRow, unsealed } from '../sqlite/checksums.ts';
 import { COLUMNS, checkTables, hasLog, isLocked, load, USER_TABLES } from '../sqlite/file.ts';
 import { fromText } from '../sqlite/key-text.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
 const BUSY_MS = 10_000;
+
+/** How long the check of a copy blocks the event loop at a time. */
+const TURN_MS = 5;
 
 /** A string, so that it needs no file of its own in a bundle. */
 const PROGRAM = `
@@ -54,9 +60,41 @@ export async function copyDatabase(file: string, to: string): Promise<boolean> {
   if (verdict !== 'ok') throw new Error(`${file} is damaged: ${verdict}`);
   const copy = new DatabaseSync(to);
   try {
-    return checkTables(copy, file).hasStates;
+    const { hasStates } = checkTables(copy, file);
+    if (hasStates) await checkValues(copy, file);
+    return hasStates;
   } finally {
     copy.close();
+  }
+}
+
+/** Selects the values of each table, with the key that they belong to. Dropped tables have no key. */
+const VALUES = {
+  entities: `SELECT key, ${HEAD_COLUMNS} FROM entities`,
+  entity_events: 'SELECT key, event AS bytes FROM entity_events',
+  entity_receipts: 'SELECT key, receipt AS bytes FROM entity_receipts',
+  entity_rows: `SELECT t.key, value AS bytes, lower(hex(r.key)) AS rowKey
+    FROM entity_tables t JOIN entity_rows r USING (number) WHERE t.key IS NOT NULL`,
+};
+
+/** Compares the checksums, so that a backup with a damaged value does not take the place of a sound one. */
+async function checkValues(copy: Database, file: string): Promise<void> {
+  let pausedMs = performance.now();
+  for (const [table, sql] of Object.entries(VALUES)) {
+    if (copy.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(table) === undefined) continue;
+    // The variable keeps the statement alive, which the iterator of Node.js 22.13 does not.
+    const statement = copy.prepare(sql);
+    for (const row of statement.iterate()) {
+      try {
+        if (table === 'entities') checkedState(row.key as string, row as unknown as HeadRow);
+        else unsealed(row.bytes, row.rowKey as string | undefined);
+      } catch (cause) {
+        throw damagedKey(fromText(row.key), file, cause, 'a value');
+      }
+      if (performance.now() - pausedMs < TURN_MS) continue;
+      await setImmediate();
+      pausedMs = performance.now();
+    }
   }
 }
 

@@ -12,7 +12,8 @@ import { stat, unlink } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import type { SaveDetails } from '../index.ts';
-import { collect, isCode, isDone, LastingFolders, list, readIfThere, sync, write } from './disk.ts';
+import { collect, isCode, isDone, list, readIfThere, sync, write } from './disk.ts';
+import type { StorageFolders } from './folders.ts';
 import { hash, quotedKey } from './names.ts';
 import type { RemovedKeys } from './removed-keys.ts';
 import { detailsOf, eachKey } from './saved-keys.ts';
@@ -41,7 +42,7 @@ async function keyIn(entry: string): Promise<string | undefined> {
 }
 
 export class AlarmFiles {
-  readonly #folders = new LastingFolders();
+  readonly #folders: StorageFolders;
   readonly #at: string;
   readonly #keysAt: string;
   readonly #marks: readonly string[];
@@ -53,7 +54,8 @@ export class AlarmFiles {
   #error: unknown;
   #closed = new AbortController();
 
-  constructor(root: string, removed: RemovedKeys) {
+  constructor(root: string, folders: StorageFolders, removed: RemovedKeys) {
+    this.#folders = folders;
     this.#at = join(root, 'alarms');
     this.#keysAt = join(root, 'keys');
     this.#marks = [join(root, 'alarms', 'complete'), join(root, 'removed', 'complete')];

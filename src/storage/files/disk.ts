@@ -151,8 +151,13 @@ export function makeFolder(folder: string, tries = 3): Promise<string | undefine
 export class LastingFolders {
   readonly #synced = new Set<string>();
 
+  /** Returns the first folder that it has made, if any. */
+  protected create(folder: string): Promise<string | undefined> {
+    return makeFolder(folder);
+  }
+
   async make(folder: string): Promise<void> {
-    const first = await makeFolder(folder);
+    const first = await this.create(folder);
     const unsure: string[] = [];
     for (let at = folder; at !== dirname(at); at = dirname(at)) {
       if (first !== undefined && at.length >= first.length) this.#synced.delete(at);

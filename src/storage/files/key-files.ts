@@ -21,7 +21,6 @@ import type { AlarmFiles } from './alarm-files.ts';
 import {
   isCode,
   isDone,
-  LastingFolders,
   readAt,
   readIfThere,
   refresh,
@@ -31,6 +30,7 @@ import {
   write,
 } from './disk.ts';
 import { dropFence, otherProgram, restoreFence, takeFence } from './fence.ts';
+import type { StorageFolders } from './folders.ts';
 import { framed } from './frames.ts';
 import { pathOf } from './names.ts';
 import {
@@ -80,13 +80,14 @@ function inOrder<T>(token: Token, work: () => Promise<T>): Promise<T> {
 }
 
 export class KeyFiles {
-  readonly #folders = new LastingFolders();
+  readonly #folders: StorageFolders;
   readonly #syncs = new SharedSyncs();
   readonly #root: string;
   readonly #alarms: AlarmFiles;
   readonly #codec: StateCodec;
 
-  constructor(root: string, alarms: AlarmFiles, codec: StateCodec) {
+  constructor(root: string, folders: StorageFolders, alarms: AlarmFiles, codec: StateCodec) {
+    this.#folders = folders;
     this.#root = root;
     this.#alarms = alarms;
     this.#codec = codec;
@@ -110,6 +111,7 @@ export class KeyFiles {
           (await migrate(this.#root, key, own, (state) => this.#codec.decode(state)))
         )
           bytes = await readIfThere(file);
+        if (bytes === undefined) await this.#folders.checkKeys();
         const { state, token } = this.#read(own, file, bytes, !toAppend);
         if (!toAppend) return { state, token };
         // Calls that only read will show this state. Its writer may have crashed before it was on the disk.
@@ -151,8 +153,8 @@ export class KeyFiles {
     await dropFence(token.own);
   }
 
-  /** Writes a journal anew, without expired receipts. */
-  async expire(key: string, token: unknown, untilMs: number): Promise<void> {
+  /** Writes a journal anew, without overwritten values and the receipts that have expired by then. */
+  async compact(key: string, token: unknown, untilMs: number): Promise<void> {
     if (!isToken(token)) return;
     await inOrder(token, async () => {
       if (token.index === undefined) return;
@@ -169,11 +171,15 @@ export class KeyFiles {
     return this.#read(own, file, await readIfThere(file), false).token;
   }
 
-  async release(token: unknown): Promise<void> {
-    if (isToken(token)) await dropFence(token.own);
+  /** Ends the use of a token: the file loses its overwritten values, and a key without a file its fence. */
+  async release(key: string, token: unknown): Promise<void> {
+    if (!isToken(token)) return;
+    if (token.index?.hasOverwritten) await this.compact(key, token, 0);
+    else if (token.line === REMOVED) await dropFence(token.own);
   }
 
   async restore(token: unknown): Promise<void> {
+    await this.#folders.checkKeys();
     if (isToken(token)) await inOrder(token, () => restoreFence(token.own));
   }
 

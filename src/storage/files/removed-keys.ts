@@ -7,8 +7,9 @@
  */
 import { appendFile, rename, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { collect, isDone, LastingFolders, list, readIfThere, sync } from './disk.ts';
+import { collect, isDone, list, readIfThere, sync } from './disk.ts';
 import { dropFence, PROGRAM, takeFence } from './fence.ts';
+import type { StorageFolders } from './folders.ts';
 import { pathOf, quotedKey } from './names.ts';
 import { isAbsentHead, REMOVED, readLine } from './state-file.ts';
 
@@ -21,13 +22,14 @@ const LIST = /^\d{4}-\d\d-\d\d/;
 const dayOf = (ms: number): string => new Date(ms).toISOString().slice(0, 10);
 
 export class RemovedKeys {
-  readonly #folders = new LastingFolders();
+  readonly #folders: StorageFolders;
   readonly #root: string;
   readonly #at: string;
   /** The last day on which this program has looked for old files. */
   #sweptOn = '';
 
-  constructor(root: string) {
+  constructor(root: string, folders: StorageFolders) {
+    this.#folders = folders;
     this.#root = root;
     this.#at = join(root, 'removed');
   }

@@ -4,11 +4,14 @@
  *
  * The blank row of a key is its fence (`fence.ts`). Receipts go when the file is written anew, which needs
  * the fence too: that of the key's process, or a new one if the key has no process.
+ *
+ * Overwritten values go in the same way, when the key's process has ended. A pass finds those that a crash
+ * has left, and those of a running key that has not written for a day.
  */
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import { FencedError } from '../../errors.ts';
-import { expiryIn, isJournal } from '../journal.ts';
+import { expiryIn, isJournal, JournalIndex } from '../journal.ts';
 import { DamagedError } from '../reader.ts';
 import { BLANK_MS, type Blank, type Sweeper, type SweepingHost } from '../sweeper.ts';
 import { collect, isCode, list, listInBatches, readIfThere } from './disk.ts';
@@ -25,6 +28,11 @@ const REST_PER_NAME_MS = 50;
 
 const ignoreMissing = (error: unknown): undefined => {
   if (!isCode(error, 'ENOENT')) throw error;
+};
+
+/** The process that has opened the key since then compacts its file. */
+const ignoreFenced = (error: unknown): undefined => {
+  if (!(error instanceof FencedError)) throw error;
 };
 
 export class FilesSweep implements Sweeper {
@@ -49,7 +57,7 @@ export class FilesSweep implements Sweeper {
     let untilMs: Promise<number> | undefined;
     const slowestMs = (): Promise<number> => (untilMs ??= host.slowestClock().then(({ ms }) => ms));
     const steps = [
-      [this.#keysAt, (entity: string, name: string) => this.#expire(host, slowestMs, entity, name)],
+      [this.#keysAt, (entity: string, name: string) => this.#compact(host, slowestMs, entity, name)],
       [this.#openAt, (entity: string, name: string) => this.#dropBlank(host, entity, name)],
     ] as const;
     const failures: unknown[] = [];
@@ -71,14 +79,14 @@ export class FilesSweep implements Sweeper {
   }
 
   async release(blanks: readonly Blank[]): Promise<void> {
-    await collect(blanks, ([, token]) => this.#keyFiles.release(token));
+    await collect(blanks, ([key, token]) => this.#keyFiles.release(key, token).catch(ignoreFenced));
   }
 
   restore([, token]: Blank): Promise<void> {
     return this.#keyFiles.restore(token);
   }
 
-  async #expire(
+  async #compact(
     host: SweepingHost,
     slowestMs: () => Promise<number>,
     entity: string,
@@ -90,20 +98,25 @@ export class FilesSweep implements Sweeper {
     if (key === undefined || host.holderOf(key) === undefined) return;
     const bytes = await readIfThere(file);
     const journal = bytes && parseFile(file, bytes).state;
-    const expiryMs = journal && isJournal(journal) ? expiryIn(journal) : Number.POSITIVE_INFINITY;
-    if (expiryMs > host.nowMs() || expiryMs > (await slowestMs())) return;
-    const untilMs = await slowestMs();
+    if (journal === undefined || !isJournal(journal)) return;
+    const expiryMs = expiryIn(journal);
+    const untilMs = expiryMs > host.nowMs() ? 0 : await slowestMs();
+    if (expiryMs > untilMs) {
+      if (!new JournalIndex(journal, false).hasOverwritten) return;
+      const runs = host.holderOf(key)?.token !== undefined;
+      if (runs && (await stat(file)).mtimeMs > host.nowMs() - BLANK_MS) return;
+    }
     const fences = pathOf(this.#openAt, key);
     // A program that is not connected to this host may run the key.
     const ended = await ownOrUnusedFences(fences, host.nowMs() - BLANK_MS);
     // Asked after that look, so that none of those fences is of a process that starts here.
     const holder = host.holderOf(key);
     if (holder === undefined || ended === undefined) return;
-    if (holder.token !== undefined) return await this.#keyFiles.expire(key, holder.token, untilMs);
+    if (holder.token !== undefined) return await this.#keyFiles.compact(key, holder.token, untilMs);
     const own = await takeEndedFence(fences, ended);
     if (own === undefined) return;
     try {
-      await this.#keyFiles.expire(key, await this.#keyFiles.tokenWith(key, own), untilMs);
+      await this.#keyFiles.compact(key, await this.#keyFiles.tokenWith(key, own), untilMs);
     } finally {
       await dropFence(own);
     }

@@ -4,6 +4,7 @@
  */
 import { ABSENT_MARKS, type Appended, type Head, MARK, type Receipt, type StoredEvent } from '../appended.ts';
 import type { StateCodec } from '../state-codec.ts';
+import { sealed, unsealed } from './checksums.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
 
 /** The parts of `node:sqlite` that we use. The types of Node.js 20 do not have this module. */
@@ -18,6 +19,7 @@ export interface Database {
 export interface Statement {
   get(...values: readonly unknown[]): Record<string, unknown> | undefined;
   all(...values: readonly unknown[]): readonly Record<string, unknown>[];
+  iterate(): Iterable<Record<string, unknown>>;
   run(...values: readonly unknown[]): { readonly changes: number | bigint };
 }
 
@@ -79,8 +81,8 @@ export const encodeLists = (
   { feeds, events, receipts, savedMs }: Appended,
 ): EncodedLists => ({
   firsts: feeds.map(({ first }) => first),
-  events: events.map((event) => [event[0], event[1], sendable(codec.encode(event))]),
-  receipts: receipts.map((receipt) => [receipt.id, receipt.untilMs, sendable(codec.encode(receipt))]),
+  events: events.map((event) => [event[0], event[1], sendable(sealed(codec.encode(event)))]),
+  receipts: receipts.map((receipt) => [receipt.id, receipt.untilMs, sendable(sealed(codec.encode(receipt)))]),
   savedMs,
 });
 
@@ -89,7 +91,7 @@ export function decodeLists(
   { savedMs }: Head,
   { events, receipts }: StoredLists = { events: [], receipts: [] },
 ): Pick<Appended, 'events' | 'receipts'> {
-  const decode = <T>(bytes: unknown): T => codec.decode(bytes as Uint8Array) as T;
+  const decode = <T>(bytes: unknown): T => codec.decode(unsealed(bytes)) as T;
   return {
     events: events.map(decode<StoredEvent>),
     receipts: receipts.filter(([untilMs]) => untilMs > savedMs).map(([, bytes]) => decode<Receipt>(bytes)),

@@ -17,7 +17,7 @@ import { shared } from '../../copies.ts';
 import { simulated } from '../../platform/simulated.ts';
 import type { StorageWarning } from '../abilities.ts';
 import type { Database } from './appends.ts';
-import { checkReadable, explained, isLocked, load, placeOf, prepareTables } from './file.ts';
+import { checkReadable, explained, isEmpty, isLocked, LOST, load, placeOf, prepareTables } from './file.ts';
 import { usesDeletedLog } from './locks.ts';
 import { describeLoss, type Loss, WriteAheadLog } from './write-ahead-log.ts';
 
@@ -42,8 +42,8 @@ const inThisThread = shared('sqlite connections', () => new Set<Opened>());
 export interface ConnectionHooks {
   /** Whether the app may have its own connection to the database, on this thread. */
   readonly acceptsAppLocks: boolean;
-  /** May create the folder, or throw. */
-  readonly beforeConnect: (() => void) | undefined;
+  /** Whether a missing or empty database is a new one. Otherwise it has been lost. */
+  mayCreate(): boolean;
   connected(database: Database): void;
   /** Called as soon as something has endangered the data. */
   endangered(warning: StorageWarning): void;
@@ -112,8 +112,6 @@ export class Connection {
   /** Throws if the database as a whole cannot be used. */
   check(): void {
     try {
-      // Somebody may be moving a backup into place, so a check does not replace a deleted database.
-      if (this.#isReplaced() && placeOf(this.#file) === '') return;
       checkReadable(this.use());
       // SQLite gives the log and its index the permissions of the database, and they stay after a chmod.
       for (const file of [this.#file, `${this.#file}-wal`, `${this.#file}-shm`])
@@ -132,12 +130,14 @@ export class Connection {
   #open(): Opened {
     const file = this.#file;
     const isReal = simulated.env?.() === undefined;
-    this.#hooks.beforeConnect?.();
+    const mayCreate = this.#hooks.mayCreate();
+    // SQLite would create the file, and delete the log of an empty one.
+    if (!mayCreate && isEmpty(file)) throw new Error(LOST);
     if (isReal) leaveDeletedLog(file);
     // The simulator replaces the class while it runs.
     const database = new (load().DatabaseSync)(file);
     try {
-      prepareTables(database, file);
+      prepareTables(database, file, mayCreate);
       this.place = placeOf(file);
       this.#hooks.connected(database);
       return this.#watch(

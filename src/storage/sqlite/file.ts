@@ -1,5 +1,5 @@
 /** The database file of `sqlite()`: its format, how it is opened, and what its errors mean. */
-import { statSync } from 'node:fs';
+import { existsSync, rmSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { MissingStorageError } from '../reader.ts';
@@ -72,11 +72,40 @@ export function placeOf(file: string): string {
   return found === undefined ? '' : `${found.dev} ${found.ino}`;
 }
 
-/** Creates what is missing. */
-export function prepareTables(database: Database, file: string): void {
-  const { needsFormat } = checkTables(database, file);
+/** SQLite takes a file of one byte for an empty one too. */
+export const isEmpty = (file: string): boolean => (statSync(file, { throwIfNoEntry: false })?.size ?? 0) <= 1;
+
+/** This file exists from before `local()` creates its database until the database has its tables. */
+export const creationMarkOf = (file: string): string => `${file}-new`;
+
+export const isBeingCreated = (file: string): boolean => existsSync(creationMarkOf(file));
+
+export const endCreation = (file: string): void => rmSync(creationMarkOf(file), { force: true });
+
+export const LOST =
+  'the database has been deleted, moved or emptied. Put it back, or stop the program and restore a backup. To begin without states, delete what is left of it, and start the program again';
+
+/** Creates what is missing. @param mayCreate - whether the table of states may be missing too */
+export function prepareTables(database: Database, file: string, mayCreate: boolean): void {
+  const { hasStates, needsFormat } = checkTables(database, file);
+  // A copy without its log can lack the tables. A database that has never had a log has lost no states.
+  const hasHadLog = (): boolean => database.prepare('PRAGMA journal_mode').get()!.journal_mode === 'wal';
+  if (!hasStates && !mayCreate && hasHadLog()) throw new Error(LOST);
   database.exec(SCHEMA);
   if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
+}
+
+/** Other OS processes wait for a `VACUUM`, which also keeps a copy of the database in memory. */
+const MAX_VACUUM_BYTES = 64_000_000;
+
+/**
+ * Writes a small database anew. When SQLite moves values between pages, it can leave a copy in the unused
+ * part of a page, which `secure_delete` never finds. In tables of the user, `VACUUM` could change the rowids.
+ */
+export function vacuum(database: Database): void {
+  const sql = 'SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size';
+  const isSmall = Number(database.prepare(sql).get()!.bytes) <= MAX_VACUUM_BYTES;
+  if (isSmall && database.prepare(USER_TABLES).get() === undefined) database.exec('VACUUM');
 }
 
 /** Selects the tables that neither SQLite nor Beamish has made. */

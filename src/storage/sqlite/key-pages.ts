@@ -8,6 +8,7 @@
 import { byCodePoint, byUnit } from '../sorted-keys.ts';
 import type { KeyPage } from '../term-index.ts';
 import { IS_NOT_ABSENT, type Prepared } from './appends.ts';
+import { HEAD_COLUMNS } from './checksums.ts';
 import { fromText, toText } from './key-text.ts';
 
 /** A branch with fewer keys is small. */
@@ -22,7 +23,7 @@ export const KEY_STATEMENTS = {
   last: `SELECT max(key) AS key FROM entities WHERE ${IN_BRANCH}`,
   next: `SELECT min(key) AS key FROM entities WHERE key > $past || x'ff' AND ${IN_BRANCH}`,
   exists: `SELECT 1 FROM entities WHERE key = ? AND state IS NOT NULL AND ${IS_NOT_ABSENT}`,
-  head: 'SELECT state, shard FROM entities WHERE key = ?',
+  head: `SELECT ${HEAD_COLUMNS} FROM entities WHERE key = ?`,
 } as const;
 
 type Statements = Prepared<typeof KEY_STATEMENTS>;

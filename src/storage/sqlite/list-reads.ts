@@ -1,9 +1,10 @@
 /** Reads the events and receipts of one key by page, for `inspection.ts`. */
 
-import { messageOf } from '../../errors.ts';
 import type { Head, Receipt, StoredEvent } from '../appended.ts';
-import { DamagedError, ENTRIES_PER_PAGE, type ListReads, PAGE_BYTES } from '../reader.ts';
+import { ENTRIES_PER_PAGE, type ListReads, PAGE_BYTES } from '../reader.ts';
 import type { StateCodec } from '../state-codec.ts';
+import { damagedKey, unsealed } from './checksums.ts';
+import { toText } from './key-text.ts';
 import type { Row } from './reader.ts';
 
 /** Runs a query in the transaction of a reader. */
@@ -12,19 +13,21 @@ export type Select = (sql: string, ...values: readonly unknown[]) => Promise<rea
 const EVENTS = 'FROM entity_events WHERE key = ? AND feed = ? AND number >= ?';
 
 /** Turns an error of `decode` into a `DamagedError`. */
-export function decoding<T>(key: string, decode: () => T): T {
+export function decoding<T>(key: string, file: string, decode: () => T): T {
   try {
     return decode();
   } catch (cause) {
-    throw new DamagedError(
-      `an event or reply of ${key} cannot be read: ${messageOf(cause)}. Restore a backup`,
-      { cause },
-    );
+    throw damagedKey(key, file, cause, 'an event or reply');
   }
 }
 
-/** @param key - the text of its column */
-export function listReads(select: Select, codec: StateCodec, key: string, { savedMs }: Head): ListReads {
+export function listReads(
+  select: Select,
+  codec: StateCodec,
+  of: { readonly key: string; readonly file: string },
+  { savedMs }: Head,
+): ListReads {
+  const key = toText(of.key);
   /** Reads the sizes first, so that a page of large entries is short. */
   const page = async (
     blob: string,
@@ -40,7 +43,8 @@ export function listReads(select: Select, codec: StateCodec, key: string, { save
     }
     return select(`SELECT ${id}, ${blob} AS bytes ${from} LIMIT ?`, ...values, count);
   };
-  const decode = <T>({ bytes }: Row): T => decoding(key, () => codec.decode(bytes as Uint8Array) as T);
+  const decode = <T>({ bytes }: Row): T =>
+    decoding(of.key, of.file, () => codec.decode(unsealed(bytes)) as T);
   const count = async (from: string, ...values: unknown[]): Promise<number> =>
     Number((await select(`SELECT count(*) AS count ${from}`, ...values))[0]!.count);
 

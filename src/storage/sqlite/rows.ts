@@ -15,6 +15,7 @@ import {
 } from '../rows.ts';
 import type { StateCodec } from '../state-codec.ts';
 import { type Database, type Prepared, prepareAll } from './appends.ts';
+import { sealed, unsealed } from './checksums.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
 
 export const ROW_TABLES: readonly unknown[] = ['entity_tables', 'entity_rows'];
@@ -57,7 +58,11 @@ export type FoundRows = { readonly key: string; readonly value: unknown }[] | un
 const bytesOf = (key: string): Buffer => Buffer.from(key || '00', 'hex');
 
 export const encodeRows = (codec: StateCodec, rows: readonly StoredRow[]): EncodedRow[] =>
-  rows.map((row) => [row[0], row[1], isDeletion(row) ? undefined : sendable(codec.encode(row[2]))]);
+  rows.map((row) => [
+    row[0],
+    row[1],
+    isDeletion(row) ? undefined : sendable(sealed(codec.encode(row[2]), row[1])),
+  ]);
 
 /** It lasts as long as one connection, or until a transaction fails. `key` is the text of its column. */
 export class TableRows {
@@ -131,7 +136,7 @@ export function pageOf(
 ): RowPage {
   if (found === undefined) throw new DamagedError(missingTable(key, file));
   try {
-    const rows = found.map((row) => ({ key: row.key, value: codec.decode(row.value as Uint8Array) }));
+    const rows = found.map((row) => ({ key: row.key, value: codec.decode(unsealed(row.value, row.key)) }));
     return { rows, isLast: rows.length < limit };
   } catch (cause) {
     throw new DamagedError(damagedRow(key, file, cause), { cause });

@@ -1,27 +1,14 @@
-/** The `TermIndex` of `sqlite()`. It decodes states and calls the user's code. `terms.ts` has the SQL. */
-import { messageOf } from '../../errors.ts';
 import { termsOf } from '../appended.ts';
 import { DamagedError } from '../reader.ts';
 import type { StateCodec } from '../state-codec.ts';
 import { hasFields, type Listed, type TermIndex } from '../term-index.ts';
+import { decodeHead, type HeadRow } from './checksums.ts';
 import type { Ask } from './home.ts';
 import { fromText, toText } from './key-text.ts';
-import type { Entries, HeadRow, IndexRequests, Invalidated, NewEntry } from './terms.ts';
+import type { Entries, IndexRequests, Invalidated, NewEntry } from './terms.ts';
 
 export function sqliteIndex(ask: Ask<IndexRequests>, codec: StateCodec, file: string): TermIndex {
-  const decode = (text: string, row: HeadRow | undefined): unknown => {
-    try {
-      // Only a save gives a row a shard.
-      if (row === undefined || (row.state === null && row.shard === null)) return undefined;
-      if (!(row.state instanceof Uint8Array)) throw new Error('it is not a BLOB');
-      return codec.decode(row.state);
-    } catch (cause) {
-      throw new DamagedError(
-        `the state of ${fromText(text)} in ${file} cannot be read: ${messageOf(cause)}`,
-        { cause },
-      );
-    }
-  };
+  const decode = (text: string, row: HeadRow | undefined): unknown => decodeHead(codec, text, row, file);
   const keyOf = (entity: string, text: string): string => fromText(text).slice(entity.length + 1);
   const listed = (entity: string, text: string): Listed => ({
     key: keyOf(entity, text),

@@ -8,10 +8,10 @@
  * syncs.
  *
  * A token has 10 random bytes of its `open`, and then the number of its last save. So the next save notices
- * if a backup has replaced the row.
+ * if a backup has replaced the row. The checksum of the state follows (`checksums.ts`).
  */
+
 import type { StorageWarning } from '../abilities.ts';
-import { LocalFolder } from '../local-folder.ts';
 import type { RowRange } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
 import type { IndexEntry } from '../term-index.ts';
@@ -24,8 +24,16 @@ import {
   prepareAll,
   type StoredLists,
 } from './appends.ts';
+import {
+  CHECKSUM,
+  CHECKSUM_BYTES,
+  checksumOf,
+  HEAD_COLUMNS,
+  type HeadRow,
+  TOKEN_BYTES,
+} from './checksums.ts';
 import { Connection } from './connection.ts';
-import { explained } from './file.ts';
+import { endCreation, explained, isBeingCreated, placeOf, vacuum } from './file.ts';
 import { fromText, toText } from './key-text.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
@@ -35,15 +43,15 @@ import { type IndexRequests, indexRequests, TermRows } from './terms.ts';
 import { Transactions } from './transactions.ts';
 
 const ID_BYTES = 10;
-const COUNT_BYTES = 6;
+const COUNT_BYTES = TOKEN_BYTES - ID_BYTES;
 
 const STATEMENTS = {
   dataVersion: 'PRAGMA data_version',
   hasRow: 'SELECT 1 FROM entities WHERE key = ?',
   open: `INSERT INTO entities (key, token, alarm)
     VALUES (?, CAST(randomblob(${ID_BYTES}) || zeroblob(${COUNT_BYTES}) AS BLOB), ?)
-    ON CONFLICT (key) DO UPDATE SET token = excluded.token
-    RETURNING hex(substr(token, 1, ${ID_BYTES})) AS id, state, shard, alarm`,
+    ON CONFLICT (key) DO UPDATE SET token = CAST(excluded.token || ${CHECKSUM} AS BLOB)
+    RETURNING hex(substr(token, 1, ${ID_BYTES})) AS id, alarm, ${HEAD_COLUMNS}`,
   hasToken: 'SELECT 1 FROM entities WHERE key = ? AND token BETWEEN ? AND ?',
   date: `UPDATE entities SET alarm = ? WHERE key = ? AND ${IS_BLANK}`,
   release: `DELETE FROM entities WHERE key = ? AND token = ? AND ${IS_BLANK}`,
@@ -63,7 +71,7 @@ const STATEMENTS = {
 export interface StoreSetup {
   readonly file: string;
   /** Set for the database of `local()`. */
-  readonly local?: Pick<LocalFolder, 'root' | 'name'> | undefined;
+  readonly isLocal?: boolean;
 }
 
 /**
@@ -73,11 +81,9 @@ export interface StoreSetup {
  */
 export type Held = readonly [key: string, place: string, id: string, saved: number, sent: number];
 
-export interface OpenedRow {
+export interface OpenedRow extends HeadRow {
   readonly place: string;
   readonly id: string;
-  /** Undefined if nothing was saved. */
-  readonly state: unknown;
   readonly lists: StoredLists | undefined;
 }
 
@@ -131,6 +137,8 @@ export interface StoreRequests extends IndexRequests, SweepRequests {
   discard(key: string): Promise<void>;
   release(blanks: readonly Held[]): Promise<void>;
   restore(blank: Held, nowMs: number): Promise<void>;
+  /** Does nothing unless this session has changed a key. */
+  vacuum(): void;
   /** Throws if the database cannot be used. */
   check(): void;
   /** Resolves with whether the connection has closed. */
@@ -141,8 +149,10 @@ const NO_PARTS: Parts = {};
 
 const never = (): boolean => false;
 
-/** SQLite copies what is bound, so all statements share these two. */
-const [FROM, TO] = [Buffer.alloc(ID_BYTES + COUNT_BYTES), Buffer.alloc(ID_BYTES + COUNT_BYTES)];
+/** SQLite copies what is bound, so all statements share these. `TO` is above each checksum of its token. */
+const FROM = Buffer.alloc(TOKEN_BYTES);
+const TO = Buffer.alloc(TOKEN_BYTES + CHECKSUM_BYTES, 0xff);
+const NEXT = Buffer.alloc(TOKEN_BYTES + CHECKSUM_BYTES);
 
 function tokenOf(id: string, count: number, token: Buffer = FROM): Buffer {
   token.write(id, 'hex');
@@ -150,10 +160,18 @@ function tokenOf(id: string, count: number, token: Buffer = FROM): Buffer {
   return token;
 }
 
-export function storeRequests(
-  { file, local }: StoreSetup,
-  warn: (warning: StorageWarning) => void,
-): StoreRequests {
+/** Returns the token that a save with the range up to `TO` stores. */
+function nextToken(text: string, state: Uint8Array): Buffer {
+  NEXT.set(TO);
+  NEXT.writeUInt32BE(checksumOf(text, state), TOKEN_BYTES);
+  return NEXT;
+}
+
+/** The storages that have had their database. A setup of `sqlite()` outlasts its sessions. */
+const used = new WeakSet<StoreSetup>();
+
+export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning) => void): StoreRequests {
+  const { file, isLocal } = setup;
   let statements: Prepared<typeof STATEMENTS>;
   let rows: AppendedRows;
   let termRows: TermRows;
@@ -161,6 +179,7 @@ export function storeRequests(
   const sharing = new Sharing(file);
   /** Whether an `open` has committed on this connection. */
   let hasOpened = false;
+  let hasWritten = false;
   const forgetTables = (database: Database): void => {
     rows = new AppendedRows(database);
     termRows = new TermRows(database);
@@ -168,10 +187,12 @@ export function storeRequests(
   };
   const connection = new Connection(file, {
     // On the thread of `local()`, the locks of the app would keep no writer away.
-    acceptsAppLocks: local === undefined,
-    // SQLite cannot create its folder, which somebody may delete at any time.
-    beforeConnect: local && (() => new LocalFolder(local.root, local.name).create('SQLite')),
+    acceptsAppLocks: !isLocal,
+    mayCreate: () => (isLocal ? isBeingCreated(file) : !used.has(setup)),
     connected: (database) => {
+      if (isLocal) endCreation(file);
+      // A database in memory has no file that it could lose.
+      else if (placeOf(file) !== '') used.add(setup);
       statements = prepareAll(database, STATEMENTS);
       forgetTables(database);
       sharing.connected(versionOf(database));
@@ -195,11 +216,21 @@ export function storeRequests(
     const [text, from, to] = [toText(key), tokenOf(id, saved), tokenOf(id, sent, TO)];
     if (tables && !tableRows.has(text, tables.needed))
       return statements.hasToken.get(text, from, to) === undefined ? 'fenced' : 'damaged';
+    const bytes = state === undefined ? undefined : received(state);
     const { changes } =
-      state === undefined
+      bytes === undefined
         ? statements.remove.run(text, from, to)
-        : (entry ? termRows.sql : statements).save.run(received(state), shard, alarm, to, text, from, to);
+        : (entry ? termRows.sql : statements).save.run(
+            bytes,
+            shard,
+            alarm,
+            nextToken(text, bytes),
+            text,
+            from,
+            to,
+          );
     if (Number(changes) === 0) return 'fenced';
+    hasWritten = true;
     if (clears) rows.clear(text);
     if (lists) rows.add(text, lists);
     if (tables?.ids) tableRows.setTables(text, tables.ids);
@@ -232,13 +263,14 @@ export function storeRequests(
       const text = toText(key);
       const opened = await transactions.run(
         (): OpenedRow => {
-          const { id, state, shard, alarm } = statements.open.get(text, nowMs)!;
+          const { id, state, shard, checksum, alarm } = statements.open.get(text, nowMs)!;
           if (state === null && alarm !== nowMs) statements.date.run(nowMs, text);
           return {
             place: connection.place,
             id: id as string,
-            // Only a save gives a row a shard.
-            state: state === null && shard === null ? undefined : state,
+            state,
+            shard,
+            checksum,
             lists: state === null ? undefined : rows.read(text, withReceipts),
           };
         },
@@ -289,6 +321,14 @@ export function storeRequests(
       transactions.run(() => {
         if (place === connection.place) statements.restore.run(toText(key), tokenOf(id, saved), nowMs);
       }),
+    vacuum: () => {
+      try {
+        if (hasWritten) vacuum(connection.use());
+        hasWritten = false;
+      } catch {
+        // Another program writes, or the disk is full. No value is lost, and the next stop tries again.
+      }
+    },
     check: () => connection.check(),
     close: () => transactions.close(),
   };

@@ -17,6 +17,7 @@ import {
   type TermQuery,
 } from '../term-index.ts';
 import { type Database, type Prepared, prepareAll } from './appends.ts';
+import { HEAD_COLUMNS, type HeadRow } from './checksums.ts';
 import { KEY_STATEMENTS, pageOfKeys, type SentPage } from './key-pages.ts';
 import { toText } from './key-text.ts';
 
@@ -87,7 +88,7 @@ const TERM_STATEMENTS = {
   setTerms: `UPDATE entities SET signature = $signature, terms = $terms, places = $places
     WHERE key = $key AND (signature <> $signature OR terms IS NOT $terms OR places IS NOT $places)`,
   invalidate: `UPDATE entities SET signature = '' WHERE key = ?`,
-  whole: 'SELECT state, shard, terms, places FROM entities WHERE key = ?',
+  whole: `SELECT ${HEAD_COLUMNS}, terms, places FROM entities WHERE key = ?`,
   isUnchanged: 'SELECT 1 FROM entities WHERE key = ? AND signature = ? AND state IS ?',
   forwards: `${IN_RANGE} LIMIT ?`,
   backwards: `${IN_RANGE} DESC LIMIT ?`,
@@ -165,11 +166,6 @@ function sorted(texts: Iterable<string>): string[] {
     .map(String);
 }
 
-export interface HeadRow {
-  readonly state: unknown;
-  readonly shard: unknown;
-}
-
 /** `state` is the one from which the entry was made. */
 export type NewEntry = readonly [text: string, state: unknown, entry: IndexEntry];
 
@@ -216,11 +212,12 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
         }
         return { found, next: texts[PAGE - 1] };
       });
-      const rows = found.map(([text, { state, shard, terms, places }]) => {
+      const rows = found.map(([text, { state, shard, checksum, terms, places }]) => {
         return {
           text,
           state,
           shard,
+          checksum,
           entry: { signature, terms: fromColumn(terms), places: fromColumn(places) },
         };
       });

@@ -11,6 +11,9 @@ import { type LockWatch, openLockWatch } from './locks.ts';
 
 export type Loss = 'log' | 'index' | 'locks';
 
+/** The end of a busy log can keep overwritten values, so the log is emptied after so many looks anyway. */
+const MAX_LOOKS = 60;
+
 const HOW_TO_BACK_UP =
   'Back up with "beamish states backup": node_modules/beamish/docs/operations/backups.md';
 
@@ -30,6 +33,8 @@ export class WriteAheadLog {
   readonly #locks: LockWatch;
   /** The log's size and time of change at the last `checkpointIfIdle`. */
   #lastSeen = '';
+  /** The calls of `checkpointIfIdle` since the log was empty. */
+  #looks = 0;
 
   /** Returns undefined for a database without a log, such as one in memory. */
   static of(database: Database, acceptsAppLocks: boolean): WriteAheadLog | undefined {
@@ -76,11 +81,12 @@ export class WriteAheadLog {
     }
   }
 
-  /** Empties the log if no program has written since the last call. */
+  /** Empties the log if no program has written since the last call, or after `MAX_LOOKS` calls. */
   checkpointIfIdle(): void {
     const { size, mtimeMs } = statSync(this.#log);
     const seen = `${size} ${mtimeMs}`;
-    if (size > 0 && seen === this.#lastSeen) this.checkpoint();
+    const isDue = ++this.#looks >= MAX_LOOKS || seen === this.#lastSeen;
+    if (size === 0 || (isDue && this.checkpoint())) this.#looks = 0;
     this.#lastSeen = seen;
   }
 

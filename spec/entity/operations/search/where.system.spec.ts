@@ -90,7 +90,8 @@ describe('a search in sqlite()', needsSqlite, () => {
     const database = connect(file);
     expect(database.prepare('SELECT count(*) AS n FROM entity_terms').get()!.n).toBe(6);
     expect(await indexOf(storage)!.signatures('order')).not.toContain('');
-    database.exec(`UPDATE entities SET state = (SELECT state FROM entities WHERE key = 'order/a') WHERE key = 'order/b';
+    database.exec(`UPDATE entities SET token = randomblob(16),
+        state = (SELECT state FROM entities WHERE key = 'order/a') WHERE key = 'order/b';
       DELETE FROM entities WHERE key = 'order/c'; VACUUM INTO '${other}'`);
     expect(await node.entityKeys(Order, WAITING)).toEqual(['a', 'b']);
     expect(await indexOf(storage)!.signatures('order')).not.toContain('');

@@ -205,7 +205,10 @@ export function statesIn(storage: Storage, hooks: Hooks): States {
       checkBoolean('repair', repair);
       // Before a repair deletes anything.
       new StateCodec().encode(state);
-      await using(storage, (access) => put(access, key, state, version, repair));
+      await using(storage, async (access) => {
+        await put(access, key, state, version, repair);
+        if (repair) await access.sweep();
+      });
     },
     remove: async (key, options = {}) => {
       const { all = false } = checkOptions('', options, ['all']);
@@ -290,6 +293,7 @@ async function remove(access: Access, given: string, all: boolean): Promise<numb
     await access.reserved();
     await access.remove(key, await access.open(key, true));
   });
+  await access.sweep();
   return isSingle ? 1 : count;
 }
 
