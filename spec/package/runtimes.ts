@@ -37,5 +37,13 @@ export function itRunsOn([from, command]: Runtime, { concurrent = false } = {}):
     await expect(
       run(join(user, 'node_modules/.bin', program!), [...args, 'calls.mjs'], user),
     ).resolves.toBeDefined();
+    if (program !== 'deno') return;
+    const backup = `import { local, states } from 'beamish';
+      await states(local('data')).put('cart/ada', 1);
+      await states(local('data')).backup('backup');`;
+    writeFileSync(join(user, 'backup.mjs'), backup);
+    await expect(
+      run(join(user, 'node_modules/.bin/deno'), ['run', '-RWESN', 'backup.mjs'], user),
+    ).rejects.toThrow('only with --allow-all');
   });
 }

@@ -56,8 +56,6 @@ describe('an entry is deleted without a wait', () => {
 
   it('if another program has its pid now', () => expectDead({ pid: process.ppid, startTime: '1' }));
 
-  it('after a reboot', () => expectDead({ boot: 'the boot before' }));
-
   it('if its process is a zombie', async () => {
     const parent = spawn('sh', ['-c', 'sleep 300 & echo $!; exec sleep 300']);
     onTestFinished(() => void parent.kill());
@@ -90,6 +88,9 @@ it('each host comes after all earlier ones, also beyond the ninth', async () => 
 it.each([
   ['container', { pidNamespace: 'another' }],
   ['machine', { boot: 'another', machine: 'another', isOnNetwork: true }],
+  ['sandbox of the same name', { boot: 'another' }],
+  ['sandbox with its own device numbers', { boot: 'another', folder: '1 1' }],
+  ['sandbox with its own locks', { boot: 'another', hasLock: true }],
 ])('a host in another %s lives while it answers the knocks of all readers', async (_, changes) => {
   const now = vi.spyOn(performance, 'now');
   onTestFinished(() => now.mockRestore());
@@ -106,6 +107,16 @@ it.each([
   expect(livesAt(12_500)).toEqual([undefined, undefined]);
   expect(readdirSync(entry.list.folder)).toEqual([]);
 });
+
+it.runIf(process.platform === 'linux')(
+  'a pid proves nothing if a permission model hides its namespace',
+  () => {
+    listedAs({ pidNamespace: undefined, pid: spawnSync(process.execPath, ['-v']).pid });
+    const list = new HostList(path);
+    Object.assign(list.process, { pidNamespace: undefined });
+    expect(list.examine(list.ids())).toMatchObject([{ life: 'unproven', livesByPid: false }]);
+  },
+);
 
 it('an idle host writes nothing, and does not create a deleted folder again', async () => {
   const entry = enter();

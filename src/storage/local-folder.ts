@@ -22,6 +22,7 @@ import {
 } from 'node:fs';
 import { dirname, join } from 'node:path';
 import { messageOf, OptionsError } from '../errors.ts';
+import { isDenied } from '../platform/permissions.ts';
 import { CANNOT_SYNC, isCode } from './files/disk.ts';
 import { creationMarkOf, endCreation } from './sqlite/file.ts';
 import { createDatabase } from './sqlite/sharing.ts';
@@ -99,7 +100,8 @@ function syncPathOf(file: string): void {
       descriptor = openSync(dirname(at), 'r');
       fsyncSync(descriptor);
     } catch (error) {
-      if (!isCode(error, ...CANNOT_SYNC)) throw error;
+      // A permission model may hide the folder, or forbid `fsync` outside of SQLite.
+      if (!isCode(error, ...CANNOT_SYNC) && !isDenied(error)) throw error;
     } finally {
       if (descriptor !== undefined) closeSync(descriptor);
     }

@@ -344,13 +344,17 @@ it('with SQLite, a host in a container with its own boot id counts as living', n
   expect(await livingHosts(join(data, 'keys'))).toEqual([]);
 });
 
-it('with files, a host in a container with its own boot id and name counts as living', async () => {
-  await startProcess({ backend: 'files' });
+it('with files, a host in a container with its own boot id lives, and after a reboot it is dead', async () => {
+  const first = await startProcess({ backend: 'files' });
   const [{ id }] = await livingHosts(join(data, 'keys'));
   const file = join(data, '.keys-hosts', id);
-  const container = { boot: 'another', machine: 'container' };
+  const container = { boot: 'another' };
   writeFileSync(file, JSON.stringify({ ...JSON.parse(readFileSync(file, 'utf8')), ...container }));
   expect(await livingHosts(join(data, 'keys'))).toMatchObject([container]);
+  await first.kill();
+  const next = await startProcess({ backend: 'files' });
+  await next.ask('add');
+  expect(await livingHosts(join(data, 'keys'))).not.toMatchObject([container]);
 });
 
 it('changes of stored states are refused beside a listed host, and a rename warns of that host', async () => {

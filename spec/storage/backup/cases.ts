@@ -255,6 +255,17 @@ export function backupCases(kind: Kind, rounds: number): void {
     }
   });
 
+  it('a restore into a new folder keeps hosts away from its beginning, unless it fails', async () => {
+    const { top, backup } = await prepared(kind);
+    const data = join(top, 'new');
+    const checkNodes = async () => {
+      await expect(startHost(data)).rejects.toThrow('has not finished');
+      throw new Error('enough');
+    };
+    await expect(statesIn(local(data), { checkNodes }).restore(backup)).rejects.toThrow(/: enough$/);
+    expect(fs.readdirSync(data)).toEqual([]);
+  });
+
   it('a write that the disk refuses leaves no backup, and the present data', { tags: 'slow' }, async () => {
     const { cwd, run } = await newShell();
     const { data, backup } = await prepared(kind, cwd);

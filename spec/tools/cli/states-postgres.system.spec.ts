@@ -1,9 +1,12 @@
+import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { states } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
+import { STAMP } from '../../../src/storage/postgres/tables.ts';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 import { done } from '../../entity/operations/states/cases.ts';
@@ -35,6 +38,24 @@ describe('beamish states with PostgreSQL', needs('PostgreSQL'), () => {
       expect.stringMatching(/^beamish: shop@127.0.0.1 .* 11 s/),
       expect.stringContaining('shop@127.0.0.1 hosts cart'),
     ]);
+  });
+
+  it('changes nothing beside a frozen host that may have its lease, and says how long to wait', async () => {
+    const frozen = createServer((socket) => socket.resume()).listen(0, '127.0.0.1');
+    onTestFinished(() => void frozen.close());
+    await once(frozen, 'listening');
+    await fill('frozen');
+    // The time lies ahead, so that a slow machine does not outlast the lease.
+    await server.query(`INSERT INTO frozen.hosts (run, node, creation, port, entities, number, renewed_at)
+      VALUES ('run', 'shop@127.0.0.1', 1, ${(frozen.address() as AddressInfo).port}, '["cart"]', 1, now() + '1 hour')`);
+    await server.query(`UPDATE frozen.hosts SET stamp = ${STAMP}`);
+    const { code, err } = await runStates('remove', server.url, 'cart/ada', '--schema', 'frozen');
+    expect([code, err]).toEqual([
+      1,
+      expect.stringMatching(/shop@127.0.0.1 hosts cart .* is silent.* wait 11 s/),
+    ]);
+    expect(await server.query('SELECT key FROM frozen.states')).toEqual([{ key: 'ada' }]);
+    expect(await server.query('SELECT run FROM frozen.hosts')).toEqual([{ run: 'run' }]);
   });
 
   it('names --table if there is no schema to read, and --repair for a damaged row', async () => {

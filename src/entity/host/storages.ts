@@ -7,12 +7,14 @@ import type { AppendingStorage } from '../../storage/appended.ts';
 import type { Arbiter } from '../../storage/arbiter.ts';
 import { checkNoRestore } from '../../storage/backup/paths.ts';
 import type { CopyKeeper, Merge } from '../../storage/copies/keeper.ts';
+import { checkMaySync } from '../../storage/files/disk.ts';
 import type { Storage } from '../../storage/index.ts';
 import { limited } from '../../storage/limited.ts';
 import type { Traits } from '../key/key-machine.ts';
 import { Pacer } from '../key/pacer.ts';
 import type { Arbitration, ArbitrationEvent } from '../placement/arbitration.ts';
 import { AlarmSearch } from './alarm-search.ts';
+import { CopyGuard } from './copy-guard.ts';
 import type { KeyBudget } from './key-budget.ts';
 import { Leases } from './leases.ts';
 import type { Peers } from './peers.ts';
@@ -46,6 +48,7 @@ interface Host {
   readonly copies: CopyKeeper;
   readonly peers: Peers;
   readonly budget: KeyBudget;
+  readonly options: { readonly isSimulated: boolean };
 }
 
 type Arbitrate = (machine: Arbitration, event: ArbitrationEvent) => void;
@@ -55,14 +58,16 @@ export class Storages {
   readonly leases = new Map<Arbiter, Leases>();
   readonly #shared = new Map<unknown, Shared>();
   readonly #health: StorageHealth[] = [];
+  readonly #guards = new Map<Storage | undefined, CopyGuard>();
   readonly #system: ProcessSystem;
   readonly #copies: CopyKeeper;
   readonly #peers: Peers;
   readonly #budget: KeyBudget;
   readonly #oldWork: OldWork;
   readonly #arbitrate: Arbitrate;
+  readonly #isSimulated: boolean;
 
-  constructor({ system, copies, peers, budget }: Host, oldWork: OldWork, arbitrate: Arbitrate) {
+  constructor({ system, copies, peers, budget, options }: Host, oldWork: OldWork, arbitrate: Arbitrate) {
     this.meter = new StorageMeter(system);
     this.#system = system;
     this.#copies = copies;
@@ -70,11 +75,12 @@ export class Storages {
     this.#budget = budget;
     this.#oldWork = oldWork;
     this.#arbitrate = arbitrate;
+    this.#isSimulated = options.isSimulated;
   }
 
   /**
-   * Wraps the storage of an entity, from the inside: a time limit, the sweep, the pacer, the meter, the
-   * lease.
+   * Wraps the storage of an entity, from the inside: a time limit, the guard against unfinished copies, the
+   * sweep, the pacer, the meter, the lease.
    * @param waited - called with a full key that has waited for the storage
    */
   attach(given: Storage | undefined, merge: Merge | undefined, waited: (key: string) => void): Attached {
@@ -94,6 +100,8 @@ export class Storages {
       // In a simulation, the checks would use up the faults that are meant for loads and saves.
       if (health !== undefined && simulated.env?.() === undefined)
         this.#health.push(new StorageHealth(system.logger, health()));
+      if (kind === 'shared' && !this.#isSimulated)
+        this.#guards.set(given, new CopyGuard(given!, system.clock));
       this.#shared.set(identity, {
         pacer: new Pacer(system.clock),
         search: new AlarmSearch(system, (entity) => this.#oldWork.met(given!, entity)),
@@ -103,7 +111,8 @@ export class Storages {
     }
     const { pacer, search, sweep, starts } = this.#shared.get(identity)!;
     // `copies()` gets no time limit. It waits until each other node has answered or is lost.
-    const inner = given && (onNode?.(this.#copies, merge) ?? limited(given, system.clock));
+    const timed = given && (onNode?.(this.#copies, merge) ?? limited(given, system.clock));
+    const inner = timed && (this.#guards.get(given)?.watch(timed) ?? timed);
     const metered = inner && this.meter.watch(pacer.watch(sweep?.watch(inner) ?? inner), waited);
     return {
       kind,
@@ -114,6 +123,21 @@ export class Storages {
       starts,
       leases,
     };
+  }
+
+  /**
+   * Returns undefined if there is nothing to wait for. Rejects if a storage must not be used.
+   * @param entitiesOf - returns the names of the entities in a storage
+   */
+  checkStart(entitiesOf: (storage: Storage | undefined) => string[]): Promise<unknown> | undefined {
+    if (this.#guards.size === 0) return undefined;
+    const { node, creation } = this.#system;
+    const checks = Array.from(this.#guards, async ([storage, guard], index) => {
+      const { onDisk } = abilitiesOf(storage);
+      if (onDisk !== undefined) await checkMaySync(onDisk);
+      await guard.checkStart(entitiesOf(storage), `${node} ${creation} ${index}`);
+    });
+    return Promise.all(checks);
   }
 
   /** Called once a second. */

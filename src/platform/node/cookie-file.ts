@@ -4,6 +4,7 @@ import { homedir } from 'node:os';
 import { join } from 'node:path';
 import { OptionsError } from '../../errors.ts';
 import { isBlank, tidy } from '../../settings.ts';
+import { isVisible } from '../permissions.ts';
 
 /** As in the cookies that Erlang creates. */
 const COOKIE_LETTERS = 20;
@@ -46,7 +47,7 @@ export function loneCookie(
   try {
     return accountCookie(variable, created);
   } catch (error) {
-    if (cookiePaths(variable).some(existsSync)) throw error;
+    if (cookiePaths(variable).some((path) => isVisible(() => existsSync(path)))) throw error;
     temporaryCookie ??= randomCookie();
     created?.(true);
     return temporaryCookie;

@@ -9,6 +9,7 @@ import { clearInterval, setInterval } from 'node:timers';
 import { getSystemErrorName } from 'node:util';
 import { ConnectionError } from '../../errors.ts';
 import type { Host, NetworkInterface } from '../index.ts';
+import { isVisible } from '../permissions.ts';
 import { accountCookie, loneCookie } from './cookie-file.ts';
 import { heap } from './heap.ts';
 import { print } from './output.ts';
@@ -20,6 +21,8 @@ import { projectCookie } from './project-cluster.ts';
  */
 const LOOP_RESOLUTION_MS = 100;
 
+const exists = (path: string): boolean => isVisible(() => existsSync(path));
+
 export const host: Host = {
   hostname: () => hostname().split('.', 1)[0] ?? '',
   variable: (name) => process.env[name],
@@ -27,7 +30,7 @@ export const host: Host = {
     projectCookie((isLone ? loneCookie : accountCookie)((name) => process.env[name], created)),
   get hasErlang() {
     const folders = (process.env.PATH ?? '').split(delimiter);
-    return folders.some((folder) => existsSync(join(folder, 'epmd')) || existsSync(join(folder, 'epmd.exe')));
+    return folders.some((folder) => exists(join(folder, 'epmd')) || exists(join(folder, 'epmd.exe')));
   },
   interfaces: () =>
     Object.entries(interfacesOrThrow()).flatMap(([name, addresses]): NetworkInterface[] =>
@@ -41,7 +44,7 @@ export const host: Host = {
     ),
   sourceAddress,
   // `networkInterfaces()` lists only interfaces that are up. Linux has a file for each interface.
-  hasInterface: (name) => /^(?!\.+$)[^/\s]+$/.test(name) && existsSync(`/sys/class/net/${name}`),
+  hasInterface: (name) => /^(?!\.+$)[^/\s]+$/.test(name) && exists(`/sys/class/net/${name}`),
   links,
   memory: () => {
     const { rss, heapTotal, heapUsed, external } = process.memoryUsage();

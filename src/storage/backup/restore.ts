@@ -2,7 +2,8 @@
  * Replaces the states of a storage on disk with a checked copy of a backup.
  *
  * No single rename can do that: a database has logs, and the folder `keys` may be a link, so its contents are
- * exchanged. A mark is on the disk during the renames, and no host starts while it is there.
+ * exchanged. A mark is on the disk during the renames, and no host starts while it is there. A storage
+ * that is new has the mark during the copy too.
  */
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';
@@ -111,6 +112,7 @@ const bitsOfNonReaders = (mode: number): number => (mode & 0o040 ? 0 : 0o070) | 
 
 /** A target that exists keeps its permissions. A new one admits nobody who may not read the backup. */
 async function withCopy(
+  data: string,
   target: string,
   backup: string,
   work: (copying: Copying) => Promise<void>,
@@ -123,7 +125,11 @@ async function withCopy(
     const like = { uid, gid, mode: mode & 0o7777 & ~denied };
     if (!hasFolder) await isDone(chmod(folder, like.mode), 'EPERM', 'ENOTSUP', 'ENOSYS');
     const copy = join(staging, 'new');
-    await work({ staging, copy, persistCopy: () => persist(copy, like) });
+    const copying = { staging, copy, persistCopy: () => persist(copy, like) };
+    if (hasTarget || existsSync(restoreMarkOf(data))) return await work(copying);
+    // After a kill, a node would take the missing states for a first start.
+    await setMark(data);
+    await work(copying).catch((error: unknown) => clearMark(data).then(() => Promise.reject(error)));
   });
 }
 
@@ -141,7 +147,7 @@ async function restoreDatabase(
       'storage',
       `nothing was restored, because ${data} has only tables of another program, which would be lost. Check the path, or restore into a new file`,
     );
-  await withCopy(file, backup, async ({ staging, copy, persistCopy }) => {
+  await withCopy(data, file, backup, async ({ staging, copy, persistCopy }) => {
     if (!(await copyDatabase(source, copy))) throw notABackup(source, 'it has no states');
     const entities = await entitiesInDatabase(copy);
     // A plain copy of a live database may have left all its states behind in the log.
@@ -179,7 +185,7 @@ async function restoreFiles(keys: string, backup: string, hosts: HostChecks): Pr
   const manifests = [join(root, MANIFEST)].filter(isManifest);
   const isUsed = existsSync(join(root, 'open')) || existsSync(join(keys, ORIGIN));
   if (manifests.length > 0 && !isUsed) throw targetIsBackup(root);
-  await withCopy(keys, backup, async ({ staging, copy, persistCopy }) => {
+  await withCopy(keys, keys, backup, async ({ staging, copy, persistCopy }) => {
     checkTotals(backup, await copyFiles(backup, copy));
     await persistCopy();
     await hosts.ask([...namesIn(copy), ...namesIn(keys)].flatMap((name) => textOf(name) ?? []));
@@ -215,19 +221,26 @@ function checkTotals(backup: string, totals: Totals): void {
 const away = (paths: readonly string[], staging: string): Move[] =>
   paths.filter((path) => existsSync(path)).map((path, index) => [path, join(staging, `old-${index}`)]);
 
+async function setMark(data: string): Promise<void> {
+  await write(restoreMarkOf(data));
+  await sync(dirname(data));
+}
+
+async function clearMark(data: string): Promise<void> {
+  rmSync(restoreMarkOf(data), { force: true });
+  await sync(dirname(data));
+}
+
 /** Makes all moves, or undoes them. After a kill, the mark stays until a restore succeeds. */
 async function exchange(data: string, hosts: HostChecks, plan: () => readonly Move[]): Promise<void> {
-  const mark = restoreMarkOf(data);
-  const wasMarked = existsSync(mark);
+  const wasMarked = existsSync(restoreMarkOf(data));
   const done: Move[] = [];
   const unmark = async (): Promise<void> => {
     for (const folder of new Set(done.flat().map((path) => dirname(path)))) await sync(folder);
-    rmSync(mark, { force: true });
-    await sync(dirname(mark));
+    await clearMark(data);
   };
   try {
-    await write(mark);
-    await sync(dirname(mark));
+    await setMark(data);
     // A host may have started during the copy.
     await hosts.look();
     for (const move of plan()) {

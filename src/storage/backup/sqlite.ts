@@ -16,21 +16,24 @@ const BUSY_MS = 10_000;
 /** How long the check of a copy blocks the event loop at a time. */
 const TURN_MS = 5;
 
-/** A string, so that it needs no file of its own in a bundle. */
+/** A string, so that it needs no file of its own in a bundle. Deno would print an error that it throws. */
 const PROGRAM = `
 const { parentPort, workerData: { file, readOnly, sql, values } } = process.getBuiltinModule('node:worker_threads');
-const database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(file, { readOnly });
+let database;
 try {
+  database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(file, { readOnly });
   database.exec('PRAGMA busy_timeout = ${BUSY_MS}');
   parentPort.postMessage(database.prepare(sql).all(...values).map((row) => Object.values(row)[0]));
+} catch (error) {
+  parentPort.postMessage({ ...error, message: error.message });
 } finally {
-  database.close();
+  database?.close();
 }`;
 
 /** Resolves with the first column, when the connection is closed. */
 function query(file: string, sql: string, ...values: readonly string[]): Promise<unknown[]> {
   return new Promise((resolve, reject) => {
-    let column: unknown[] | undefined;
+    let result: unknown[] | object = { message: 'the thread of SQLite was stopped' };
     // The thread needs no loader of the program, and would repeat the warning about `node:sqlite`.
     new Worker(PROGRAM, {
       eval: true,
@@ -39,11 +42,13 @@ function query(file: string, sql: string, ...values: readonly string[]): Promise
       // As in `connectToRead`, the log of a crashed program stays as it is.
       workerData: { file, readOnly: hasLog(file), sql, values },
     })
-      .on('message', (rows: unknown[]) => {
-        column = rows;
+      .on('message', (message: typeof result) => {
+        result = message;
       })
       .on('error', reject)
-      .on('exit', () => (column ? resolve(column) : reject(new Error('the thread of SQLite was stopped'))));
+      .on('exit', () =>
+        Array.isArray(result) ? resolve(result) : reject(Object.assign(new Error(), result)),
+      );
   });
 }
 
@@ -55,6 +60,11 @@ function query(file: string, sql: string, ...values: readonly string[]): Promise
  */
 export async function copyDatabase(file: string, to: string): Promise<boolean> {
   const { DatabaseSync } = load();
+  // `VACUUM INTO` attaches its target.
+  if (process.versions.deno !== undefined)
+    await query(':memory:', "ATTACH ':memory:' AS other").catch((cause: unknown) => {
+      throw new Error('Deno lets SQLite copy a database only with --allow-all. Add that flag', { cause });
+    });
   await query(file, 'VACUUM INTO ?', to);
   const [verdict] = await query(to, 'PRAGMA integrity_check(1)');
   if (verdict !== 'ok') throw new Error(`${file} is damaged: ${verdict}`);

@@ -17,6 +17,8 @@ import {
 import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { messageOf, OptionsError } from '../../errors.ts';
+import { isDenied } from '../../platform/permissions.ts';
+import type { OnDisk } from '../on-disk.ts';
 
 /** On Windows, a file cannot be replaced while another program, such as a virus scanner, reads it. */
 const BUSY_TRIES = 50;
@@ -200,7 +202,8 @@ export const CANNOT_SYNC = ['EPERM', 'EACCES', 'EISDIR', 'EINVAL', 'EBADF', 'ENO
 /** Resolves when the names in a folder are on the disk. */
 export async function sync(folder: string): Promise<void> {
   const handle = await open(folder, 'r').catch((error: unknown) => {
-    if (isCode(error, ...CANNOT_SYNC)) return undefined;
+    // A permission model may hide the folders above a storage.
+    if (isCode(error, ...CANNOT_SYNC) || isDenied(error)) return undefined;
     throw error;
   });
   if (handle === undefined) return;
@@ -245,6 +248,20 @@ export async function checkKind(root: string): Promise<void> {
       'storage',
       `the storage files() cannot create the folder ${keys}: EEXIST, because that is a file. If it is the SQLite database of local(), use local() instead`,
     );
+}
+
+/** Throws if `files()` cannot sync, as under the permission model of newer versions of Node.js. */
+export async function checkMaySync({ backend, path }: OnDisk): Promise<void> {
+  if (!('permission' in process) || backend === 'sqlite') return;
+  if ((await stat(path).catch(() => undefined))?.isFile()) return;
+  const root = dirname(path);
+  await sync(root).catch((error: unknown) => {
+    if (isDenied(error))
+      throw new OptionsError(
+        'storage',
+        `the states in ${root} are files, and --permission forbids the fsync that makes them last. Start without that flag, or use SQLite, which local() gives to a new folder on a local disk: beamish states copy files:FOLDER local:NEW_FOLDER`,
+      );
+  });
 }
 
 /** Throws unless this program may read and write the folder `keys`, or may create that folder. */

@@ -14,6 +14,7 @@
  *
  * A crash leaves the entry behind, so a reader needs proof of life (`list.ts`), and takes the best one that
  * it can get: pid and start time, then the lock, which other containers see too, and last a knock.
+ * Another boot id proves nothing, so the first start after a power failure waits for a knock.
  *
  * A copy of the data contains the entries of the original. Each entry names the folder into which it was
  * written, so the readers of a copy delete these entries.

@@ -60,6 +60,8 @@ export interface ListedHost extends Entry {
   readonly id: string;
   readonly life: Exclude<Life, 'dead'>;
   readonly sharesLoopback: boolean;
+  /** Whether its pid is the only proof of its life, and its port can be tested from here. */
+  readonly livesByPid: boolean;
   readonly isThisThread: boolean;
 }
 
@@ -124,10 +126,11 @@ export class HostList {
     if (faultOfEntry(entry) !== undefined) return undefined;
     const life = this.#lifeOf(id, entry);
     if (life === 'dead') return undefined;
-    const { pid, thread, pidNamespace, networkNamespace } = this.process;
+    const { pid, thread, networkNamespace } = this.process;
     const sharesLoopback = this.#isOnThisMachine(entry) && entry.networkNamespace === networkNamespace;
-    const isThisProcess = sharesLoopback && entry.pidNamespace === pidNamespace && entry.pid === pid;
-    return { ...entry, id, life, sharesLoopback, isThisThread: isThisProcess && entry.thread === thread };
+    const livesByPid = sharesLoopback && this.#sharesPids(entry);
+    const isThisThread = livesByPid && entry.pid === pid && entry.thread === thread;
+    return { ...entry, id, life, sharesLoopback, livesByPid, isThisThread };
   }
 
   #isOnThisMachine({ boot, machine, isOnNetwork }: Entry): boolean {
@@ -136,20 +139,20 @@ export class HostList {
     return !(isOnNetwork || this.isOnNetwork) || machine === this.process.machine;
   }
 
+  /** A permission model can hide the namespace, and then an equal pid may be one of another container. */
+  #sharesPids({ pidNamespace }: Entry): boolean {
+    if (pidNamespace === undefined && globalThis.process.platform === 'linux') return false;
+    return pidNamespace === this.process.pidNamespace;
+  }
+
   #lifeOf(id: string, entry: Entry): Life {
-    const isOfThisFolder = entry.folder === this.identity();
-    if (!this.#isOnThisMachine(entry) || !isOfThisFolder) {
-      // A network volume has another identity at each mount.
-      if (entry.isOnNetwork || this.isOnNetwork) return this.#knock(id);
-      // On a local disk, this entry has come with a copy.
-      if (!isOfThisFolder) return 'dead';
-      // The entry is from before a reboot, or from a container with a boot id of its own. A reboot keeps the
-      // name of the machine, and must cost no wait for a knock.
-      return (
-        this.#lifeByLock(id, entry) ?? (entry.machine === this.process.machine ? 'dead' : this.#knock(id))
-      );
-    }
-    if (entry.pidNamespace === this.process.pidNamespace) return isRunning(entry) ? 'alive' : 'dead';
+    const isOnNetwork = entry.isOnNetwork || this.isOnNetwork;
+    // Another boot id may be that of a reboot, or of a living sandbox with its own locks and device numbers.
+    if (!this.#isOnThisMachine(entry))
+      return !isOnNetwork && this.#lifeByLock(id, entry) === 'alive' ? 'alive' : this.#knock(id);
+    // A network volume has another identity at each mount. On a local disk, this entry has come with a copy.
+    if (entry.folder !== this.identity()) return isOnNetwork ? this.#knock(id) : 'dead';
+    if (this.#sharesPids(entry)) return isRunning(entry) ? 'alive' : 'dead';
     return this.#lifeByLock(id, entry) ?? this.#knock(id);
   }
 

@@ -54,8 +54,8 @@ export function whyNotShared(file: string): string | undefined {
 /** Returns undefined if only this kernel can have the file open. */
 export function whyNotLocal(file: string): string | undefined {
   let path = file;
-  while (!existsSync(path) && path !== dirname(path)) path = dirname(path);
   try {
+    while (!existsSync(path) && path !== dirname(path)) path = dirname(path);
     const volume = networkVolumeAt(path);
     return volume && `it is on ${volume}, where SQLite is not safe`;
   } catch (error) {

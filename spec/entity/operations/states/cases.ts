@@ -125,6 +125,31 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
     });
   });
 
+  it('nodes refuse the entities of an interrupted copy, also in a copy of it, until it is run again', async () => {
+    const [source, storage, stop] = [states(await shop()), make(), new AbortController()];
+    await source.copy(storage, { entities: ['till'] });
+    const options = { entities: ['cart'], signal: stop.signal };
+    const save = () => {
+      stop.abort(new Error('enough'));
+      return Promise.reject(new Error('killed'));
+    };
+    const cut: Storage['save'] = (key, ...rest) =>
+      key.startsWith('cart/') ? save() : storage.save(key, ...rest);
+    await expect(source.copy({ ...storage, save: cut }, options)).rejects.toThrow('enough');
+    const unfinished = /a copy of cart .* has not finished.*"beamish states copy" again/;
+    await expect(withNode(storage, [Till, Cart], async () => {})).rejects.toThrow(unfinished);
+    await withNode(storage, [Till], (node) => node.call(Till(), 'add'));
+    await states(storage).put('cart/eve', 1);
+    const second = memory();
+    await states(storage).copy(second, { entities });
+    await expect(withNode(second, [Cart], async () => {})).rejects.toThrow(unfinished);
+    if (isBuiltIn) expect(await states(storage).list()).toEqual(['cart/eve', 'till']);
+    expect(await source.copy(storage, { entities: ['cart'] })).toEqual(done(3));
+    await withNode(storage, [Cart], async (node) =>
+      expect(await node.call(Cart('ada'), 'items')).toEqual(ADA.state.items),
+    );
+  });
+
   it('alarms ring under the new name of an entity, without a call', async () => {
     const [source, storage, rung] = [memory(), make(), [] as string[]];
     await states(await shop()).copy(source);

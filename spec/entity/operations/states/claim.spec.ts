@@ -79,6 +79,19 @@ it('a host that starts during a change gets its shard after the change', async (
   expect(table.owners.get('cart 7')).toBe('cart');
 });
 
+it('a starting host tells a change that goes on from one that was killed', async () => {
+  await using cluster = new SimCluster();
+  const { claim, table } = setUp(cluster);
+  const change = claim('change');
+  await cluster.run(change.take(['cart']));
+  expect(await cluster.run(claim().findsRival())).toBe(true);
+  const { rows } = table;
+  await change.release();
+  Object.assign(table, { rows });
+  expect(await cluster.run(claim().findsRival())).toBe(false);
+  expect(table.rows.map(({ run }) => run)).toEqual(['change']);
+});
+
 it('a second change is refused while the first runs, and takes over when the first was killed', async () => {
   await using cluster = new SimCluster();
   const { claim, table } = setUp(cluster);

@@ -113,6 +113,9 @@ export function pagedRowCases(make: () => Storage): void {
     expect(await states(storage).list()).not.toContain('board/large');
     expect(await states(storage).show('board/large')).toBeUndefined();
     expect((await states(storage).copy(memory())).copied).toBeLessThan(2);
+    await expect(onNode(storage, async () => {})).rejects.toThrow('has not finished');
+    // The user does without the missing states, but a half-written key still does not start empty.
+    await states(storage).remove('beamish.copy/board');
     await onNode(storage, (node) =>
       expect(node.client(Board('large'), { retry: true }).look()).rejects.toThrow('interrupted'),
     );

@@ -217,10 +217,15 @@ describe('copy', () => {
     const { promise, resolve } = withResolvers();
     const target: Storage = { ...inner, save: (...args) => promise.then(() => inner.save(...args)) };
     const copying = states(await many(300)).copy(target, { entities: ['n'], as: 'cart' });
-    await withNode(target, [Cart], async () => {
+    await withNode(target, [Cart], async (node) => {
       resolve();
       await expect(copying).rejects.toThrow('hosts cart');
+      await expect(node.call(Cart('299'), 'items')).rejects.toThrow(
+        'beamish states remove STORAGE beamish.copy/cart',
+      );
     });
+    expect(await states(inner).remove('beamish.copy/cart')).toBe(1);
+    await withNode(target, [Cart], async (node) => expect(await node.call(Cart('new'), 'items')).toEqual([]));
   });
 
   it('refuses a value of a newer release by its key', async () => {

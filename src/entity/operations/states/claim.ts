@@ -27,11 +27,17 @@ const PATIENCE_MS = 15_000;
 /** Gets a sentence that says why a change waits. */
 export type OnWait = (why: string) => void;
 
+/** Whether the OS process of a silent host may still exist. */
+type IsThere = (row: HostRow) => Promise<boolean>;
+
 export class Claim {
+  /** What to do about the obstacle that `take` has returned, if stopping it is not all. */
+  advice: string | undefined;
   readonly #session: Session;
   readonly #clock: Clock;
   readonly #run: string;
   readonly #onWait: OnWait | undefined;
+  readonly #isThere: IsThere | undefined;
   #number = 0;
   #answered = 0;
   /** When the last renewal that was answered was sent, by both clocks. */
@@ -42,11 +48,12 @@ export class Claim {
   #phase: 'open' | 'lost' | 'released' = 'open';
 
   /** @param run - unique among all programs */
-  constructor(arbiter: Arbiter, clock: Clock, run: string, onWait?: OnWait) {
+  constructor(arbiter: Arbiter, clock: Clock, run: string, onWait?: OnWait, isThere?: IsThere) {
     this.#session = arbiter({ node: NODE, creation: 0, port: undefined, entities: [] });
     this.#clock = clock;
     this.#run = run;
     this.#onWait = onWait;
+    this.#isThere = isThere;
   }
 
   /** Returns who is in the way, as the beginning of a sentence. Undefined if the shards are ours now. */
@@ -68,9 +75,31 @@ export class Claim {
     return undefined;
   }
 
+  /** Whether another change renews its lease. This takes no shards, and ends the claim. */
+  async findsRival(): Promise<boolean> {
+    const look = async (): Promise<HostRow[]> =>
+      (await this.#renew()).hosts.filter(({ node, run }) => node === NODE && run !== this.#run);
+    try {
+      const first = await look();
+      for (
+        const endMs = this.#clock.nowMs() + 2 * LATE_MS;
+        first.length > 0 && this.#clock.nowMs() < endMs;
+      ) {
+        await this.#pause();
+        const rows = await look();
+        if (rows.some((row) => first.some(({ run, number }) => run === row.run && number < row.number)))
+          return true;
+      }
+      return false;
+    } finally {
+      await this.release();
+    }
+  }
+
   /**
-   * Deletes those of the chosen rows that stand still for `LOST_MS`. Returns one that is alive. Unlike for
-   * hosts, a port that refuses does not shorten the wait: we may be outside the network of the nodes.
+   * Deletes those of the chosen rows that stand still for `LOST_MS`, which outlasts each lease. Returns one
+   * that is alive, or that has just fallen silent and may wake up with unsaved changes. Unlike for hosts, a
+   * port that refuses does not shorten the wait: we may be outside the network of the nodes.
    * @param waitsForAll - if false, the first row that is alive ends the wait, and nothing is deleted
    */
   async #evict(isChosen: (row: HostRow) => boolean, waitsForAll = false): Promise<HostRow | undefined> {
@@ -88,6 +117,12 @@ export class Claim {
         return (await look({ type: 'evict', rows: first.map(({ run, number }) => ({ run, number })) }))[0];
       if (stillMs >= LATE_MS && !hasSaid) {
         hasSaid = true;
+        for (const row of rows.filter(isStill)) {
+          const leftS = Math.ceil((LOST_MS - Math.max(0, row.ageMs ?? LOST_MS)) / 1_000);
+          if (leftS <= 0 || !(await this.#isThere?.(row))) continue;
+          this.advice = `It is silent, but may still have its lease and unsaved changes. Let it go on and stop it, or wait ${leftS} s, and try again`;
+          return row;
+        }
         const nodes = rows.filter(isStill).map(({ node }) => node);
         for (const node of new Set(nodes))
           this.#onWait?.(

@@ -1,4 +1,4 @@
-/** Copies the values of keys. It keeps no record of its own: a second run compares the values. */
+/** Copies the values of keys. The target is marked meanwhile, and a second run compares the values. */
 import { messageOf, OptionsError } from '../../../errors.ts';
 import { isStaged } from '../../../storage/envelope.ts';
 import { entityOf } from '../../../storage/reader.ts';
@@ -32,7 +32,7 @@ export interface CopyOptions {
   readonly overwrite?: boolean | undefined;
   /** Called after each key. */
   readonly onProgress?: ((progress: { readonly done: number; readonly total: number }) => void) | undefined;
-  /** Stops the copy, which then rejects with the reason. The keys that were copied stay. */
+  /** Stops the copy, which then rejects with the reason. Nodes refuse the target until a copy ends. */
   readonly signal?: AbortSignal | undefined;
 }
 
@@ -81,6 +81,11 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
         `${source.place} has no states${entity === undefined ? '' : ` of ${entity}`}, so nothing was copied. Check the name`,
       );
   }
+  const lacking = (await source.unfinished()).filter((entity) => entities?.includes(entity) !== false);
+  for (const entity of lacking)
+    source.warn(
+      `a copy of ${entity} into ${source.place} has not finished, so nodes will refuse this copy too`,
+    );
   await target.reserve([...names].sort());
   const host = as !== undefined && source.place === target.place && (await target.listedHostOf(entities!));
   if (host) target.warn(`${host}, so ${as} will lack its later changes. Stop the nodes before a real rename`);
@@ -141,7 +146,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   const counts = { copied: 0, unchanged: 0, gone: 0, refused: 0 };
   const conflicts: string[] = [];
   let [done, failuresInARow] = [0, 0];
-  await forEachKey(keys, async (key) => {
+  const copyAndCount = async (key: string): Promise<void> => {
     await proceed();
     try {
       const outcome = stranded?.has(key) ? 'refused' : await copyKey(key);
@@ -159,9 +164,12 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     }
     done += 1;
     onProgress?.({ done, total });
+  };
+  await target.whileMarked(lacking.map(renamed), async () => {
+    await forEachKey(keys, copyAndCount);
+    // Senders need no node, so they may have gone on during the copy.
+    await source.checkNoSends(entities);
   });
-  // Senders need no node, so they may have gone on during the copy.
-  await source.checkNoSends(entities);
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
   if (missing.length > 0)
     source.warn(`copied runs wait for ${missing.join(', ')}. Copy these too, or the runs cannot go on`);

@@ -76,8 +76,9 @@ export interface States {
   remove(key: string, options?: { readonly all?: boolean | undefined }): Promise<number>;
   /**
    * Copies keys with their versions, alarms, tasks, sends, feeds, tables and idempotency keys. The source
-   * stays as it is. After an interruption, call it again: it skips the keys that the target has. It does not
-   * reject because of single keys, so check `conflicts` and `failed`.
+   * stays as it is. After an interruption, call it again: it skips the keys that the target has. Until then,
+   * nodes refuse to run these entities on the target. It does not reject because of single keys, so check
+   * `conflicts` and `failed`.
    *
    * @throws OptionsError if the source has no state of one of the entities
    */
@@ -142,7 +143,8 @@ export interface States {
  * process hosts the entity. For the nodes of other OS processes, the backend decides:
  *
  * - With `postgres()`, changes are refused while any node hosts the entity. A change waits 11 seconds for a
- *   host that has crashed or is frozen. A node that starts during the change waits for it.
+ *   host that has crashed. A host that is frozen or out of reach refuses it for 11 seconds, which outlast any
+ *   lease. A node that starts during the change waits for it.
  * - With `local()`, `sqlite()` and `files()`, changes are refused while the storage lists a living host of
  *   the entity, in any container.
  * - `copies()` is read-only, and needs one of its nodes in this OS process.
