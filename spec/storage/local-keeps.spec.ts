@@ -272,6 +272,23 @@ describe('a flipped bit in SQLite', needsSqlite, () => {
     expect(filesWith(root, '` state')).toHaveLength(1);
   });
 
+  it('in the chain of a large value fails none of the keys that load at the same time', async () => {
+    const file = newRoot();
+    const storage = sqlite(file);
+    onTestFinished(() => storage.close!());
+    await save(storage, 'note/ada', 'x'.repeat(20_000));
+    await save(storage, 'note/ben', 'tea');
+    await storage.close!();
+    const bytes = readFileSync(file);
+    // Each page of a large value begins with the number of the next one.
+    bytes[bytes.indexOf('x'.repeat(4_092)) - 4]! ^= 1;
+    writeFileSync(file, bytes);
+    expect(await Promise.allSettled([storage.open('note/ada'), storage.open('note/ben')])).toMatchObject([
+      { reason: { message: expect.stringContaining('malformed') } },
+      { value: { state: 'tea' } },
+    ]);
+  });
+
   it('is not seen in a state that a writer without checksums has replaced', async () => {
     const file = newRoot();
     const storage = sqlite(file);

@@ -150,6 +150,10 @@ export function isDiskFailure(error: unknown): boolean {
   return [10, 13].includes(errcode & 0xff) && errcode !== 522;
 }
 
+/** `SQLITE_CORRUPT`: a page that the statement has read is damaged. */
+export const isCorrupt = (error: unknown): boolean =>
+  (((error as { readonly errcode?: number }).errcode ?? 0) & 0xff) === 11;
+
 /** `SQLITE_BUSY` or `SQLITE_LOCKED`. Node.js does not document `errcode`, so other runtimes may lack it. */
 export function isLocked(error: unknown): boolean {
   const { errcode } = error as { readonly errcode?: number };

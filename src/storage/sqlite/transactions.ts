@@ -6,7 +6,7 @@
 import { setImmediate } from 'node:timers';
 import type { Database } from './appends.ts';
 import { type Connection, RepairPendingError } from './connection.ts';
-import { explained, isLocked } from './file.ts';
+import { explained, isCorrupt, isLocked } from './file.ts';
 
 /**
  * How long to wait while another program has locked the database. A lock lasts only for one write, unless
@@ -47,7 +47,7 @@ export class Transactions {
     this.#hooks = hooks;
   }
 
-  /** Resolves after the commit. If `work` throws, all work in the same transaction fails. */
+  /** Resolves after the commit. If `work` throws, other work in the same transaction may fail too. */
   run<T>(work: (database: Database) => T, needsSync: () => boolean = always): Promise<T> {
     return new Promise((resolve, reject) => {
       let result: T;
@@ -80,8 +80,10 @@ export class Transactions {
 
   #runAll(): void {
     this.#isScheduled = false;
-    let steps = this.#waiting;
-    this.#waiting = [];
+    this.#runTogether(this.#waiting.splice(0));
+  }
+
+  #runTogether(steps: Step[]): void {
     let hasCommitted = false;
     try {
       this.#commit(this.#connection.use(), steps);
@@ -89,11 +91,16 @@ export class Transactions {
       this.#connection.afterCommit();
       for (const step of steps) step.done();
     } catch (error) {
+      if (!hasCommitted && steps.length > 1 && isCorrupt(error)) {
+        // A damaged page must fail only the work that reads it.
+        for (const half of [steps.splice(0, steps.length >> 1), steps]) this.#runTogether(half);
+        return;
+      }
       if (!hasCommitted && (isLocked(error) || error instanceof RepairPendingError)) {
         const nowMs = performance.now();
         for (const step of steps) step.sinceMs ??= nowMs;
         const isLate = ({ sinceMs }: Step): boolean => nowMs - sinceMs! >= BUSY_MS;
-        this.#waiting = steps.filter((step) => !isLate(step));
+        this.#waiting = this.#waiting.concat(steps.filter((step) => !isLate(step)));
         steps = steps.filter(isLate);
         if (this.#waiting.length > 0) this.#schedule(RETRY_MS);
       } else this.#connection.close();

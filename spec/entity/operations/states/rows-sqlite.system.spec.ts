@@ -83,8 +83,8 @@ describe('rows in sqlite()', needsSqlite, () => {
       await node.call(Board('b'), 'remove');
     });
     query(file, "DELETE FROM entities WHERE key IN ('board/a', 'board/c')");
-    await states(storage).remove('board/d');
     expect(await batches()).toBeGreaterThan(idle);
+    await states(storage).remove('board/d');
     expect(counts()).toEqual(before);
     await expectBoards(storage);
     query(file, 'DELETE FROM entities');
