@@ -97,9 +97,9 @@ describe('rows in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       await node.call(Board('b'), 'remove');
     });
     await query(`DELETE FROM ${schema}.states WHERE key IN ('a', 'c'); TRUNCATE ${schema}.absent`);
-    await states(storage).remove('board/d');
     const batches = await Promise.all([storage, at(schema), at(schema)].map(sweepAll));
     expect(Math.max(...batches)).toBeGreaterThan(2);
+    await states(storage).remove('board/d');
     expect(await counts(schema)).toEqual(before);
     await expectBoards(storage);
     await query(`TRUNCATE ${schema}.states`);

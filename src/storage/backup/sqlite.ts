@@ -5,6 +5,8 @@
 import { accessSync, constants } from 'node:fs';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
+import { DamagedError } from '../reader.ts';
+import { damagedRow } from '../rows.ts';
 import type { Database } from '../sqlite/appends.ts';
 import { checkedState, damagedKey, HEAD_COLUMNS, type HeadRow, unsealed } from '../sqlite/checksums.ts';
 import { COLUMNS, checkTables, hasLog, isLocked, load, USER_TABLES } from '../sqlite/file.ts';
@@ -99,7 +101,9 @@ async function checkValues(copy: Database, file: string): Promise<void> {
         if (table === 'entities') checkedState(row.key as string, row as unknown as HeadRow);
         else unsealed(row.bytes, row.rowKey as string | undefined);
       } catch (cause) {
-        throw damagedKey(fromText(row.key), file, cause, 'a value');
+        const key = fromText(row.key);
+        if (table === 'entity_rows') throw new DamagedError(damagedRow(key, file, cause), { cause });
+        throw damagedKey(key, file, cause, 'a value');
       }
       if (performance.now() - pausedMs < TURN_MS) continue;
       await setImmediate();
