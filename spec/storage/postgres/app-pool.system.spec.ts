@@ -37,6 +37,19 @@ describe("postgres() on the app's pool", needs('PostgreSQL', 'PgBouncer'), () =>
     };
   }
 
+  it("a save works while OpenTelemetry adds SQL comments to the app's queries", async () => {
+    // The instrumentation of pg replaces each query object that has a text and no name in this way.
+    class Client extends pg.Client {
+      override query(given, ...rest) {
+        const isCopied = typeof given.text === 'string' && given.name === undefined;
+        return super.query(isCopied ? { ...given, text: `${given.text} /*traceparent*/` } : given, ...rest);
+      }
+    }
+    const app = await newApp('server', { Client });
+    await fill(storageAt(app.pool, { schema: app.schema, timeout: 5_000 }), ['room/1']);
+    expect(await app.stored()).toEqual(['old']);
+  });
+
   describe.each(['server', 'bouncer'] as const)('at the %s', (to) => {
     it.each([
       ['an open transaction', 'BEGIN; INSERT'],

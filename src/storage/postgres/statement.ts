@@ -70,6 +70,8 @@ export class RoundTrip {
   callback: (error: unknown, rows?: Row[]) => void;
   /** For tools that trace `pg`. */
   readonly text: string;
+  /** To add its SQL comments, OpenTelemetry replaces a query without a name by a copy that has no methods. */
+  readonly name = '';
   readonly #statements: readonly Statement[];
   #fields: readonly Field[] = [];
   #rows: Row[] = [];
