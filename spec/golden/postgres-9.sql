@@ -19,20 +19,22 @@ CREATE FUNCTION golden9.check_send() RETURNS trigger
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $_$
 DECLARE
+  args jsonb := coalesce((NEW.args->>'$beamish:json')::jsonb, NEW.args);
+  context jsonb := coalesce((NEW.context->>'$beamish:json')::jsonb, NEW.context);
   flaw text := CASE
     WHEN (NEW.entity ~ '^[^/]+$' AND length(NEW.entity) <= 255) IS NOT TRUE
       THEN format('entity must be a name without a slash, such as ''order'', got %L', left(NEW.entity, 80))
     WHEN NEW.key IS NULL THEN 'key must not be NULL. For a singleton, pass '''''
     WHEN (length(NEW.method) BETWEEN 1 AND 255 AND NOT starts_with(NEW.method, '$beamish:')) IS NOT TRUE
       THEN format('method must be the name of a method, got %L', left(NEW.method, 80))
-    WHEN jsonb_typeof(NEW.args) IS DISTINCT FROM 'array'
+    WHEN jsonb_typeof(args) IS DISTINCT FROM 'array'
       THEN format('args must be a JSON array, got %s. Use jsonb_build_array(), or in JavaScript JSON.stringify(): pg sends [] as {}',
-        coalesce(left(NEW.args::text, 80), 'NULL'))
-    WHEN jsonb_array_length(NEW.args) > 65535 OR octet_length(NEW.args::text) > 8000000
+        coalesce(left(args::text, 80), 'NULL'))
+    WHEN jsonb_array_length(args) > 65535 OR octet_length(coalesce(NEW.args->>'$beamish:json', NEW.args::text)) > 8000000
       THEN 'args may have at most 65,535 elements and 8 MB. Send the id of a row instead'
-    WHEN jsonb_typeof(NEW.context) IS DISTINCT FROM 'object'
-      THEN format('context must be a JSON object, got %s', coalesce('a JSON ' || jsonb_typeof(NEW.context), 'NULL'))
-    WHEN length(NEW.context::text) > 16384 THEN 'context may have at most 16,384 characters'
+    WHEN jsonb_typeof(context) IS DISTINCT FROM 'object'
+      THEN format('context must be a JSON object, got %s', coalesce('a JSON ' || jsonb_typeof(context), 'NULL'))
+    WHEN length(coalesce(NEW.context->>'$beamish:json', NEW.context::text)) > 16384 THEN 'context may have at most 16,384 characters'
   END;
   letter text;
   point integer;
@@ -52,6 +54,12 @@ BEGIN
   h := CASE NEW.key WHEN '' THEN 0 ELSE (((h # (h >> 15)) * 739982445) >> 8) & 1023 END;
   NEW.lane := int2send(h::smallint) || substr(sha256(convert_to(NEW.entity || '/' || NEW.key, 'UTF8')), 1, 14);
   NEW.turn := NEW.lane;
+  BEGIN
+    PERFORM pg_advisory_xact_lock(7202511056);
+    SELECT setval(tableoid, last_value + 1) INTO NEW.number FROM "golden9".entity_sends_number_seq;
+    RAISE SQLSTATE 'BM001';
+  EXCEPTION WHEN SQLSTATE 'BM001' THEN
+  END;
   RETURN NEW;
 END
 $_$;
@@ -498,7 +506,8 @@ CREATE FUNCTION golden9.send(entity text, key text, method text, args jsonb DEFA
     LANGUAGE plpgsql
     AS $_$
 BEGIN
-  INSERT INTO "golden9".entity_sends (entity, key, method, args, context) VALUES ($1, $2, $3, $4, $5);
+  INSERT INTO "golden9".entity_sends (entity, key, method, args, context, number)
+  OVERRIDING SYSTEM VALUE VALUES ($1, $2, $3, $4, $5, 0);
 END
 $_$;
 
@@ -544,7 +553,7 @@ CREATE FUNCTION golden9.take_sends(r jsonb) RETURNS jsonb
     SET plan_cache_mode TO 'force_generic_plan'
     SET enable_sort TO 'off'
     SET lock_timeout TO '500ms'
-    AS $$
+    AS $_$
 DECLARE
   wanted text := r->>'entity';
   own bigint := (SELECT id FROM hosts WHERE run = r->>'run');
@@ -599,7 +608,8 @@ BEGIN
         jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
-  'atMs', s.stuck_at, 'host', s.stuck_by)) || jsonb_build_object('args', s.args::text, 'context', s.context::text));
+  'atMs', s.stuck_at, 'host', s.stuck_by)) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
+          'context', coalesce(s.context->>'$beamish:json', s.context::text)));
       room := room - 1;
       retries := retries - least(s.failures, 1);
       bytes := bytes - octet_length(s.key) - octet_length(s.args::text) - octet_length(s.context::text);
@@ -607,7 +617,7 @@ BEGIN
   END LOOP;
   RETURN jsonb_build_object('sends', sends, 'after', encode(place, 'hex'), 'revives', revived = 1000);
 END
-$$;
+$_$;
 
 CREATE FUNCTION golden9.write(ids bytea[], tokens uuid[], afters bigint[], numbers bigint[], entities text[], keys text[], presents boolean[], heads bytea[], copies text[], shard_list integer[], alarms double precision[], list_changes text[], signatures text[] DEFAULT NULL::text[], term_lists text[] DEFAULT NULL::text[]) RETURNS TABLE(n bigint, refusal text)
     LANGUAGE plpgsql
@@ -994,7 +1004,7 @@ COPY golden9.beamish_locks (resource, requester, holder, token, renewed_at, leas
 \.
 
 COPY golden9.beamish_version (version, compatible_with, salt) FROM stdin;
-9	8	1bb648bf-c744-49ef-894c-879b18e09662
+9	8	f71e23fc-63e1-49c8-9c7e-b5ac334e3dcc
 \.
 
 COPY golden9.entity_rows (number, key, bytes) FROM stdin;
@@ -1138,4 +1148,3 @@ CREATE TRIGGER release_sends AFTER DELETE ON golden9.entity_sends REFERENCING OL
 
 ALTER TABLE ONLY golden9.shards
     ADD CONSTRAINT shards_host_fkey FOREIGN KEY (host) REFERENCES golden9.hosts(id) ON DELETE CASCADE;
-

@@ -20,7 +20,7 @@ import { fullKey } from '../shards.ts';
 import { toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { type Failure, LOCKED } from './failure.ts';
-import { leadIn, SEND_JSON } from './functions/sends.ts';
+import { leadIn, SEND_JSON, sentText } from './functions/sends.ts';
 import { PREFIX_LENGTH } from './indexes.ts';
 import { changedNumberIn } from './send.ts';
 
@@ -198,7 +198,7 @@ export class SendsTable implements InboxTable {
     const prefix = (text: string): string => `left(${text}, ${PREFIX_LENGTH})`;
     const compare = key !== undefined ? '=' : after === undefined ? '>=' : '>';
     const rows = await this.#database.byIndex<{ send: SendRow; queued: number; argsText: string }>(
-      `SELECT ${SEND_JSON} AS send, ${key === undefined ? "''" : 'left(args::text, 300)'} AS "argsText",
+      `SELECT ${SEND_JSON} AS send, ${key === undefined ? "''" : `left(${sentText('args')}, 300)`} AS "argsText",
         (SELECT count(*) FROM (SELECT FROM ${schema}.entity_sends WHERE lane = s.lane AND number > s.number
           ORDER BY number LIMIT ${MAX_COUNTED_SENDS}) behind) AS queued
       FROM (SELECT s.* FROM ${failedIn(schema)} AND entity = $1 AND status = ANY ($2)

@@ -3,14 +3,15 @@ import { isPlain, show } from '../../checks.ts';
 import { methodsAt } from '../../entity/outbox/delivery.ts';
 import type { Sends } from '../../entity/tasks/methods.ts';
 import { EncodeError } from '../../errors.ts';
-import { activeContext, contextText } from '../../platform/call-context.ts';
+import { activeContext } from '../../platform/call-context.ts';
 import { addressOf } from '../../process/index.ts';
+import { VERBATIM } from './functions/sends.ts';
 
 /** A statement and its parameters, as `query()` of `pg` takes them. */
 export interface SendQuery {
   /** The statement, with the placeholders `$1` to `$5`. */
   readonly text: string;
-  /** The five arguments of the SQL function `send`. The last two are JSON. */
+  /** The five arguments of the SQL function `send`. The last two are JSON: pass them on unchanged. */
   readonly values: string[];
 }
 
@@ -21,22 +22,41 @@ export type SendQueries<T> = {
     : never;
 };
 
-/** Refuses what JSON would change, or PostgreSQL could not store. A field that is undefined is left out. */
-function checkJson(value: unknown, path: string): void {
-  if (Array.isArray(value)) for (const [at, one] of value.entries()) checkJson(one, `${path}[${at}]`);
-  else if (isPlain(value)) {
-    for (const [name, one] of Object.entries(value as object)) {
-      checkJson(name, path);
-      if (one !== undefined) checkJson(one, `${path}.${name}`);
+/** Writes no exponent, like `jsonb`, because `changedNumberIn` expects that. */
+function numberText(number: number): string {
+  const sign = number < 0 || Object.is(number, -0) ? '-' : '';
+  const [mantissa = '', exponent] = String(Math.abs(number)).split('e');
+  if (exponent === undefined) return sign + mantissa;
+  const [digits, power] = [mantissa.replace('.', ''), Number(exponent)];
+  return sign + (power > 0 ? digits.padEnd(power + 1, '0') : `0.${'0'.repeat(-power - 1)}${digits}`);
+}
+
+/**
+ * Returns a parameter of the type `jsonb` from which the receiver gets this value. Refuses what JSON would
+ * change, or PostgreSQL could not store. A field that is undefined is left out.
+ */
+function jsonbOf(whole: unknown, name: string): string {
+  let mayChange = false;
+  const write = (value: unknown, path: string): string => {
+    if (Array.isArray(value)) return `[${Array.from(value, (one, at) => write(one, `${path}[${at}]`))}]`;
+    if (isPlain(value)) {
+      const fields = Object.entries(value).filter(([, one]) => one !== undefined);
+      mayChange ||= fields.length > 1 || VERBATIM in value;
+      return `{${fields.map(([field, one]) => `${write(field, path)}:${write(one, `${path}.${field}`)}`)}}`;
     }
-  } else if (typeof value === 'string') {
-    if (value.includes('\0') || !value.isWellFormed())
+    mayChange ||= Object.is(value, -0);
+    if (Number.isFinite(value)) return numberText(value as number);
+    if (value !== null && typeof value !== 'boolean' && typeof value !== 'string')
+      throw new EncodeError(
+        `a send from SQL holds only JSON, got ${show(value)}. Convert it to a string`,
+        path,
+      );
+    if (typeof value === 'string' && (value.includes('\0') || !value.isWellFormed()))
       throw new EncodeError('PostgreSQL cannot store U+0000 or half of a surrogate pair', path);
-  } else if (value !== null && typeof value !== 'boolean' && !Number.isFinite(value))
-    throw new EncodeError(
-      `a send from SQL holds only JSON, got ${show(value)}. Convert it to a string`,
-      path,
-    );
+    return JSON.stringify(value);
+  };
+  const json = write(whole, `send.${name}`);
+  return mayChange ? JSON.stringify({ [VERBATIM]: json }) : json;
 }
 
 /** @param schema - a quoted name */
@@ -46,8 +66,9 @@ export function sendQueries(schema: string, to: unknown): object {
   return methodsAt(to, ({ to: address, method, args }): SendQuery => {
     const [{ entity, key }, context] = [addressOf(address), activeContext()];
     const given = args.slice(0, args.findLastIndex((one) => one !== undefined) + 1);
-    checkJson({ key, args: given, context }, 'send');
-    return { text, values: [entity, key, method, JSON.stringify(given), contextText(context) ?? '{}'] };
+    // A text column has the same limits as a string in JSON.
+    jsonbOf(key, 'key');
+    return { text, values: [entity, key, method, jsonbOf(given, 'args'), jsonbOf(context ?? {}, 'context')] };
   });
 }
 

@@ -144,7 +144,9 @@ export const STAMP =
   "concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), tableoid)";
 
 /** The columns of `entity_sends` that a sender may set. */
-export const SENT_COLUMNS = 'entity, key, method, args, context';
+export const SENT_COLUMNS = 'entity, key, method, args, context, number';
+/** The sequence of the column `number`. */
+export const SEND_NUMBERS = 'entity_sends_number_seq';
 
 /**
  * `entity_sends` has a row for each send until its receiver has committed it. `lane` is the shard of its key

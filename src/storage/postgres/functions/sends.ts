@@ -9,6 +9,7 @@
  * **No head stays held.** `take_sends` holds sends only while it has a lock on the head before them. Whoever
  * deletes that head waits for the lock, and then `release_sends` makes the next send ready.
  */
+import { SEND_NUMBERS } from '../tables.ts';
 import { settings } from './settings.ts';
 
 /** An SQL expression: the `id` of the lead. */
@@ -21,43 +22,60 @@ export const SEND_JSON = `jsonb_strip_nulls(jsonb_build_object('entity', s.entit
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
   'atMs', s.stuck_at, 'host', s.stuck_by))`;
 
+/**
+ * `jsonb` sorts fields, and has no -0. So for such values, `db.send()` passes an object whose only field has
+ * this name, and holds their JSON as a string.
+ */
+export const VERBATIM = '$beamish:json';
+
+/** An SQL expression: the JSON text that was sent in this column. */
+export const sentText = (column: string): string => `coalesce(${column}->>'${VERBATIM}', ${column}::text)`;
+
 /** A sort would read a whole lane to find its head. */
 const byIndex = (schema: string): string => `${settings(schema)} SET enable_sort = off`;
 
+/** The `number` keeps the column's default from calling `nextval()`. The trigger replaces it. */
 export const send = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.send(
   entity text, key text, method text, args jsonb DEFAULT '[]', context jsonb DEFAULT '{}'
 ) RETURNS void LANGUAGE plpgsql AS $$
 BEGIN
-  INSERT INTO ${schema}.entity_sends (entity, key, method, args, context) VALUES ($1, $2, $3, $4, $5);
+  INSERT INTO ${schema}.entity_sends (entity, key, method, args, context, number)
+  OVERRIDING SYSTEM VALUE VALUES ($1, $2, $3, $4, $5, 0);
 END
 $$;
 `;
 
 /**
- * Refuses a malformed send, and computes its lane. This is a trigger, because a sender may also insert rows
- * itself. Methods whose names begin with `$beamish:` would bypass `aroundCall`.
+ * Refuses a malformed send, and gives it its lane and its number. This is a trigger, because a sender may
+ * also insert rows itself. Methods whose names begin with `$beamish:` would bypass `aroundCall`.
  *
  * The loop is `shardOf` of `../../shards.ts`, which hashes UTF-16 units.
+ *
+ * `nextval()` would change the app's `lastval()`, and `setval()` does not. But `setval()` needs a lock, which
+ * must not last until the app commits. The rollback of the inner block releases the lock, and keeps the
+ * number.
  */
 export const checkSend = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.check_send() RETURNS trigger
 LANGUAGE plpgsql SET search_path = pg_catalog, pg_temp AS $$
 DECLARE
+  args jsonb := coalesce((NEW.args->>'${VERBATIM}')::jsonb, NEW.args);
+  context jsonb := coalesce((NEW.context->>'${VERBATIM}')::jsonb, NEW.context);
   flaw text := CASE
     WHEN (NEW.entity ~ '^[^/]+$' AND length(NEW.entity) <= 255) IS NOT TRUE
       THEN format('entity must be a name without a slash, such as ''order'', got %L', left(NEW.entity, 80))
     WHEN NEW.key IS NULL THEN 'key must not be NULL. For a singleton, pass '''''
     WHEN (length(NEW.method) BETWEEN 1 AND 255 AND NOT starts_with(NEW.method, '$beamish:')) IS NOT TRUE
       THEN format('method must be the name of a method, got %L', left(NEW.method, 80))
-    WHEN jsonb_typeof(NEW.args) IS DISTINCT FROM 'array'
+    WHEN jsonb_typeof(args) IS DISTINCT FROM 'array'
       THEN format('args must be a JSON array, got %s. Use jsonb_build_array(), or in JavaScript JSON.stringify(): pg sends [] as {}',
-        coalesce(left(NEW.args::text, 80), 'NULL'))
-    WHEN jsonb_array_length(NEW.args) > 65535 OR octet_length(NEW.args::text) > 8000000
+        coalesce(left(args::text, 80), 'NULL'))
+    WHEN jsonb_array_length(args) > 65535 OR octet_length(${sentText('NEW.args')}) > 8000000
       THEN 'args may have at most 65,535 elements and 8 MB. Send the id of a row instead'
-    WHEN jsonb_typeof(NEW.context) IS DISTINCT FROM 'object'
-      THEN format('context must be a JSON object, got %s', coalesce('a JSON ' || jsonb_typeof(NEW.context), 'NULL'))
-    WHEN length(NEW.context::text) > 16384 THEN 'context may have at most 16,384 characters'
+    WHEN jsonb_typeof(context) IS DISTINCT FROM 'object'
+      THEN format('context must be a JSON object, got %s', coalesce('a JSON ' || jsonb_typeof(context), 'NULL'))
+    WHEN length(${sentText('NEW.context')}) > 16384 THEN 'context may have at most 16,384 characters'
   END;
   letter text;
   point integer;
@@ -77,6 +95,12 @@ BEGIN
   h := CASE NEW.key WHEN '' THEN 0 ELSE (((h # (h >> 15)) * 739982445) >> 8) & 1023 END;
   NEW.lane := int2send(h::smallint) || substr(sha256(convert_to(NEW.entity || '/' || NEW.key, 'UTF8')), 1, 14);
   NEW.turn := NEW.lane;
+  BEGIN
+    PERFORM pg_advisory_xact_lock(7202511056);
+    SELECT setval(tableoid, last_value + 1) INTO NEW.number FROM ${schema}.${SEND_NUMBERS};
+    RAISE SQLSTATE 'BM001';
+  EXCEPTION WHEN SQLSTATE 'BM001' THEN
+  END;
   RETURN NEW;
 END
 $$;
@@ -238,7 +262,8 @@ BEGIN
         UPDATE entity_sends SET since = (r->'nowMs')::float8 WHERE lane = place AND number = s.number;
       END IF;
       sends := array_append(sends,
-        ${SEND_JSON} || jsonb_build_object('args', s.args::text, 'context', s.context::text));
+        ${SEND_JSON} || jsonb_build_object('args', ${sentText('s.args')},
+          'context', ${sentText('s.context')}));
       room := room - 1;
       retries := retries - least(s.failures, 1);
       bytes := bytes - octet_length(s.key) - octet_length(s.args::text) - octet_length(s.context::text);
