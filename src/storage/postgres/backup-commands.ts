@@ -6,7 +6,7 @@ import { quoted, TABLES } from './schema.ts';
 import { configOf, serverOf } from './source.ts';
 
 /** The parameters of a URL that PostgreSQL's own programs know too, and that are not secret. */
-const PARAMETERS = /(?<=[?&])ssl(?:mode|rootcert|cert|key)=[^&#]*/g;
+const PARAMETERS = /(?<=[?&])(?:ssl(?:mode|rootcert|cert|key)|channel_binding)=[^&#]*/g;
 
 const word = (text: string): string =>
   /^[\w./:@%-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;

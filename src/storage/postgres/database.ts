@@ -10,6 +10,7 @@ import { Connections, ignore } from './connections.ts';
 import { Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
 import { finishIndexes } from './late-index.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
+import { checkParameters } from './parameters.ts';
 import { perProcess } from './per-process.ts';
 import { Preparation } from './prepare.ts';
 import { checkName, quoted, versionCheck } from './schema.ts';
@@ -91,7 +92,9 @@ export class Database {
       );
     this.#config = configOf(source);
     this.poolSize = this.#config.max ?? checkInteger('poolSize', poolSize ?? 10, 1, 1_000);
-    const { host, port, database } = serverOf(this.#config);
+    const server = serverOf(this.#config);
+    checkParameters(this.#config, server, options.schema !== undefined);
+    const { host, port, database } = server;
     this.host = host.startsWith('/') ? undefined : host;
     this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;
     const max = this.#given === undefined ? this.poolSize : Math.min(this.poolSize, SPARE_CONNECTIONS);

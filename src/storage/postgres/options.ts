@@ -3,7 +3,8 @@
 /** The options of `postgres()`. */
 export interface PostgresOptions {
   /**
-   * The schema of the tables. Clusters that share a database need one each.
+   * The schema of the tables. Clusters that share a database need one each. If the URL names a schema other
+   * than `public`, as in `?schema=staging`, this option is required, and it alone counts.
    *
    * A host whose cookie comes from `BEAMISH_COOKIE` or the option `cookie` stores 16 bits of a salted hash of
    * it in its row. A node that starts while such hosts run, and shares a cookie with none of them, gets no

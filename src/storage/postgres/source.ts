@@ -12,6 +12,10 @@ import { tidy } from '../../settings.ts';
 const EXPECTED = 'a URL such as postgres://user:password@host/database, or a Pool of the package pg';
 const SEVERAL_HOSTS =
   'postgres: the URL has several hosts, and the package pg supports only one. Use a host name or a proxy that always leads to the primary';
+const SYSTEM_ROOTS =
+  'postgres: the package pg takes sslrootcert=system for a file. Remove it, and use sslmode=verify-full, which trusts the CAs of Node.js';
+
+export type Server = Pick<pg.Client, 'user' | 'host' | 'port' | 'database' | 'ssl'>;
 
 export function isPool(source: unknown): source is pg.Pool {
   const { connect, idleCount, options } = (source ?? {}) as Partial<pg.Pool>;
@@ -48,10 +52,12 @@ function checkPassword(url: string): void {
  * Lets `pg` combine the URL, the options and the environment. This does not connect. Errors show the names of
  * the user, the host and the database, so none may contain a password.
  */
-export function serverOf(config: pg.PoolConfig): Pick<pg.Client, 'user' | 'host' | 'port' | 'database'> {
+export function serverOf(config: pg.PoolConfig): Server {
   checkPassword(config.connectionString ?? '');
   const [, hostsInUrl = ''] = /^\w+:\/\/(?:[^/?#]*@)?([^/?#]*)/.exec(config.connectionString ?? '') ?? [];
   if (hostsInUrl.includes(',')) throw new OptionsError('postgres', SEVERAL_HOSTS);
+  if (/[?&]sslrootcert=system(?:&|$)/.test(config.connectionString ?? ''))
+    throw new OptionsError('postgres', SYSTEM_ROOTS);
   let client: pg.Client;
   try {
     client = new pg.Client(config);

@@ -1,0 +1,100 @@
+/** A URL leads Beamish and `psql` to the same database with the same protection, or Beamish refuses it. */
+import { execFile } from 'node:child_process';
+import { chmodSync } from 'node:fs';
+import { join } from 'node:path';
+import { promisify } from 'node:util';
+import { beforeAll, describe, expect, it } from 'vitest';
+import { OptionsError } from '../../../src/index.ts';
+import { Database } from '../../../src/storage/postgres/database.ts';
+import { runProgram } from '../../../src/tools/cli/program.ts';
+import { Authority } from '../../support/certificates.ts';
+import { needs } from '../../support/needs.ts';
+import { fill, storageAt, useServer } from './server.ts';
+
+const SESSION = `SELECT concat_ws(' ', current_database(), current_user, ssl) AS session
+  FROM pg_stat_ssl WHERE pid = pg_backend_pid()`;
+
+describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
+  const running = useServer({ hba: ['host all ada all scram-sha-256'] });
+  const urlWith = (rest: string) =>
+    running.server.urlOf(rest.replace('CA', join(running.server.folder, 'ca.pem')), 'ada:s3cret');
+
+  beforeAll(async () => {
+    const { server } = running;
+    const authority = new Authority('test');
+    const { cert, key } = authority.issue({ hosts: ['localhost'] });
+    const files = { 'ca.pem': authority.cert, 'data/server.crt': cert, 'data/server.key': key };
+    for (const [name, text] of Object.entries(files))
+      await server.query(
+        `COPY (SELECT unnest(string_to_array('${text}', E'\\n'))) TO '${server.folder}/${name}'`,
+      );
+    chmodSync(join(server.folder, 'data/server.key'), 0o600);
+    for (const sql of [
+      "CREATE ROLE ada LOGIN PASSWORD 's3cret'",
+      'CREATE DATABASE shop OWNER ada',
+      'ALTER SYSTEM SET ssl = on',
+    ])
+      await server.query(sql);
+    await server.restart();
+  });
+
+  /** Like `pg`, this uses TLS only if the URL asks for it. */
+  const byPsql = (url: string) =>
+    promisify(execFile)(join(running.server.bin, 'psql'), ['-XAtwc', SESSION, url], {
+      env: { PGSSLMODE: 'disable' },
+    }).then(
+      ({ stdout }) => stdout.trim(),
+      () => 'refused',
+    );
+
+  async function byBeamish(url: string): Promise<unknown> {
+    let database: Database | undefined;
+    try {
+      database = new Database(url, { timeout: 60_000, connectTimeout: 60_000 });
+      return (await database.look(SESSION))[0]!.session;
+    } catch (error) {
+      if (error instanceof OptionsError) return 'refused';
+      throw error;
+    } finally {
+      await database?.close();
+    }
+  }
+
+  it.each([
+    ['shop?dbname=shop&hostaddr=127.0.0.1&connect_timeout=60&target_session_attrs=read-write', 'shop ada f'],
+    [
+      'shop?user=nobody&user=postgres&client_encoding=LATIN1&options=-c%20search_path%3Dpublic',
+      'shop postgres f',
+    ],
+    ['shop?host=localhost&sslmode=verify-full&sslrootcert=CA&channel_binding=require', 'shop ada t'],
+    ['shop?channel_binding=require', 'refused'],
+    ['shop?gssencmode=require', 'refused'],
+    ['shop?target_session_attrs=standby', 'refused'],
+    ['shop?service=missing', 'refused'],
+    ['shop?sslmod=require', 'refused'],
+  ])('both make the same of /%s', async (rest, session) => {
+    expect([await byPsql(urlWith(rest)), await byBeamish(urlWith(rest))]).toEqual([session, session]);
+  });
+
+  it.each([
+    ['postgres?dbname=shop', 'shop ada f'],
+    ['?dbname=shop', 'shop ada f'],
+    ['shop?requiressl=1', 'shop ada t'],
+  ])('Beamish refuses /%s, which pg would not follow', async (rest, session) => {
+    expect([await byPsql(urlWith(rest)), await byBeamish(urlWith(rest))]).toEqual([session, 'refused']);
+  });
+
+  it('a command refuses a URL with a schema, and finds the stored keys with the flag that it advises', async () => {
+    await fill(storageAt(urlWith('shop'), {}), ['room/kept']);
+    const list = async (...flags: string[]) => {
+      const lines: string[] = [];
+      const print = (line: string) => void lines.push(line);
+      const io = { out: print, err: print, colour: false, terminal: undefined };
+      const args = ['states', 'list', urlWith('shop?schema=staging'), ...flags];
+      await runProgram(args, '0.0.0', { ...io, variable: () => undefined, onStop: () => () => {} });
+      return lines.join();
+    };
+    expect(await list()).toContain('--schema beamish');
+    expect(await list('--schema', 'beamish')).toContain('room');
+  });
+});
