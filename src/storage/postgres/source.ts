@@ -15,7 +15,7 @@ const SEVERAL_HOSTS =
 const SYSTEM_ROOTS =
   'postgres: the package pg takes sslrootcert=system for a file. Remove it, and use sslmode=verify-full, which trusts the CAs of Node.js';
 
-export type Server = Pick<pg.Client, 'user' | 'host' | 'port' | 'database' | 'ssl'>;
+export type Server = Pick<pg.Client, 'user' | 'host' | 'port' | 'database'> & { readonly ssl: unknown };
 
 export function isPool(source: unknown): source is pg.Pool {
   const { connect, idleCount, options } = (source ?? {}) as Partial<pg.Pool>;
