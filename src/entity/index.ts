@@ -19,6 +19,8 @@
  * only when each connected host has answered its heartbeat, and waits for that for up to 11 s. Then it orders
  * the others to give the new host its share.
  *
+ * Heartbeats count only from hosts that have proven that they share the storages (`host/storage-check.ts`).
+ *
  * Hosts of one folder or SQLite database also find each other through that storage (`host/siblings.ts`). A
  * newcomer takes no shards until it hears each earlier host there, and gets a share only if it asks for one.
  *

@@ -21,9 +21,10 @@ export interface SaveDetails {
 
 /**
  * A storage backend, which keeps the states of entities. Implement it for another database. Here, a key is
- * the name of the entity and the key in it, as in `room/42`, or the name of a singleton. Hosts also use the
- * key `beamish.place.ENTITY`, to test whether they share a storage. A backend must accept that key, and
- * scripts that read the backend should skip it. The keys `beamish.copy/ENTITY` mark unfinished copies.
+ * the name of the entity and the key in it, as in `room/42`, or the name of a singleton. Hosts also write
+ * and remove keys that begin with `beamish.place.`, to prove that they share a storage. A backend must accept
+ * these keys, whose states are strings, and scripts that read the backend should skip them.
+ * The keys `beamish.copy/ENTITY` mark unfinished copies.
  *
  * Each `open` gives a new token and makes earlier tokens invalid (fencing). So a process that was replaced,
  * but does not know it yet, cannot overwrite the state of its successor.

@@ -31,9 +31,9 @@ export function shardOf(key: string, shards: number): number {
 const MARKS = 'beamish.place.';
 
 /**
- * The key under which hosts test whether they share a storage. No key of an entity has this form, because
+ * A key under which hosts test whether they share a storage. No key of an entity has this form, because
  * their names in a storage contain a slash.
  */
-export const placeMarkOf = (entity: string): string => MARKS + entity;
+export const placeMarkOf = (entity: string, id: string): string => `${MARKS}${entity}.${id}`;
 
 export const isPlaceMark = (key: string): boolean => key.startsWith(MARKS) && !key.includes('/');

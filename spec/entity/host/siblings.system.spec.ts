@@ -131,6 +131,20 @@ for (const { name, make, needs } of BACKENDS)
       unlinkSync(list);
       expect(await till(node, 'b').add()).toBe(1);
     });
+
+    it('give their keys up while they cannot list themselves again', async () => {
+      const list = name === 'sqlite()' ? join(root, '.data-hosts') : join(data, '.keys-hosts');
+      const node = await start({ storage: make() });
+      await till(node).add();
+      // A folder in the place of the draft fails each write of the entry, as a full disk does.
+      const [entry] = readdirSync(list).filter((file) => !file.includes('.'));
+      mkdirSync(join(list, `${entry}.new`));
+      unlinkSync(join(list, entry!));
+      await nodes.logged(/^cannot use the list of hosts in .*EISDIR/);
+      await expect(till(node, 'b', 300).add()).rejects.toThrow(/cannot list itself in .*EISDIR/);
+      rmSync(join(list, `${entry}.new`), { recursive: true });
+      expect(await till(node).add()).toBe(2);
+    });
   });
 
 /** A process that is frozen inside a write would block SQLite for the others. Its lock is byte 120 of the `-shm` file. */

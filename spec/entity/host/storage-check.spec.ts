@@ -1,7 +1,11 @@
-/** Two nodes that keep the states of one entity in different places. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
-import { type EntitySelf, entity, memory, type Storage } from '../../../src/index.ts';
+/** Hosts count each other only once they have proven that they share the storage. */
+import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { copies, entity, hosts, memory, type Node, type Storage } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { jsonStorage } from '../../storage/storage-backends.ts';
+import { seedsFor } from '../../support/seeds.ts';
+import { outcome } from '../controlled.ts';
+import { expectApart, hasStopped } from './two-storages.ts';
 
 let cluster: SimCluster;
 beforeEach(() => {
@@ -9,51 +13,270 @@ beforeEach(() => {
 });
 afterEach(() => cluster.dispose());
 
-const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
-const KEYS = Array.from({ length: 10 }, (_, i) => `k${i}`);
-const stockIn = (storage: Storage) =>
-  entity(
-    'stock',
-    (self: EntitySelf<number>, _key: string, saved = 10) => {
-      let left = saved;
-      self.onSave(() => left);
-      return {
-        sell: async (count: number) => {
-          left -= count;
-          await self.save();
-          return left;
-        },
-      };
-    },
-    { storage },
-  );
-const warnings = (): string[] =>
+const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
+const counter = (name: string) =>
+  entity(name, { state: { count: 0 } }, (self) => ({
+    add: () => ++self.state.count,
+    host: () => self.node.split('@')[0],
+  }));
+const [Stock, Cart] = [counter('stock'), counter('cart')];
+const Room = entity('room', (self) => ({ host: () => self.node }));
+
+const full = (name: string): string => `${name}@${name}.sim`;
+const at = (place: string): Storage => ({ ...memory(), place });
+/** The node finds the nodes `peers`, and no others. */
+const start = (name: string, storage: Storage | undefined, peers: string[] = [], options = {}) =>
+  cluster.start(full(name), {
+    entities: storage ? [Stock] : [],
+    storage,
+    discovery: peers.length > 0 ? hosts(peers.map(full)) : {},
+    ...options,
+  });
+const addAll = async (node: Node) =>
+  new Set(await cluster.run(Promise.all(KEYS.map((key) => node.client(Stock(key)).add()))));
+const hostsOf = async (node: Node) =>
+  [...new Set(await cluster.run(Promise.all(KEYS.map((key) => node.client(Stock(key)).host()))))].sort();
+const logged = (text: string): string[] =>
   cluster.timeline
     .toString()
     .split('\n')
-    .filter((line) => line.includes('stock has different storage backends'));
+    .filter((line) => line.includes(text));
 
-it('warn once with both places, and planned moves carry the states', async () => {
-  const places = [memory(), memory()].map((storage, i) => ({ ...storage, place: `/srv/${i}` }));
-  const Stock = stockIn(places[0]!);
-  const a = await cluster.start(A, { entities: [Stock] });
-  const sellAll = async (node: typeof a): Promise<number[]> =>
-    cluster.run(Promise.all(KEYS.map((key) => node.call(Stock(key), 'sell', 1))));
-  expect(await sellAll(a)).toEqual(KEYS.map(() => 9));
-  const b = await cluster.start(B, { entities: [stockIn(places[1]!)] });
-  await cluster.advance(10_000);
-  expect(await sellAll(b)).toEqual(KEYS.map(() => 8));
-  await cluster.run(a.stop({ drain: 5_000 }));
-  expect(await sellAll(b)).toEqual(KEYS.map(() => 7));
-  expect((await places[1]!.open('stock/k0')).state).toBe(7);
-  expect(warnings()).toHaveLength(2);
-  expect(warnings()[0]).toContain('/srv/0 on a@a.sim, and /srv/1 on b@b.sim');
+/** A user's backend that can fail or be slow, and shows which marks it has. */
+function watched(inner = memory()) {
+  const disk = { isDown: false, delayMs: 0, marks: new Set<string>(), writes: 0 };
+  const wait = async (): Promise<void> => {
+    if (disk.delayMs > 0) await new Promise<void>((go) => void cluster.clock.setTimeout(go, disk.delayMs));
+    if (disk.isDown) throw new Error('the disk is gone');
+  };
+  const storage: Storage = {
+    ...inner,
+    open: (key) => wait().then(() => inner.open(key)),
+    save: async (key, ...rest) => {
+      await wait().then(() => inner.save(key, ...rest));
+      if (!key.startsWith('beamish.place.')) return;
+      disk.marks.add(key);
+      disk.writes += 1;
+    },
+    remove: async (key, token) => {
+      await wait().then(() => inner.remove(key, token));
+      disk.marks.delete(key);
+    },
+  };
+  return Object.assign(disk, { storage });
+}
+
+describe('a starting node', () => {
+  it('stops if it reaches only hosts of another storage, and says what to do', async () => {
+    const old = await start('b', at('/srv/one'));
+    await addAll(old);
+    const newcomer = await start('a', at('/srv/two'), ['b']);
+    const call = outcome(newcomer.client(Stock('k0')).add());
+    await cluster.advance(5_000);
+    expect([hasStopped(old), hasStopped(newcomer)]).toEqual([false, true]);
+    const text =
+      'a@a.sim stops, because stock has two different storages: /srv/two on a@a.sim, and /srv/one on b@b.sim. Give all nodes one storage';
+    expect(`${call.error}`).toContain(text);
+    expect(`${call.error}`).toContain('the same memory() object');
+    expect(logged(text).filter((line) => line.includes('STORAGE_MISMATCH'))).toHaveLength(1);
+    expect(logged('a@a.sim is refused as a host, because stock has two')).toHaveLength(1);
+    expect(await addAll(old)).toEqual(new Set([2]));
+  });
+
+  it('runs no key of the shards that it took before connect()', async () => {
+    await addAll(await start('a', memory()));
+    const newcomer = await start('b', memory());
+    await cluster.advance(2_000);
+    await cluster.run(newcomer.connect(full('a')));
+    await expect(addAll(newcomer)).rejects.toThrow('two different storages');
+  });
+
+  it('goes on beside a host of another storage if it also reaches one of its own', async () => {
+    const storage = memory();
+    const [own, foreign] = [await start('c', storage), await start('a', memory())];
+    for (const node of [own, own, foreign]) await addAll(node);
+    const newcomer = await start('b', storage, ['a', 'c']);
+    await cluster.advance(20_000);
+    expect(await addAll(newcomer)).toEqual(new Set([3]));
+    expect(await hostsOf(newcomer)).toEqual(['b', 'c']);
+  });
+
+  it.each([
+    ['a', 'b'],
+    ['b', 'a'],
+  ])('stops if it reaches only an earlier starting node, which goes on: %s, then %s', async (one, other) => {
+    const earlier = await start(one, memory(), [other]);
+    await cluster.advance(10);
+    const later = await start(other, memory(), [one]);
+    await cluster.advance(10_000);
+    expect([hasStopped(earlier), hasStopped(later)]).toEqual([false, true]);
+    expect(await addAll(earlier)).toEqual(new Set([1]));
+  });
+
+  it('stops if only one of its two storages differs', async () => {
+    const storage = memory();
+    const options = () => ({ entities: [Stock, Cart.with({ storage: jsonStorage() })] });
+    await addAll(await start('a', storage, [], options()));
+    const newcomer = await start('b', storage, ['a'], options());
+    await cluster.advance(5_000);
+    expect(hasStopped(newcomer)).toBe(true);
+    expect(logged('b@b.sim stops, because cart has two')).toHaveLength(1);
+  });
+
+  it('stops on a copy that contains the marks of other proofs', async () => {
+    const [inner, copy] = [memory(), memory()];
+    const save: Storage['save'] = async (key, state, token, details) => {
+      await inner.save(key, state, token, details);
+      if (isCopying) await copy.save(key, state, (await copy.open(key)).token, details);
+    };
+    let isCopying = true;
+    await addAll(await start('a', { ...inner, save }));
+    const twin = await start('b', { ...inner, save }, ['a']);
+    await cluster.advance(3_000);
+    await cluster.drain(twin.name);
+    isCopying = false;
+    const again = await start('b', copy, ['a']);
+    await cluster.advance(5_000);
+    expect(hasStopped(again)).toBe(true);
+  });
 });
 
-it('are not confused with two nodes that share a storage', async () => {
-  const Stock = stockIn(memory());
-  await cluster.start(A, { entities: [Stock] });
-  await cluster.start(B, { entities: [Stock] });
-  await cluster.advance(10_000);
-  expect(warnings()).toEqual([]);
+describe('an open proof', () => {
+  it.each(['a', 'b'])('keeps the newcomer from keys while the storage of %s is down', async (name) => {
+    const inner = memory();
+    const disks = { a: watched(inner), b: watched(inner) };
+    const old = await start('b', disks.b.storage);
+    await addAll(old);
+    disks[name as 'a' | 'b'].isDown = true;
+    const newcomer = await start('a', disks.a.storage, ['b']);
+    await cluster.advance(30_000);
+    await expect(addAll(newcomer)).rejects.toThrow(/b@b.sim has not yet proven .*the disk is gone/);
+    expect(logged('STORAGE_JOIN_FAILED')).toHaveLength(1);
+    disks[name as 'a' | 'b'].isDown = false;
+    await cluster.advance(20_000);
+    expect(await hostsOf(newcomer)).toEqual(['a', 'b']);
+    expect(logged('STORAGE_MISMATCH')).toEqual([]);
+  });
+
+  it('ends on a slow storage, and no key runs twice meanwhile', async () => {
+    const disk = watched();
+    const old = await start('b', disk.storage);
+    await addAll(old);
+    disk.delayMs = 10_000;
+    const newcomer = await start('a', disk.storage, ['b']);
+    const calls = KEYS.map((key) => newcomer.client(Stock(key), { timeout: 200_000 }).add());
+    await cluster.advance(25_000);
+    expect(await hostsOf(old)).toEqual(['b']);
+    disk.delayMs = 0;
+    expect(new Set(await cluster.run(Promise.all(calls)))).toEqual(new Set([2]));
+    expect(logged('STORAGE_MISMATCH')).toEqual([]);
+    expect(logged('while the nodes were not connected')).toEqual([]);
+  });
+
+  it('with a starting node whose storage is down holds up no other starting node', async () => {
+    const inner = memory();
+    const broken = Object.assign(watched(inner), { isDown: true });
+    const [, able] = [await start('a', broken.storage, ['b']), await start('b', inner, ['a'])];
+    await cluster.advance(15_000);
+    expect(await hostsOf(able)).toEqual(['b']);
+  });
+
+  it('refuses nobody for a mark that the storage has lost', async () => {
+    const inner = memory();
+    let losses = 2;
+    const save: Storage['save'] = async (key, ...rest) =>
+      key.startsWith('beamish.place.') && losses-- > 0 ? undefined : await inner.save(key, ...rest);
+    await addAll(await start('a', { ...inner, save }));
+    const newcomer = await start('b', { ...inner, save }, ['a']);
+    await cluster.advance(20_000);
+    expect(await hostsOf(newcomer)).toEqual(['a', 'b']);
+  });
+});
+
+describe('nodes that have run keys', () => {
+  it('refuse each other, and keep their keys even in a drain', async () => {
+    const [one, other] = [await start('a', memory()), await start('b', memory())];
+    for (const node of [one, other, other]) await addAll(node);
+    await cluster.run(one.connect(other.name));
+    await cluster.advance(30_000);
+    expect([await addAll(one), await addAll(other)]).toEqual([new Set([2]), new Set([3])]);
+    expect(logged('is refused as a host')).toHaveLength(2);
+    await cluster.run(other.stop({ drain: 5_000 }));
+    expect(await addAll(one)).toEqual(new Set([3]));
+  });
+
+  it('keep a node without entities, also while production restarts', async () => {
+    const storage = memory();
+    const [production, laptop] = [await start('b', storage), await start('a', memory())];
+    const web = await start('web', undefined, ['b']);
+    for (const node of [web, laptop]) await addAll(node);
+    await cluster.run(laptop.connect(web.name));
+    await cluster.advance(10_000);
+    expect(await hostsOf(web)).toEqual(['b']);
+    await cluster.run(production.stop({ drain: 5_000 }));
+    await cluster.advance(20_000);
+    await expect(addAll(web)).rejects.toThrow();
+  });
+
+  it('are not united by two hosts of a third entity', async () => {
+    const [production, staging] = [await start('d', memory()), await start('a', memory())];
+    const rooms = { entities: [Room], registry: false };
+    const [ours, theirs] = [await start('c', undefined, [], rooms), await start('b', undefined, [], rooms)];
+    await cluster.run(Promise.all([ours.connect(production.name), theirs.connect(staging.name)]));
+    for (const node of [ours, theirs]) await addAll(node);
+    await cluster.run(ours.connect(theirs.name));
+    await cluster.advance(30_000);
+    for (const node of [ours, production]) expect(await hostsOf(node)).toEqual(['d']);
+    expect(await hostsOf(staging)).toEqual(['a']);
+  });
+});
+
+describe('hosts of one storage', () => {
+  it('prove it at the same time, and leave no mark', async () => {
+    const disk = Object.assign(watched(jsonStorage()), { delayMs: 5 });
+    const names = [...'abcdef'];
+    const nodes = await Promise.all(names.map((name) => start(name, disk.storage, names)));
+    expect(await addAll(nodes[0]!)).toEqual(new Set([1]));
+    await cluster.advance(5_000);
+    expect(disk.marks.size).toBe(0);
+    expect(disk.writes).toBeLessThanOrEqual(names.length * (names.length - 1));
+    expect(logged('STORAGE_')).toEqual([]);
+  });
+
+  it('need one mark each for many entities, and none for a node without entities', async () => {
+    const disk = watched();
+    const entities = [Stock, Cart, counter('third')];
+    for (const name of 'ab') await start(name, disk.storage, ['a', 'b'], { entities });
+    await cluster.advance(5_000);
+    await addAll(await start('web', undefined, ['a', 'b']));
+    expect(disk.writes).toBe(2);
+  });
+
+  it('have nothing to compare with copies()', async () => {
+    await addAll(await start('a', copies(2)));
+    const newcomer = await start('b', copies(2), ['a']);
+    await cluster.advance(20_000);
+    expect(await hostsOf(newcomer)).toEqual(['a', 'b']);
+  });
+});
+
+describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
+  it.each(seedsFor(80))('seed %i', async (seed) => {
+    await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
+    const [storage, copy] = [create(), create()];
+    const world = {
+      start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
+      run: <T>(promise: Promise<T>) => sim.run(promise),
+      pause: (ms: number) => sim.advance(ms),
+      production: () => storage,
+      copy: async () => {
+        for (const key of (await storage.keys('account')).map((one) => `account/${one}`)) {
+          const [{ state }, { token }] = [await storage.open(key), await copy.open(key)];
+          await copy.save(key, state, token, { shard: 0, alarm: undefined });
+        }
+        return () => copy;
+      },
+    };
+    await expectApart(world, seed);
+  });
 });

@@ -21,7 +21,7 @@
  * absent envelope too. So a key may exist and not be stored yet, or be stored and not exist.
  */
 
-import { type FencedError, messageOf } from '../../errors.ts';
+import type { FencedError } from '../../errors.ts';
 import { asStorageWait, type Progress, storageFailedReason } from '../../process/index.ts';
 import { type Envelope, isStaged, ONLY_IF_STORED } from '../../storage/envelope.ts';
 import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
@@ -305,22 +305,13 @@ export class CommittedState implements KeyState {
     const isSkipped = key.working.some((part) => part.isStuck) || key.tasks?.isQueuedForSlots === true;
     key.owner.alarms.set(this.life.key, this.#nextStartMs(isWritten), isWritten && isSkipped);
     if (!isWritten) await pauseBeforeRepeats(this.life);
-    // Both envelopes that this may hand over need the whole value, not only the last changes.
-    const isWhole = true;
-    // The next host cannot read this storage, so it gets what is stored here.
-    if (key.owner.hostsWithOtherStorage.has(this.life.newOwner ?? ''))
-      return await key.store.writer.open(isWhole).catch((error: unknown) => {
-        const line = `${key.fullKey} moves to a host with another storage without its state, which cannot be read: ${messageOf(error)}`;
-        return void this.life.process.system.logger.report('KEY_MOVED_WITHOUT_STATE', line, {
-          key: key.fullKey,
-        });
-      });
     if (!isWritten || !this.life.hasBegun) return undefined;
     // The next process must not create the key again by running its setup.
     if (this.isRemoved || !key.hasSetup) return ONLY_IF_STORED;
     // A *rival* is a second process that has run this key, for example during a network partition. The next
     // process needs both states to merge them.
     const isMerge = mayHaveRival(why, key.owner) && key.exists;
+    const isWhole = true;
     return isMerge ? { ...key.store.take(isWhole)!, isStored: true } : undefined;
   }
 

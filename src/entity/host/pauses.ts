@@ -21,21 +21,22 @@ export interface PauseSources {
   readonly leases: Leases | undefined;
   readonly meter: StorageMeter;
   readonly place: string;
+  readonly whyBarred: string | undefined;
 }
 
-export const whyNoLease = ({ leases }: Pick<PauseSources, 'leases'>): string =>
-  leases === undefined
+export const whyNoLease = ({ leases, whyBarred }: Pick<PauseSources, 'leases' | 'whyBarred'>): string =>
+  leases === undefined && whyBarred === undefined
     ? 'it waits until the coordinator confirms that its node still owns it'
-    : `it has not started, because ${leases.status.whyUnclaimed}`;
+    : `it has not started, because ${whyBarred ?? leases!.status.whyUnclaimed}`;
 
 export function whyPaused(
   process: Process,
   phase: Phase,
-  { leases, meter, place }: PauseSources,
+  { leases, meter, place, whyBarred }: PauseSources,
 ): string | undefined {
   if (leases?.hasLease === false) return `its node runs no handler, because ${leases.problem}`;
   if (phase === 'awaiting state') return 'it is moving, and waits for its state from its previous node';
-  if (phase === 'awaiting lease') return whyNoLease({ leases });
+  if (phase === 'awaiting lease') return whyNoLease({ leases, whyBarred });
   const awaited = meter.awaitedBy(process.label);
   const busyMs = isBusy(process) ? process.system.clock.nowMs() - process.busySinceMs : 0;
   if (awaited === undefined || awaited.forMs < Math.max(ORDINARY_MS, Math.min(SLOW_MS, busyMs / 2)))

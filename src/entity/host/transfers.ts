@@ -9,7 +9,6 @@ import type { Give } from '../placement/reports.ts';
 import type { HostCore } from './core.ts';
 import { NOT_TAKEN, type Taken, type Transfer } from './driver.ts';
 import type { Router } from './routing/router.ts';
-import type { StorageCheck } from './storage-check.ts';
 
 /** Short, because the keys of the shards wait meanwhile, also if the other host was killed. */
 const OFFER_MS = 1_000;
@@ -18,13 +17,11 @@ const OFFER_PAUSE_MS = 100;
 export class Transfers {
   readonly #core: HostCore;
   readonly #router: Router;
-  readonly #storageCheck: StorageCheck;
   readonly #scan: Scan;
 
-  constructor(core: HostCore, router: Router, storageCheck: StorageCheck, scan: Scan) {
+  constructor(core: HostCore, router: Router, scan: Scan) {
     this.#core = core;
     this.#router = router;
-    this.#storageCheck = storageCheck;
     this.#scan = scan;
   }
 
@@ -73,7 +70,6 @@ export class Transfers {
   async #transfer(group: Group): Promise<boolean> {
     const { entity, shards, to, isConflict } = group;
     const { system, driver, hosted, routes } = this.#core;
-    await this.#storageCheck.compareOnce(entity, to);
     const offered = hosted.get(entity)!.keys.live(new Set(shards));
     // Another key cannot be sent. Its state reaches the other host only through the storage.
     const keys = offered.filter((key) => key.isWellFormed());
@@ -109,7 +105,8 @@ export class Transfers {
 
   take(transfer: Transfer): Taken {
     const { entity, from } = transfer;
-    const { system, hosted, routes, moves } = this.#core;
+    const { system, hosted, routes, moves, storageCheck } = this.#core;
+    if (storageCheck.doubts(from)) return NOT_TAKEN;
     const { taken, arriving, actions } = this.#core.decide((driver, around) => driver.take(transfer, around));
     if (taken.shards.length === 0) return taken;
     moves.took(entity, from, taken.shards.length, arriving, taken.running.length);

@@ -44,8 +44,8 @@ export class Keys<Process = unknown> {
 
   /** A process that has opened needs only the lease: its shard is released only after its order to leave. */
   mayOpen(key: string, nowMs: number): boolean {
-    const { leaseMs, claims, seat } = this.holdings;
-    return nowMs < leaseMs && ((claims ?? seat)?.held.has(this.shardOf(key)) ?? true);
+    const { leaseMs, claims, seat, isHeldBack } = this.holdings;
+    return nowMs < leaseMs && !isHeldBack && ((claims ?? seat)?.held.has(this.shardOf(key)) ?? true);
   }
 
   /**

@@ -271,14 +271,12 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
     // If two nodes have run this key, their two states are merged. The storage keeps only one of these
     // states, so this state is returned too.
     const isMerge = mayHaveRival(why, this.owner);
-    const movesToOtherStorage = (): boolean => this.owner.hostsWithOtherStorage.has(this.life.newOwner ?? '');
     try {
       await this.#stored!.settled();
       // Only a write shows whether another process has replaced this one.
-      const mustWrite = isMerge || movesToOtherStorage() || !this.#stored!.has(envelope!);
+      const mustWrite = isMerge || !this.#stored!.has(envelope!);
       if (this.keepsState && mustWrite) await this.#write(envelope!);
       this.owner.alarms.set(this.life.key, this.nextAlarmMs ?? firstAlarm(envelope!));
-      if (movesToOtherStorage()) return { envelope };
       return { envelope: isMerge ? { ...envelope!, isStored: true } : undefined };
     } catch (error) {
       if (error instanceof FencedError)

@@ -238,12 +238,6 @@ export const KEY_WARNINGS = {
    */
   STORAGE_FILE_CONFLICT: ['warn', 'process', 'hour'],
   /**
-   * A key has moved to a host with another storage, and its state could not be read from the old storage. The
-   * new host does not get that state. Give all hosts of the entity the same storage, and fix the error in the
-   * line.
-   */
-  KEY_MOVED_WITHOUT_STATE: ['error', 'process', 'always'],
-  /**
    * An entity without the option `state` has called `self.save()`, but has not said what to save. So no
    * change of its state was saved. Call `self.onSave()` first.
    */

@@ -109,9 +109,10 @@ export class Router implements AddressRouter {
     this.#followers = new Followers(core, (node) => this.#isSilent(node), needsRoutes);
   }
 
-  /** Whether heartbeats to or from a node have stopped. Such a node does not answer calls either. */
+  /** Whether heartbeats to or from a node have stopped, or do not count. Such a node gets no calls. */
   #isSilent(node: string): boolean {
-    return this.#core.machine.isCutOff(node, this.#core.upkeep.nowMs());
+    const { machine, upkeep, storageCheck } = this.#core;
+    return machine.isCutOff(node, upkeep.nowMs()) || storageCheck.doubts(node);
   }
 
   find({ entity, key }: EntityAddress): Process | undefined {

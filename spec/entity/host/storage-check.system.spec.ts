@@ -1,0 +1,112 @@
+/** The proof that hosts share a storage, with real nodes on each backend. */
+import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { entity, files, local, type Node, type Storage, sqlite } from '../../../src/index.ts';
+import { postgres } from '../../../src/storage/postgres/index.ts';
+import { needs, needsSqlite } from '../../support/needs.ts';
+import { Nodes } from '../../support/nodes.ts';
+import { PostgresServer } from '../../support/postgres.ts';
+import { seedsFor } from '../../support/seeds.ts';
+import { expectApart, hasStopped, type World } from './two-storages.ts';
+
+let nodes: Nodes;
+let root: string;
+beforeEach(async () => {
+  nodes = await Nodes.open();
+  root = mkdtempSync(join(tmpdir(), 'beamish-storages-'));
+  onTestFinished(async () => {
+    await nodes.close();
+    rmSync(root, { recursive: true, maxRetries: 5 });
+  });
+});
+
+const Account = entity('account', { state: { balance: 0 } }, (self) => ({
+  deposit: () => ++self.state.balance,
+  host: () => self.node,
+}));
+const KEYS = Array.from({ length: 40 }, (_, at) => `k${at}`);
+const callAll = async (node: Node, method: 'deposit' | 'host') =>
+  new Set(await Promise.all(KEYS.map((key) => node.client(Account(key), { timeout: 60_000 })[method]())));
+
+const worldOf = (storages: Pick<World, 'production' | 'copy'>): World => ({
+  start: (name, options) => nodes.start({ ...options, name: nodes.name(name) }),
+  run: (promise) => promise,
+  pause: (ms) => sleep(ms),
+  ...storages,
+});
+
+function onDisk(create: (path: string) => Storage): World {
+  const [production, copy] = [join(root, 'production'), join(root, 'copy')];
+  mkdirSync(production);
+  return worldOf({
+    production: () => create(join(production, 'data')),
+    copy: async () => {
+      cpSync(production, copy, { recursive: true });
+      return () => create(join(copy, 'data'));
+    },
+  });
+}
+
+async function newServer(): Promise<PostgresServer> {
+  const server = await PostgresServer.create();
+  onTestFinished(async () => {
+    await nodes.close();
+    await server.close();
+  });
+  return server;
+}
+
+it('a second node with its own folder stops, and names both folders', async () => {
+  const start = (folder: string) => nodes.start({ entities: [Account], storage: local(join(root, folder)) });
+  const first = await start('one');
+  await callAll(first, 'deposit');
+  const second = await start('two');
+  await second.connect(first.name);
+  await expect(callAll(second, 'deposit')).rejects.toThrow(/two different storages: .*two on .*one on /);
+  expect([hasStopped(first), hasStopped(second)]).toEqual([false, true]);
+  expect(await callAll(first, 'deposit')).toEqual(new Set([2]));
+});
+
+describe.each(seedsFor(3))('production stays apart from a copy, with seed %i', { tags: 'slow' }, (seed) => {
+  it('in files()', () => expectApart(onDisk(files), seed));
+  it('in local()', () => expectApart(onDisk(local), seed + 1_000));
+  it('in sqlite()', needsSqlite, () => expectApart(onDisk(sqlite), seed + 2_000));
+
+  it('in postgres()', needs('PostgreSQL'), async () => {
+    const server = await newServer();
+    await server.query('CREATE DATABASE production');
+    const copy = async () => {
+      await server.query('CREATE DATABASE copy TEMPLATE production');
+      return () => postgres(server.urlOf('copy'));
+    };
+    await expectApart(
+      worldOf({ production: () => postgres(server.urlOf('production')), copy }),
+      seed + 3_000,
+    );
+  });
+});
+
+describe('three hosts that start at once on PostgreSQL share the keys', needs('PostgreSQL'), () => {
+  it.each(['up', 'down'])('if the database is %s at their start', async (state) => {
+    const server = await newServer();
+    if (state === 'down') await server.stop();
+    const hosts = await Promise.all(
+      [1, 2, 3].map(() => {
+        const storage = postgres(server.url);
+        return nodes.start({ entities: [Account], storage, discovery: storage.discovery() });
+      }),
+    );
+    if (state === 'down') {
+      await Promise.all(hosts.slice(1).map((host) => host.connect(hosts[0]!.name)));
+      await expect(hosts[0]!.client(Account('a'), { timeout: 1_500 }).deposit()).rejects.toThrow();
+      await server.start();
+    }
+    for (const [at, host] of hosts.entries())
+      expect(await callAll(host, 'deposit')).toEqual(new Set([at + 1]));
+    await expect.poll(async () => (await callAll(hosts[0]!, 'host')).size).toBe(3);
+    expect(nodes.log.filter(({ message }) => message.includes('different storages'))).toEqual([]);
+  });
+});

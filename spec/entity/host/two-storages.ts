@@ -1,0 +1,108 @@
+/**
+ * Production and a copy of its storage, whose nodes start and connect in a random order. No node that has run
+ * a key stops, and no call through production reaches the copy.
+ */
+import { expect } from 'vitest';
+import { entity, type Node, type NodeOptions, type Storage } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
+import { SeededRandom } from '../../../src/testing/index.ts';
+
+export interface World {
+  start(name: string, options: NodeOptions): Promise<Node>;
+  run<T>(promise: Promise<T>): Promise<T>;
+  pause(ms: number): Promise<void>;
+  production(): Storage;
+  /** Copies production's storage, while no node runs. */
+  copy(): Promise<() => Storage>;
+}
+
+const KEYS = Array.from({ length: 12 }, (_, at) => `k${at}`);
+
+export const hasStopped = (node: Node): boolean => runtimeOf(node).stopped !== undefined;
+
+export async function expectApart(world: World, seed: number): Promise<void> {
+  const random = new SeededRandom(seed);
+  const haveRun = new Set<string>();
+  const Account = entity('account', { state: { balance: 0 } }, (self) => {
+    haveRun.add(self.node);
+    return {
+      deposit: (amount: number) => {
+        self.state.balance += amount;
+        return { balance: self.state.balance, host: self.node };
+      },
+    };
+  });
+  const Room = entity('room', () => ({}));
+  const deposit = (node: Node, amount: number) =>
+    world.run(Promise.all(KEYS.map((key) => node.client(Account(key), { timeout: 60_000 }).deposit(amount))));
+  const host = (name: string, storage: Storage) =>
+    world.start(name, { entities: [Account], storage, entityWeight: 1 });
+
+  const founder = await host('founder', world.production());
+  await deposit(founder, 100);
+  await world.run(founder.stop());
+  const copy = await world.copy();
+
+  // The smallest name coordinates.
+  let names = 0;
+  const nameOf = (side: string): string => `n${random.u32() % 10}${side}${names++}`;
+  const first = await host(nameOf('prod'), world.production());
+  const production = [first];
+  const copies: Node[] = [];
+  let balance = 100;
+  const checkProduction = async (): Promise<void> => {
+    for (const node of production) {
+      balance += 1;
+      const answers = await deposit(node, 1);
+      expect(answers.filter((one) => one.balance !== balance || !one.host.includes('prod'))).toEqual([]);
+    }
+  };
+  await checkProduction();
+
+  const any = <T>(list: readonly T[]): T => list[random.u32() % list.length]!;
+  const connect = (one: Node, other: Node) =>
+    world.run((random.u32() % 2 ? one.connect(other.name) : other.connect(one.name)).catch(() => {}));
+  const addCaller = async (options: NodeOptions): Promise<void> => {
+    // Without a registry, a node meets no further nodes, so the first storage that it sees is production.
+    const node = await world.start(nameOf('prod'), { ...options, registry: false });
+    for (const other of production) await connect(node, other);
+    await deposit(node, 0);
+    production.push(node);
+  };
+  const addCopy = async (): Promise<void> => {
+    const node = await host(nameOf('copy'), copy());
+    if (copies.length === 0 && random.u32() % 3 > 0) await deposit(node, 1_000);
+    for (const other of copies) if (!hasStopped(other)) await connect(node, other);
+    copies.push(node);
+  };
+  const addHost = async (): Promise<void> => {
+    const node = await host(nameOf('prod'), world.production());
+    const others = [...production, ...copies.filter((one) => !hasStopped(one))];
+    for (const other of shuffled(others, random)) await connect(node, other);
+    production.push(node);
+  };
+  const cross = async (): Promise<void> => {
+    if (copies.length === 0) await addCopy();
+    const live = copies.filter((one) => !hasStopped(one));
+    if (live.length > 0) await connect(any(production), any(live));
+  };
+  const steps = [() => addCaller({}), () => addCaller({ entities: [Room] }), addHost, addCopy, cross, cross];
+  for (const step of [...shuffled(steps, random), cross]) {
+    await step();
+    await world.pause(any([0, 10, 300, 1_500]));
+    await checkProduction();
+  }
+  await world.pause(3_000);
+  await checkProduction();
+
+  // In a drain, the keys go to the other host of production.
+  await world.run(production.shift()!.stop({ drain: 20_000 }));
+  await checkProduction();
+  expect([...production, ...copies].filter((node) => haveRun.has(node.name) && hasStopped(node))).toEqual([]);
+}
+
+const shuffled = <T>(list: readonly T[], random: SeededRandom): T[] =>
+  list
+    .map((item) => ({ item, order: random.u32() }))
+    .sort((one, other) => one.order - other.order)
+    .map(({ item }) => item);
