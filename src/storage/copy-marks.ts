@@ -5,7 +5,7 @@
  */
 import { shared } from '../copies.ts';
 import { OptionsError } from '../errors.ts';
-import { abilitiesOf } from './abilities.ts';
+import { unwrappedOf } from './abilities.ts';
 import type { Storage } from './index.ts';
 
 export const COPY_MARKS = 'beamish.copy';
@@ -13,7 +13,7 @@ export const COPY_MARKS = 'beamish.copy';
 export const isCopyMark = (key: string): boolean => key.startsWith(`${COPY_MARKS}/`);
 
 /** The marks go past a wrapper, which could hide them from a node that has another wrapper. */
-export const keeperOfMarks = (storage: Storage): Storage => abilitiesOf(storage).unwrapped ?? storage;
+export const keeperOfMarks = (storage: Storage): Storage => unwrappedOf(storage) ?? storage;
 
 /** The keepers of marks into which this program copies now. */
 export const copyTargets = shared('storage.copyTargets', () => new WeakSet<Storage>());

@@ -4,7 +4,7 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
-import { abilitiesOf } from '../../storage/abilities.ts';
+import { abilitiesOf, unwrappedOf } from '../../storage/abilities.ts';
 import type { AppendingStorage } from '../../storage/appended.ts';
 import { COPY_MARKS, copyTargets, keeperOfMarks, unfinishedCopy } from '../../storage/copy-marks.ts';
 import type { Storage } from '../../storage/index.ts';
@@ -41,7 +41,7 @@ export class CopyGuard {
    * @throws OptionsError if one of the entities has a mark, unless its copy is known to go on
    */
   async checkStart(entities: readonly string[], run: string): Promise<void> {
-    const { arbiter, unwrapped } = abilitiesOf(this.#storage);
+    const { arbiter } = abilitiesOf(this.#storage);
     let marked: readonly string[] | undefined;
     const look = async (): Promise<void> => {
       marked = await this.#marked();
@@ -54,7 +54,7 @@ export class CopyGuard {
     if ((await find()) === undefined) {
       // A copy may hold the shards of an arbiter before its mark is there. Only `checkStart` guards a custom
       // backend, whose `keys` need not work for loads to work.
-      if (unwrapped === undefined || (marked !== undefined && arbiter === undefined))
+      if (unwrappedOf(this.#storage) === undefined || (marked !== undefined && arbiter === undefined))
         for (const entity of entities) this.#unmarked.add(entity);
       return;
     }
