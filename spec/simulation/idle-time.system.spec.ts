@@ -279,8 +279,9 @@ describe('time that is not idle', () => {
   it('a strategy with a long interval finds a new DNS record', async () => {
     const { cluster, start } = simulate();
     const polls = dns({ query: 'shop.sim', basename: 'shop', interval: 10 * MINUTE });
+    const storage = memory();
     for (const host of ['10.0.0.1', '10.0.0.2'])
-      await start(`shop@${host}`, { discovery: polls, entities: [reminders().Reminder], storage: memory() });
+      await start(`shop@${host}`, { discovery: polls, entities: [reminders().Reminder], storage });
     await cluster.advance(DAY);
     cluster.dns('shop.sim', { addresses: ['10.0.0.1', '10.0.0.2'] });
     await cluster.advance(11 * MINUTE);

@@ -115,8 +115,12 @@ describe('a node that loses the database', () => {
       'the database does not answer',
     );
     await lab.join(B);
-    await lab.cluster.advance(5_000);
-    expect(await lab.all(A, 'add')).toEqual(each(1));
+    await lab.cluster.advance(35_000);
+    // Nothing proves that the two have one storage, so the calls of the first do not reach the second.
+    expect([await lab.all(A, 'add'), await lab.all(B, 'add')]).toEqual([each(undefined), each(1)]);
+    lab.db.cut.delete(A);
+    await lab.cluster.advance(35_000);
+    expect(await lab.all(A, 'add')).toEqual(each(2));
   });
 
   it('sends no item of a stream until it has a lease again', async () => {
@@ -139,10 +143,25 @@ describe('a node that loses the database', () => {
 
   it('still answers other nodes while they compare their storages with its own', async () => {
     using lab = await start([C]);
+    await lab.all(C, 'add');
     lab.db.latencyMs = (node, method) => (node === B && method === 'open' ? 10_000 : 2);
     await lab.join(B);
     await lab.cluster.advance(8_000);
+    expect([lab.notReady(B), Object.keys(lab.db.owners())]).toEqual(['', [C]]);
+    expect(await lab.all(C, 'add')).toEqual(each(2));
+    await lab.cluster.advance(25_000);
     expect([lab.notReady(B), Object.keys(lab.db.owners()).sort()]).toEqual(['', [B, C]]);
+  });
+
+  it('does not outnumber an able host while it can only renew its lease', async () => {
+    using lab = await start([C]);
+    await lab.all(C, 'add');
+    for (const name of [A, B]) {
+      lab.db.unable.add(name);
+      await lab.join(name);
+    }
+    await lab.cluster.advance(30_000);
+    expect([lab.notReady(C), await lab.all(C, 'add')]).toEqual(['', each(2)]);
   });
 
   it('stops without a warning if it has nothing to save', async () => {
