@@ -1,6 +1,7 @@
 /** Entities whose storage is an arbiter, in simulated clusters. `spec/properties/arbiter.ts` has the random faults. */
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory, singleton } from '../../../src/index.ts';
+import { runtimeOf } from '../../../src/node.ts';
 import { simulate } from '../../properties/common.ts';
 import { variants } from '../../support/seeds.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
@@ -49,15 +50,20 @@ describe('in a split in which all nodes reach the database', () => {
     'a handler that hangs on the smaller side does not keep its key (heals: %s)',
     async (heals) => {
       using lab = await start();
-      const key = await lab.keyOn(C);
-      const slow = lab.call(C, 'addSlowly', key, 60_000).catch(() => 'failed');
+      const many = Array.from({ length: 60 }, (_, at) => `key ${at}`);
+      const isOfC = (key: string) => runtimeOf(lab.cluster.node(C)).entities.hosted('account')!.owns(key);
+      const keys = many.filter(isOfC);
+      const slow = keys.map((key) => lab.call(C, 'addSlowly', key, 60_000).catch(() => 'failed'));
       lab.cluster.partition(C, [A, B]);
       await lab.cluster.advance(16_000);
       if (heals) lab.cluster.heal();
       await lab.cluster.advance(6_000);
-      expect(await lab.cluster.run(lab.call(A, 'get', key))).toBe(0);
+      // After the heal, the rebalance gives some shards back.
+      const moved = keys.filter((key) => !isOfC(key));
+      expect(moved).not.toEqual([]);
+      for (const key of moved) expect(await lab.cluster.run(lab.call(A, 'get', key))).toBe(0);
       lab.gate.open();
-      expect(await lab.cluster.run(slow)).toBe('failed');
+      expect(new Set(await lab.cluster.run(Promise.all(slow)))).toEqual(new Set(['failed']));
     },
   );
 
