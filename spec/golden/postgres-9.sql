@@ -54,12 +54,6 @@ BEGIN
   h := CASE NEW.key WHEN '' THEN 0 ELSE (((h # (h >> 15)) * 739982445) >> 8) & 1023 END;
   NEW.lane := int2send(h::smallint) || substr(sha256(convert_to(NEW.entity || '/' || NEW.key, 'UTF8')), 1, 14);
   NEW.turn := NEW.lane;
-  BEGIN
-    PERFORM pg_advisory_xact_lock(7202511056);
-    SELECT setval(tableoid, last_value + 1) INTO NEW.number FROM "golden9".entity_sends_number_seq;
-    RAISE SQLSTATE 'BM001';
-  EXCEPTION WHEN SQLSTATE 'BM001' THEN
-  END;
   RETURN NEW;
 END
 $_$;
@@ -505,9 +499,16 @@ $$;
 CREATE FUNCTION golden9.send(entity text, key text, method text, args jsonb DEFAULT '[]'::jsonb, context jsonb DEFAULT '{}'::jsonb) RETURNS void
     LANGUAGE plpgsql
     AS $_$
+DECLARE
+  earlier bigint := 0;
 BEGIN
-  INSERT INTO "golden9".entity_sends (entity, key, method, args, context, number)
-  OVERRIDING SYSTEM VALUE VALUES ($1, $2, $3, $4, $5, 0);
+  BEGIN
+    earlier := pg_catalog.lastval();
+  EXCEPTION WHEN object_not_in_prerequisite_state OR insufficient_privilege THEN
+  END;
+  INSERT INTO "golden9".entity_sends (entity, key, method, args, context) VALUES ($1, $2, $3, $4, $5);
+  PERFORM pg_catalog.nextval('"golden9".beamish_lastval');
+  PERFORM pg_catalog.setval('"golden9".beamish_lastval', earlier);
 END
 $_$;
 
@@ -852,6 +853,16 @@ CREATE TABLE golden9.absent (
     number bigint NOT NULL,
     bytes bytea
 );
+
+CREATE SEQUENCE golden9.beamish_lastval
+    START WITH -9223372036854775808
+    INCREMENT BY 1
+    MINVALUE -9223372036854775808
+    NO MAXVALUE
+    CACHE 1
+    CYCLE;
+
+GRANT USAGE,UPDATE ON SEQUENCE golden9.beamish_lastval TO PUBLIC;
 
 CREATE TABLE golden9.beamish_locks (
     resource bytea NOT NULL,

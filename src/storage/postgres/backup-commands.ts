@@ -4,6 +4,7 @@ import type { BackupCommands } from '../reader.ts';
 import { ALL_FUNCTIONS, FUNCTIONS, SIGNATURES } from './functions/index.ts';
 import { quoted, TABLES } from './schema.ts';
 import { configOf, serverOf } from './source.ts';
+import { LASTVAL } from './tables.ts';
 
 /** The parameters of a URL that PostgreSQL's own programs know too, and that are not secret. */
 const PARAMETERS = /(?<=[?&])(?:ssl(?:mode|rootcert|cert|key)|channel_binding)=[^&#]*/g;
@@ -24,6 +25,7 @@ const dropSchema = (schema: string): string =>
     // Without this table, a table with one of our names, such as `events`, is the app's.
     'IF to_regclass($m$beamish_version$m$) IS NOT NULL THEN',
     `DROP TABLE IF EXISTS beamish_version, ${TABLES.join(', ')};`,
+    `DROP SEQUENCE IF EXISTS ${LASTVAL};`,
     `DROP FUNCTION IF EXISTS ${[...SIGNATURES, ...TRIGGER_FUNCTIONS].join(', ')};`,
     `END IF; DROP SCHEMA IF EXISTS ${schema};`,
     'EXCEPTION WHEN dependent_objects_still_exist THEN GET STACKED DIAGNOSTICS own = PG_EXCEPTION_DETAIL;',

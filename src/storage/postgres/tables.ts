@@ -144,9 +144,9 @@ export const STAMP =
   "concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), tableoid)";
 
 /** The columns of `entity_sends` that a sender may set. */
-export const SENT_COLUMNS = 'entity, key, method, args, context, number';
-/** The sequence of the column `number`. */
-export const SEND_NUMBERS = 'entity_sends_number_seq';
+export const SENT_COLUMNS = 'entity, key, method, args, context';
+/** The sequence in which `send` keeps its caller's `lastval()`. Any role may set it, without harm. */
+export const LASTVAL = 'beamish_lastval';
 
 /**
  * `entity_sends` has a row for each send until its receiver has committed it. `lane` is the shard of its key
@@ -186,7 +186,9 @@ CREATE TABLE ${schema}.entity_sends (
 CREATE INDEX entity_sends_ready ON ${schema}.entity_sends (entity, turn) WHERE turn IS NOT NULL;
 CREATE INDEX entity_sends_due ON ${schema}.entity_sends (due, entity) WHERE due IS NOT NULL;
 CREATE INDEX entity_sends_failed ON ${schema}.entity_sends (entity, left(key, ${PREFIX_LENGTH}))
-WHERE failures > 0;`;
+WHERE failures > 0;
+CREATE SEQUENCE ${schema}.${LASTVAL} MINVALUE -9223372036854775808 CYCLE;
+GRANT USAGE, UPDATE ON SEQUENCE ${schema}.${LASTVAL} TO PUBLIC;`;
 
 /**
  * A row for each holder of a lock (`functions/keep-locks.ts`), with the SHA-256 of its three names. `token`

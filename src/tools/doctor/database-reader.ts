@@ -7,7 +7,7 @@ import { Database } from '../../storage/postgres/database.ts';
 import { Hosts } from '../../storage/postgres/hosts.ts';
 import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../storage/postgres/schema.ts';
 import { seesAllRows } from '../../storage/postgres/settings.ts';
-import { SEND_NUMBERS, STAMP } from '../../storage/postgres/tables.ts';
+import { STAMP } from '../../storage/postgres/tables.ts';
 
 export interface Server {
   readonly version: string;
@@ -63,8 +63,7 @@ const MISSING_RIGHTS = `
     SELECT string_agg(needed, ', ' ORDER BY n) || ' on ' || relname
     FROM s JOIN pg_class c ON relnamespace = s.oid,
       unnest('{SELECT,INSERT,UPDATE,DELETE}'::text[]) WITH ORDINALITY r (needed, n)
-    WHERE (relname = ANY ($2::text[]) OR (relname = 'beamish_version' AND needed = 'SELECT')
-        OR (relname = '${SEND_NUMBERS}' AND needed IN ('SELECT', 'UPDATE')))
+    WHERE (relname = ANY ($2::text[]) OR (relname = 'beamish_version' AND needed = 'SELECT'))
       AND NOT has_table_privilege(c.oid, needed)
     GROUP BY relname ORDER BY relname)
   UNION ALL

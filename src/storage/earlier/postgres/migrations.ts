@@ -107,6 +107,8 @@ CREATE INDEX entity_sends_failed ON ${schema}.entity_sends (entity, left(key, ${
 WHERE failures > 0;${grantsOn(schema, ['entity_sends'])}`;
 
 const version9 = (schema: string): string => `
+CREATE SEQUENCE ${schema}.beamish_lastval MINVALUE -9223372036854775808 CYCLE;
+GRANT USAGE, UPDATE ON SEQUENCE ${schema}.beamish_lastval TO PUBLIC;
 CREATE TABLE ${schema}.beamish_locks (
   resource bytea,
   requester bytea,

@@ -9,7 +9,7 @@
  * **No head stays held.** `take_sends` holds sends only while it has a lock on the head before them. Whoever
  * deletes that head waits for the lock, and then `release_sends` makes the next send ready.
  */
-import { SEND_NUMBERS } from '../tables.ts';
+import { LASTVAL } from '../tables.ts';
 import { settings } from './settings.ts';
 
 /** An SQL expression: the `id` of the lead. */
@@ -34,27 +34,36 @@ export const sentText = (column: string): string => `coalesce(${column}->>'${VER
 /** A sort would read a whole lane to find its head. */
 const byIndex = (schema: string): string => `${settings(schema)} SET enable_sort = off`;
 
-/** The `number` keeps the column's default from calling `nextval()`. The trigger replaces it. */
+const lastvalIn = (schema: string): string => `'${schema.replaceAll("'", "''")}.${LASTVAL}'`;
+
+/**
+ * The send's number would replace the app's `lastval()`, which returns this session's last value of the
+ * sequence that `nextval()` touched last. `setval()` sets that value for this session alone, so a second
+ * sequence can carry the app's value. If the caller can read none, it carries 0, which passes for no id.
+ */
 export const send = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.send(
   entity text, key text, method text, args jsonb DEFAULT '[]', context jsonb DEFAULT '{}'
 ) RETURNS void LANGUAGE plpgsql AS $$
+DECLARE
+  earlier bigint := 0;
 BEGIN
-  INSERT INTO ${schema}.entity_sends (entity, key, method, args, context, number)
-  OVERRIDING SYSTEM VALUE VALUES ($1, $2, $3, $4, $5, 0);
+  BEGIN
+    earlier := pg_catalog.lastval();
+  EXCEPTION WHEN object_not_in_prerequisite_state OR insufficient_privilege THEN
+  END;
+  INSERT INTO ${schema}.entity_sends (entity, key, method, args, context) VALUES ($1, $2, $3, $4, $5);
+  PERFORM pg_catalog.nextval(${lastvalIn(schema)});
+  PERFORM pg_catalog.setval(${lastvalIn(schema)}, earlier);
 END
 $$;
 `;
 
 /**
- * Refuses a malformed send, and gives it its lane and its number. This is a trigger, because a sender may
- * also insert rows itself. Methods whose names begin with `$beamish:` would bypass `aroundCall`.
+ * Refuses a malformed send, and computes its lane. This is a trigger, because a sender may also insert rows
+ * itself. Methods whose names begin with `$beamish:` would bypass `aroundCall`.
  *
  * The loop is `shardOf` of `../../shards.ts`, which hashes UTF-16 units.
- *
- * `nextval()` would change the app's `lastval()`, and `setval()` does not. But `setval()` needs a lock, which
- * must not last until the app commits. The rollback of the inner block releases the lock, and keeps the
- * number.
  */
 export const checkSend = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.check_send() RETURNS trigger
@@ -95,12 +104,6 @@ BEGIN
   h := CASE NEW.key WHEN '' THEN 0 ELSE (((h # (h >> 15)) * 739982445) >> 8) & 1023 END;
   NEW.lane := int2send(h::smallint) || substr(sha256(convert_to(NEW.entity || '/' || NEW.key, 'UTF8')), 1, 14);
   NEW.turn := NEW.lane;
-  BEGIN
-    PERFORM pg_advisory_xact_lock(7202511056);
-    SELECT setval(tableoid, last_value + 1) INTO NEW.number FROM ${schema}.${SEND_NUMBERS};
-    RAISE SQLSTATE 'BM001';
-  EXCEPTION WHEN SQLSTATE 'BM001' THEN
-  END;
   RETURN NEW;
 END
 $$;
