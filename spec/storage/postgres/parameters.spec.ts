@@ -1,7 +1,8 @@
 /** The parameters of a database URL. `parameters.system.spec.ts` compares them with `psql`. */
+import tls from 'node:tls';
 import { inspect } from 'node:util';
 import pg from 'pg';
-import { afterEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { OptionsError } from '../../../src/index.ts';
 import { type PostgresOptions, postgres } from '../../../src/storage/postgres/index.ts';
 
@@ -37,6 +38,8 @@ it.each([
   ['Supabase', 'options=reference%3Dabcdefgh&pgbouncer=true'],
   ['RDS', 'sslmode=verify-full&target_session_attrs=read-write'],
   ['JDBC', 'ssl=true&currentSchema=public&ApplicationName=shop&targetServerType=primary'],
+  ['Supabase', 'options=-csearch_path%3D$user,public,extensions&search_path=public,extensions'],
+  ['Ecto, Rails or GORM', 'pool_size=10&prepared_statements=false&TimeZone=UTC'],
   ['Doctrine', 'serverVersion=16&charset=utf8'],
   ['libpq', 'dbname=orders&hostaddr=db.invalid&gssencmode=disable&channel_binding=prefer&keepalives=1'],
   ['libpq', 'options=-c search_path="$user",PUBLIC -c work_mem=8MB'],
@@ -52,7 +55,7 @@ it.each([
   'currentSchema=staging,public',
   'search_path=staging',
   'options=-c%20search_path%3Dstaging',
-  'options=-c+search_path=public,%5C+staging',
+  'options=-c+search_path=$user,%5C+staging',
   'options=-cwork_mem=8MB -cSEARCH_PATH=staging',
   'options=--search-path%3D"Public"',
 ])('a URL with %s needs the option schema, and the advised one keeps the place', (query) => {
@@ -116,6 +119,8 @@ it.each([
   ['PGOPTIONS', '-c search_path=staging', 'options=-cwork_mem=8MB'],
   ['PGCHANNELBINDING', 'require', 'channel_binding=disable'],
   ['PGSSLMODE', 'require\r', 'sslmode=disable'],
+  ['PGSSLROOTCERT', 'system', 'sslmode=verify-full'],
+  ['PGSSLMINPROTOCOLVERSION', 'TLSv1.3', 'sslmode=verify-full&ssl_min_protocol_version=TLSv1.2'],
   ['PGHOSTADDR', '192.0.2.1', 'hostaddr=db.invalid'],
   ['PGTARGETSESSIONATTRS', 'read-only', 'target_session_attrs=any'],
 ])('the variable %s is checked, unless it is blank or the URL overrides it', (variable, value, override) => {
@@ -129,7 +134,31 @@ it.each([
 it('PGSSLROOTCERT is refused only if TLS would trust other CAs in its place', () => {
   vi.stubEnv('PGSSLROOTCERT', '/etc/ca.pem');
   expect(outcomeOf('sslmode=verify-full')).toContain('the variable PGSSLROOTCERT is not read');
+  expect(outcomeOf('sslmode=require&uselibpqcompat=true')).toContain('PGSSLROOTCERT is not read');
   expect(outcomeOf('')).toBe(PLACE);
+  expect(outcomeOf('sslmode=no-verify')).toBe(PLACE);
+});
+
+it('sslaccept=strict is refused if no certificate is checked', () => {
+  expect(outcomeOf('sslmode=no-verify&sslaccept=strict')).toContain('sslaccept demands a check');
+  expect(outcomeOf('sslmode=no-verify&sslaccept=accept_invalid_certs')).toBe(PLACE);
+});
+
+it('a minimum version of TLS is refused unless Node.js or the Pool keeps it', () => {
+  const query = 'sslmode=verify-full&ssl_min_protocol_version=TLSv1.3';
+  expect(outcomeOf(query)).toMatch(/ssl_min_protocol_version .* --tls-min-v1.3/);
+  const connectionString = `${URL}?ssl_min_protocol_version=TLSv1.3`;
+  expect(postgres(new pg.Pool({ connectionString, ssl: { minVersion: 'TLSv1.3' } })).place).toBe(PLACE);
+  const before = tls.DEFAULT_MIN_VERSION;
+  onTestFinished(() => void Object.assign(tls, { DEFAULT_MIN_VERSION: before }));
+  tls.DEFAULT_MIN_VERSION = 'TLSv1.3';
+  expect(outcomeOf(query)).toBe(PLACE);
+});
+
+it('a path that pg and psql read differently is refused, and the advised one keeps the place', () => {
+  expect(outcomeOf('', {}, `${URL}%23b`)).toMatch(/URL's path .* with \/orders%2523b\./);
+  expect(outcomeOf('', {}, `${URL}%2523b`)).toBe(`${PLACE}%23b`);
+  expect(outcomeOf('', {}, `${URL}%20b`)).toBe(`${PLACE} b`);
 });
 
 it("a Pool's own settings are checked, and override the variables", () => {

@@ -10,7 +10,7 @@ import { Connections, ignore } from './connections.ts';
 import { Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
 import { finishIndexes } from './late-index.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
-import { checkParameters } from './parameters.ts';
+import { followParameters } from './parameters.ts';
 import { perProcess } from './per-process.ts';
 import { Preparation } from './prepare.ts';
 import { checkName, quoted, versionCheck } from './schema.ts';
@@ -90,10 +90,10 @@ export class Database {
         'poolSize',
         'poolSize has no effect on a Pool that you pass: set its option max',
       );
-    this.#config = configOf(source);
-    this.poolSize = this.#config.max ?? checkInteger('poolSize', poolSize ?? 10, 1, 1_000);
-    const server = serverOf(this.#config);
-    checkParameters(this.#config, server, options.schema !== undefined);
+    const config = configOf(source);
+    this.poolSize = config.max ?? checkInteger('poolSize', poolSize ?? 10, 1, 1_000);
+    const server = serverOf(config);
+    this.#config = followParameters(config, server, options.schema !== undefined, this.#given !== undefined);
     const { host, port, database } = server;
     this.host = host.startsWith('/') ? undefined : host;
     this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;

@@ -5,14 +5,22 @@
  * So each parameter is followed by `pg`, is harmless, or is refused here. None changes where states are
  * stored, because the keys that are stored already would then be empty. No error shows a value.
  */
-import type { ConnectionOptions } from 'node:tls';
+import querystring from 'node:querystring';
+import tls, { type ConnectionOptions } from 'node:tls';
 import type pg from 'pg';
 import { OptionsError } from '../../errors.ts';
 import { ifSet } from '../../settings.ts';
+import { withOptionalTls } from './optional-tls.ts';
 import type { Server } from './source.ts';
 
+interface Context {
+  readonly hasSchemaOption: boolean;
+  /** The parameters of the URL. */
+  readonly given: ReadonlyMap<string, string>;
+}
+
 /** Returns why the value is refused, as the rest of a sentence that begins with the parameter. */
-type Rule = (value: string, server: Server, hasSchemaOption: boolean) => string | false;
+type Rule = (value: string, server: Server, context: Context) => string | false;
 
 const accept: Rule = () => false;
 
@@ -29,18 +37,31 @@ const needsTls =
     !optional.includes(value) &&
     'demands protection, but the connection has no TLS. Set sslmode=verify-full in the URL';
 
-const NO_SCHEMA = ['', 'public', '$user', 'pg_catalog', 'pg_temp'];
-const schema: Rule = (name, _, hasSchemaOption) =>
+const tlsOf = ({ ssl }: Server): ConnectionOptions => (ssl || {}) as ConnectionOptions;
+
+const sslAccept: Rule = (value, server, context) =>
+  value !== 'accept_invalid_certs' && tlsOf(server).rejectUnauthorized === false
+    ? 'demands a check of the certificate, which is turned off. Set sslmode=verify-full in the URL'
+    : needsTls('accept_invalid_certs')(value, server, context);
+
+/** `pg` has no such parameter, so the minimum must hold already. The names of versions sort by age. */
+const minVersion: Rule = (value, server, context) =>
+  needsTls('')(value, server, context) ||
+  (value.toLowerCase() > (tlsOf(server).minVersion ?? tls.DEFAULT_MIN_VERSION).toLowerCase() &&
+    'is not supported by the package pg. Start Node.js with --tls-min-v1.3, or pass a Pool with the option ssl.minVersion');
+
+/** The entries of a search path that name no place for tables. */
+const NO_SCHEMA = ['', '$user', 'pg_catalog', 'pg_temp'];
+const schema: Rule = (name, _, { hasSchemaOption }) =>
   !hasSchemaOption &&
-  !NO_SCHEMA.includes(name) &&
+  !['public', ...NO_SCHEMA].includes(name) &&
   "names a schema, but only the option schema says where Beamish stores its data. Pass schema: 'beamish' to keep today's data (in a command, --schema beamish). Clusters that share a database need one schema each";
 
-const searchPath: Rule = (path, ...rest) =>
-  path
-    .split(',')
-    .map((name) => /^\s*"(.*)"\s*$/.exec(name)?.[1] ?? name.trim().toLowerCase())
-    .map((name) => schema(name, ...rest))
-    .find(Boolean) ?? false;
+/** Tables are created in the first schema. Later ones, such as Supabase's `extensions`, are only searched. */
+const searchPath: Rule = (path, ...rest) => {
+  const names = path.split(',').map((name) => /^\s*"(.*)"\s*$/.exec(name)?.[1] ?? name.trim().toLowerCase());
+  return schema(names.find((name) => !NO_SCHEMA.includes(name)) ?? '', ...rest);
+};
 
 /** The server's flags are separated by spaces, and a backslash escapes a character. */
 const serverFlags: Rule = (flags, ...rest) =>
@@ -51,6 +72,12 @@ const serverFlags: Rule = (flags, ...rest) =>
 const database: Rule = (name, server) =>
   name !== server.database &&
   `differs from the database that the package pg uses. To keep today's data, remove the parameter, and end the URL's path with /${server.database}. For the other database, put its name there`;
+
+/** `pg` leaves some escapes in the path as they are, such as `%23`. */
+const urlPath: Rule = (path, { database = '' }) =>
+  path.includes('%') &&
+  querystring.unescape(path.trim()) !== database &&
+  `has an escape that the package pg does not decode, so psql would use another database. To keep today's data, end the path with /${encodeURIComponent(database)}. For the other database, omit the path, and set PGDATABASE`;
 
 const SSL_MODES = ['', 'disable', 'allow', 'prefer', 'require', 'verify-ca', 'verify-full', 'no-verify'];
 const sslMode: Rule = (mode, ...rest) =>
@@ -64,8 +91,15 @@ const tlsFile =
   (path, { ssl }) =>
     Boolean(ssl) &&
     !(ssl as ConnectionOptions)[part] &&
-    !['', 'system'].includes(path) &&
+    path !== '' &&
     'is not read by the package pg. Name the file in the URL, with sslrootcert, sslcert or sslkey';
+
+const rootCert: Rule = (path, server, context) => {
+  // With `uselibpqcompat`, a CA would turn the check of the certificate on.
+  if (tlsOf(server).rejectUnauthorized === false && context.given.get('uselibpqcompat') !== 'true')
+    return false;
+  return (path === 'system' ? needsTls() : tlsFile('ca'))(path, server, context);
+};
 
 const PRIMARY = 'Nodes need the primary server, so remove it';
 const IN_POOL = 'Remove it, and pass a Pool with the option ssl';
@@ -82,7 +116,7 @@ const TABLE: readonly (readonly [names: string, rule: Rule])[] = [
     'ssl',
     (_, { ssl }) => typeof ssl === 'string' && ssl !== '' && 'has an unknown value. Use sslmode instead',
   ],
-  ['sslrootcert', tlsFile('ca')],
+  ['sslrootcert', rootCert],
   ['sslcert', tlsFile('cert')],
   ['sslkey', tlsFile('key')],
 
@@ -103,6 +137,8 @@ const TABLE: readonly (readonly [names: string, rule: Rule])[] = [
   ],
   ['ApplicationName connectTimeout loginTimeout socketTimeout tcpKeepAlive prepareThreshold', accept],
   ['reWriteBatchedInserts stringtype sslfactory', accept],
+  // Harmless, of Ecto, Rails and Go's drivers. Beamish does not depend on the session's time zone.
+  ['pool_size prepared_statements TimeZone timezone', accept],
   // Harmless labels of Supabase, Vercel, Prisma Postgres, Doctrine and Rails.
   ['supa workaround pool serverVersion charset', accept],
 
@@ -120,8 +156,8 @@ const TABLE: readonly (readonly [names: string, rule: Rule])[] = [
   ['channel_binding gssencmode', needsTls('disable', 'prefer')],
   ['require_auth requirepeer requiressl', needsTls('', '0', 'none')],
   ['sslcertmode', needsTls('disable', 'allow')],
-  ['sslaccept', needsTls('accept_invalid_certs')],
-  ['ssl_min_protocol_version', needsTls('')],
+  ['sslaccept', sslAccept],
+  ['ssl_min_protocol_version', minVersion],
 
   // Files and credentials that `pg` would not use.
   ['sslcrl sslcrldir sslpassword sslidentity', refuse(IN_POOL, '')],
@@ -134,16 +170,24 @@ const RULES = new Map(TABLE.flatMap(([names, rule]) => names.split(' ').map((nam
 
 /** The parameters whose variables need a check. `channel_binding` has `PGCHANNELBINDING`, for example. */
 const WITH_VARIABLE = `options hostaddr service target_session_attrs channel_binding gssencmode require_auth
-  requirepeer requiressl sslmode sslcertmode sslrootcert sslcert sslkey sslcrl sslcrldir`.split(/\s+/);
+  requirepeer requiressl sslmode sslcertmode sslrootcert sslcert sslkey sslcrl sslcrldir
+  ssl_min_protocol_version`.split(/\s+/);
 
-/** @param server - what `pg` has made of the configuration */
-export function checkParameters(config: pg.PoolConfig, server: Server, hasSchemaOption: boolean): void {
+const variableOf = (name: string): string => `PG${name.replaceAll('_', '').toUpperCase()}`;
+
+/** Returns the first refusal, as a sentence. */
+function refusalOf(config: pg.PoolConfig, server: Server, context: Context): string | undefined {
+  const { given } = context;
+  let refusal: string | undefined;
   const check = (subject: string, rule: Rule, value: string): void => {
-    const why = rule(value, server, hasSchemaOption);
-    if (why) throw new OptionsError('postgres', `postgres: ${subject} ${why}`);
+    const why = rule(value, server, context);
+    if (why) refusal ??= `${subject} ${why}`;
   };
-  // The last of repeated parameters counts, for `pg` and for libpq.
-  const given = new Map(new URLSearchParams(/\?([^#]*)/.exec(config.connectionString ?? '')?.[1]));
+  check(
+    "the URL's path",
+    urlPath,
+    /^\w+:\/\/[^/?#]*\/([^?#]*)/.exec(config.connectionString ?? '')?.[1] ?? '',
+  );
   let followsPassword = false;
   for (const [name, value] of given) {
     // An unknown name can be a part of a password that was not encoded.
@@ -156,10 +200,44 @@ export function checkParameters(config: pg.PoolConfig, server: Server, hasSchema
   if (config.options && !given.get('options'))
     check("the Pool's setting options", serverFlags, config.options);
   for (const name of WITH_VARIABLE) {
-    const variable = `PG${name.replaceAll('_', '').toUpperCase()}`;
+    const variable = variableOf(name);
     const value = ifSet(process.env[variable]);
     const inPool = name === 'sslmode' ? config.ssl : name === 'options' ? config.options : undefined;
     if (value !== undefined && !given.get(name) && inPool === undefined)
       check(`the variable ${variable}`, RULES.get(name)!, value);
   }
+  return refusal;
+}
+
+/**
+ * Checks the parameters, and returns the configuration of our own connections.
+ * @param server - what `pg` has made of the configuration
+ */
+export function followParameters(
+  config: pg.PoolConfig,
+  server: Server,
+  hasSchemaOption: boolean,
+  isPool: boolean,
+): pg.PoolConfig {
+  const { connectionString: url = '' } = config;
+  // The last of repeated parameters counts, for `pg` and for libpq.
+  const given = new Map(new URLSearchParams(/\?([^#]*)/.exec(url)?.[1]));
+  const context = { hasSchemaOption, given };
+  const refusal = refusalOf(config, server, context);
+  if (refusal !== undefined) throw new OptionsError('postgres', `postgres: ${refusal}`);
+  const setting = (name: string): string => given.get(name) || (ifSet(process.env[variableOf(name)]) ?? '');
+  const { host, port, database } = server;
+  // A parameter that would be refused without TLS is a demand for it. So is `ssl=true`.
+  const isTlsOptional =
+    !isPool &&
+    Boolean(server.ssl) &&
+    ['prefer', 'allow'].includes(setting('sslmode')) &&
+    !given.has('ssl') &&
+    setting('sslnegotiation') !== 'direct' &&
+    refusalOf(config, { host, port, database, ssl: false }, context) === undefined;
+  return {
+    ...config,
+    ...(setting('channel_binding') === 'require' && { enableChannelBinding: true }),
+    ...(isTlsOptional && withOptionalTls(url, tlsOf(server).ca !== undefined)),
+  };
 }
