@@ -283,6 +283,8 @@ export interface StopSignals {
    * @returns a function that removes `stop`
    */
   listen(stop: () => Promise<unknown>): () => void;
+  /** Calls the functions that were given to `listen`, and then ends the program with the exit code 1. */
+  exitAsFailed(): Promise<void>;
 }
 
 /** Runs modules on other cores, each in a thread or an operating system process of its own: a worker. */

@@ -129,8 +129,14 @@ export class Exits {
   }
 }
 
-export function stoppedError(node: string): ExitError {
-  return new ExitError(SHUTDOWN, node, `${node} has stopped`);
+export function stoppedError({
+  node,
+  failure,
+}: {
+  node: string;
+  failure?: ExitError | undefined;
+}): ExitError {
+  return failure ?? new ExitError(SHUTDOWN, node, `${node} has stopped`);
 }
 
 export function deadError(process: Process): ExitError {

@@ -189,6 +189,11 @@ export class Program extends Member {
           process.events.once('SIGTERM', listener);
           return () => void process.events.off('SIGTERM', listener);
         },
+        // A simulated `exit` throws, because it must not return.
+        exitAsFailed: () =>
+          Promise.resolve()
+            .then(() => process.exit(1))
+            .catch(() => {}),
       },
       started: (node) => this.nodeStarted(env, node as Node),
     });

@@ -83,6 +83,43 @@ describe('a starting node', () => {
     expect(await addAll(old)).toEqual(new Set([2]));
   });
 
+  it('gives the reason of its stop to all that the program asks of it later', async () => {
+    await addAll(await start('a', at('/srv/one')));
+    const newcomer = await start('b', at('/srv/two'), ['a']);
+    const waiting = outcome(newcomer.joined({ nodes: 5 }));
+    await cluster.advance(5_000);
+    const reason = '/srv/two on b@b.sim, and /srv/one on a@a.sim';
+    expect(`${waiting.error}`).toContain(reason);
+    await expect(addAll(newcomer)).rejects.toThrow(reason);
+    await expect(cluster.run(newcomer.joined())).rejects.toThrow(reason);
+    await expect(cluster.run(newcomer.global.trans('lock', () => 1))).rejects.toThrow(reason);
+    expect(() => newcomer.spawn(async () => {})).toThrow(reason);
+  });
+
+  it('is no longer one after a minute with its shards, even without a call', async () => {
+    const idle = await start('b', memory());
+    await cluster.advance(70_000);
+    const laptop = await start('a', memory());
+    await addAll(laptop);
+    await cluster.run(laptop.connect(idle.name));
+    await cluster.advance(20_000);
+    expect([await hostsOf(idle), await hostsOf(laptop)]).toEqual([['b'], ['a']]);
+    expect(logged('is refused as a host')).toHaveLength(2);
+  });
+
+  it('does not bind a node without entities to its storage if it stops', async () => {
+    const options = { registry: false };
+    const production = await start('a', at('/srv/one'), [], options);
+    await addAll(production);
+    const wrong = await start('b', at('/srv/two'), [], options);
+    const web = await start('web', undefined, ['b'], options);
+    await cluster.advance(3_000);
+    await cluster.run(wrong.connect(production.name));
+    await cluster.advance(5_000);
+    await cluster.run(web.connect(production.name));
+    expect(await addAll(web)).toEqual(new Set([2]));
+  });
+
   it('runs no key of the shards that it took before connect()', async () => {
     await addAll(await start('a', memory()));
     const newcomer = await start('b', memory());
@@ -151,7 +188,9 @@ describe('an open proof', () => {
     const newcomer = await start('a', disks.a.storage, ['b']);
     await cluster.advance(30_000);
     await expect(addAll(newcomer)).rejects.toThrow(/b@b.sim has not yet proven .*the disk is gone/);
-    expect(logged('STORAGE_JOIN_FAILED')).toHaveLength(1);
+    expect(logged('STORAGE_JOIN_FAILED')).toEqual([
+      expect.stringContaining(`Repair the storage of ${full(name)}, or stop ${full(name)}`),
+    ]);
     disks[name as 'a' | 'b'].isDown = false;
     await cluster.advance(20_000);
     expect(await hostsOf(newcomer)).toEqual(['a', 'b']);
@@ -218,6 +257,24 @@ describe('nodes that have run keys', () => {
     await expect(addAll(web)).rejects.toThrow();
   });
 
+  it('keep a node without entities that meets another storage while no host of production runs', async () => {
+    const [storage, options] = [at('/srv/one'), { registry: false }];
+    const production = await start('b', storage, [], options);
+    const laptop = await start('a', at('/home/ada'), [], options);
+    const web = await start('web', undefined, ['b'], options);
+    for (const node of [web, web, laptop]) await addAll(node);
+    await cluster.run(production.stop({ drain: 5_000 }));
+    await cluster.run(laptop.connect(web.name));
+    await cluster.advance(2_000);
+    await expect(addAll(web)).rejects.toThrow();
+    expect(logged('STORAGE_MISMATCH')).toEqual([
+      expect.stringMatching(/a@a.sim is refused .*\/home\/ada.*\/srv\/one.*restart web@web.sim/),
+    ]);
+    await start('c', storage, ['web'], options);
+    await cluster.advance(5_000);
+    expect(await addAll(web)).toEqual(new Set([3]));
+  });
+
   it('are not united by two hosts of a third entity', async () => {
     const [production, staging] = [await start('d', memory()), await start('a', memory())];
     const rooms = { entities: [Room], registry: false };
@@ -263,7 +320,10 @@ describe('hosts of one storage', () => {
 describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
   it.each(seedsFor(80))('seed %i', async (seed) => {
     await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
-    const [storage, copy] = [create(), create()];
+    const [storage, copy] = [
+      { ...create(), place: 'production' },
+      { ...create(), place: 'copy' },
+    ];
     const world = {
       start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
       run: <T>(promise: Promise<T>) => sim.run(promise),

@@ -1,11 +1,15 @@
 /** The proof that hosts share a storage, with real nodes on each backend. */
-import { cpSync, mkdirSync, mkdtempSync, rmSync } from 'node:fs';
+import { execFile } from 'node:child_process';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
+import { pathToFileURL } from 'node:url';
+import { promisify } from 'node:util';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { entity, files, local, type Node, type Storage, sqlite } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
+import { compiled } from '../../support/compiled.ts';
 import { needs, needsSqlite } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
@@ -69,6 +73,38 @@ it('a second node with its own folder stops, and names both folders', async () =
   expect([hasStopped(first), hasStopped(second)]).toEqual([false, true]);
   expect(await callAll(first, 'deposit')).toEqual(new Set([2]));
 });
+
+it.each(['stopOnSignals', 'beamish start'])(
+  'a node that stops for its folder exits with 1: %s',
+  async (how) => {
+    const first = await nodes.start({ entities: [Account], storage: local(join(root, 'one')) });
+    await callAll(first, 'deposit');
+    const [file, name] = [join(root, 'app.mjs'), nodes.name('second')];
+    const { cookie, epmdPort } = nodes;
+    const start = `await startNode({
+    ...${JSON.stringify({ name, cookie, epmd: { port: epmdPort }, stopOnSignals: true })},
+    entities: [Account],
+    discovery: hosts(['${first.name}']),
+  });`;
+    writeFileSync(
+      file,
+      `import { entity, hosts, local, startNode } from '${pathToFileURL(compiled('src/index'))}';
+    export const Account = entity('account', { state: { balance: 0 }, storage: local('two') }, () => ({}));
+    setInterval(() => {}, 1_000);
+    ${how === 'stopOnSignals' ? start : ''}`,
+    );
+    const flags = ['--name', name, '--cookie', cookie, '--epmd-port', `${epmdPort}`, '--peer', first.name];
+    const command = [compiled('src/tools/cli/main'), 'start', '--no-gossip', '--load', file, ...flags];
+    const ended = promisify(execFile)(process.execPath, how === 'stopOnSignals' ? [file] : command, {
+      cwd: root,
+    });
+    onTestFinished(() => void ended.child.kill('SIGKILL'));
+    await expect(ended).rejects.toMatchObject({
+      code: 1,
+      stderr: expect.stringMatching(/two different storages: .*two on .*one on /),
+    });
+  },
+);
 
 describe.each(seedsFor(3))('production stays apart from a copy, with seed %i', { tags: 'slow' }, (seed) => {
   it('in files()', () => expectApart(onDisk(files), seed));

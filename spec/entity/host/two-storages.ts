@@ -3,7 +3,7 @@
  * a key stops, and no call through production reaches the copy.
  */
 import { expect } from 'vitest';
-import { entity, type Node, type NodeOptions, type Storage } from '../../../src/index.ts';
+import { entity, memory, type Node, type NodeOptions, type Storage } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { SeededRandom } from '../../../src/testing/index.ts';
 
@@ -46,8 +46,9 @@ export async function expectApart(world: World, seed: number): Promise<void> {
   // The smallest name coordinates.
   let names = 0;
   const nameOf = (side: string): string => `n${random.u32() % 10}${side}${names++}`;
-  const first = await host(nameOf('prod'), world.production());
-  const production = [first];
+  const production = [await host(nameOf('prod'), world.production())];
+  /** The nodes of production that do not host the accounts. */
+  const callers: Node[] = [];
   const copies: Node[] = [];
   let balance = 100;
   const checkProduction = async (): Promise<void> => {
@@ -67,6 +68,7 @@ export async function expectApart(world: World, seed: number): Promise<void> {
     const node = await world.start(nameOf('prod'), { ...options, registry: false });
     for (const other of production) await connect(node, other);
     await deposit(node, 0);
+    callers.push(node);
     production.push(node);
   };
   const addCopy = async (): Promise<void> => {
@@ -86,7 +88,37 @@ export async function expectApart(world: World, seed: number): Promise<void> {
     const live = copies.filter((one) => !hasStopped(one));
     if (live.length > 0) await connect(any(production), any(live));
   };
-  const steps = [() => addCaller({}), () => addCaller({ entities: [Room] }), addHost, addCopy, cross, cross];
+  const restartProduction = async (): Promise<void> => {
+    const old = production.filter((node) => !callers.includes(node));
+    for (const node of old) await world.run(node.stop({ drain: 20_000 }));
+    // A host of a third storage that has run a key arrives in the gap. The new hosts meet only the callers.
+    const laptop = await world.start(nameOf('copy'), {
+      entities: [Account],
+      storage: memory(),
+      registry: false,
+    });
+    await deposit(laptop, 1_000);
+    for (const caller of callers) await connect(laptop, caller);
+    await world.pause(any([0, 300, 1_500]));
+    const hosts: Node[] = [];
+    for (const _ of old) {
+      const node = await host(nameOf('prod'), world.production());
+      for (const other of [...hosts, ...callers]) await connect(node, other);
+      await deposit(node, 0);
+      hosts.push(node);
+    }
+    production.splice(0, production.length, ...hosts, ...callers);
+    expect(hasStopped(laptop)).toBe(false);
+  };
+  const steps = [
+    () => addCaller({}),
+    () => addCaller({ entities: [Room] }),
+    addHost,
+    addCopy,
+    cross,
+    cross,
+    restartProduction,
+  ];
   for (const step of [...shuffled(steps, random), cross]) {
     await step();
     await world.pause(any([0, 10, 300, 1_500]));

@@ -9,16 +9,18 @@
  * **Witnesses.** For an entity that this node does not host, a counted host writes the mark in its place. So
  * a node without entities stays with the first storage that it has met. A host also answers for the entities
  * of the hosts that it counts, or two hosts of a third entity would unite their clusters. No mark is needed
- * if a counted host of the entity has the proof already.
+ * if a counted host of the entity has the proof already. While no witness is left, as in a restart of all
+ * hosts, only a host that names the same place as an earlier witness counts.
  *
- * **A starting node** has run no key, and has no shards in a cluster of its storage. Such a node is *held
- * back* while a proof is open: it takes no shards and opens no key. If it reaches only hosts of another
- * storage, it stops. Of two such nodes that reach only each other, the later one stops.
+ * **A starting node** has run no key, has no shards in a cluster of its storage, and has not had shards alone
+ * for a minute. Such a node is *held back* while a proof is open: it takes no shards and opens no key. If it
+ * reaches only hosts of another storage, it stops. Of two such nodes that reach only each other, the later
+ * one stops.
  */
 
 import { ExitError, messageOf } from '../../errors.ts';
-import { SHUTDOWN } from '../../process/index.ts';
 import type { Storage } from '../../storage/index.ts';
+import { atom } from '../../term/atom.ts';
 import { LOST_MS } from '../placement/failure-detector.ts';
 import type { HostEvent, MissingHost } from '../placement/host-events.ts';
 import type { HostMachine } from '../placement/host-machine.ts';
@@ -31,7 +33,7 @@ import type { Kept, StorageNews, Verdict } from './storage-news.ts';
 interface Core extends MarkCore {
   readonly machine: HostMachine;
   readonly peers: Peers;
-  readonly options: { missing(): readonly MissingHost[]; stop(): void };
+  readonly options: { missing(): readonly MissingHost[]; fail(error: ExitError): void };
   step(event: HostEvent): void;
 }
 
@@ -46,7 +48,7 @@ interface Proof {
   readonly node: string;
   readonly creation: number;
   verdict: Verdict;
-  /** A refusal that rests on a third node which is starting is tested again, because that node may stop. */
+  /** A refusal is tested again if it rests on a place alone, or on a starting third node, which may stop. */
   isFinal: boolean;
   isUnderWay: boolean;
   /** The entities whose marks the host has found. */
@@ -60,6 +62,8 @@ interface Proof {
 
 /** A host that was silent for this time must prove its storage again. */
 const FORGET_MS = 3_600_000;
+/** A lone host that has had its shards for this time is no longer starting, even if nobody has called it. */
+const STARTING_MS = 60_000;
 
 const ADVICE =
   'Give all nodes one storage: postgres() on several machines, local() with the same absolute path on one machine, ' +
@@ -77,9 +81,13 @@ export class StorageCheck {
   readonly #core: Core;
   readonly #marks: StorageMarks;
   readonly #proofs = new Map<string, Proof>();
+  /** What the counted hosts have said of their own storages, by entity and place. Outlasts those hosts. */
+  readonly #places = new Map<string, Map<string, Kept>>();
   readonly #startedMs: number;
   #isStarting = true;
   #heldBackMs = 0;
+  /** Since when this node has shards, and is not held back. */
+  #ownsSinceMs: number | undefined;
 
   constructor(core: Core) {
     this.#core = core;
@@ -183,9 +191,24 @@ export class StorageCheck {
     if (!proof.isFinal) this.#advance(proof);
     // Clusters of two storages can meet in hosts that had nothing to compare when they counted each other.
     const isRefused = proof.verdict === 'refused' || this.verdict(coordinator) === 'refused';
+    if (proof.verdict === 'counted') this.#remember(proof);
     if (proof.verdict === 'counted' && !isRefused) core.step({ type: 'beat', beat });
     else core.step({ type: 'uncounted', node, port, isRefused });
     this.judge();
+  }
+
+  #remember(proof: Proof): void {
+    const { aloneSinceMs, verdicts = [] } = proof.beat!.storages ?? {};
+    // A starting host that stops for its storage must not bind this node to that storage.
+    const mayStop = aloneSinceMs !== undefined && verdicts.some((one) => one[2] === 'refused');
+    for (const kept of ownOf(proof))
+      for (const entity of kept.entities) {
+        const places = this.#places.get(entity) ?? new Map<string, Kept>();
+        this.#places.set(entity, places);
+        if (places.get(kept.place)?.isStarting === false) continue;
+        if (mayStop) places.delete(kept.place);
+        else places.set(kept.place, kept);
+      }
   }
 
   /** Counts the host, or begins to compare the next of its storages. */
@@ -196,6 +219,7 @@ export class StorageCheck {
     for (const theirs of keptBy(proof)) {
       if (theirs.node === this.#core.system.node || this.verdict(theirs.node) === 'counted') continue;
       const open = theirs.entities.filter((one) => !proof.proven.has(one) && !vouched.has(one));
+      if (open.some((entity) => !witnesses.has(entity) && this.#refusesPlace(proof, entity, theirs))) return;
       const witness = open.map((entity) => witnesses.get(entity)).find((one) => one !== undefined);
       if (witness === undefined) continue;
       // One mark speaks for all entities that both sides keep together.
@@ -211,6 +235,20 @@ export class StorageCheck {
     const heard = this.#heard();
     for (const other of this.#proofs.values())
       if (other.verdict === 'counted' && !heard.includes(other)) this.#proofs.delete(other.node);
+  }
+
+  /** Refuses the host until a witness returns, if earlier witnesses have kept the entity in other places. */
+  #refusesPlace(proof: Proof, entity: string, theirs: Kept): boolean {
+    const places = this.#places.get(entity);
+    const [known] = places?.values() ?? [];
+    if (known === undefined || places!.has(theirs.place)) return false;
+    const { node, logger } = this.#core.system;
+    proof.verdict = 'refused';
+    proof.obstacle = `${entity} is in ${theirs.place} on ${theirs.node}, but was in ${known.place} on ${known.node}`;
+    const advice = `Start a host with the earlier storage. If the storage has moved, restart ${node}`;
+    const line = `${proof.node} is refused as a host, because ${proof.obstacle}. ${advice}`;
+    logger.report('STORAGE_MISMATCH', line, { per: `${proof.node} ${proof.creation}` });
+    return true;
   }
 
   async #compare(proof: Proof, entities: readonly string[], witness: Witness, theirs: Kept): Promise<void> {
@@ -291,25 +329,34 @@ export class StorageCheck {
     const core = this.#core;
     if (!this.#isStarting || !core.machine.isHost) return;
     const hosted = [...core.hosted.values()];
-    this.#isStarting = !hosted.some(({ hasRunKey }) => hasRunKey);
+    const nowMs = core.system.clock.nowMs();
+    const hasShards = hosted.some(({ holdings }) => holdings.owned.size > 0);
+    const ownsSinceMs = this.#ownsSinceMs ?? nowMs;
+    this.#isStarting = !hosted.some(({ hasRunKey }) => hasRunKey) && nowMs - ownsSinceMs < STARTING_MS;
     const why = this.#isStarting ? (this.#whyUndecided() ?? this.whyApart) : undefined;
-    if (why === undefined && !this.#isAlone && hosted.some(({ holdings }) => holdings.owned.size > 0))
-      this.#isStarting = false;
+    const owns = hasShards && why === undefined;
+    this.#ownsSinceMs = owns ? ownsSinceMs : undefined;
+    if (owns && !this.#isAlone) this.#isStarting = false;
     const hasChanged = (why === undefined) !== (this.whyHeldBack === undefined);
     this.whyHeldBack = why;
     if (!hasChanged) return;
     this.#heldBackMs = core.upkeep.nowMs();
-    core.step({ type: 'held back', isHeldBack: why !== undefined });
+    core.step({ type: why === undefined ? 'released' : 'held back' });
   }
 
-  #whyUndecided(): string | undefined {
-    const { system, machine, upkeep } = this.#core;
-    const isOpen = (proof: Proof): boolean => {
+  /** Returns a proof for which a starting node must wait. */
+  #awaitedProof(): Proof | undefined {
+    const { system } = this.#core;
+    return this.#heard().find((proof) => {
       // Two starting nodes would wait for each other, but one that is stuck runs no key meanwhile.
       if (proof.verdict === 'open') return !proof.beat!.storages?.isStuck || this.#marks.isFailing;
       return proof.verdict === 'counted' && (verdictOn(system, proof) ?? 'counted') !== 'counted';
-    };
-    const open = this.#heard().find(isOpen);
+    });
+  }
+
+  #whyUndecided(): string | undefined {
+    const { machine, upkeep } = this.#core;
+    const open = this.#awaitedProof();
     if (open !== undefined)
       return `${open.node} has not yet proven that it uses the same storage${open.obstacle ? `: ${open.obstacle}` : ''}`;
     if (!this.#hasStorage) return undefined;
@@ -338,11 +385,14 @@ export class StorageCheck {
     this.judge();
     if (this.whyHeldBack === undefined) return;
     if (this.#mustStop(nowMs)) this.#stop();
-    else if (nowMs - this.#heldBackMs > LOST_MS)
-      this.#core.system.logger.report(
-        'STORAGE_JOIN_FAILED',
-        `this node gets no keys, because ${this.whyHeldBack}`,
-      );
+    else if (nowMs - this.#heldBackMs > LOST_MS) this.#reportHeldBack();
+  }
+
+  #reportHeldBack(): void {
+    const { node, logger } = this.#core.system;
+    const broken = this.#marks.isFailing ? node : this.#awaitedProof()?.node;
+    const advice = broken === undefined ? '' : `. Repair the storage of ${broken}, or stop ${broken}`;
+    logger.report('STORAGE_JOIN_FAILED', `this node gets no keys, because ${this.whyHeldBack}${advice}`);
   }
 
   #mustStop(nowMs: number): boolean {
@@ -367,8 +417,9 @@ export class StorageCheck {
     const { system, options } = this.#core;
     const text = `${system.node} stops, because ${this.whyApart}. ${ADVICE}`;
     system.logger.report('STORAGE_MISMATCH', text, { per: 'stop' });
-    system.calls.pending.rejectAllOf(system.outside, new ExitError(SHUTDOWN, system.node, text));
-    options.stop();
+    // The last heartbeat tells other nodes not to remember this storage.
+    this.#core.step({ type: 'tick' });
+    options.fail(new ExitError(atom('storage_mismatch'), system.node, text));
   }
 
   close(): Promise<void> {

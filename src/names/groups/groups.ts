@@ -59,7 +59,7 @@ export class Groups extends Scope implements api.Groups {
       );
     const scope = new Scope(name, this.#o);
     this.#scopes.set(name, scope);
-    if (this.#stopped) scope.fail(stoppedError(processes.node));
+    if (this.#stopped) scope.fail(stoppedError(processes));
     else void this.#start(scope);
     return scope;
   }
@@ -93,7 +93,7 @@ export class Groups extends Scope implements api.Groups {
   /** @internal */
   stop(): void {
     this.#stopped = true;
-    for (const scope of this.#scopes.values()) scope.fail(stoppedError(this.#o.processes.node));
+    for (const scope of this.#scopes.values()) scope.fail(stoppedError(this.#o.processes));
   }
 }
 

@@ -86,4 +86,8 @@ export const stopSignals = shared('stopSignals', () => ({
       if (stops.delete(stop) && stops.size === 0) unlisten();
     };
   },
+  async exitAsFailed(): Promise<void> {
+    await Promise.allSettled([...stops].map((stop) => stop()));
+    process.exit(1);
+  },
 }));

@@ -104,7 +104,7 @@ export class CopyPeers {
     const answers = new Map<string, Answer>();
     const skipped = new Set<string>();
     for (;;) {
-      if (this.#isStopped) throw stoppedError(self);
+      if (this.#isStopped) throw stoppedError({ node: self });
       // A list would silently lack the keys of hosts that are still connecting.
       if (method === 'keys' && isHost && !hasJoined()) {
         answers.clear();

@@ -1,4 +1,13 @@
-import { type GossipOptions, gossip, hosts, type Node, type NodeOptions, startNode } from '../../index.ts';
+import {
+  atom,
+  type ExitError,
+  type GossipOptions,
+  gossip,
+  hosts,
+  type Node,
+  type NodeOptions,
+  startNode,
+} from '../../index.ts';
 import { fullName } from '../doctor/index.ts';
 import { NODE_FLAGS, PORT_RANGE, tlsOf } from './client.ts';
 import type { Command, Flag, Input, Io } from './command.ts';
@@ -106,11 +115,15 @@ export const start: Command = {
 };
 
 /**
- * Resolves when `beamish stop` or `beamish drain` stops the node. `joined` waits here for more nodes than can
- * exist, so it always rejects, but only when the node stops.
+ * Resolves when `beamish stop` or `beamish drain` stops the node, and rejects if the node stops itself.
+ * `joined` waits here for more nodes than can exist, so it always rejects, but only when the node stops.
  */
-function stoppedFromOutside(node: Node): Promise<void> {
-  return node.joined({ nodes: Number.MAX_SAFE_INTEGER, timeout: Number.POSITIVE_INFINITY }).catch(() => {});
+async function stoppedFromOutside(node: Node): Promise<void> {
+  try {
+    await node.joined({ nodes: Number.MAX_SAFE_INTEGER, timeout: Number.POSITIVE_INFINITY });
+  } catch (error) {
+    if ((error as ExitError).reason === atom('storage_mismatch')) throw error;
+  }
 }
 
 async function nodeOptions(input: Input): Promise<NodeOptions> {
