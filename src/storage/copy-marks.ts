@@ -1,7 +1,7 @@
 /**
  * The marks of unfinished copies. `states copy` saves the key `beamish.copy/ENTITY` in its target before the
- * entity's first key, and removes it after the last. So each backend can keep the marks, a backup carries
- * them, and a user can remove one like any key.
+ * entity's first key, and removes it after the last, unless a key has failed. So each backend can keep the
+ * marks, a backup carries them, and a user can remove one like any key.
  */
 import { shared } from '../copies.ts';
 import { OptionsError } from '../errors.ts';
@@ -27,5 +27,5 @@ export async function setCopyMark(keeper: Storage, entity: string, isSet: boolea
 export const unfinishedCopy = (entity: string, place = 'the storage'): OptionsError =>
   new OptionsError(
     'storage',
-    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted, stop the nodes, and run the same "beamish states copy" again. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
+    `a copy of ${entity} into ${place} has not finished, so states may be missing. If it was interrupted or keys have failed, stop the nodes, and run the same "beamish states copy" again. To do without the missing states, run: beamish states remove STORAGE ${COPY_MARKS}/${entity}`,
   );

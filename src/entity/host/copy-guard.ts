@@ -10,7 +10,6 @@ import { COPY_MARKS, copyTargets, keeperOfMarks, unfinishedCopy } from '../../st
 import type { Storage } from '../../storage/index.ts';
 import { limited } from '../../storage/limited.ts';
 import { entityOf } from '../../storage/reader.ts';
-import { isPlaceMark } from '../../storage/shards.ts';
 import { Claim } from '../operations/states/claim.ts';
 
 /** A node also starts while its storage is down. */
@@ -74,7 +73,7 @@ export class CopyGuard {
       ...inner,
       open: (...args) => {
         const entity = entityOf(args[0]);
-        if (this.#unmarked.has(entity) || isPlaceMark(args[0])) return inner.open(...args);
+        if (this.#unmarked.has(entity)) return inner.open(...args);
         return check(entity).then(() => inner.open(...args));
       },
     };

@@ -150,6 +150,20 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
     );
   });
 
+  it('nodes refuse an entity with a key whose copy has failed, until it is copied', async () => {
+    const [source, storage] = [states(await shop()), make()];
+    const save: Storage['save'] = (key, ...rest) =>
+      key === 'cart/ada' ? Promise.reject(new Error('full')) : storage.save(key, ...rest);
+    const { failed } = await source.copy({ ...storage, save }, { entities });
+    expect(failed.map(({ key }) => key)).toEqual(['cart/ada']);
+    await expect(withNode(storage, [Cart], async () => {})).rejects.toThrow(/copy of cart .* not finished/);
+    await withNode(storage, [Till], async () => {});
+    await source.copy(storage, { entities: ['cart'] });
+    await withNode(storage, [Cart], async (node) =>
+      expect(await node.call(Cart('ada'), 'items')).toEqual(ADA.state.items),
+    );
+  });
+
   it('alarms ring under the new name of an entity, without a call', async () => {
     const [source, storage, rung] = [memory(), make(), [] as string[]];
     await states(await shop()).copy(source);

@@ -81,6 +81,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
         `${source.place} has no states${entity === undefined ? '' : ` of ${entity}`}, so nothing was copied. Check the name`,
       );
   }
+  const hasNameless = failed.length > 0;
   const lacking = (await source.unfinished()).filter((entity) => entities?.includes(entity) !== false);
   for (const entity of lacking)
     source.warn(
@@ -165,8 +166,12 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     done += 1;
     onProgress?.({ done, total });
   };
-  await target.whileMarked(lacking.map(renamed), async () => {
+  // A file that has lost its key may belong to any of the entities.
+  const suspects = hasNameless ? (entities?.map(renamed) ?? names) : [];
+  const incomplete = new Set([...lacking.map(renamed), ...suspects]);
+  await target.whileMarked(incomplete, async () => {
     await forEachKey(keys, copyAndCount);
+    for (const { key } of failed) incomplete.add(as ?? entityOf(key));
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);
   });
