@@ -45,6 +45,17 @@ it('a node without files starts with a narrow right to read', async () => {
   expect((await run('memory')).output).toBe('1');
 });
 
+it('local() can be called for a folder that the program may not read', async () => {
+  const index = compiled('src/index');
+  const code = [dirname(dirname(index)), realpathSync(join(dirname(index), '../node_modules'))];
+  const program = `
+    import { local } from ${JSON.stringify(index)};
+    console.log(local('/hidden').place, local('/hidden\\n').place);`;
+  const rights = code.map((path) => `--allow-fs-read=${path}`);
+  const args = [...MODEL, ...rights, '--input-type=module', '-e', program];
+  expect((await promisify(execFile)(process.execPath, args)).stdout).toBe('/hidden /hidden\n');
+});
+
 it('local() creates its folder with narrow rights, and chooses the same kind as without them', async () => {
   const { output, data } = await run('local');
   expect(output).toBe('1');
