@@ -98,3 +98,23 @@ it('a sweep that hangs is not begun again, and keeps no node from stopping', asy
   await cluster.run(node.stop());
   expect(passes).toHaveBeenCalledOnce();
 });
+
+it('a stop that has too many files to rewrite leaves the rest, and writes nothing afterwards', async () => {
+  const { cluster, Order, start } = simulate();
+  const storage = memory();
+  let released = 0;
+  const release = async (blanks: readonly unknown[]) => {
+    await new Promise<void>((resolve) => clock.setTimeout(resolve, blanks.length * 30));
+    released += blanks.length;
+  };
+  Object.assign(abilitiesOf(storage).sweeper!, { usesTokens: true, release });
+  const node = await start(A, storage);
+  const { clock } = cluster;
+  await cluster.run(Promise.all(Array.from({ length: 400 }, (_, at) => node.client(Order(`${at}`)).add())));
+  await cluster.run(node.stop());
+  const atStop = released;
+  await cluster.advance(MINUTE);
+  expect(atStop).toBeGreaterThan(0);
+  expect(atStop).toBeLessThan(400);
+  expect(released).toBe(atStop);
+});

@@ -17,6 +17,8 @@ import type { Peers } from './peers.ts';
 
 const PASS_MS = 60_000;
 const RELEASES_PER_BATCH = 500;
+/** With `usesTokens`, each release may rewrite a file, and a stop waits for the running batch. */
+const REWRITES_PER_BATCH = 32;
 /** How long a stop or a write waits for this work. */
 const PATIENCE_MS = 5_000;
 
@@ -104,8 +106,9 @@ export class Sweep implements SweepingHost {
 
   #release(): void {
     if (this.#ended.length === 0) return;
+    const size = this.#sweeper.usesTokens ? REWRITES_PER_BATCH : RELEASES_PER_BATCH;
     const releaseAll = async (): Promise<void> => {
-      while (this.#ended.length > 0) await this.#sweeper.release!(this.#ended.splice(-RELEASES_PER_BATCH));
+      while (this.#ended.length > 0) await this.#sweeper.release!(this.#ended.splice(-size));
     };
     this.#releasing ??= releaseAll()
       // A pass finds these rows later, and reports a failure that lasts.
@@ -172,7 +175,9 @@ export class Sweep implements SweepingHost {
     this.#release();
     if (this.#pass ?? this.#releasing)
       await atMost(this.#system.clock, PATIENCE_MS, Promise.all([this.#pass, this.#releasing]));
+    // A later pass finds the rest. The running batch must not write after the stop.
     this.#ended.length = 0;
+    if (this.#releasing) await atMost(this.#system.clock, PATIENCE_MS, this.#releasing);
     // The storage's `close` reports a failure that lasts.
     const finished = this.#sweeper.finish?.().catch(() => {});
     if (finished) await atMost(this.#system.clock, PATIENCE_MS, finished);
