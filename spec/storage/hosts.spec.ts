@@ -5,6 +5,7 @@ import {
   chmodSync,
   cpSync,
   existsSync,
+  mkdirSync,
   mkdtempSync,
   readdirSync,
   readFileSync,
@@ -127,6 +128,20 @@ it('an idle host writes nothing, and does not create a deleted folder again', as
   rmSync(join(root, 'data'), { recursive: true });
   await entry.refresh();
   expect([existsSync(join(root, 'data')), entry.failure]).toEqual([false, undefined]);
+});
+
+it('a host whose write has failed recovers when its old entry is back', async () => {
+  const entry = enter();
+  const file = join(entry.list.folder, entry.list.ids()[0]);
+  const content = readFileSync(file);
+  rmSync(file);
+  mkdirSync(`${file}.new`);
+  await entry.refresh();
+  expect(entry.failure).toBeDefined();
+  rmSync(`${file}.new`, { recursive: true });
+  writeFileSync(file, content);
+  await entry.refresh();
+  expect(entry.failure).toBeUndefined();
 });
 
 it('the list has the permissions of the folder around it', () => {

@@ -112,7 +112,7 @@ export class OwnEntry {
     if (this.#isClosed) return;
     if (!this.knowsEarlier) return this.#enter();
     const isListed = stats && identityOf(stats) === this.#folderIdentity && names.includes(this.#id);
-    if (!isListed || (this.#hasLock && !this.#lock?.isHeld())) this.#write();
+    if (!isListed || (this.#hasLock && !this.#lock?.isHeld()) || this.failure !== undefined) this.#write();
     for (const name of names)
       if (name.startsWith(`${this.#id}.knock`)) attempt(() => rmSync(join(folder, name)));
     this.earlier = this.list.ids(names).filter((id) => isBefore(id, this.#id));
