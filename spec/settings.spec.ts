@@ -19,6 +19,7 @@ import { existingCookie } from '../src/platform/node/cookie-file.ts';
 import { platformEnv } from '../src/platform/node/index.ts';
 import { Identity } from '../src/platform/node/tls-identity.ts';
 import { defaultHost, resolveAddress, resolveOptions } from '../src/resolve-options.ts';
+import { ifSet } from '../src/settings.ts';
 import { replayedSeed } from '../src/simulation/replay.ts';
 import { checkPath } from '../src/storage/on-disk.ts';
 import { postgres } from '../src/storage/postgres/index.ts';
@@ -286,4 +287,8 @@ describe('PEM', () => {
       'db:5432',
     );
   });
+});
+
+it.each(['""', "''", ' ""\n', ' '])('a variable with the value %j is not set', (value) => {
+  expect(ifSet(value)).toBeUndefined();
 });

@@ -28,7 +28,8 @@ export function tidyOptions<T>(options: T, except: readonly string[] = []): T {
 }
 
 /** Tidies the content of an environment variable or of a file. A blank one is undefined. */
-export const ifSet = (text: string | undefined): string | undefined => tidy(text) || undefined;
+export const ifSet = (text: string | undefined): string | undefined =>
+  isBlank(text) ? undefined : tidy(text);
 
 /**
  * Returns a shared secret as it was given, and then without whitespace and quotes around it, if that differs.
