@@ -106,6 +106,23 @@ describe.each([
     expect((await storage.open('account/ada')).state).toBe(100);
   });
 
+  it.each(['moved', 'deleted'])('that was %s is not confused with a new one of its name', async (how) => {
+    const root = newRoot();
+    const storage = storageAt(root);
+    onTestFinished(() => storage.close!());
+    await save(storage, 'account/ada', 100);
+    if (how === 'moved') renameSync(root, `${root}.away`);
+    else rmSync(root, { recursive: true });
+    await expect(storage.open('account/ada')).rejects.toThrow();
+    await states(storageAt(root)).put('account/ben', 1);
+    await expect(storage.open('account/ada')).rejects.toThrow('another one has its name');
+    await expect(abilitiesOf(storage).health!().check()).rejects.toThrow('another one has its name');
+    if (how === 'deleted') return;
+    rmSync(root, { recursive: true });
+    renameSync(`${root}.away`, root);
+    expect((await storage.open('account/ada')).state).toBe(100);
+  });
+
   it('may be moved while no node runs', async () => {
     const root = newRoot();
     const { node, ada } = await start(storageAt(root));
@@ -298,6 +315,32 @@ describe('a flipped bit in SQLite', needsSqlite, () => {
     expect((await storage.open('account/ada')).state).toBe(101);
   });
 
+  it('in a name in the index lets no key look new', async () => {
+    const file = newRoot();
+    const keys = Array.from({ length: 300 }, (_, at) => `account/${100 + at}x`);
+    const storage = sqlite(file);
+    await Promise.all(keys.map((key) => save(storage, key, 77)));
+    await storage.close!();
+    const sound = readFileSync(file);
+    let failures = 0;
+    for (const name of ['100x', '250x', '399x'])
+      for (let at = sound.indexOf(name); at >= 0; at = sound.indexOf(name, at + 1))
+        for (const offset of [0, 3]) {
+          const bytes = Buffer.from(sound);
+          bytes[at + offset]! ^= 1;
+          writeFileSync(file, bytes);
+          const results = await Promise.allSettled(keys.map((key) => storage.open(key)));
+          await storage.close!();
+          for (const result of results)
+            if (result.status === 'fulfilled') expect(result.value.state).toBe(77);
+            else {
+              expect(result.reason.message).toMatch(/restore a backup/i);
+              failures += 1;
+            }
+        }
+    expect(failures).toBeGreaterThanOrEqual(6);
+  });
+
   it('cannot give a key the state of another', async () => {
     const file = newRoot();
     const storage = sqlite(file);
@@ -322,6 +365,40 @@ describe('SQLite keeps no overwritten value', needsSqlite, () => {
       );
     await node.stop();
     expect(filesWith(root, 'secret')).toEqual([]);
+  });
+
+  const freePagesOf = (file: string): unknown => {
+    const database = new (load().DatabaseSync)(file);
+    const count = database.prepare('PRAGMA freelist_count').get()!.freelist_count;
+    database.close();
+    return count;
+  };
+
+  it.each([
+    [100_000, true],
+    [5_000_000, false],
+  ])('with sqlite(), only if a VACUUM is short: %d bytes', async (bytes, isVacuumed) => {
+    const file = newRoot();
+    const storage = sqlite(file);
+    await save(storage, 'note/ada', 'x'.repeat(bytes));
+    await save(storage, 'note/ada', '');
+    await abilitiesOf(storage).sweeper!.finish!();
+    await storage.close!();
+    expect(freePagesOf(file) === 0).toBe(isVacuumed);
+  });
+
+  it('after a run in which only the sweep has deleted', async () => {
+    const file = newRoot();
+    const storage = sqlite(file);
+    await storage.open(`note/${'x'.repeat(50_000)}`);
+    await storage.close!();
+    const { sweeper } = abilitiesOf(storage);
+    const ms = Date.now() + 2 * BLANK_MS;
+    const host = { nowMs: () => ms, slowestClock: async () => ({ ms, hosts: 1 }), holderOf: () => ({}) };
+    for await (const _ of sweeper!.sweep(host));
+    await sweeper!.finish!();
+    await storage.close!();
+    expect([freePagesOf(file), filesWith(join(file, '..'), 'xxxxxxxx')]).toEqual([0, []]);
   });
 
   it('in a log that is never idle', () => {

@@ -1,6 +1,7 @@
 /**
  * The life of the connection with which one `sqlite()` writes. The connection opens at its first use, and
- * again after an error or when another file has replaced the database. This file knows no keys or states.
+ * again after an error or when a copy has replaced the database. Until its storage closes, it refuses any
+ * other database under that name. This file knows no keys or states.
  *
  * A commit counts only if the log, its index and the locks are still there afterwards (`write-ahead-log.ts`).
  * If not, the repair moves the log into the database, which the open connection can do even with a deleted
@@ -17,7 +18,18 @@ import { shared } from '../../copies.ts';
 import { simulated } from '../../platform/simulated.ts';
 import type { StorageWarning } from '../abilities.ts';
 import type { Database } from './appends.ts';
-import { checkReadable, explained, isEmpty, isLocked, LOST, load, placeOf, prepareTables } from './file.ts';
+import {
+  checkReadable,
+  explained,
+  isEmpty,
+  isLocked,
+  LOST,
+  load,
+  placeOf,
+  prepareTables,
+  REPLACED,
+  recognizerOf,
+} from './file.ts';
 import { usesDeletedLog } from './locks.ts';
 import { describeLoss, type Loss, WriteAheadLog } from './write-ahead-log.ts';
 
@@ -55,6 +67,8 @@ export class Connection {
   readonly #file: string;
   readonly #hooks: ConnectionHooks;
   #opened: Opened | undefined;
+  /** Recognizes the database that was opened first. */
+  #isFirst: ((database: Database) => boolean) | undefined;
   /** The loss that was reported, until a repair has succeeded. */
   #reported: Loss | undefined;
 
@@ -130,15 +144,18 @@ export class Connection {
   #open(): Opened {
     const file = this.#file;
     const isReal = simulated.env?.() === undefined;
-    const mayCreate = this.#hooks.mayCreate();
+    const mayCreate = this.#isFirst === undefined && this.#hooks.mayCreate();
     // SQLite would create the file, and delete the log of an empty one.
     if (!mayCreate && isEmpty(file)) throw new Error(LOST);
     if (isReal) leaveDeletedLog(file);
     // The simulator replaces the class while it runs.
     const database = new (load().DatabaseSync)(file);
     try {
+      if (this.#isFirst?.(database) === false) throw new Error(REPLACED);
       prepareTables(database, file, mayCreate);
       this.place = placeOf(file);
+      // A database in memory has no file that it could lose.
+      if (this.place !== '') this.#isFirst ??= recognizerOf(database, file);
       this.#hooks.connected(database);
       return this.#watch(
         database,

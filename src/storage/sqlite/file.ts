@@ -85,6 +85,37 @@ export const endCreation = (file: string): void => rmSync(creationMarkOf(file), 
 export const LOST =
   'the database has been deleted, moved or emptied. Put it back, or stop the program and restore a backup. To begin without states, delete what is left of it, and start the program again';
 
+export const REPLACED =
+  'the database has been deleted or moved, and another one has its name now. Put it back. To use the other one, start the program again';
+
+const applicationIdOf = (database: Database): number =>
+  Number(database.prepare('PRAGMA application_id').get()!.application_id);
+
+/**
+ * Returns a test for whether a later connection has this database, or a copy of it. A database gets a random
+ * `application_id` for that, because a new file can get the inode of a deleted one. The inode must do if the
+ * database has tables of the user, who then owns that number, or if it cannot be written.
+ */
+export function recognizerOf(database: Database, file: string): (later: Database) => boolean {
+  const isOurs = database.prepare(USER_TABLES).get() === undefined;
+  if (isOurs && applicationIdOf(database) === 0) createId(database);
+  const id = isOurs ? applicationIdOf(database) : 0;
+  const place = placeOf(file);
+  return (later) => (id === 0 ? placeOf(file) === place : applicationIdOf(later) === id);
+}
+
+function createId(database: Database): void {
+  const { id } = database.prepare('SELECT (random() & 0x7fffffff) | 1 AS id').get()!;
+  try {
+    database.exec('BEGIN IMMEDIATE');
+    if (applicationIdOf(database) === 0) database.exec(`PRAGMA application_id = ${id}`);
+    database.exec('COMMIT');
+  } catch (error) {
+    if (isLocked(error)) throw error;
+    if (database.isTransaction !== false) database.exec('ROLLBACK');
+  }
+}
+
 /** Creates what is missing. @param mayCreate - whether the table of states may be missing too */
 export function prepareTables(database: Database, file: string, mayCreate: boolean): void {
   const { hasStates, needsFormat } = checkTables(database, file);
@@ -97,14 +128,17 @@ export function prepareTables(database: Database, file: string, mayCreate: boole
 
 /** Other OS processes wait for a `VACUUM`, which also keeps a copy of the database in memory. */
 const MAX_VACUUM_BYTES = 64_000_000;
+/** The `VACUUM` of `sqlite()` also blocks the app's event loop, for about 10 ms per MB. */
+const MAX_BLOCKING_VACUUM_BYTES = 4_000_000;
 
 /**
  * Writes a small database anew. When SQLite moves values between pages, it can leave a copy in the unused
  * part of a page, which `secure_delete` never finds. In tables of the user, `VACUUM` could change the rowids.
  */
-export function vacuum(database: Database): void {
+export function vacuum(database: Database, isLocal: boolean): void {
   const sql = 'SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size';
-  const isSmall = Number(database.prepare(sql).get()!.bytes) <= MAX_VACUUM_BYTES;
+  const isSmall =
+    Number(database.prepare(sql).get()!.bytes) <= (isLocal ? MAX_VACUUM_BYTES : MAX_BLOCKING_VACUUM_BYTES);
   if (isSmall && database.prepare(USER_TABLES).get() === undefined) database.exec('VACUUM');
 }
 
@@ -153,6 +187,9 @@ export function isDiskFailure(error: unknown): boolean {
 /** `SQLITE_CORRUPT`: a page that the statement has read is damaged. */
 export const isCorrupt = (error: unknown): boolean =>
   (((error as { readonly errcode?: number }).errcode ?? 0) & 0xff) === 11;
+
+/** Returns an error that counts as `SQLITE_CORRUPT`, for damage that SQLite does not notice. */
+export const corruption = (text: string): Error => Object.assign(new Error(text), { errcode: 11 });
 
 /** `SQLITE_BUSY` or `SQLITE_LOCKED`. Node.js does not document `errcode`, so other runtimes may lack it. */
 export function isLocked(error: unknown): boolean {

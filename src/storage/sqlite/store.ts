@@ -33,7 +33,7 @@ import {
   TOKEN_BYTES,
 } from './checksums.ts';
 import { Connection } from './connection.ts';
-import { endCreation, explained, isBeingCreated, placeOf, vacuum } from './file.ts';
+import { corruption, endCreation, explained, isBeingCreated, placeOf, vacuum } from './file.ts';
 import { fromText, toText } from './key-text.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
@@ -47,7 +47,13 @@ const COUNT_BYTES = TOKEN_BYTES - ID_BYTES;
 
 const STATEMENTS = {
   dataVersion: 'PRAGMA data_version',
+  changes: 'SELECT total_changes() AS count',
   hasRow: 'SELECT 1 FROM entities WHERE key = ?',
+  // A search that a damaged name in the index has misled ends beside that name. The row has the name too.
+  hasDamagedNeighbour: `SELECT 1 FROM (
+      SELECT * FROM (SELECT key, rowid AS at FROM entities WHERE key < $key ORDER BY key DESC LIMIT 1) UNION ALL
+      SELECT * FROM (SELECT key, rowid AS at FROM entities WHERE key > $key ORDER BY key LIMIT 1)
+    ) AS near WHERE near.key IS NOT (SELECT key FROM entities WHERE rowid = near.at)`,
   open: `INSERT INTO entities (key, token, alarm)
     VALUES (?, CAST(randomblob(${ID_BYTES}) || zeroblob(${COUNT_BYTES}) AS BLOB), ?)
     ON CONFLICT (key) DO UPDATE SET token = CAST(excluded.token || ${CHECKSUM} AS BLOB)
@@ -137,7 +143,7 @@ export interface StoreRequests extends IndexRequests, SweepRequests {
   discard(key: string): Promise<void>;
   release(blanks: readonly Held[]): Promise<void>;
   restore(blank: Held, nowMs: number): Promise<void>;
-  /** Does nothing unless this session has changed a key. */
+  /** Does nothing unless this session has changed a key, or its sweep has deleted something. */
   vacuum(): void;
   /** Throws if the database cannot be used. */
   check(): void;
@@ -258,11 +264,20 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
 
   return {
     ...indexRequests((work) => transactions.run(() => work(termRows))),
-    ...sweepRequests((work) => transactions.run(work, never)),
+    ...sweepRequests((work) =>
+      transactions.run((database) => {
+        const before = statements.changes.get()!.count;
+        const result = work(database);
+        hasWritten ||= statements.changes.get()!.count !== before;
+        return result;
+      }, never),
+    ),
     open: async (key, nowMs, withReceipts) => {
       const text = toText(key);
       const opened = await transactions.run(
         (): OpenedRow => {
+          if (!statements.hasRow.get(text) && statements.hasDamagedNeighbour.get({ key: text }))
+            throw corruption(`the index of keys is malformed, and may have lost ${key}`);
           const { id, state, shard, checksum, alarm } = statements.open.get(text, nowMs)!;
           if (state === null && alarm !== nowMs) statements.date.run(nowMs, text);
           return {
@@ -310,6 +325,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
     discard: (key) =>
       transactions.run(() => {
         statements.discard.run(toText(key));
+        hasWritten = true;
         if (rows.exists) rows.clear(toText(key));
       }),
     release: (blanks) =>
@@ -323,10 +339,10 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       }),
     vacuum: () => {
       try {
-        if (hasWritten) vacuum(connection.use());
+        if (hasWritten) vacuum(connection.use(), isLocal === true);
         hasWritten = false;
       } catch {
-        // Another program writes, or the disk is full. No value is lost, and the next stop tries again.
+        // Another program writes, or the disk is full. Stray copies stay until a session writes and stops.
       }
     },
     check: () => connection.check(),
