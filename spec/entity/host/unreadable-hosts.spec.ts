@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import { entity } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
-it("hosts that get each other's strings as bytes never both run a key", { tags: 'slow' }, async () => {
+it("hosts that get each other's strings as bytes never both run a key", async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const running = new Set<string>();
   const Place = entity('place', (self) => ({ note: () => void running.add(self.node) }));
