@@ -15,9 +15,8 @@ import { type Collector, type First, reader, type Snapshot } from './reader.ts';
  * if it returns something other than the call itself. It also runs again if a connection or a node is lost
  * before the stream opens, so the method must only read. `useStream()` has its own rules.
  *
- * To read nothing, it returns `undefined` or another
- * falsy value. To have ESLint check the dependencies, list the hooks in `additionalHooks` of
- * `react-hooks/exhaustive-deps`.
+ * To read nothing, it returns `undefined` or another falsy value. To have ESLint check the dependencies, list
+ * the hooks in `additionalHooks` of `react-hooks/exhaustive-deps`.
  *
  * When a dependency changes, the hook cancels its call and begins empty. To retry after an error, add a
  * counter to the dependencies. Start one-time work in an event handler, and read its progress from a feed.

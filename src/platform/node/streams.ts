@@ -302,7 +302,7 @@ export class TcpStream implements Stream {
 
   startTls(options: TlsSwitch, done: (error?: ConnectionError) => void): void {
     const tcp = this.#tcp;
-    // Its `closed` follows. TLS cannot start on a socket that has ended.
+    // TLS cannot start on a socket that has ended. The handler `closed` is called instead of `done`.
     if (!tcp.readable || !tcp.writable) {
       tcp.destroy();
       return;
