@@ -17,7 +17,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, files, local, type Storage, sqlite, states } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
-import { load } from '../../src/storage/sqlite/file.ts';
+import { load, recognizerOf } from '../../src/storage/sqlite/file.ts';
 import { WriteAheadLog } from '../../src/storage/sqlite/write-ahead-log.ts';
 import { BLANK_MS } from '../../src/storage/sweeper.ts';
 import { needsSqlite } from '../support/needs.ts';
@@ -415,4 +415,13 @@ describe('SQLite keeps no overwritten value', needsSqlite, () => {
     database.close();
     expect(sizes.indexOf(0)).toBe(59);
   });
+});
+
+it("a database that gets the app's own tables and id stays the same database", needsSqlite, () => {
+  const file = newRoot();
+  const database = new (load().DatabaseSync)(file);
+  onTestFinished(() => database.close());
+  const isSame = recognizerOf(database, file);
+  database.exec('CREATE TABLE orders (id); PRAGMA application_id = 7');
+  expect(isSame(database)).toBe(true);
 });

@@ -1,6 +1,6 @@
 /** The proof that hosts share a storage, with real nodes on each backend. */
 import { execFile } from 'node:child_process';
-import { cpSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -72,6 +72,18 @@ it('a second node with its own folder stops, and names both folders', async () =
   await expect(callAll(second, 'deposit')).rejects.toThrow(/two different storages: .*two on .*one on /);
   expect([hasStopped(first), hasStopped(second)]).toEqual([false, true]);
   expect(await callAll(first, 'deposit')).toEqual(new Set([2]));
+});
+
+it('a caller accepts the next host of a folder that each release reaches by its own link', async () => {
+  mkdirSync(join(root, 'shared'));
+  const web = await nodes.start();
+  for (const release of [1, 2]) {
+    symlinkSync(join(root, 'shared'), join(root, `release-${release}`));
+    const host = await nodes.start({ entities: [Account], storage: local(join(root, `release-${release}`)) });
+    await host.connect(web.name);
+    expect(await web.call(Account('ada'), 'deposit')).toBe(release);
+    await host.stop({ drain: 5_000 });
+  }
 });
 
 it.each(['stopOnSignals', 'beamish start'])(

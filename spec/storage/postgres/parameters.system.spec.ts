@@ -1,6 +1,6 @@
 /** A URL leads Beamish and `psql` to the same database with the same protection, or Beamish refuses it. */
 import { execFile } from 'node:child_process';
-import { chmodSync, writeFileSync } from 'node:fs';
+import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
@@ -16,7 +16,7 @@ const SESSION = `SELECT concat_ws(' ', current_database(), current_user, ssl) AS
   FROM pg_stat_ssl WHERE pid = pg_backend_pid()`;
 
 describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
-  const running = useServer({ hba: ['hostnossl postgres ada all reject', 'host all ada all scram-sha-256'] });
+  const running = useServer({ hba: ['host all ada all scram-sha-256'] });
   const urlWith = (rest: string) =>
     running.server.urlOf(rest.replace('CA', join(running.server.folder, 'ca.pem')), 'ada:s3cret');
 
@@ -68,8 +68,7 @@ describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
       'shop postgres f',
     ],
     ['shop?host=localhost&sslmode=verify-full&sslrootcert=CA&channel_binding=require', 'shop ada t'],
-    ['shop?sslmode=prefer', 'shop ada t'],
-    ['postgres?sslmode=allow', 'postgres ada t'],
+    ['shop?host=localhost&sslmode=prefer&sslrootcert=CA', 'shop ada t'],
     ['shop?channel_binding=require', 'refused'],
     ['shop?gssencmode=require', 'refused'],
     ['shop?target_session_attrs=standby', 'refused'],
@@ -109,31 +108,9 @@ describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await list('--schema', 'beamish')).toContain('room');
   });
 
-  it('prefer and allow work without TLS, unless it is demanded, and return to TLS if they must', async () => {
-    const { server } = running;
-    const setTls = async (value: string) => {
-      await server.query(`ALTER SYSTEM SET ssl = ${value}`);
-      await server.restart();
-    };
-    await setTls('off');
-    for (const url of ['prefer', 'allow', 'prefer&sslrootcert=CA'].map((mode) =>
-      urlWith(`shop?sslmode=${mode}`),
-    ))
-      expect([await byPsql(url), await byBeamish(url)]).toEqual(['shop ada f', 'shop ada f']);
-    for (const demand of ['channel_binding=require', 'sslaccept=strict', 'ssl=true'])
-      await expect(byBeamish(urlWith(`shop?sslmode=prefer&${demand}`))).rejects.toThrow('not support SSL');
-    const database = new Database(urlWith('shop?sslmode=prefer'), {
-      timeout: 60_000,
-      connectTimeout: 60_000,
-    });
-    onTestFinished(() => database.close());
-    const session = async () => (await database.look(SESSION))[0]!.session;
-    expect(await Promise.all(Array.from({ length: 12 }, session))).toEqual(Array(12).fill('shop ada f'));
-    writeFileSync(
-      join(server.folder, 'data/pg_hba.conf'),
-      'hostssl all all all trust\nhost all postgres all trust\nlocal all all trust\n',
-    );
-    await setTls('on');
-    await vi.waitFor(async () => expect(await session()).toBe('shop ada t'), { timeout: 30_000 });
+  it('prefer never falls back to plain text, and the error says how to ask for that', async () => {
+    await running.server.query('ALTER SYSTEM SET ssl = off');
+    await running.server.restart();
+    await expect(byBeamish(urlWith('shop?sslmode=prefer'))).rejects.toThrow('write sslmode=disable');
   });
 });

@@ -122,10 +122,10 @@ export class StorageCheck {
   #own(): Kept[] {
     const byStorage = new Map<Storage | undefined, Kept & { readonly entities: string[] }>();
     const { node } = this.#core.system;
-    for (const { name, hasPlace, place, definition } of this.#core.hosted.values()) {
+    for (const { name, hasPlace, place, storageId: id, definition } of this.#core.hosted.values()) {
       const { storage } = definition.options;
       if (hasPlace && !byStorage.has(storage))
-        byStorage.set(storage, { node, place, entities: [], isStarting: this.#isStarting });
+        byStorage.set(storage, { node, place, id, entities: [], isStarting: this.#isStarting });
       byStorage.get(storage)?.entities.push(name);
     }
     return [...byStorage.values()];
@@ -205,6 +205,7 @@ export class StorageCheck {
       for (const entity of kept.entities) {
         const places = this.#places.get(entity) ?? new Map<string, Kept>();
         this.#places.set(entity, places);
+        // A place that a settled host has named is never forgotten.
         if (places.get(kept.place)?.isStarting === false) continue;
         if (mayStop) places.delete(kept.place);
         else places.set(kept.place, kept);
@@ -239,9 +240,11 @@ export class StorageCheck {
 
   /** Refuses the host until a witness returns, if earlier witnesses have kept the entity in other places. */
   #refusesPlace(proof: Proof, entity: string, theirs: Kept): boolean {
-    const places = this.#places.get(entity);
-    const [known] = places?.values() ?? [];
-    if (known === undefined || places!.has(theirs.place)) return false;
+    const places = [...(this.#places.get(entity)?.values() ?? [])];
+    const isSame = ({ place, id }: Kept): boolean =>
+      place === theirs.place || (id !== '' && id === theirs.id);
+    const [known] = places;
+    if (known === undefined || places.some(isSame)) return false;
     const { node, logger } = this.#core.system;
     proof.verdict = 'refused';
     proof.obstacle = `${entity} is in ${theirs.place} on ${theirs.node}, but was in ${known.place} on ${known.node}`;
@@ -390,8 +393,10 @@ export class StorageCheck {
 
   #reportHeldBack(): void {
     const { node, logger } = this.#core.system;
-    const broken = this.#marks.isFailing ? node : this.#awaitedProof()?.node;
-    const advice = broken === undefined ? '' : `. Repair the storage of ${broken}, or stop ${broken}`;
+    const awaited = this.#awaitedProof();
+    const broken = this.#marks.isFailing ? node : awaited?.node;
+    let advice = broken === undefined ? '' : `. Repair the storage of ${broken}, or stop ${broken}`;
+    if (broken !== node && awaited?.verdict === 'counted') advice = `. The log of ${broken} says why`;
     logger.report('STORAGE_JOIN_FAILED', `this node gets no keys, because ${this.whyHeldBack}${advice}`);
   }
 

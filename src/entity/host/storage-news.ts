@@ -7,6 +7,8 @@ export type Verdict = (typeof VERDICTS)[number];
 export interface Kept {
   readonly node: string;
   readonly place: string;
+  /** Equal for all paths of one folder, as through links. Empty if the storage has no such name. */
+  readonly id: string;
   readonly entities: readonly string[];
   readonly isStarting: boolean;
 }

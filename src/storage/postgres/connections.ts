@@ -9,7 +9,6 @@
 import type { Pool, PoolClient } from 'pg';
 import { Failure, isOfPreparedStatement, Occupied, READ_ONLY, Unanswered } from './failure.ts';
 import { mayLeaveSocket, tryLogin } from './login.ts';
-import { switchTls } from './optional-tls.ts';
 import { RoundTrip, type Row, type Statement, type TripOptions } from './statement.ts';
 
 export const ignore = (): void => {};
@@ -46,14 +45,11 @@ function within<T>(work: Promise<T>, timeoutMs: number, what: () => Unanswered['
  * `pg` throws the error of a client without a listener, which ends the program. The end of a connection can
  * arrive together with its login, before a promise would resolve. So the listener is added in the callback.
  */
-function checkOutOnce(pool: Pool): Promise<PoolClient> {
+function checkOut(pool: Pool): Promise<PoolClient> {
   return new Promise((resolve, reject) =>
     pool.connect((error, client) => (error ? reject(error) : resolve(client!.on('error', ignore)))),
   );
 }
-
-const checkOut = (pool: Pool): Promise<PoolClient> =>
-  checkOutOnce(pool).catch((error) => (switchTls(pool, error) ? checkOutOnce(pool) : Promise.reject(error)));
 
 /** Whether the next request must wait in the queue of the pool. */
 const isFull = (pool: Pool): boolean =>
@@ -201,10 +197,7 @@ export class Connections {
     login.trial ??= tryLogin(pool.options, this.#connectMs).finally(() => {
       login.trial = undefined;
     });
-    await login.trial.catch((error) => {
-      switchTls(pool, error);
-      throw error;
-    });
+    await login.trial;
     this.#badLogin = undefined;
   }
 

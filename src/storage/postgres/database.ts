@@ -93,7 +93,7 @@ export class Database {
     const config = configOf(source);
     this.poolSize = config.max ?? checkInteger('poolSize', poolSize ?? 10, 1, 1_000);
     const server = serverOf(config);
-    this.#config = followParameters(config, server, options.schema !== undefined, this.#given !== undefined);
+    this.#config = followParameters(config, server, options.schema !== undefined);
     const { host, port, database } = server;
     this.host = host.startsWith('/') ? undefined : host;
     this.place = `schema ${schema} of ${host}:${port}/${database ?? ''}`;

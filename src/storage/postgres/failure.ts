@@ -37,6 +37,10 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [new RegExp(`^${TOO_NEW}`), 'Update Beamish on this node'],
   [/^53300/, 'Lower poolSize, raise max_connections, or use PgBouncer'],
   [/^57014|^55P03/, 'Look for locks and slow statements in pg_stat_activity, or raise the option timeout'],
+  [
+    /does not support SSL/,
+    'Turn TLS on in the server. The package pg needs it even with sslmode=prefer, so for plain text, write sslmode=disable',
+  ],
   [/certificate|SSL/, 'Check sslmode and sslrootcert in the URL'],
   // A `Pool` with a `connectionTimeoutMillis` says this if a request has waited in its queue.
   [/timeout exceeded when trying to connect/, `The pool has no free connection. ${POOL_IS_FULL}`],

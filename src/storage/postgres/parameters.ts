@@ -10,7 +10,6 @@ import tls, { type ConnectionOptions } from 'node:tls';
 import type pg from 'pg';
 import { OptionsError } from '../../errors.ts';
 import { ifSet } from '../../settings.ts';
-import { withOptionalTls } from './optional-tls.ts';
 import type { Server } from './source.ts';
 
 interface Context {
@@ -217,7 +216,6 @@ export function followParameters(
   config: pg.PoolConfig,
   server: Server,
   hasSchemaOption: boolean,
-  isPool: boolean,
 ): pg.PoolConfig {
   const { connectionString: url = '' } = config;
   // The last of repeated parameters counts, for `pg` and for libpq.
@@ -225,19 +223,6 @@ export function followParameters(
   const context = { hasSchemaOption, given };
   const refusal = refusalOf(config, server, context);
   if (refusal !== undefined) throw new OptionsError('postgres', `postgres: ${refusal}`);
-  const setting = (name: string): string => given.get(name) || (ifSet(process.env[variableOf(name)]) ?? '');
-  const { host, port, database } = server;
-  // A parameter that would be refused without TLS is a demand for it. So is `ssl=true`.
-  const isTlsOptional =
-    !isPool &&
-    Boolean(server.ssl) &&
-    ['prefer', 'allow'].includes(setting('sslmode')) &&
-    !given.has('ssl') &&
-    setting('sslnegotiation') !== 'direct' &&
-    refusalOf(config, { host, port, database, ssl: false }, context) === undefined;
-  return {
-    ...config,
-    ...(setting('channel_binding') === 'require' && { enableChannelBinding: true }),
-    ...(isTlsOptional && withOptionalTls(url, tlsOf(server).ca !== undefined)),
-  };
+  const binding = given.get('channel_binding') || ifSet(process.env.PGCHANNELBINDING);
+  return binding === 'require' ? { ...config, enableChannelBinding: true } : config;
 }

@@ -101,7 +101,11 @@ export function recognizerOf(database: Database, file: string): (later: Database
   if (isOurs && applicationIdOf(database) === 0) createId(database);
   const id = isOurs ? applicationIdOf(database) : 0;
   const place = placeOf(file);
-  return (later) => (id === 0 ? placeOf(file) === place : applicationIdOf(later) === id);
+  return (later) => {
+    if (id !== 0 && applicationIdOf(later) === id) return true;
+    // The user may have added tables, and an id, since.
+    return (id === 0 || later.prepare(USER_TABLES).get() !== undefined) && placeOf(file) === place;
+  };
 }
 
 function createId(database: Database): void {

@@ -175,6 +175,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);
   });
+  if (failed.length > 0)
+    target.warn(`nodes refuse ${[...incomplete].sort().join(', ')} in ${target.place} until a copy succeeds`);
   const missing = [...awaited].filter((entity) => entities?.includes(entity) === false).sort();
   if (missing.length > 0)
     source.warn(`copied runs wait for ${missing.join(', ')}. Copy these too, or the runs cannot go on`);
