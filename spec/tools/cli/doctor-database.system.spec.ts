@@ -188,6 +188,7 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
     const script = schemaScript('beamish', 'app');
     await server.query(script);
     await server.query('REVOKE ALL ON ALL FUNCTIONS IN SCHEMA beamish FROM PUBLIC');
+    await server.query('REVOKE ALL ON ALL SEQUENCES IN SCHEMA beamish FROM PUBLIC');
     expect(await asApp()).toEqual({});
     const grants = [...script.matchAll(/^GRANT (.*) TO "app";$/gm)].map(([, grant]) => grant!);
     expect(grants.length).toBeGreaterThan(0);

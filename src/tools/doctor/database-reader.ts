@@ -7,7 +7,7 @@ import { Database } from '../../storage/postgres/database.ts';
 import { Hosts } from '../../storage/postgres/hosts.ts';
 import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../storage/postgres/schema.ts';
 import { seesAllRows } from '../../storage/postgres/settings.ts';
-import { STAMP } from '../../storage/postgres/tables.ts';
+import { LASTVAL, STAMP } from '../../storage/postgres/tables.ts';
 
 export interface Server {
   readonly version: string;
@@ -66,6 +66,10 @@ const MISSING_RIGHTS = `
     WHERE (relname = ANY ($2::text[]) OR (relname = 'beamish_version' AND needed = 'SELECT'))
       AND NOT has_table_privilege(c.oid, needed)
     GROUP BY relname ORDER BY relname)
+  UNION ALL
+  SELECT 'USAGE, UPDATE on ' || relname FROM s JOIN pg_class c ON relnamespace = s.oid
+  WHERE CASE WHEN relname = '${LASTVAL}' THEN
+    NOT (has_sequence_privilege(c.oid, 'USAGE') AND has_sequence_privilege(c.oid, 'UPDATE')) END
   UNION ALL
   SELECT 'EXECUTE on ' || proname FROM s JOIN pg_proc p ON pronamespace = s.oid
   WHERE proname = ANY ($3::text[]) AND NOT has_function_privilege(p.oid, 'EXECUTE')`;
