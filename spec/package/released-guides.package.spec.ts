@@ -22,7 +22,7 @@ import { linkModules, unpackInto } from '../support/packed.ts';
 import { extract, hasCommit, needsCommit } from '../support/releases/earlier.ts';
 
 /** How many TypeScript blocks the guides have, and how many of them are compiled, run alone, and compared with a `text` block. */
-const RELEASES = [{ commit: 'c50cede7', guides: 'docs', blocks: 54, compiled: 54, run: 44, compared: 33 }];
+const RELEASES = [{ commit: 'c50cede7', guides: 'docs', blocks: 54, compiled: 54, run: 44, compared: 32 }];
 
 /** The guides whose programs run at the same time: the sections to follow (or all), and the languages of their blocks. */
 const FOLLOWED: Record<string, [guide: string, sections: string[] | undefined, blocks: string][]> = {
@@ -55,10 +55,16 @@ const SERVICE = `
 /** PGlite is no dependency of this project, so blocks that import it are only compiled. */
 const PGLITE = '@electric-sql/';
 
-/** Takes the changelog's upgrade step "Delete the option `compatibleWith`". */
-function upgrade(path: string): void {
-  writeFileSync(path, readFileSync(path, 'utf8').replace(/compatibleWith: '0\.3',?/g, ''));
+/** Takes the changelog's upgrade steps: deletes the option `compatibleWith`, and gives `serve()` the option `allow`. */
+function upgraded(code: string): string {
+  const allow = /\ballow:/.test(code) ? '' : ' allow: () => true,';
+  return code.replace(/compatibleWith: '0\.3',?/g, '').replace('serve(node, server, {', `$&${allow}`);
 }
+
+const upgrade = (path: string): void => writeFileSync(path, upgraded(readFileSync(path, 'utf8')));
+
+/** Its output has a random fault plan, and default plans have more kinds of faults now. */
+const PRINTS_A_PLAN = 'docs/testing/membership.md 2';
 
 let user: string;
 
@@ -77,7 +83,13 @@ function releasedBlocks(commit: string, guides: string): Block[] {
     const pages = guides === 'docs' ? writtenPages(root) : filesIn(root, guides, '.md');
     const blocks = blocksOf(root, ['README.md', ...pages.filter((page) => !IN_PROJECTS.test(page))]);
     // Components in the manual need React and the types of a browser.
-    return blocks.filter(({ file }) => !/^docs\/.*\.tsx$/.test(file));
+    return blocks
+      .filter(({ file }) => !/^docs\/.*\.tsx$/.test(file))
+      .map((block) => ({
+        ...block,
+        code: upgraded(block.code),
+        ...(block.name === PRINTS_A_PLAN && { output: undefined }),
+      }));
   } finally {
     rmSync(root, { recursive: true });
   }

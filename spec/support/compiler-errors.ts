@@ -220,6 +220,8 @@ export function omissionsOfServe(node: Node, server: HttpServer) {
   serve(node, server, { actors, allow });
   // @ts-expect-error Property 'allow' is missing
   serve(node, server, { actors, authorize });
+  // @ts-expect-error Property 'allow' is missing
+  serve(node, server, { actors, authorize: (request) => request.url });
   // @ts-expect-error Property 'methods' is missing
   serve(node, server, { actors: { account: { actor: Account } }, authorize, allow });
   // @ts-expect-error actor, methods
