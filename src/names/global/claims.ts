@@ -12,8 +12,8 @@ import type { ProcessSystem } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import { compareTerms } from '../../term/order.ts';
-import { TermMap } from '../../term/term-map.ts';
 import { type Tuple, tuple } from '../../term/tuple.ts';
+import type { NameTable } from './names.ts';
 import { type Net, nameServerOf } from './net.ts';
 
 const CLAIM = atom('beamish_claim');
@@ -34,27 +34,26 @@ export function compareClaims(one: Claim, other: Claim): number {
 export class Claims {
   readonly #processes: ProcessSystem;
   readonly #net: Net;
-  /** When the processes of this node have got their names. */
-  readonly #sinceMs = new TermMap<number>();
+  readonly #table: NameTable;
 
-  constructor(processes: ProcessSystem, net: Net) {
+  constructor(processes: ProcessSystem, net: Net, table: NameTable) {
     this.#processes = processes;
     this.#net = net;
+    this.#table = table;
   }
 
-  registered(name: unknown): void {
-    this.#sinceMs.set(name, this.#net.watch.nowMs());
-  }
-
-  unregistered(name: unknown): void {
-    this.#sinceMs.delete(name);
+  /** A process of this node has got the name. */
+  registered(name: unknown, pid: Pid): void {
+    const entry = this.#table.get(name);
+    if (entry?.pid === pid) entry.sinceMs = this.#net.watch.nowMs();
   }
 
   /** Answers `{beamish_claim, Name, RivalNode}`. A process that has lost the name has the worst claim. */
   claim(name: unknown, rival: string): Claim {
     const { watch } = this.#net;
-    const [sinceMs, nowMs] = [this.#sinceMs.get(name), watch.nowMs()];
+    const sinceMs = this.#table.get(name)?.sinceMs;
     if (sinceMs === undefined) return [0, false, false, 0];
+    const nowMs = watch.nowMs();
     watch.noticePause();
     const { size, wasFrozen } = watch.sides.since(sinceMs, nowMs);
     return [size, wasFrozen, watch.sides.hadGivenUp(rival, sinceMs), Math.round(nowMs - sinceMs)];

@@ -40,6 +40,8 @@ export interface NameEntry {
   readonly name: unknown;
   readonly pid: Pid;
   readonly resolver: unknown;
+  /** When the process has got the name. Only its own node knows that: see `claims.ts`. */
+  sinceMs?: number | undefined;
 }
 
 export interface NameOp {

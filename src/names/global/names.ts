@@ -78,8 +78,8 @@ export class NameWriter {
       this.#actions.add({ type: 'registered', name, pid });
     }
     // The entry is replaced even if only its resolver has changed.
-    this.#table.delete(name);
-    this.#table.add({ name, pid, resolver });
+    const sinceMs = this.#table.delete(name)?.sinceMs;
+    this.#table.add({ name, pid, resolver, sinceMs });
   }
 
   /** @param isLost - whether the process may still have the name */
