@@ -896,7 +896,7 @@ export class Node {
    * Stops the processes, discovery and the connections of this node, and the port mapper if this node runs
    * it. First the node refuses new calls with the reason `draining`, and gives running and queued handlers
    * and the tasks of pools up to 3 seconds, also under fake timers. It waits for no stream, deferred reply,
-   * run or other node, and running steps get one second. Meanwhile, handlers can call others through `self`.
+   * run or other node, and running steps get one second. Meanwhile, handlers can still call other actors.
    *
    * Then entities with a storage backend save their states. Resolves when the last timer and socket are
    * closed: within 5 more seconds, plus the `shutdown` times that children of supervisors use. Later calls

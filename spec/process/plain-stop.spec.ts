@@ -95,20 +95,40 @@ describe('a plain stop()', () => {
     expect(await answers).toEqual([[1, 2], 1, 'done', 'done']);
   });
 
-  it.each([
-    [true, 'done'],
-    [false, 'Inside an actor, call through self'],
-  ])(
-    "gives a handler's call through node, with asyncContext %s, the answer: %s",
-    async (asyncContext, text) => {
-      node = await cluster.start('b', { asyncContext });
-      const ledger = node.client(Worker, node.spawn(Worker));
-      const Payer = actor('payer', () => ({ pay: () => sleep(100).then(() => ledger.work(0)) }));
-      const paid = node.call(node.spawn(Payer), 'pay').catch((error: Error) => error.message);
-      await stopMs();
-      expect(await paid).toContain(text);
-    },
-  );
+  describe.each([true, false])('with asyncContext %s', (asyncContext) => {
+    const deep = async (levels: number, call: () => unknown): Promise<unknown> =>
+      levels === 0 ? sleep(100).then(call) : await deep(levels - 1, call);
+    const ways = {
+      'after an await': async (call) => {
+        await sleep(100);
+        return call();
+      },
+      'in a then()': (call) => sleep(100).then(call),
+      'in a second call': async (call) => {
+        await call();
+        return call();
+      },
+      'in Promise.all()': async (call) => (await Promise.all([deep(0, call), deep(1, call)]))[1],
+      'in Promise.race()': (call) => Promise.race([deep(1, call), sleep(1_000)]),
+      'below a hundred functions': (call) => deep(100, call),
+    };
+
+    it.each(Object.keys(ways).flatMap((way) => [undefined, 2_000].map((drain) => [way, drain])))(
+      'lets running and queued handlers call through node %s, with the drain %s, and refuses other calls',
+      async (way, drain) => {
+        node = await cluster.start('b', { asyncContext });
+        const ledger = node.client(Worker, node.spawn(Worker));
+        const payer = node.spawn(actor('payer', () => ({ pay: () => ways[way](() => ledger.work(10)) })));
+        const paid = Promise.all([node.call(payer, 'pay'), node.call(payer, 'pay')]);
+        await cluster.advance(5);
+        const stopped = node.stop(drain && { drain });
+        await cluster.advance(1);
+        await expect(ledger.work(0)).rejects.toMatchObject(DRAINING);
+        expect(await cluster.run(paid)).toEqual(['done', 'done']);
+        await cluster.run(stopped);
+      },
+    );
+  });
 
   it("leaves another node's new calls to the key's next host", async () => {
     const other = await cluster.start('b', options);
