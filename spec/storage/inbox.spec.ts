@@ -1,7 +1,10 @@
 /** A table of sends that fails or hangs. `postgres/sends.system.spec.ts` has a real server. */
-import { expect, it, vi } from 'vitest';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { KeyBudget } from '../../src/entity/host/key-budget.ts';
 import { Inbox } from '../../src/entity/outbox/inbox.ts';
+import { entity, memory } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
+import type { Take, TakenSend } from '../../src/storage/inbox.ts';
 import { SendsTable } from '../../src/storage/postgres/inbox.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
@@ -34,10 +37,42 @@ it('an entity whose sends cannot be taken holds back no other, and is tried agai
     if (entity === 'broken') throw new Error('the statement has timed out');
     return { sends: [], after: undefined };
   };
-  const inbox = new Inbox({ system, isEnding: false, isSingleton: () => false }, () => ({ take }) as never);
+  const budget = { admits: () => true };
+  const host = { system, budget, isEnding: false, isSingleton: () => false };
+  const inbox = new Inbox(host, () => ({ take }) as never);
   for (let renewals = 0; renewals < 2; renewals += 1) {
     inbox.due(['broken', 'order']);
     await cluster.advance(1_000);
     expect(asked.splice(0)).toEqual(['broken', 'order']);
   }
+});
+
+it('a host delivers a backlog without further renewals, and goes on as soon as its heap has room again', async () => {
+  await using cluster = new SimCluster();
+  const Job = entity('job', { state: { adds: 0 }, storage: memory() }, (self) => ({
+    add: () => ++self.state.adds,
+  }));
+  const system = runtimeOf(await cluster.start('a@a.sim', { entities: [Job], log: 'silent' })).processes;
+  const admits = vi.spyOn(KeyBudget.prototype, 'admits').mockReturnValue(false);
+  onTestFinished(() => admits.mockRestore());
+  const lanes = new Set(Array.from({ length: 1_200 }, (_, at) => `${1_000 + at}`));
+  const sendOf = (lane: string, sinceMs: number): TakenSend => ({
+    ...{ lane, number: 1, id: lane, to: `job/${lane}`, method: 'add', args: [] },
+    ...{ sentMs: sinceMs, sinceMs, isFirst: true, bytes: 1 },
+  });
+  const take = vi.fn(async ({ outcomes, after, busy, count, nowMs }: Take) => {
+    for (const [{ lane }, next] of outcomes) if (next === undefined) lanes.delete(lane);
+    const page = [...lanes].filter((lane) => lane > after && !busy.includes(lane)).slice(0, count);
+    await new Promise<void>((resolve) => system.clock.setTimeout(resolve, 1));
+    return { sends: page.map((lane) => sendOf(lane, nowMs)), after: page[count - 1] };
+  });
+  const host = { system, budget: KeyBudget.prototype, isEnding: false, isSingleton: () => false };
+  new Inbox(host, () => ({ take }) as never).due(['job']);
+  await cluster.advance(5_000);
+  take.mockClear();
+  await cluster.advance(5_000);
+  expect([lanes.size, take.mock.calls.length]).toEqual([1_200, 0]);
+  admits.mockReturnValue(true);
+  await cluster.advance(5_000);
+  expect(lanes.size).toBe(0);
 });
