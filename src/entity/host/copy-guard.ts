@@ -5,7 +5,6 @@
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
 import { abilitiesOf, unwrappedOf } from '../../storage/abilities.ts';
-import type { AppendingStorage } from '../../storage/appended.ts';
 import { COPY_MARKS, copyTargets, keeperOfMarks, unfinishedCopy } from '../../storage/copy-marks.ts';
 import type { Storage } from '../../storage/index.ts';
 import { limited } from '../../storage/limited.ts';
@@ -64,18 +63,13 @@ export class CopyGuard {
     if (entity !== undefined) throw unfinishedCopy(entity, this.#storage.place);
   }
 
-  watch(inner: AppendingStorage): AppendingStorage {
-    const check = async (entity: string): Promise<void> => {
-      if ((await this.#marked()).includes(entity)) throw unfinishedCopy(entity, this.#storage.place);
+  /** Returns undefined if this full key may be opened at once. Rejects if its entity has a mark. */
+  checkOpen(key: string): Promise<void> | undefined {
+    const entity = entityOf(key);
+    if (this.#unmarked.has(entity)) return undefined;
+    return this.#marked().then((marked) => {
+      if (marked.includes(entity)) throw unfinishedCopy(entity, this.#storage.place);
       this.#unmarked.add(entity);
-    };
-    return {
-      ...inner,
-      open: (...args) => {
-        const entity = entityOf(args[0]);
-        if (this.#unmarked.has(entity)) return inner.open(...args);
-        return check(entity).then(() => inner.open(...args));
-      },
-    };
+    });
   }
 }

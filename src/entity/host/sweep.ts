@@ -11,7 +11,7 @@
 import { FencedError, messageOf } from '../../errors.ts';
 import { atMost, delay } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
-import type { AppendingStorage } from '../../storage/appended.ts';
+import type { Opened } from '../../storage/index.ts';
 import { BLANK_MS, type Blank, type Sweeper, type SweepingHost } from '../../storage/sweeper.ts';
 import type { Peers } from './peers.ts';
 
@@ -66,24 +66,15 @@ export class Sweep implements SweepingHost {
 
   // ---- Tokens ----
 
-  watch(storage: AppendingStorage): AppendingStorage {
-    if (this.#sweeper.release === undefined) return storage;
-    return {
-      ...storage,
-      open: async (...args) => {
-        const opened = await storage.open(...args);
-        const blankSinceMs = opened.state === undefined ? this.nowMs() : undefined;
-        if (blankSinceMs === undefined && !this.#sweeper.usesTokens) this.#held.delete(args[0]);
-        else this.#held.set(args[0], { token: opened.token, blankSinceMs });
-        return opened;
-      },
-      save: (key, state, token, details) =>
-        this.#write(key, token, () => storage.save(key, state, token, details)),
-      remove: (key, token) => this.#write(key, token, () => storage.remove(key, token)),
-    };
+  opened(key: string, { state, token }: Opened): void {
+    if (this.#sweeper.release === undefined) return;
+    const blankSinceMs = state === undefined ? this.nowMs() : undefined;
+    if (blankSinceMs === undefined && !this.#sweeper.usesTokens) this.#held.delete(key);
+    else this.#held.set(key, { token, blankSinceMs });
   }
 
-  #write(key: string, token: unknown, write: () => Promise<void>): Promise<void> {
+  /** Calls `write`. If the key's blank row is gone, it restores the row and calls `write` again. */
+  write(key: string, token: unknown, write: () => Promise<void>): Promise<void> {
     const held = this.#held.get(key);
     const sinceMs = held?.blankSinceMs;
     if (sinceMs === undefined || held!.token !== token) return write();

@@ -5,7 +5,6 @@
  */
 import type { Clock } from '../../platform/clock.ts';
 import { Mailbox } from '../../process/mailbox.ts';
-import type { AppendingStorage } from '../../storage/appended.ts';
 
 /**
  * Enough to fill a pool of connections or a transaction, and few enough that a call behind them hardly waits.
@@ -44,24 +43,18 @@ export class Pacer {
     this.#clock = clock;
   }
 
-  /** Returns a storage whose calls are counted. */
-  watch(storage: AppendingStorage): AppendingStorage {
-    const count = <T>(call: Promise<T>): Promise<T> => {
-      const open = this.#open;
-      const ended = (): void => {
-        open.count -= 1;
-        this.#callEnded();
-      };
-      open.count += 1;
-      call.then(ended, ended);
-      return call;
-    };
-    return {
-      ...storage,
-      open: (...args) => count(storage.open(...args)),
-      save: (key, state, token, details) => count(storage.save(key, state, token, details)),
-      remove: (key, token) => count(storage.remove(key, token)),
-    };
+  /** Counts a load or a write of the storage. Pass the result to `callEnded`. */
+  callBegan(): { count: number } {
+    this.#open.count += 1;
+    return this.#open;
+  }
+
+  callEnded(open: { count: number }): void {
+    open.count -= 1;
+    this.#hasProgress = true;
+    if (this.#waiting === 0) return;
+    this.#ended += 1;
+    this.#schedule();
   }
 
   /** Whether a call of the storage may begin at once. */
@@ -90,13 +83,6 @@ export class Pacer {
     if (nowMs - this.#aliveMs < HANGS_MS) return;
     this.#open = { count: 0 };
     this.#aliveMs = nowMs;
-    this.#schedule();
-  }
-
-  #callEnded(): void {
-    this.#hasProgress = true;
-    if (this.#waiting === 0) return;
-    this.#ended += 1;
     this.#schedule();
   }
 
