@@ -26,8 +26,8 @@ interface Call {
   /** Only a write has one. */
   readonly write: { readonly token: unknown } | undefined;
   /** Resolves when the storage has finished the call, even after the limit. */
-  finished?: Promise<void>;
-  expire(): void;
+  finished?: Promise<void> | undefined;
+  expire: (() => void) | undefined;
 }
 
 /** The calls of one storage that have not ended. They share one timer. */
@@ -77,6 +77,8 @@ export class RunningCalls {
       };
       const finish = (hasFailed: boolean, outcome: unknown): void => {
         if (this.#writes.get(subject) === call) this.#writes.delete(subject);
+        // The discarded tables of a Map keep the call until a full collection. It must not keep the state.
+        call.finished = call.expire = undefined;
         (hasFailed ? reject : resolve)(outcome as T);
         end(hasFailed, outcome);
       };
@@ -108,7 +110,7 @@ export class RunningCalls {
     const expire = (): void => {
       for (const call of this.#running) {
         if (call.sinceMs > Math.max(sinceMs, this.#clock.nowMs() - STORAGE_MS)) break;
-        call.expire();
+        call.expire!();
       }
       this.#resetTimer();
     };
