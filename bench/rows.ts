@@ -92,6 +92,13 @@ export const ROWS: readonly Row[] = [
   }),
   statements('step', 'step', 0.5),
   statements('job', 'job', 5),
+  rowsOf(workloads.JOB_COUNTS, 'rows', 'rows')('job-rows', 'Rows that a job changes in PostgreSQL', {
+    goal: 6,
+  }),
+  rowsOf(workloads.JOB_COUNTS, 'writes', 'calls')('job-writes', 'Opens and writes of a job', { goal: 4 }),
+  rowsOf(workloads.JOB_COUNTS, 'bytes', 'bytes')('job-bytes', "Bytes of PostgreSQL's log for a job", {
+    goal: 2_500,
+  }),
   statements('child', 'child workflow', 6),
   rowsOf(STATEMENTS, 'nextDay', 'calls')('next-day', 'Opens and writes for a finished job, a day later', {
     goal: 0.1,

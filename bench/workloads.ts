@@ -158,6 +158,14 @@ export const STATEMENTS: Workload = {
   },
 };
 
+export const JOB_COUNTS: Workload = {
+  name: 'Writes of a job',
+  method: `Jobs with \`perNode: 10\` and an idempotency key are added in waves of 64. A trigger counts the changed rows, except
+those of leases. The write-ahead log is measured without that trigger, and between two checkpoints. An open counts as a write.`,
+  isCount: true,
+  systems: { Beamish: single('counts', 'queuedJob', {}, POSTGRES) },
+};
+
 export const FULL_FEED_BYTES: Workload = {
   name: 'Bytes of an event in a full feed',
   method: 'The same, in a feed that keeps 100 events, so that each event displaces one.',

@@ -11,12 +11,13 @@ const { entity, local } = beamish;
 const STEPS = 50;
 const CHILDREN = 10;
 const JOB_WAVES = 6;
+const QUEUED_WAVES = 20;
 const EVENTS = 200;
 const FULL_EVENTS = 100;
 const ITEMS = 2_000;
 
 /** A trigger also sees the statements inside functions. Leases are left out, because time decides their number. */
-const COUNT_STATEMENTS = `
+const countChanges = (each) => `
   CREATE UNLOGGED SEQUENCE statements;
   CREATE FUNCTION counted() RETURNS trigger LANGUAGE plpgsql
     AS $$ BEGIN PERFORM nextval('public.statements'); RETURN NULL; END $$;
@@ -24,7 +25,7 @@ const COUNT_STATEMENTS = `
     FOR name IN SELECT tablename FROM pg_tables WHERE schemaname = 'beamish' AND tablename NOT IN ('hosts', 'shards')
     LOOP
       EXECUTE format('CREATE TRIGGER counted AFTER INSERT OR UPDATE OR DELETE ON beamish.%I
-        EXECUTE FUNCTION public.counted()', name);
+        FOR EACH ${each} EXECUTE FUNCTION public.counted()', name);
     END LOOP;
   END $$`;
 
@@ -40,7 +41,7 @@ async function settled(count, quietMs) {
 async function statementsOf({ url, pool, number }, entities, act, { units = 1, waves = 1 }) {
   const node = await startHost(entities, await postgres(url));
   await act(node, 0);
-  await pool.query(COUNT_STATEMENTS);
+  await pool.query(countChanges('STATEMENT'));
   // Each look takes a number of the sequence too.
   let looks = 0;
   const count = async () => (await number("SELECT nextval('statements')")) - ++looks;
@@ -85,11 +86,32 @@ async function job() {
   return { job: perJob, nextDay: (await callsNextDay(database, Mail)) / ends.size };
 }
 
-/** Returns how often a node opens or writes a key of `Mail` when the idempotency keys have expired. */
-async function callsNextDay({ url, number }, Mail) {
-  const now = Date.now;
-  Date.now = () => now() + 25 * 3_600_000;
-  const storage = await postgres(url);
+/** Returns what a job with `perNode: 10` costs: opens and writes, changed rows, and bytes of the log. */
+async function queuedJob() {
+  const { url, pool, number } = await startPostgres();
+  const [Mail, storage] = [mailEntity(() => {}, { perNode: 10 }), await postgres(url)];
+  const calls = countCalls(storage);
+  const node = await startHost([Mail], storage);
+  const add = (id) =>
+    node.client(Mail(`${id}`), { ...PATIENT, idempotencyKey: 'add' }).add('ada@example.com');
+  let ids = 0;
+  /** Returns how much `count` grows for each job. The next wave begins when all jobs have ended. */
+  const perJob = async (count) => {
+    const [before, first] = [await count(), ids];
+    for (let wave = 0; wave < scaled(QUEUED_WAVES); wave += 1) {
+      await callTimes(CALLERS, () => add(++ids));
+      while ((await number('SELECT count(bytes) FROM beamish.absent')) < ids) await sleep(20);
+    }
+    return ((await count()) - before) / (ids - first);
+  };
+  const writes = await perJob(calls);
+  const bytes = await perJob(() => number("SELECT pg_current_wal_insert_lsn() - '0/0'"));
+  await pool.query(countChanges('ROW'));
+  return { writes, bytes, rows: await perJob(() => number('SELECT last_value FROM statements')) };
+}
+
+/** Returns a function that says how often a key of `mailEntity` has been opened or written. */
+function countCalls(storage) {
   let calls = 0;
   for (const method of ['open', 'save', 'remove']) {
     const real = storage[method];
@@ -98,13 +120,22 @@ async function callsNextDay({ url, number }, Mail) {
       return real.call(storage, key, ...rest);
     };
   }
+  return () => calls;
+}
+
+/** Returns how often a node opens or writes a key of `Mail` when the idempotency keys have expired. */
+async function callsNextDay({ url, number }, Mail) {
+  const now = Date.now;
+  Date.now = () => now() + 25 * 3_600_000;
+  const storage = await postgres(url);
+  const calls = countCalls(storage);
   const node = await startHost([Mail], storage);
   // Only a node that has its shards looks for keys that are due.
   await retry(async () => check('the owner of a key', (await node.locate(Mail('0'))).node, node.name));
   // A node that deletes nothing makes no calls either.
   const left = () => number('SELECT count(bytes) FROM beamish.absent');
   await retry(async () => check('the finished jobs that are left', await left(), 0));
-  return await settled(() => calls, 2_000);
+  return await settled(calls, 2_000);
 }
 
 /** Text that compression does not make much smaller. */
@@ -150,4 +181,4 @@ async function list({ isArgument }) {
   return { bytes: (written() - before) / items.length };
 }
 
-serve({ step, child, job, feed, list });
+serve({ step, child, job, queuedJob, feed, list });

@@ -187,18 +187,19 @@ DECLARE
   is_lead boolean := (SELECT id FROM hosts WHERE run = own_run) = (SELECT min(id) FROM "golden9".hosts
   WHERE delivers AND (SELECT true FROM "golden9".shards WHERE host = id LIMIT 1));
   names text[];
-  last text := '';
 BEGIN
   names := ARRAY(SELECT e FROM unnest(hosted) e
     WHERE (SELECT true FROM entity_sends WHERE entity = e AND turn IS NOT NULL ORDER BY turn LIMIT 1)
       OR revives AND (SELECT true FROM entity_sends WHERE due = 'infinity' AND entity = e LIMIT 1))
     || ARRAY(SELECT entity FROM (SELECT entity FROM entity_sends WHERE due <= now() ORDER BY due LIMIT 100) d
       WHERE is_lead OR entity = ANY (hosted));
-  FOR step IN 1..CASE WHEN is_lead THEN 100 ELSE 0 END LOOP
-    SELECT entity INTO last FROM entity_sends WHERE entity > last AND turn IS NOT NULL ORDER BY entity, turn LIMIT 1;
-    EXIT WHEN last IS NULL;
-    names := names || last;
-  END LOOP;
+  names := names || ARRAY(WITH RECURSIVE search (step, name) AS (
+      SELECT 0, '' COLLATE "C" WHERE is_lead
+      UNION ALL
+      SELECT step + 1, s.entity FROM search, LATERAL (
+        SELECT entity FROM entity_sends WHERE entity > name AND turn IS NOT NULL ORDER BY entity, turn LIMIT 1) s
+      WHERE step < 100)
+    SELECT name FROM search WHERE step > 0);
   RETURN jsonb_build_object('entities', ARRAY(SELECT DISTINCT unnest(names)),
     'isSlow', clock_timestamp() - began > '200 ms');
 END
@@ -288,19 +289,20 @@ BEGIN
     present AS (
       UPDATE states s SET token = new_token, number = 0 FROM wanted k
       WHERE is_present AND s.ctid = (SELECT ctid FROM states WHERE id = k.id FOR NO KEY UPDATE SKIP LOCKED)
-      RETURNING k.*, bytes),
+      RETURNING k.*, bytes, inline),
     others AS (
       UPDATE absent a SET token = new_token, number = 0, opened_at = now() FROM wanted k
       WHERE is_present IS NULL AND a.ctid = (SELECT ctid FROM absent WHERE id = k.id FOR NO KEY UPDATE SKIP LOCKED)
-      RETURNING k.*, bytes)
-    SELECT k.n, new_token, encode(coalesce((
+      RETURNING k.*, bytes, inline)
+    SELECT k.n, new_token, encode(CASE WHEN k.bytes IS NOT NULL AND coalesce(k.inline, 0) & 1 = 0
+      THEN coalesce((
         SELECT substr(k.bytes, 1, tail.number::integer) || tail.bytes FROM events tail
-        WHERE tail.id = k.id AND tail.feed = -1), k.bytes), 'base64'), lists.*
+        WHERE tail.id = k.id AND tail.feed = -1), k.bytes) ELSE k.bytes END, 'base64'), lists.*
     FROM (TABLE present UNION ALL TABLE others) k
     LEFT JOIN LATERAL (
-      SELECT * FROM read_lists(k.id, NULL, wants_receipts, 32000)
-      WHERE (SELECT true FROM events WHERE id = k.id AND feed >= 0 LIMIT 1)
-        OR wants_receipts AND (SELECT true FROM receipts WHERE id = k.id LIMIT 1)
+      SELECT * FROM read_lists(k.id, NULL, wants_receipts AND k.bytes IS NOT NULL AND coalesce(k.inline, 0) & 2 = 0, 32000)
+      WHERE k.bytes IS NOT NULL AND coalesce(k.inline, 0) & 1 = 0 AND (SELECT true FROM events WHERE id = k.id AND feed >= 0 LIMIT 1)
+        OR wants_receipts AND k.bytes IS NOT NULL AND coalesce(k.inline, 0) & 2 = 0 AND (SELECT true FROM receipts WHERE id = k.id LIMIT 1)
       OFFSET 0) lists ON true;
   ELSIF added <> '{}' THEN
     SET LOCAL synchronous_commit = off;
@@ -421,15 +423,11 @@ CREATE FUNCTION golden9.release_sends() RETURNS trigger
     SET enable_sort TO 'off'
     AS $$
 DECLARE
-  own bytea;
-  s record;
+  held tid[] := ARRAY(SELECT s.ctid FROM (SELECT DISTINCT lane FROM deleted) d, LATERAL (
+      SELECT ctid, turn, due, stuck_at FROM entity_sends WHERE lane = d.lane ORDER BY number LIMIT 1 FOR UPDATE) s
+    WHERE num_nonnulls(s.turn, s.due, s.stuck_at) = 0);
 BEGIN
-  FOR own IN SELECT DISTINCT lane FROM deleted LOOP
-    SELECT number, turn, due, stuck_at INTO s FROM entity_sends WHERE lane = own ORDER BY number LIMIT 1 FOR UPDATE;
-    IF FOUND AND num_nonnulls(s.turn, s.due, s.stuck_at) = 0 THEN
-      UPDATE entity_sends SET turn = lane WHERE lane = own AND number = s.number;
-    END IF;
-  END LOOP;
+  IF held <> '{}' THEN UPDATE entity_sends SET turn = lane WHERE ctid = ANY (held); END IF;
   RETURN NULL;
 END
 $$;
@@ -523,25 +521,23 @@ CREATE FUNCTION golden9.settle_sends(changes jsonb) RETURNS integer
     SET lock_timeout TO '500ms'
     AS $$
 DECLARE
-  c record;
-  changed integer := 0;
+  deleted integer;
+  updated integer := 0;
 BEGIN
-  FOR c IN SELECT * FROM jsonb_to_recordset(changes) x (lane text, number bigint, id text, ready boolean,
-    "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text)
-  LOOP
-    IF c.failures IS NULL THEN
-      DELETE FROM entity_sends WHERE lane = decode(c.lane, 'hex') AND number = c.number AND id = c.id
-        AND (c.ready OR turn IS NULL);
-    ELSE
-      UPDATE entity_sends SET id = c."nextId", since = c."sinceMs", failures = c.failures, error = c.error,
-        turn = CASE WHEN c."pauseMs" IS NULL AND NOT c."isStuck" THEN lane END,
-        due = CASE WHEN c.host IS NULL THEN now() + c."pauseMs" * interval '1 ms' ELSE 'infinity' END,
-        stuck_at = CASE WHEN c."isStuck" THEN now() END, stuck_by = c.host
-      WHERE lane = decode(c.lane, 'hex') AND number = c.number AND id = c.id AND (turn IS NOT NULL) = c.ready;
-    END IF;
-    changed := changed + FOUND::integer;
-  END LOOP;
-  RETURN changed;
+  DELETE FROM entity_sends s USING jsonb_to_recordset(changes) c (lane text, number bigint, id text, ready boolean,
+  "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text)
+  WHERE c.failures IS NULL AND s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id AND (c.ready OR s.turn IS NULL);
+  GET DIAGNOSTICS deleted = ROW_COUNT;
+  IF deleted < jsonb_array_length(changes) THEN
+    UPDATE entity_sends s SET id = c."nextId", since = c."sinceMs", failures = c.failures, error = c.error,
+      turn = CASE WHEN c."pauseMs" IS NULL AND NOT c."isStuck" THEN s.lane END,
+      due = CASE WHEN c.host IS NULL THEN now() + c."pauseMs" * interval '1 ms' ELSE 'infinity' END,
+      stuck_at = CASE WHEN c."isStuck" THEN now() END, stuck_by = c.host
+    FROM jsonb_to_recordset(changes) c (lane text, number bigint, id text, ready boolean,
+  "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text) WHERE c.failures IS NOT NULL AND s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id AND (s.turn IS NOT NULL) = c.ready;
+    GET DIAGNOSTICS updated = ROW_COUNT;
+  END IF;
+  RETURN deleted + updated;
 END
 $$;
 
@@ -557,23 +553,23 @@ CREATE FUNCTION golden9.take_sends(r jsonb) RETURNS jsonb
     AS $_$
 DECLARE
   wanted text := r->>'entity';
-  own bigint := (SELECT id FROM hosts WHERE run = r->>'run');
-  lead bigint := (SELECT min(id) FROM "golden9".hosts
-  WHERE delivers AND (SELECT true FROM "golden9".shards WHERE host = id LIMIT 1));
-  busy text := r->>'busy';
-  place bytea := decode(r->>'after', 'hex');
-  room integer := r->'count';
-  retries integer := r->'retries';
-  bytes integer := r->'bytes';
+  own bigint;
+  lead bigint;
+  delivering bigint[];
   holds integer := r->'holds';
-  changed integer;
   revived integer := 0;
-  s record;
-  sends jsonb[] := '{}';
+  retried tid[];
+  taken tid[];
+  failed tid[];
+  last bytea;
+  sends jsonb;
 BEGIN
-  PERFORM settle_sends(r->'outcomes');
-  UPDATE entity_sends SET turn = lane, due = NULL WHERE ctid = ANY (ARRAY(
-    SELECT ctid FROM entity_sends WHERE due <= now() ORDER BY due LIMIT 1000 FOR UPDATE SKIP LOCKED));
+  IF r->'outcomes' <> '[]' THEN PERFORM settle_sends(r->'outcomes'); END IF;
+  SELECT min(id) FILTER (WHERE run = r->>'run'), (SELECT min(id) FROM "golden9".hosts
+  WHERE delivers AND (SELECT true FROM "golden9".shards WHERE host = id LIMIT 1)), array_agg(id) FILTER (WHERE delivers)
+  INTO own, lead, delivering FROM hosts;
+  retried := ARRAY(SELECT ctid FROM entity_sends WHERE due <= now() ORDER BY due LIMIT 1000 FOR UPDATE SKIP LOCKED);
+  IF retried <> '{}' THEN UPDATE entity_sends SET turn = lane, due = NULL WHERE ctid = ANY (retried); END IF;
   IF r->'revives' THEN
     UPDATE entity_sends SET turn = lane, due = NULL, stuck_at = NULL, stuck_by = NULL WHERE ctid = ANY (ARRAY(
       SELECT ctid FROM entity_sends WHERE due = 'infinity' AND entity = wanted AND stuck_by <> r->>'host'
@@ -581,42 +577,49 @@ BEGIN
       LIMIT 1000 FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS revived = ROW_COUNT;
   END IF;
-  FOR step IN 1..3000 LOOP
-    EXIT WHEN room <= 0 OR bytes <= 0;
-    SELECT turn INTO place FROM entity_sends WHERE entity = wanted AND turn > place ORDER BY turn LIMIT 1;
-    EXIT WHEN place IS NULL;
-    CONTINUE WHEN strpos(busy, encode(place, 'hex')) > 0;
-    IF (own = coalesce((SELECT (SELECT id FROM hosts WHERE id = host AND delivers) FROM shards
-      WHERE entity = wanted AND shard = 256 * get_byte(place, 0) + get_byte(place, 1)), lead)) IS NOT TRUE THEN
-      place := substr(place, 1, 2) || decode(repeat('ff', 15), 'hex');
-      CONTINUE;
-    END IF;
-    SELECT * INTO s FROM entity_sends WHERE lane = place
-      AND number = (SELECT number FROM entity_sends WHERE lane = place ORDER BY number LIMIT 1)
-    FOR UPDATE SKIP LOCKED;
-    CONTINUE WHEN NOT FOUND;
-    IF s.due IS NOT NULL OR s.stuck_at IS NOT NULL THEN
-      UPDATE entity_sends SET turn = NULL WHERE ctid = ANY (ARRAY(
-        SELECT ctid FROM entity_sends WHERE entity = wanted AND turn = place AND number + 0 > s.number
-        LIMIT holds FOR UPDATE SKIP LOCKED));
-      GET DIAGNOSTICS changed = ROW_COUNT;
-      holds := holds - changed;
-    ELSIF s.failures = 0 OR retries > 0 THEN
-      IF s.since IS NULL THEN
-        UPDATE entity_sends SET since = (r->'nowMs')::float8 WHERE lane = place AND number = s.number;
-      END IF;
-      sends := array_append(sends,
-        jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
+  WITH RECURSIVE search (step, place, head, has_failed, is_taken, room, retries, bytes) AS (
+    SELECT 0, decode(r->>'after', 'hex'), NULL::tid, false, false,
+      (r->'count')::integer, (r->'retries')::integer, (r->'bytes')::integer
+    UNION ALL
+    SELECT step + 1, CASE WHEN l.is_own THEN l.turn ELSE substr(l.turn, 1, 2) || decode(repeat('ff', 15), 'hex') END,
+      h.ctid, h.has_failed, t.size IS NOT NULL,
+      room - num_nonnulls(t.size), retries - coalesce(t.retry, 0), bytes - coalesce(t.size, 0)
+    FROM search
+    LEFT JOIN LATERAL (
+      SELECT turn, own = coalesce((SELECT host FROM shards WHERE entity = wanted
+        AND shard = 256 * get_byte(turn, 0) + get_byte(turn, 1) AND host + 0 = ANY (delivering)), lead) AS is_own
+      FROM entity_sends WHERE entity = wanted AND turn > place ORDER BY turn LIMIT 1) l ON true
+    LEFT JOIN LATERAL (
+      SELECT ctid, key, args, context, failures, due IS NOT NULL OR stuck_at IS NOT NULL AS has_failed
+      FROM entity_sends
+      WHERE l.is_own AND l.turn NOT IN (SELECT decode(string_to_table(r->>'busy', ','), 'hex'))
+        AND lane = l.turn AND number = (SELECT number FROM entity_sends WHERE lane = l.turn ORDER BY number LIMIT 1)
+      LIMIT 1 FOR UPDATE SKIP LOCKED) h ON true
+    LEFT JOIN LATERAL (
+      SELECT least(h.failures, 1) AS retry,
+        octet_length(h.key) + octet_length(h.args::text) + octet_length(h.context::text) AS size
+      WHERE NOT h.has_failed AND (h.failures = 0 OR retries > 0) OFFSET 0) t ON true
+    WHERE place IS NOT NULL AND step < 3000 AND room > 0 AND bytes > 0)
+  SELECT array_agg(head) FILTER (WHERE is_taken), array_agg(head) FILTER (WHERE has_failed),
+    (array_agg(place ORDER BY step DESC))[1]
+  INTO taken, failed, last FROM search;
+  IF failed IS NOT NULL THEN
+    UPDATE entity_sends SET turn = NULL WHERE ctid = ANY (ARRAY(
+      SELECT behind.ctid FROM entity_sends h, LATERAL (
+        SELECT ctid FROM entity_sends WHERE entity = wanted AND turn = h.lane AND number + 0 > h.number
+        LIMIT holds FOR UPDATE SKIP LOCKED) behind
+      WHERE h.ctid = ANY (failed) LIMIT holds));
+  END IF;
+  IF taken IS NOT NULL THEN
+    WITH begun AS (UPDATE entity_sends SET since = (r->'nowMs')::float8 WHERE ctid = ANY (taken) AND since IS NULL)
+    SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
   'atMs', s.stuck_at, 'host', s.stuck_by)) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
-          'context', coalesce(s.context->>'$beamish:json', s.context::text)));
-      room := room - 1;
-      retries := retries - least(s.failures, 1);
-      bytes := bytes - octet_length(s.key) - octet_length(s.args::text) - octet_length(s.context::text);
-    END IF;
-  END LOOP;
-  RETURN jsonb_build_object('sends', sends, 'after', encode(place, 'hex'), 'revives', revived = 1000);
+      'context', coalesce(s.context->>'$beamish:json', s.context::text)))
+    INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
+  END IF;
+  RETURN jsonb_build_object('sends', coalesce(sends, '[]'), 'after', encode(last, 'hex'), 'revives', revived = 1000);
 END
 $_$;
 
@@ -635,7 +638,9 @@ BEGIN
   IF cardinality(ids) = 1 AND presents[1] AND afters[1] > 0
     AND (list_changes[1] IS NULL OR length(heads[1]) <= 1000) THEN
     UPDATE states SET number = numbers[1], bytes = heads[1], state = copies[1]::jsonb, shard = shard_list[1],
-      alarm = alarms[1], saved_at = now(), signature = coalesce(signatures[1], '')
+      alarm = alarms[1], saved_at = now(), signature = coalesce(signatures[1], ''),
+      (inline, expiry, running, queued, has_slot) = (nullif(split_part(term_lists[1], ' ', 3), '')::smallint, nullif(split_part(term_lists[1], ' ', 4), '')::float8,
+        nullif(split_part(term_lists[1], ' ', 5), '')::integer, nullif(split_part(term_lists[1], ' ', 6), '')::integer, nullif(split_part(term_lists[1], ' ', 7), '')::boolean)
     WHERE ctid = (
       SELECT ctid FROM states WHERE id = ids[1] AND token = tokens[1] AND number BETWEEN afters[1] AND numbers[1]
         AND terms IS NOT DISTINCT FROM nullif(split_part(term_lists[1], ' ', 1), '')::uuid[] AND places IS NOT DISTINCT FROM nullif(split_part(term_lists[1], ' ', 2), '')::bytea[]
@@ -660,7 +665,8 @@ BEGIN
     INTO batch FROM (
       SELECT *, applies AND (had_terms, had_places) IS DISTINCT FROM (terms, places) AS reindexes,
         applies AND NOT present AND NOT (is_removal AND was_blank IS TRUE) AS to_absent,
-        CASE WHEN NOT applies THEN NULL WHEN is_removal THEN '{"clears": true, "tables": []}' ELSE lists::jsonb END AS change
+        CASE WHEN NOT applies THEN NULL WHEN is_removal AND lists IS NULL THEN '{"clears": true, "tables": []}'
+          ELSE nullif(lists, '{}')::jsonb END AS change
       FROM (
         SELECT present, lists, head IS NULL AS is_removal, coalesce(kept.ctid, removed.ctid) AS in_states,
           a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL AS applies,
@@ -734,27 +740,33 @@ BEGIN
         state = CASE WHEN is_same THEN s.state
           WHEN length(head) > 1000 AND copy IS NOT NULL THEN coalesce(nullif(copy::jsonb, s.state), s.state)
           ELSE copy::jsonb END,
-        signature = coalesce(u.signature, ''), terms = nullif(split_part(entry, ' ', 1), '')::uuid[], places = nullif(split_part(entry, ' ', 2), '')::bytea[]
+        signature = coalesce(u.signature, ''), terms = nullif(split_part(entry, ' ', 1), '')::uuid[], places = nullif(split_part(entry, ' ', 2), '')::bytea[],
+        (inline, expiry, running, queued, has_slot) = (nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8,
+        nullif(split_part(entry, ' ', 5), '')::integer, nullif(split_part(entry, ' ', 6), '')::integer, nullif(split_part(entry, ' ', 7), '')::boolean)
       FROM unnest(batch.in_states, batch.unchanged, presents, numbers, heads, copies, shard_list, alarms, signatures,
         term_lists) u (in_states, is_same, present, number, head, copy, shard, alarm, signature, entry)
       WHERE present AND s.ctid = in_states;
     END IF;
     IF batch.fills_absent THEN
-      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes)
+      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, inline, expiry)
       SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
         CASE WHEN c->'isFinished' = 'true' THEN 'infinity'::timestamptz ELSE now() END,
-        kept.entity, kept.key, kept.alarm, kept.shard, head
-      FROM unnest(batch.to_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes)
-        u (to_absent, id, token, number, entity, key, alarm, shard, head, c)
+        kept.entity, kept.key, kept.alarm, kept.shard, head, nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8
+      FROM unnest(batch.to_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
+        u (to_absent, id, token, number, entity, key, alarm, shard, head, c, entry)
       LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
       WHERE to_absent ORDER BY id
       ON CONFLICT (id) DO UPDATE SET token = excluded.token, number = excluded.number, opened_at = excluded.opened_at,
-        entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes;
+        entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes,
+        inline = excluded.inline, expiry = excluded.expiry;
     END IF;
     IF batch.creates THEN
-      INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes, signature, terms, places)
+      INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes, signature, terms, places,
+        inline, expiry, running, queued, has_slot)
       SELECT entity, key, copy::jsonb, now(), alarm, shard, id, token, number, head, coalesce(signature, ''),
-        nullif(split_part(entry, ' ', 1), '')::uuid[], nullif(split_part(entry, ' ', 2), '')::bytea[]
+        nullif(split_part(entry, ' ', 1), '')::uuid[], nullif(split_part(entry, ' ', 2), '')::bytea[],
+        nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8,
+        nullif(split_part(entry, ' ', 5), '')::integer, nullif(split_part(entry, ' ', 6), '')::integer, nullif(split_part(entry, ' ', 7), '')::boolean
       FROM unnest(batch.in_absent, presents, ids, tokens, numbers, entities, keys, heads, copies, shard_list, alarms,
         signatures, term_lists) u (in_absent, present, id, token, number, entity, key, head, copy, shard, alarm, signature, entry)
       WHERE present AND in_absent IS NOT NULL;
@@ -771,6 +783,7 @@ BEGIN
     lacking text;
   BEGIN
     -- "clears" deletes all events and receipts. "firsts" has for each feed the first event that stays.
+    -- Without both, the key has no rows in events, and none is looked for.
     gone := ARRAY(SELECT e.ctid FROM unnest(ids, changes) u (id, c), LATERAL (
       SELECT ctid FROM events WHERE id = u.id AND (c->'clears' = 'true' OR c->'firsts' = '[]')
       UNION ALL
@@ -789,12 +802,12 @@ BEGIN
       ON CONFLICT (id, feed, number) DO UPDATE SET bytes = excluded.bytes;
     END IF;
 
-    -- Each write also deletes some expired receipts of its key.
+    -- A write with "savedMs" also deletes some expired receipts of its key.
     gone := ARRAY(SELECT r.ctid FROM unnest(ids, changes) u (id, c), LATERAL (
       SELECT ctid FROM receipts WHERE id = u.id
-        AND until <= CASE c->'clears' WHEN 'true' THEN 'Infinity' ELSE (c->'savedMs')::double precision END
-      ORDER BY until LIMIT CASE c->'clears' WHEN 'true' THEN NULL ELSE 256 + jsonb_array_length(c->'receipts') END) r
-      WHERE c IS NOT NULL);
+        AND until <= CASE WHEN (c->'clears' = 'true' OR c ? 'clearsReceipts') THEN 'Infinity' ELSE (c->'savedMs')::double precision END
+      ORDER BY until LIMIT CASE WHEN (c->'clears' = 'true' OR c ? 'clearsReceipts') THEN NULL ELSE 256 + jsonb_array_length(c->'receipts') END) r
+      WHERE c ?| '{clears, clearsReceipts, savedMs}');
     IF gone <> '{}' THEN DELETE FROM receipts WHERE ctid = ANY (gone); END IF;
     IF all_changes @? '$[*].receipts[0]' THEN
       INSERT INTO receipts (id, receipt, until, bytes)
@@ -851,7 +864,9 @@ CREATE TABLE golden9.absent (
     id bytea NOT NULL,
     token uuid NOT NULL,
     number bigint NOT NULL,
-    bytes bytea
+    bytes bytea,
+    expiry double precision,
+    inline smallint
 );
 
 CREATE SEQUENCE golden9.beamish_lastval
@@ -861,8 +876,6 @@ CREATE SEQUENCE golden9.beamish_lastval
     NO MAXVALUE
     CACHE 1
     CYCLE;
-
-GRANT USAGE,UPDATE ON SEQUENCE golden9.beamish_lastval TO PUBLIC;
 
 CREATE TABLE golden9.beamish_locks (
     resource bytea NOT NULL,
@@ -1002,13 +1015,18 @@ CREATE TABLE golden9.states (
     bytes bytea NOT NULL,
     signature text DEFAULT ''::text NOT NULL COLLATE pg_catalog."C",
     terms uuid[],
-    places bytea[]
+    places bytea[],
+    expiry double precision,
+    inline smallint,
+    running integer,
+    queued integer,
+    has_slot boolean
 )
 WITH (fillfactor='70');
 
 COMMENT ON COLUMN golden9.states.state IS 'A read-only copy for queries. Beamish loads the column bytes.';
 
-COPY golden9.absent (entity, key, opened_at, alarm, shard, id, token, number, bytes) FROM stdin;
+COPY golden9.absent (entity, key, opened_at, alarm, shard, id, token, number, bytes, expiry, inline) FROM stdin;
 \.
 
 COPY golden9.beamish_locks (resource, requester, holder, token, renewed_at, lease_ms) FROM stdin;
@@ -1045,8 +1063,10 @@ COPY golden9.receipts (id, receipt, until, bytes) FROM stdin;
 COPY golden9.shards (entity, shard, host) FROM stdin;
 \.
 
-COPY golden9.states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes, signature, terms, places) FROM stdin;
+COPY golden9.states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes, signature, terms, places, expiry, inline, running, queued, has_slot) FROM stdin;
 \.
+
+SELECT pg_catalog.setval('golden9.beamish_lastval', -9223372036854775808, false);
 
 SELECT pg_catalog.setval('golden9.entity_sends_number_seq', 1, false);
 
@@ -1101,6 +1121,8 @@ ALTER TABLE ONLY golden9.states
 
 CREATE INDEX absent_alarm ON golden9.absent USING btree (shard, alarm) WHERE (alarm IS NOT NULL);
 
+CREATE INDEX absent_expiry ON golden9.absent USING btree (expiry) WHERE (expiry IS NOT NULL);
+
 CREATE INDEX absent_unused ON golden9.absent USING btree (opened_at) WHERE (bytes IS NULL);
 
 CREATE INDEX entity_sends_due ON golden9.entity_sends USING btree (due, entity) WHERE (due IS NOT NULL);
@@ -1117,7 +1139,11 @@ CREATE INDEX shards_host ON golden9.shards USING btree (host);
 
 CREATE INDEX states_alarm ON golden9.states USING btree (shard, alarm) WHERE (alarm IS NOT NULL);
 
+CREATE INDEX states_due ON golden9.states USING btree (entity, (((LEAST(running, 1) * 1) + (LEAST(queued, 1) * 2))), COALESCE("left"(key, 200), ''::text), id) INCLUDE (shard, running, queued) WHERE (running IS NOT NULL);
+
 CREATE INDEX states_entity ON golden9.states USING btree (entity, signature, id) WHERE (entity >= ''::text);
+
+CREATE INDEX states_expiry ON golden9.states USING btree (expiry) WHERE (expiry IS NOT NULL);
 
 CREATE INDEX states_key ON golden9.states USING hash (key);
 
@@ -1159,3 +1185,5 @@ CREATE TRIGGER release_sends AFTER DELETE ON golden9.entity_sends REFERENCING OL
 
 ALTER TABLE ONLY golden9.shards
     ADD CONSTRAINT shards_host_fkey FOREIGN KEY (host) REFERENCES golden9.hosts(id) ON DELETE CASCADE;
+
+GRANT USAGE,UPDATE ON SEQUENCE golden9.beamish_lastval TO PUBLIC;

@@ -106,6 +106,11 @@ describe('0.3.0', needsCommit(LAST_RELEASE), () => {
     const tools = earlier.states(storageOf(earlier, folder));
     for (const key of Object.keys(MARKS))
       await expect(tools.put(`shop/${key}`, {})).rejects.toThrow(/format.* 8/);
+    for (const key of Object.keys(MARKS))
+      await expect(tools.show(`shop/${key}`)).rejects.toThrow(/format.* 8/);
+    const target = earlier.files(join(folder, 'copy'));
+    await tools.copy(target).catch(() => {});
+    expect(await earlier.states(target).list('shop')).toEqual(['shop/plain']);
     expect(effects).toEqual([]);
     expect(await values()).toEqual(written);
 

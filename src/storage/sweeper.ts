@@ -1,7 +1,7 @@
 /**
  * How a built-in storage deletes what has lost its cause. `entity/host/sweep.ts` drives it.
  *
- * **Receipts** go when they have expired on the clock of each host. The head of their key stays as it is, and
+ * **Receipts** go when they have expired on the clock of each host. The rest of their key stays as it is, and
  * its token stays valid.
  *
  * **A finished key** was removed, and has only receipts, like a job that has run. Usually its host starts a

@@ -66,7 +66,7 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     await admin.on('notice', ({ message }) => notices.push(message!)).query(schemaScript(schema, schema));
     const storage = storageAt(running.server.urlOf('postgres', schema), { schema });
     await fill(storage, ['room/1']);
-    expect(notices).toHaveLength(2);
+    expect(notices).toHaveLength(4);
     for (const notice of notices) {
       let warning: string | undefined;
       const next = () => (warning ??= abilitiesOf(storage).takeWarning!()?.text);
@@ -79,14 +79,13 @@ describe('the migration of a table with rows', needs('PostgreSQL', 'PgBouncer'),
     expect(await indexesOf(schema)).toEqual(DONE);
   });
 
-  it('from version 6 waits for no open transaction or vacuum outside the table hosts', async () => {
+  it('from version 6 waits for no open transaction or vacuum outside the tables that it alters', async () => {
     const dump = readFileSync(new URL('../../golden/postgres-6.sql', import.meta.url));
     execFileSync(join(running.server.bin, 'psql'), ['-X', '-v', 'ON_ERROR_STOP=1', running.server.url], {
       input: dump,
     });
-    const tables = TABLES.filter((table) => !['hosts', 'entity_sends', 'beamish_locks'].includes(table)).map(
-      (table) => `golden6.${table}`,
-    );
+    const changed = ['states', 'absent', 'hosts', 'entity_sends', 'beamish_locks'];
+    const tables = TABLES.filter((table) => !changed.includes(table)).map((table) => `golden6.${table}`);
     await holding(running.server, `LOCK ${tables} IN SHARE ROW EXCLUSIVE MODE`);
     await query(schemaScript('golden6'));
     expect(await query('SELECT version FROM golden6.beamish_version')).toEqual([{ version: VERSION }]);

@@ -130,7 +130,13 @@ describe('a schema of postgres() that is in use', needs('PostgreSQL', 'PgBouncer
   it('keeps only the events and receipts of the keys that a TRUNCATE has left', async () => {
     const schema = newSchema();
     const storage = at(schema);
-    const value = { ...withReceipts(DAY_MS), feeds: [{ name: 'said', first: 0 }], events: [[0, 0, 'hi']] };
+    // Beside a large state, both lists are rows.
+    const value = {
+      ...withReceipts(DAY_MS),
+      state: 'x'.repeat(3_000),
+      feeds: [{ name: 'said', first: 0 }],
+      events: [[0, 0, 'hi']],
+    };
     const lists = async () =>
       await query(`SELECT FROM ${schema}.events UNION ALL SELECT FROM ${schema}.receipts`);
     await put(storage, 'room/present', value);

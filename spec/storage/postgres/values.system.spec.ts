@@ -172,7 +172,8 @@ describe('a value in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('can be deleted by hand, with its events and idempotency keys, and its process is then fenced', async () => {
     const { storage, query } = newPlace();
-    const value = written({ state: 1, events: [[0, 1, 'a']], receipts: [receipt('id', 9)] });
+    // Beside a large state, both lists are rows.
+    const value = written({ state: 'x'.repeat(3_000), events: [[0, 1, 'a']], receipts: [receipt('id', 9)] });
     const save = await fill(storage, ['room/1', 'room/2'], value);
     await query("DELETE FROM $.states WHERE key = '1'");
     expect(await query('SELECT FROM $.events UNION ALL SELECT FROM $.receipts')).toHaveLength(2);

@@ -27,13 +27,19 @@ const Parent = entity('parent', { state: {} }, (self, id) => {
   return { run: () => task.run() };
 });
 
-const Job = entity('job', { state: {} }, (self) => {
-  const task = self.task('send', async ({ step, update }) => {
-    await step('send', async () => 'sent');
-    update('forget', () => void self.remove());
+const jobWith = (options: { perNode?: number }) =>
+  entity('job', { state: {} }, (self) => {
+    const task = self.task(
+      'send',
+      async ({ step, update }) => {
+        await step('send', async () => 'sent');
+        update('forget', () => void self.remove());
+      },
+      options,
+    );
+    return { add: () => task.start() };
   });
-  return { add: () => task.start() };
-});
+const Job = jobWith({});
 
 const Player = entity('player', { state: { game: '', best: 0 }, index: [['game', 'best']] }, (self) => {
   const scores = self.table<number>('scores');
@@ -68,7 +74,9 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const calls = (['open', 'save', 'remove'] as const).map((method) => vi.spyOn(storage, method));
     const node = await startNode({ entities, storage, epmd: { mode: 'off' } });
     onTestFinished(() => node.stop());
-    return { node, storageCalls: () => calls.flatMap(({ mock }) => mock.calls).length };
+    const storageCalls = (key?: string): number =>
+      calls.flatMap(({ mock }) => mock.calls.filter(([one]) => one === (key ?? one)).map(() => 1)).length;
+    return { node, storageCalls };
   }
 
   /** Creates the schema. The result counts its INSERT, UPDATE and DELETE statements, also in functions. */
@@ -102,6 +110,35 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await run(node, schema);
     await node.stop();
     expect((await statements()) / WAVE / units).toBeLessThanOrEqual(goal);
+  });
+
+  it.each([
+    ['without a limit', {}, { writes: 3, rows: 5 }],
+    ['that waits for a slot', { perNode: 1 }, { writes: 4, rows: 6 }],
+  ])('a job %s changes only the row of its key', async (_, options, usual) => {
+    const schema = newSchema();
+    const triggers = TABLES.filter((table) => !['hosts', 'shards'].includes(table)).map(
+      (table) => `CREATE TRIGGER noted AFTER INSERT OR UPDATE OR DELETE ON ${schema}.${table}
+        FOR EACH ROW EXECUTE FUNCTION ${schema}.noted()`,
+    );
+    await running.server.query(`${schemaScript(schema)} CREATE TABLE ${schema}.changes (name text, id text);
+      CREATE FUNCTION ${schema}.noted() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+        INSERT INTO ${schema}.changes VALUES (TG_TABLE_NAME, to_jsonb(coalesce(NEW, OLD))->>'id'); RETURN NULL;
+      END $$; ${triggers.join(';')}`);
+    const { node, storageCalls } = await start(schema, jobWith(options));
+    await runJobs(node, schema);
+    await node.stop();
+    const changes = await running.server.query(`SELECT DISTINCT name FROM ${schema}.changes ORDER BY name`);
+    expect(changes).toEqual([{ name: 'absent' }, { name: 'states' }]);
+    const jobs = await running.server.query(`SELECT key, count(*)::int AS rows FROM ${schema}.changes
+      JOIN ${schema}.absent a ON a.id::text = changes.id WHERE entity = 'job' GROUP BY key ORDER BY 2`);
+    // An open counts as a write. On a busy machine, a few runs get their first turn after a write of their own.
+    const counts = jobs.map(({ key, rows }) => ({
+      writes: storageCalls(`job/${key}`),
+      rows: rows as number,
+    }));
+    expect(counts[WAVE / 4]).toEqual(usual);
+    for (const { writes, rows } of counts) expect(rows - writes).toBe(usual.rows - usual.writes);
   });
 
   it('keys share the statements for their index entries, events and rows, and for their removal', async () => {

@@ -4,6 +4,7 @@ import { isPlain } from '../../checks.ts';
 import { isDate, isMap, isSet, isUint8Array } from '../../term/built-ins.ts';
 import { Atom, AtomMap, Float, inspectTerm, Tuple } from '../../term/index.ts';
 import { open } from '../envelope.ts';
+import type { DueColumns } from './due-runs.ts';
 
 /** The SHA-256 of any string, in Base64. JSON keeps halves of surrogate pairs apart, and UTF-8 does not. */
 export const idOf = (text: string): string => hash('sha256', JSON.stringify(text), 'base64');
@@ -37,6 +38,22 @@ export const fullKeyOf = ({ entity, key }: KeyColumns): string =>
 export function entryText(terms: readonly string[], places: readonly string[] = []): string | undefined {
   if (places.length > 0) return `{${terms.join()}} {${places.map((place) => `\\\\x${place}`).join()}}`;
   return terms.length === 0 ? undefined : `{${terms.join()}}`;
+}
+
+/** The columns that repeat parts of a head (`tables.ts`). */
+export interface Summary {
+  readonly inline: number;
+  readonly expiry: number | undefined;
+  readonly due: DueColumns | undefined;
+}
+
+/**
+ * Returns an element of the argument `term_lists` of `write`.
+ * @param entry - from `entryText`
+ */
+export function rowText(entry = '', { inline, expiry, due }: Summary): string {
+  const lists = `${entry.includes(' ') ? entry : `${entry} `} ${inline} ${expiry ?? ''}`;
+  return due === undefined ? lists : `${lists} ${due.running} ${due.queued} ${due.hasSlot ?? ''}`;
 }
 
 /** A larger state gets no copy. `jsonb` has limits, and the server needs much memory to parse it. */

@@ -21,6 +21,23 @@ export const IS_IN_EXPIRY_INDEX = 'until >= 0';
 export const expiryIndex = (schema: string): string =>
   `receipts_expiry ON ${schema}.receipts (until) WHERE ${IS_IN_EXPIRY_INDEX}`;
 
+/** The keys that have inline receipts (`inline.ts`), for the sweep. */
+export const inlineExpiryIndex = (schema: string, table: string): string =>
+  `${table}_expiry ON ${schema}.${table} (expiry) WHERE expiry IS NOT NULL`;
+
+/** The same as `prefix` in `index_terms`. */
+export const PREFIX_OF_KEY = `coalesce(left(key, ${PREFIX_LENGTH}), '')`;
+
+/** The bits of a *group* of keys with due runs (`due-runs.ts`). Keys that are about to start have neither. */
+export const RUNNING = 1;
+export const QUEUED = 2;
+export const DUE_GROUP = `(least(running, 1) * ${RUNNING} + least(queued, 1) * ${QUEUED})`;
+export const IS_DUE = 'running IS NOT NULL';
+
+export const dueIndex = (schema: string): string =>
+  `states_due ON ${schema}.states (entity, ${DUE_GROUP}, (${PREFIX_OF_KEY}), id) INCLUDE (shard, running, queued)
+  WHERE ${IS_DUE}`;
+
 export const STEM_BYTES = 1_500;
 export const stemOfPlace = (place: string): string => `substr(${place}, 1, ${STEM_BYTES})`;
 

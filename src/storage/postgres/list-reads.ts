@@ -1,11 +1,13 @@
 /** Reads the events and receipts of one key by page, for `inspect.ts`. It needs no migration. */
 import { messageOf } from '../../errors.ts';
-import type { Head, Receipt, StoredEvent } from '../appended.ts';
+import type { StoredEvent } from '../appended.ts';
 import { DamagedError, type ListReads, PAGE_BYTES } from '../reader.ts';
 import { StateCodec } from '../state-codec.ts';
 import { idOf } from './columns.ts';
 import type { Database, Query } from './database.ts';
+import { inlineEvents, inlineReceipts, type StoredHead } from './inline.ts';
 import type { Page } from './reads.ts';
+import { receiptIn } from './short-names.ts';
 
 /** One statement counts at most this many entries, so that its time limit does not limit their number. */
 export const COUNTED = 20_000;
@@ -15,8 +17,9 @@ export function listReads(
   { schema, place }: Database,
   query: Query,
   key: string,
-  { savedMs }: Head,
+  head: StoredHead,
 ): ListReads {
+  const { savedMs } = head;
   const codec = new StateCodec();
   const id = Buffer.from(idOf(key), 'base64');
   const decode = <T>(base64: string): T => {
@@ -39,8 +42,14 @@ export function listReads(
     return total;
   };
 
+  // One list may be in the head while the other is long.
+  const events = inlineEvents(codec, head);
+  const receipts = inlineReceipts(codec, head)?.filter(({ untilMs }) => untilMs > savedMs);
+
   return {
     events: async ({ feed, from, to, reverse, limit }) => {
+      const found = events?.filter(([at, number]) => at === feed && number >= from && number < to);
+      if (found !== undefined) return (reverse ? found.reverse() : found).slice(0, limit);
       const order = `ORDER BY number ${reverse ? 'DESC' : ''}`;
       const sql = `SELECT encode(bytes, 'base64') AS event FROM (
           SELECT number, bytes, sum(length(bytes)) OVER (${order}) - length(bytes) AS earlier FROM ${schema}.events
@@ -49,24 +58,29 @@ export function listReads(
       const rows = await query<{ event: string }>(sql, [id, feed, from, to, limit]);
       return rows.map(({ event }) => decode<StoredEvent>(event));
     },
-    countEvents: (feed, from) => {
+    countEvents: async (feed, from) => {
+      if (events !== undefined) return events.filter(([at, number]) => at === feed && number >= from).length;
       const sql = `SELECT count(*) AS count, max(number) AS last FROM (
         SELECT number FROM ${schema}.events WHERE id = $1 AND number > $2 AND feed = $3 ORDER BY number LIMIT ${COUNTED}) e`;
-      return count(sql, from - 1, feed);
+      return await count(sql, from - 1, feed);
     },
     async *receipts() {
+      if (receipts !== undefined) return yield receipts;
       const sql = `SELECT * FROM ${schema}.read_lists($1, $2::text::jsonb, true, ${PAGE_BYTES})`;
       for (let start: string | null = '{"receipt":""}'; start !== null; ) {
         const page: Page = (await query<Page>(sql, [id, start]))[0]!;
-        yield (page.receipt_list ?? []).map(decode<Receipt>).filter(({ untilMs }) => untilMs > savedMs);
+        yield (page.receipt_list ?? [])
+          .map((one) => receiptIn(decode(one)))
+          .filter(({ untilMs }) => untilMs > savedMs);
         start = page.rest;
       }
     },
-    countReceipts: () => {
+    countReceipts: async () => {
+      if (receipts !== undefined) return receipts.length;
       const sql = `SELECT count(*) FILTER (WHERE until > $3) AS count, max(encode(receipt, 'hex') COLLATE "C") AS last FROM (
         SELECT receipt, until FROM ${schema}.receipts WHERE id = $1 AND receipt > decode($2, 'hex')
         ORDER BY receipt LIMIT ${COUNTED}) r`;
-      return count(sql, '', savedMs);
+      return await count(sql, '', savedMs);
     },
   };
 }

@@ -7,9 +7,17 @@ import type { Database } from './database.ts';
 import { UNUSED_HOURS } from './functions/open.ts';
 import { FINISHED } from './functions/write.ts';
 import { IS_IN_EXPIRY_INDEX } from './indexes.ts';
+import { AS_BLANK, hasExpiredInline, sweepInline } from './inline-sweep.ts';
 import type { States } from './states.ts';
 
 const BATCH = 1_000;
+
+interface Found {
+  readonly count: number;
+  readonly has_expired: boolean;
+  readonly has_inline: boolean;
+  readonly has_dropped: boolean;
+}
 
 export function sweeperIn(database: Database, states: () => States): Sweeper {
   const { schema } = database;
@@ -21,16 +29,17 @@ export function sweeperIn(database: Database, states: () => States): Sweeper {
   const blanks = `${deleting('absent', `bytes IS NULL AND opened_at < now() - interval '${UNUSED_HOURS} hours'`)}
     SELECT count(*) AS count,
     EXISTS (SELECT FROM ${schema}.receipts WHERE ${IS_IN_EXPIRY_INDEX} AND until <= $1) AS has_expired,
+    ${hasExpiredInline(schema)} AS has_inline,
     EXISTS (SELECT FROM ${schema}.entity_tables WHERE id IS NULL) AS has_dropped FROM deleted`;
   // The server's clock stands in for those of the hosts that this one is not connected to.
   const untilMs = `(SELECT least($1::double precision,
       CASE WHEN count(*) > $2 THEN extract(epoch FROM now())::double precision * 1000 END)
     FROM ${schema}.hosts WHERE entities <> '[]')`;
-  // The row of a finished key becomes blank, like that of a removal, but keeps its token. The UPDATE by ctid
-  // misses a row that was opened or written since this statement began.
+  // The row of a finished key becomes blank. The UPDATE by ctid misses a row that was opened or written since
+  // this statement began.
   const receipts = `${deleting('receipts', `${IS_IN_EXPIRY_INDEX} AND until <= ${untilMs}`)},
     finished AS (
-      UPDATE ${schema}.absent SET bytes = NULL, entity = NULL, key = NULL, alarm = NULL, shard = NULL, opened_at = now()
+      UPDATE ${schema}.absent SET ${AS_BLANK}
       WHERE ctid = ANY (ARRAY(SELECT (
           SELECT ctid FROM ${schema}.absent WHERE id = d.id AND opened_at = ${FINISHED}
             AND (SELECT max(until) FROM ${schema}.receipts WHERE id = d.id) <= ${untilMs}
@@ -52,16 +61,20 @@ export function sweeperIn(database: Database, states: () => States): Sweeper {
   return {
     deletesFinished: true,
     async *sweep(host) {
-      let row:
-        | { readonly count: number; readonly has_expired: boolean; readonly has_dropped: boolean }
-        | undefined;
+      let row: Found | undefined;
       do {
-        [row] = await database.byIndex<NonNullable<typeof row>>(blanks, [host.nowMs()]);
+        [row] = await database.byIndex<Found>(blanks, [host.nowMs()]);
         yield;
       } while (row!.count === BATCH);
       if (row!.has_dropped) while ((await database.byIndex(dropped, []))[0]!.count !== 0) yield;
-      if (!row!.has_expired) return;
+      if (!row!.has_expired && !row!.has_inline) return;
       const { ms, hosts } = await host.slowestClock();
+      if (row!.has_inline && ms > Number.NEGATIVE_INFINITY)
+        yield* sweepInline(
+          database,
+          (await database.query(`SELECT ${untilMs} AS ms`, [ms, hosts]))[0]!.ms as number,
+        );
+      if (!row!.has_expired) return;
       do yield;
       while ((await database.byIndex(receipts, [ms, hosts]))[0]!.count === BATCH);
     },

@@ -2,13 +2,17 @@
  * The tables of a new schema. To change one, change it here, and add a migration to `schema.ts` that gives
  * existing databases the same result.
  */
-import { entityIndex, expiryIndex, keyIndex, PREFIX_LENGTH } from './indexes.ts';
+import { dueIndex, entityIndex, expiryIndex, inlineExpiryIndex, keyIndex, PREFIX_LENGTH } from './indexes.ts';
 
 /**
  * A key has a row in `states` if it exists, and in `absent` if it was only opened or has only receipts. It
  * never has both. `id` is the SHA-256 of the key, because an index cannot hold long keys. `token` is that of
- * the last `open`, and `number` counts the writes with it. `bytes` is the stored value, without its events
- * and receipts.
+ * the last `open`, and `number` counts the writes with it. `bytes` is the *head*: the stored value,
+ * without the events and receipts that are rows.
+ *
+ * The server cannot decode a head, so the last columns repeat parts of it. `inline` and `expiry` describe the
+ * lists in the head (`inline.ts`), and the three after them its due runs (`due-runs.ts`). A write of 0.3.0
+ * leaves all of them NULL.
  */
 const keys = (schema: string): string => `
 CREATE TABLE ${schema}.states (
@@ -24,13 +28,20 @@ CREATE TABLE ${schema}.states (
   bytes bytea NOT NULL,
   signature text COLLATE "C" NOT NULL DEFAULT '',
   terms uuid[],
-  places bytea[]
+  places bytea[],
+  expiry double precision,
+  inline smallint,
+  running integer,
+  queued integer,
+  has_slot boolean
 ) WITH (fillfactor = 70);
 COMMENT ON COLUMN ${schema}.states.state IS 'A read-only copy for queries. Beamish loads the column bytes.';
 CREATE INDEX ${entityIndex(schema)};
 CREATE INDEX ${keyIndex(schema)};
 CREATE INDEX states_key ON ${schema}.states USING hash (key);
 CREATE INDEX states_alarm ON ${schema}.states (shard, alarm) WHERE alarm IS NOT NULL;
+CREATE INDEX ${inlineExpiryIndex(schema, 'states')};
+CREATE INDEX ${dueIndex(schema)};
 CREATE TABLE ${schema}.absent (
   entity text COLLATE "C",
   key text COLLATE "C",
@@ -40,10 +51,13 @@ CREATE TABLE ${schema}.absent (
   id bytea PRIMARY KEY,
   token uuid NOT NULL,
   number bigint NOT NULL,
-  bytes bytea
+  bytes bytea,
+  expiry double precision,
+  inline smallint
 );
 CREATE INDEX absent_unused ON ${schema}.absent (opened_at) WHERE bytes IS NULL;
 CREATE INDEX absent_alarm ON ${schema}.absent (shard, alarm) WHERE alarm IS NOT NULL;
+CREATE INDEX ${inlineExpiryIndex(schema, 'absent')};
 CREATE TABLE ${schema}.events (
   id bytea,
   feed integer,

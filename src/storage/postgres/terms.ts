@@ -1,18 +1,20 @@
 /**
  * The queries of the table `index_terms`. Each statement reads a bounded number of rows, except `count`.
+ * Runs that are due have no terms, so `find` and `count` add the rows of `due-runs.ts`.
  */
 
 import { termsOf } from '../appended.ts';
 import { DamagedError } from '../reader.ts';
 import { fullKey } from '../shards.ts';
-import type { Term, TermCount, TermIndex } from '../term-index.ts';
+import type { TermCount, TermIndex, TermQuery } from '../term-index.ts';
 import { hasFields } from '../term-index.ts';
 import { type Answer, Batcher, type Request } from './batcher.ts';
 import { entryText, fromText, idOf, toText } from './columns.ts';
 import type { Database } from './database.ts';
+import { dueCounts, dueKeys } from './due-runs.ts';
 import { Failure, NOT_PERMITTED, READ_ONLY } from './failure.ts';
 import { placesIn, termsIn } from './functions/write.ts';
-import { PREFIX_LENGTH } from './indexes.ts';
+import { IS_DUE, PREFIX_LENGTH, PREFIX_OF_KEY } from './indexes.ts';
 import { type KeyRow, orderIn, withSignatures } from './order.ts';
 import { idArray } from './statement.ts';
 import type { States } from './states.ts';
@@ -27,26 +29,38 @@ const SAMPLE = 1_000;
 /**
  * The values are the entity, the terms, the trusted signatures, the key and the id of `after`, and the limit.
  */
-function findSql(schema: string, needs: 'all' | 'any', terms: number): string {
+function findSql(schema: string, { entity, needs, terms }: TermQuery): string {
   const isAfter = `(prefix, id) > (left($4, ${PREFIX_LENGTH}), $5)`;
   const ofTerm = `FROM ${schema}.index_terms WHERE term = t AND ${isAfter} ORDER BY prefix, id`;
   const rarest = `ORDER BY (SELECT count(*) FROM (SELECT ${ofTerm} LIMIT ${SAMPLE}) sample) LIMIT 1`;
+  const due = dueKeys(
+    schema,
+    entity,
+    needs === 'any' ? terms : [],
+    `WHERE ${isAfter} ORDER BY prefix, id LIMIT $6`,
+  );
   return `${withSignatures(schema)}, candidates AS (
-      SELECT c.* FROM (SELECT t FROM unnest($2::uuid[]) t ${needs === 'all' && terms > 1 ? rarest : ''}) terms,
+      SELECT c.* FROM (SELECT t FROM unnest($2::uuid[]) t ${needs === 'all' && terms.length > 1 ? rarest : ''}) terms,
         LATERAL (SELECT prefix, id ${ofTerm} LIMIT $6) c
       UNION
       SELECT c.* FROM (SELECT * FROM signatures WHERE signature <> ALL ($3::text[])) s, LATERAL (
         SELECT * FROM (
-          SELECT coalesce(left(key, ${PREFIX_LENGTH}), '') AS prefix, id FROM ${schema}.states
+          SELECT ${PREFIX_OF_KEY} AS prefix, id FROM ${schema}.states
           WHERE entity = $1 AND signature = s.signature) untrusted
         WHERE ${isAfter} ORDER BY prefix, id LIMIT $6) c
       ORDER BY prefix, id LIMIT $6)
-    SELECT r.* FROM candidates c, LATERAL (
+    SELECT DISTINCT ON (prefix, id) key, size, matches FROM (SELECT c.*, r.* FROM candidates c, LATERAL (
       SELECT key, length(bytes) AS size, CASE WHEN $3 IS NULL OR signature = ANY ($3)
         THEN coalesce(terms ${needs === 'all' ? '@>' : '&&'} $2, false) END AS matches
-      FROM ${schema}.states WHERE id = c.id LIMIT 1) r
-    ORDER BY c.prefix, c.id`;
+      FROM ${schema}.states WHERE id = c.id LIMIT 1) r ${due}) found
+    ORDER BY prefix, id, matches DESC LIMIT $6`;
 }
+
+/** The values are the entity and the terms. */
+const countSql = (schema: string, entity: string): string =>
+  `SELECT replace(term::text, '-', '') AS term, shard, sum(times) AS count FROM (
+      SELECT term, shard, times FROM ${schema}.index_terms ${dueCounts(schema, entity)}) t
+    WHERE term = ANY ($2::uuid[]) GROUP BY t.term, shard`;
 
 interface RebuiltRow extends KeyRow {
   readonly id64: string;
@@ -54,6 +68,7 @@ interface RebuiltRow extends KeyRow {
   readonly number: number;
   readonly terms: readonly string[] | null;
   readonly places: readonly string[];
+  readonly counts_due: boolean;
 }
 
 /** An id has 32 bytes. */
@@ -78,7 +93,8 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
   };
 
   const page = `SELECT key, length(bytes) AS size, encode(id, 'base64') AS id64, token, number, to_json(terms) AS terms,
-      to_json(ARRAY(SELECT encode(p, 'hex') FROM unnest(places) p)) AS places
+      to_json(ARRAY(SELECT encode(p, 'hex') FROM unnest(places) p)) AS places,
+      ${IS_DUE} AS counts_due
     FROM ${schema}.states WHERE entity = $1 AND signature = $2 AND id > $3 AND id < $4 ORDER BY id LIMIT ${PAGE}`;
   // A row with the same token and number still has the value that was read.
   const update = `UPDATE ${schema}.states s
@@ -94,9 +110,8 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
         const terms = (row.terms ?? []).map((term) => term.replaceAll('-', ''));
         const entry = entryOf(keyOf(row), head, { signature, terms, places: row.places });
         if (entry === undefined) return [];
-        return [
-          { ...row, signature: entry.signature, text: entryText(termsOf(entity, head, entry), entry.places) },
-        ];
+        const text = entryText(termsOf(entity, head, entry, row.counts_due), entry.places);
+        return [{ ...row, signature: entry.signature, text }];
       } catch (error) {
         if (error instanceof DamagedError) return [];
         throw error;
@@ -162,20 +177,16 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
         // A replica, or a role that may only read, gets the same results more slowly.
         if (!(error instanceof Failure && [READ_ONLY, NOT_PERMITTED].includes(error.code!))) throw error;
       }),
-    find: async ({ entity, needs, terms, trusted, after, limit }) => {
+    find: async (query) => {
+      const { entity, terms, trusted, after, limit } = query;
       const id = bytesOf(after === undefined ? '' : idOf(fullKey(entity, after)));
       const values = [toText(entity), terms, trusted, toText(after ?? ''), id, limit];
-      const sql = findSql(schema, needs, terms.length);
+      const sql = findSql(schema, query);
       return (await database.byIndex<KeyRow & { matches: boolean | null }>(sql, values)).map((row) => ({
         ...listed(entity, row),
         matches: row.matches ?? undefined,
       }));
     },
-    count: (terms: readonly Term[]) =>
-      database.byIndex<TermCount>(
-        `SELECT replace(term::text, '-', '') AS term, shard, sum(times) AS count FROM ${schema}.index_terms t
-          WHERE term = ANY ($1::uuid[]) GROUP BY t.term, shard`,
-        [terms],
-      ),
+    count: (terms, entity) => database.byIndex<TermCount>(countSql(schema, entity), [toText(entity), terms]),
   };
 }

@@ -199,7 +199,10 @@ export class Search {
     const index = indexOf(definition.options.storage);
     if (index !== undefined) {
       const terms = COUNTED.map((status) => taskTerm(entity, status));
-      return (await index.count(terms)).map((row) => ({ ...row, status: COUNTED[terms.indexOf(row.term)]! }));
+      return (await index.count(terms, entity)).map((row) => ({
+        ...row,
+        status: COUNTED[terms.indexOf(row.term)]!,
+      }));
     }
     const tallies = new Map<string, Tally>();
     const pick = (key: string, { lists }: Envelope): undefined => {

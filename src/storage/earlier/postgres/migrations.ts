@@ -2,7 +2,14 @@
  * The migrations of the schemas that releases have left: 0.1.0 has version 1 or 2, 0.2.0 one of the versions
  * 3 to 7, and 0.3.0 version 8. A new schema needs none of this (`../../postgres/tables.ts`).
  */
-import { entityIndex, expiryIndex, keyIndex, PREFIX_LENGTH } from '../../postgres/indexes.ts';
+import {
+  dueIndex,
+  entityIndex,
+  expiryIndex,
+  inlineExpiryIndex,
+  keyIndex,
+  PREFIX_LENGTH,
+} from '../../postgres/indexes.ts';
 
 /** Gives new tables the privileges of `events`, because the role of a running node needs them at once. */
 function grantsOn(schema: string, names: readonly string[]): string {
@@ -107,6 +114,16 @@ CREATE INDEX entity_sends_failed ON ${schema}.entity_sends (entity, left(key, ${
 WHERE failures > 0;${grantsOn(schema, ['entity_sends'])}`;
 
 const version9 = (schema: string): string => `
+ALTER TABLE ${schema}.states ADD expiry double precision, ADD inline smallint,
+  ADD running integer, ADD queued integer, ADD has_slot boolean;
+ALTER TABLE ${schema}.absent ADD expiry double precision, ADD inline smallint;
+IF NOT EXISTS (SELECT FROM ${schema}.states) THEN
+  CREATE INDEX ${inlineExpiryIndex(schema, 'states')};
+  CREATE INDEX ${dueIndex(schema)};
+END IF;
+IF NOT EXISTS (SELECT FROM ${schema}.absent) THEN
+  CREATE INDEX ${inlineExpiryIndex(schema, 'absent')};
+END IF;
 CREATE SEQUENCE ${schema}.beamish_lastval MINVALUE -9223372036854775808 CYCLE;
 GRANT USAGE, UPDATE ON SEQUENCE ${schema}.beamish_lastval TO PUBLIC;
 CREATE TABLE ${schema}.beamish_locks (
@@ -127,5 +144,5 @@ export const EARLIER_MIGRATIONS = [
   { version: 6, sql: version6, alters: ['states'] },
   { version: 7, alters: [] },
   { version: 8, sql: version8, alters: ['hosts'] },
-  { version: 9, sql: version9, alters: [] },
+  { version: 9, sql: version9, alters: ['states', 'absent'] },
 ] as const;

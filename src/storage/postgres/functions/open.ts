@@ -3,10 +3,11 @@
  * its key, so this fences off earlier openers. `number` counts the writes with that token.
  *
  * A key that exists has a row in `states`. Any other key gets a row in `absent`, to hold its token. `id` is
- * the hash of the key. The column `bytes` has the key's *head*: its stored value without its *lists*, which
- * are the events of its feeds and its *receipts* (the records of calls with an idempotency key). A row of
- * `absent` has `bytes` only while the key still has receipts or an outbox.
+ * the hash of the key. The column `bytes` has the key's *head*: its stored value, without the *lists* that
+ * are rows (`../inline.ts`). The lists are the events of its feeds and its *receipts* (the records of calls
+ * with an idempotency key). A row of `absent` has `bytes` only while the key still has receipts or an outbox.
  */
+import { INLINE_EVENTS, INLINE_RECEIPTS } from '../inline.ts';
 import { exactHead } from '../steady-head.ts';
 import { settings } from './settings.ts';
 
@@ -14,6 +15,9 @@ import { settings } from './settings.ts';
 export const UNUSED_HOURS = 24;
 /** How much of the events and receipts of a key comes with its head. */
 const FIRST_PAGE_BYTES = 32_000;
+
+/** An SQL condition: this list of the key `k` may have rows. */
+const mayHaveRows = (bit: number): string => `k.bytes IS NOT NULL AND coalesce(k.inline, 0) & ${bit} = 0`;
 
 /**
  * The SQL function returns a row for each key that it has opened. `n` is the position in `ids`, from 1, and
@@ -65,17 +69,18 @@ BEGIN
     present AS (
       UPDATE states s SET token = new_token, number = 0 FROM wanted k
       WHERE is_present AND s.ctid = (SELECT ctid FROM states WHERE id = k.id FOR NO KEY UPDATE SKIP LOCKED)
-      RETURNING k.*, bytes),
+      RETURNING k.*, bytes, inline),
     others AS (
       UPDATE absent a SET token = new_token, number = 0, opened_at = now() FROM wanted k
       WHERE is_present IS NULL AND a.ctid = (SELECT ctid FROM absent WHERE id = k.id FOR NO KEY UPDATE SKIP LOCKED)
-      RETURNING k.*, bytes)
-    SELECT k.n, new_token, encode(${exactHead('events', 'k.id', 'k.bytes')}, 'base64'), lists.*
+      RETURNING k.*, bytes, inline)
+    SELECT k.n, new_token, encode(CASE WHEN ${mayHaveRows(INLINE_EVENTS)}
+      THEN ${exactHead('events', 'k.id', 'k.bytes')} ELSE k.bytes END, 'base64'), lists.*
     FROM (TABLE present UNION ALL TABLE others) k
     LEFT JOIN LATERAL (
-      SELECT * FROM read_lists(k.id, NULL, wants_receipts, ${FIRST_PAGE_BYTES})
-      WHERE (SELECT true FROM events WHERE id = k.id AND feed >= 0 LIMIT 1)
-        OR wants_receipts AND (SELECT true FROM receipts WHERE id = k.id LIMIT 1)
+      SELECT * FROM read_lists(k.id, NULL, wants_receipts AND ${mayHaveRows(INLINE_RECEIPTS)}, ${FIRST_PAGE_BYTES})
+      WHERE ${mayHaveRows(INLINE_EVENTS)} AND (SELECT true FROM events WHERE id = k.id AND feed >= 0 LIMIT 1)
+        OR wants_receipts AND ${mayHaveRows(INLINE_RECEIPTS)} AND (SELECT true FROM receipts WHERE id = k.id LIMIT 1)
       OFFSET 0) lists ON true;
   ELSIF added <> '{}' THEN
     SET LOCAL synchronous_commit = off;

@@ -10,6 +10,7 @@ import { TAIL_FEED } from '../steady-head.ts';
 export const MISSING_TABLE = 'ZB001';
 
 const CHANGES = 'unnest(ids, changes) u (id, c)';
+const CLEARS_RECEIPTS = "(c->'clears' = 'true' OR c ? 'clearsReceipts')";
 
 export const writeLists = `
   DECLARE
@@ -18,6 +19,7 @@ export const writeLists = `
     lacking text;
   BEGIN
     -- "clears" deletes all events and receipts. "firsts" has for each feed the first event that stays.
+    -- Without both, the key has no rows in events, and none is looked for.
     gone := ARRAY(SELECT e.ctid FROM ${CHANGES}, LATERAL (
       SELECT ctid FROM events WHERE id = u.id AND (c->'clears' = 'true' OR c->'firsts' = '[]')
       UNION ALL
@@ -36,12 +38,12 @@ export const writeLists = `
       ON CONFLICT (id, feed, number) DO UPDATE SET bytes = excluded.bytes;
     END IF;
 
-    -- Each write also deletes some expired receipts of its key.
+    -- A write with "savedMs" also deletes some expired receipts of its key.
     gone := ARRAY(SELECT r.ctid FROM ${CHANGES}, LATERAL (
       SELECT ctid FROM receipts WHERE id = u.id
-        AND until <= CASE c->'clears' WHEN 'true' THEN 'Infinity' ELSE (c->'savedMs')::double precision END
-      ORDER BY until LIMIT CASE c->'clears' WHEN 'true' THEN NULL ELSE 256 + jsonb_array_length(c->'receipts') END) r
-      WHERE c IS NOT NULL);
+        AND until <= CASE WHEN ${CLEARS_RECEIPTS} THEN 'Infinity' ELSE (c->'savedMs')::double precision END
+      ORDER BY until LIMIT CASE WHEN ${CLEARS_RECEIPTS} THEN NULL ELSE 256 + jsonb_array_length(c->'receipts') END) r
+      WHERE c ?| '{clears, clearsReceipts, savedMs}');
     IF gone <> '{}' THEN DELETE FROM receipts WHERE ctid = ANY (gone); END IF;
     IF all_changes @? '$[*].receipts[0]' THEN
       INSERT INTO receipts (id, receipt, until, bytes)

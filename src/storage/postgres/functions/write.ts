@@ -4,8 +4,8 @@
  * A key that exists has a row in `states`. A key that was only opened, or has only an outbox or *receipts*
  * (the records of calls with an idempotency key), has a row in `absent`. The row holds the fencing *token* of
  * the last `open`, the `number` of the last write with that token, and in `bytes` the *head*: the stored
- * value without its events, receipts and table rows. A removal leaves a *blank* row in `absent`, which has no
- * head and a token that nobody knows.
+ * value without its table rows, and without long lists of events and receipts (`../inline.ts`). A removal
+ * leaves a *blank* row in `absent`, which has no head and a token that nobody knows.
  *
  * `open` and `write` serve many keys in one transaction, and run each statement at most once. So `write` also
  * does the work of the row triggers (`triggers.ts`), and tells them so.
@@ -25,11 +25,19 @@ import { settings } from './settings.ts';
 import { IN_WRITE } from './triggers.ts';
 import { writeLists } from './write-lists.ts';
 
-/**
- * SQL expressions for the two parts of an element of `term_lists`. `entryText` in `../columns.ts` makes it.
- */
+/** SQL expressions for the parts of an element of `term_lists`, which `../columns.ts` makes. */
 export const termsIn = (text: string): string => `nullif(split_part(${text}, ' ', 1), '')::uuid[]`;
 export const placesIn = (text: string): string => `nullif(split_part(${text}, ' ', 2), '')::bytea[]`;
+const partIn = (text: string, at: number, type: string): string =>
+  `nullif(split_part(${text}, ' ', ${at}), '')::${type}`;
+
+/** The columns that repeat parts of a head. `absent` has only the first two. */
+const LISTS_SUMMARY = 'inline, expiry';
+const SUMMARY = `${LISTS_SUMMARY}, running, queued, has_slot`;
+const listsSummaryIn = (text: string): string =>
+  `${partIn(text, 3, 'smallint')}, ${partIn(text, 4, 'float8')}`;
+const summaryIn = (text: string): string => `${listsSummaryIn(text)},
+        ${partIn(text, 5, 'integer')}, ${partIn(text, 6, 'integer')}, ${partIn(text, 7, 'boolean')}`;
 
 /** The `opened_at` of a finished key (`../../sweeper.ts`). The next `open` replaces it. */
 export const FINISHED = "'infinity'::timestamptz";
@@ -57,7 +65,8 @@ const FIRST_WRITE = 'ids tokens afters numbers heads copies shard_list alarms si
 export function updateHead(states: string, values: readonly string[]): string {
   const [id, token, after, number, head, copy, shard, alarm, signature, entry] = values;
   return `UPDATE ${states} SET number = ${number}, bytes = ${head}, state = ${copy}::jsonb, shard = ${shard},
-      alarm = ${alarm}, saved_at = now(), signature = coalesce(${signature}, '')
+      alarm = ${alarm}, saved_at = now(), signature = coalesce(${signature}, ''),
+      (${SUMMARY}) = (${summaryIn(entry!)})
     WHERE ctid = (
       SELECT ctid FROM ${states} WHERE id = ${id} AND token = ${token} AND number BETWEEN ${after} AND ${number}
         AND terms IS NOT DISTINCT FROM ${termsIn(entry!)} AND places IS NOT DISTINCT FROM ${placesIn(entry!)}
@@ -93,7 +102,8 @@ const writeKeys = `
     INTO batch FROM (
       SELECT *, applies AND (had_terms, had_places) IS DISTINCT FROM (terms, places) AS reindexes,
         applies AND NOT present AND NOT (is_removal AND was_blank IS TRUE) AS to_absent,
-        CASE WHEN NOT applies THEN NULL WHEN is_removal THEN '{"clears": true, "tables": []}' ELSE lists::jsonb END AS change
+        CASE WHEN NOT applies THEN NULL WHEN is_removal AND lists IS NULL THEN '{"clears": true, "tables": []}'
+          ELSE nullif(lists, '{}')::jsonb END AS change
       FROM (
         SELECT present, lists, head IS NULL AS is_removal, coalesce(kept.ctid, removed.ctid) AS in_states,
           a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL AS applies,
@@ -136,27 +146,31 @@ const writeKeys = `
         state = CASE WHEN is_same THEN s.state
           WHEN length(head) > ${INLINE_BYTES} AND copy IS NOT NULL THEN coalesce(nullif(copy::jsonb, s.state), s.state)
           ELSE copy::jsonb END,
-        signature = coalesce(u.signature, ''), terms = ${termsIn('entry')}, places = ${placesIn('entry')}
+        signature = coalesce(u.signature, ''), terms = ${termsIn('entry')}, places = ${placesIn('entry')},
+        (${SUMMARY}) = (${summaryIn('entry')})
       FROM unnest(batch.in_states, batch.unchanged, presents, numbers, heads, copies, shard_list, alarms, signatures,
         term_lists) u (in_states, is_same, present, number, head, copy, shard, alarm, signature, entry)
       WHERE present AND s.ctid = in_states;
     END IF;
     IF batch.fills_absent THEN
-      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes)
+      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, ${LISTS_SUMMARY})
       SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
         CASE WHEN c->'isFinished' = 'true' THEN ${FINISHED} ELSE now() END,
-        kept.entity, kept.key, kept.alarm, kept.shard, head
-      FROM unnest(batch.to_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes)
-        u (to_absent, id, token, number, entity, key, alarm, shard, head, c)
+        kept.entity, kept.key, kept.alarm, kept.shard, head, ${listsSummaryIn('entry')}
+      FROM unnest(batch.to_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
+        u (to_absent, id, token, number, entity, key, alarm, shard, head, c, entry)
       LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
       WHERE to_absent ORDER BY id
       ON CONFLICT (id) DO UPDATE SET token = excluded.token, number = excluded.number, opened_at = excluded.opened_at,
-        entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes;
+        entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes,
+        inline = excluded.inline, expiry = excluded.expiry;
     END IF;
     IF batch.creates THEN
-      INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes, signature, terms, places)
+      INSERT INTO states (entity, key, state, saved_at, alarm, shard, id, token, number, bytes, signature, terms, places,
+        ${SUMMARY})
       SELECT entity, key, copy::jsonb, now(), alarm, shard, id, token, number, head, coalesce(signature, ''),
-        ${termsIn('entry')}, ${placesIn('entry')}
+        ${termsIn('entry')}, ${placesIn('entry')},
+        ${summaryIn('entry')}
       FROM unnest(batch.in_absent, presents, ids, tokens, numbers, entities, keys, heads, copies, shard_list, alarms,
         signatures, term_lists) u (in_absent, present, id, token, number, entity, key, head, copy, shard, alarm, signature, entry)
       WHERE present AND in_absent IS NOT NULL;
@@ -176,10 +190,11 @@ const writeKeys = `
  *   without a head removes its key.
  * - `shard_list`, `alarms`: the key's shard, and the time of its next alarm.
  * - `list_changes`: NULL, or JSON with the changes of events, receipts and tables (`ListChange` in
- *   `../states.ts`).
+ *   `../states.ts`). For a removal, NULL deletes all three.
  * - `signatures`, `term_lists`: the key's index entry. The signature says which fields are indexed. An
  *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
- *   *places* (sort keys). Both are optional, because the health check of 0.3.0 omits them.
+ *   *places* (sort keys). After further spaces it has the columns of `SUMMARY`. Both arguments are
+ *   optional, because the health check of 0.3.0 omits them.
  *
  * The function returns a row for each write that it has not applied. `n` is its position, from 1. `refusal`
  * is `locked` (try again), `fenced` (the token or the number does not match) or `missing` (the key has no
