@@ -111,6 +111,12 @@ export function checkText(option: string, value: string, expected = 'text'): str
   throw wrongOption(option, expected, show(value));
 }
 
+/** For a name that is stored. Databases and hashes take it as UTF-8. */
+export function checkName(name: string, expected: string): void {
+  if (!checkText('name', name, expected).isWellFormed())
+    throw wrongOption('name', expected, `${show(name)}, with half of a surrogate pair. Use toWellFormed()`);
+}
+
 /** Refuses a secret in place of a path, where errors and the file system would show it. */
 export function checkPathText(option: string, value: string, expected: string): string {
   const path = checkText(option, value, expected).trim();

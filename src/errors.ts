@@ -377,6 +377,15 @@ export function messageOf(thrown: unknown): string {
   return textOf(() => (isError(thrown) ? thrown.message : thrown));
 }
 
+/** For an error that travels as a value. Unlike the other texts, this one keeps half of a surrogate pair. */
+export function exactMessageOf(error: Error): string {
+  try {
+    return String(error.message);
+  } catch {
+    return messageOf(error);
+  }
+}
+
 export function stackOf(thrown: unknown): string {
   return textOf(() => {
     if (!isError(thrown)) return thrown;

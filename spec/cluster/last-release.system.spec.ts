@@ -81,6 +81,26 @@ describe('a node of the last release', needsCommit(LAST_RELEASE), () => {
     });
   });
 
+  it('gets no half of a surrogate pair, which its sender is told', async () => {
+    const to = at(old.name, 'worker');
+    const fresh = await nodes.start();
+    // The first call waits for the connection.
+    for (let count = 0; count < 2; count += 1)
+      await expect(fresh.call(to, 'echo', 'cut \ud83d')).rejects.toThrow('half of a surrogate pair');
+    expect(await fresh.call(to, 'echo', new Error('cut \ud83d'))).toMatchObject({ message: 'cut \ufffd' });
+  });
+
+  it('makes a published value that it cannot read reach no subscriber', async () => {
+    const news = today.topic<string>('news');
+    const other = await nodes.start();
+    await other.connect(node.name);
+    const readers = [node.subscribe(news), other.subscribe(news), old.subscribe(last.topic('news'))];
+    await expect.poll(() => node.groups.members('news'), { timeout: 20_000 }).toHaveLength(3);
+    expect(() => node.publish(news, 'cut \ud83d')).toThrow(today.EncodeError);
+    node.publish(news, 'whole');
+    for (const reader of readers) expect((await reader.next()).value).toBe('whole');
+  });
+
   it('shares global names and groups', async () => {
     expect(await node.call(at(old.name, 'worker'), 'add', 0, 1)).toBe(1);
     await node.global.register('new', pid);

@@ -124,11 +124,24 @@ describe('a state that is too long for a message to another node', () => {
   });
 });
 
-it('a key with half of a surrogate pair harms no other key when its node is drained', async () => {
+it.each([
+  ['without a storage', Cell, 'keep'],
+  ['with copies()', Cell.with({ storage: copies(2) }), 'set'],
+])('a key with half of a surrogate pair moves with its state, %s', async (_, Kind, method) => {
+  const keys = ['Ada \ud83d', 'Ada \ud83e', 'Ada \ufffd'];
+  const a = await cluster.start(A, { entities: [Kind] });
+  for (const key of keys) await cluster.run(a.call(Cell(key), method, key));
+  const b = await cluster.start(B, { entities: [Kind] });
+  await cluster.advance(15_000);
+  await cluster.run(a.stop({ drain: 20_000 }), { withinMs: 60_000 });
+  expect(await readAll(b, keys)).toEqual(keys);
+});
+
+it('a key that a peer cannot read harms no other key when its node is drained', async () => {
   const a = await cluster.start(A, { entities: [Cell] });
   await cluster.run(a.call(Cell('Ada \ud83d'), 'keep', 1));
   for (const [index, key] of KEYS.entries()) await cluster.run(a.call(Cell(key), 'keep', index));
-  const b = await cluster.start(B, { entities: [Cell] });
+  const b = await cluster.start(B, { entities: [Cell], payload: 'etf' });
   await cluster.advance(15_000);
   expect(await cluster.run(a.call(Cell('Ada \ud83d'), 'read'))).toBe(1);
   await expect(cluster.run(b.call(Cell('Ada \ud83d'), 'read'))).rejects.toThrow(/surrogate/);
@@ -136,9 +149,9 @@ it('a key with half of a surrogate pair harms no other key when its node is drai
   expect(await readAll(b, KEYS)).toEqual(KEYS.map((_, index) => index));
 });
 
-it('a key with half of a surrogate pair cannot use copies(), and harms no other copy', async () => {
+it('a key that a peer cannot read cannot use copies(), and harms no other copy', async () => {
   const entities = [Cell.with({ storage: copies(2) })];
-  const [a, b] = [await cluster.start(A, { entities }), await cluster.start(B, { entities })];
+  const [a, b] = [await cluster.start(A, { entities }), await cluster.start(B, { entities, payload: 'etf' })];
   await cluster.advance(5_000);
   for (const from of [a, b])
     await expect(cluster.run(from.call(Cell('Ada \ud83d'), 'set', 1))).rejects.toThrow(/surrogate/);
@@ -154,7 +167,7 @@ it('a message that waits for an owner and cannot be sent harms no other message'
   const b = await cluster.start(B);
   b.cast(Cell('Ada \ud83d'), 'keep', 1);
   b.cast(Cell('x'), 'keep', 1);
-  await cluster.start(A, { entities: [Cell] });
+  await cluster.start(A, { entities: [Cell], payload: 'etf' });
   await cluster.advance(10_000);
   expect(await cluster.run(b.call(Cell('x'), 'read'))).toBe(1);
   expect(logged('is lost, because it cannot be sent')).toBe(1);

@@ -162,6 +162,24 @@ const tagged = (kind: string, content?: unknown): object => ({ $: kind, v: conte
 
 const MAX_DEPTH = 64;
 
+/** @throws TypeError if the object is nested too deeply, or would arrive as something else */
+export function checkObject(value: object, depth: number): void {
+  if (depth > MAX_DEPTH) throw new TypeError(`a value is nested more than ${MAX_DEPTH} levels deep`);
+  const isArray = Array.isArray(value);
+  const builtIn = isArray ? Array : [Date, Map, Set, ArrayBuffer].find((type) => value instanceof type);
+  // Each realm has its own classes, so prototypes are counted. The dates of fake timers have one more, but
+  // name `Date` as their `constructor`.
+  const base: object | null = Object.getPrototypeOf(builtIn ? value.constructor.prototype : value);
+  if (base && Object.getPrototypeOf(base) && !(builtIn && value.constructor === builtIn))
+    throw new TypeError(`an object of the class ${value.constructor?.name} cannot be sent. Use plain data`);
+  if (
+    isArray &&
+    (Object.values(value).length > value.length ||
+      (value.includes(undefined) && value.findIndex((_, at) => !(at in value)) >= 0))
+  )
+    throw new TypeError('an array with holes or named properties cannot be sent. Use [...array]');
+}
+
 function base64(bytes: Uint8Array): string {
   let text = '';
   // A multiple of three, and few enough for the arguments of a call.
@@ -172,44 +190,37 @@ function base64(bytes: Uint8Array): string {
 
 /** @param parts - gets the bytes in the value. Without it, they are written as text */
 function toJson(value: unknown, parts?: Uint8Array[], depth = 0): unknown {
-  if (depth > MAX_DEPTH) throw new TypeError(`a value is nested more than ${MAX_DEPTH} levels deep`);
   const inner = (one: unknown): unknown => toJson(one, parts, depth + 1);
   if (value === undefined) return tagged('undefined');
   if (typeof value === 'bigint') return tagged('bigint', String(value));
   if (typeof value === 'number' && !Number.isFinite(value)) return tagged('number', String(value));
+  if (Object.is(value, -0)) return tagged('number', '-0');
   if (typeof value === 'function' || typeof value === 'symbol')
     throw new TypeError(`a ${typeof value} cannot be sent`);
   if (typeof value !== 'object' || value === null) return value;
-  if (Array.isArray(value)) return Array.from(value, inner);
-  if (value instanceof Date) return tagged('date', inner(value.getTime()));
-  if (value instanceof Map) return tagged('map', inner([...value]));
-  if (value instanceof Set) return tagged('set', inner([...value]));
-  if (value instanceof ArrayBuffer) return inner(new Uint8Array(value));
   if (value instanceof Uint8Array) {
     parts?.push(value);
     return parts ? tagged('part', value.length) : tagged('bytes', base64(value));
   }
-  const type: object | null = Object.getPrototypeOf(value);
-  if (type !== null && Object.getPrototypeOf(type) !== null)
-    throw new TypeError(`an object of the class ${value.constructor?.name} cannot be sent. Use plain data`);
-  const entries = Object.entries(value).flatMap(([key, one]) =>
-    one === undefined ? [] : [[key, inner(one)]],
-  );
+  checkObject(value, depth);
+  if (Array.isArray(value)) return value.map(inner);
+  if (value instanceof Date) return tagged('date', inner(value.getTime()));
+  if (value instanceof Map) return tagged('map', inner([...value]));
+  if (value instanceof Set) return tagged('set', inner([...value]));
+  if (value instanceof ArrayBuffer) return inner(new Uint8Array(value));
+  const entries = Object.entries(value).map(([key, one]) => [key, inner(one)]);
+  // An object without a prototype has its fields in a `Map`, which a page of 0.3.0 can read too.
+  if (!Object.getPrototypeOf(value)) return tagged('object', tagged('map', entries));
   return Object.hasOwn(value, '$') ? tagged('object', entries) : Object.fromEntries(entries);
 }
 
-/** Half of a surrogate pair, as in a text that was cut inside of an emoji, cannot be saved or sent on. */
-const wellFormed = (text: string): string => text.replace(/\p{Surrogate}/gu, '\ufffd');
-
 function fromJson(json: unknown, takePart?: (length: number) => Uint8Array, depth = 0): unknown {
-  // A tag adds up to two levels to each level of a value.
-  if (depth > 3 * MAX_DEPTH + 3) throw new TypeError('nested too deeply');
+  // Tags add up to three levels to each level of a value.
+  if (depth > 4 * MAX_DEPTH + 6) throw new TypeError('nested too deeply');
   const inner = (one: unknown): unknown => fromJson(one, takePart, depth + 1);
-  if (typeof json === 'string') return wellFormed(json);
   if (typeof json !== 'object' || json === null) return json;
   if (Array.isArray(json)) return json.map(inner);
-  if (!('$' in json))
-    return Object.fromEntries(Object.entries(json).map(([key, one]) => [wellFormed(key), inner(one)]));
+  if (!('$' in json)) return Object.fromEntries(Object.entries(json).map(([key, one]) => [key, inner(one)]));
   if (Object.keys(json).some((key) => key !== '$' && key !== 'v')) throw new TypeError('unknown field');
   const content = inner((json as { readonly v?: unknown }).v) as never;
   switch (json.$) {
@@ -232,7 +243,10 @@ function fromJson(json: unknown, takePart?: (length: number) => Uint8Array, dept
     case 'part':
       return takePart!(content);
     case 'object':
-      return Object.fromEntries(content);
+      return Object.setPrototypeOf(
+        Object.fromEntries(content),
+        Array.isArray(content) ? Object.prototype : null,
+      );
     default:
       throw new TypeError('unknown kind of value');
   }

@@ -1,27 +1,26 @@
 /** What a call asks for: the copy of its arguments, and the reading of its blobs. */
+import { checkObject } from './protocol.ts';
 
 export type Request = readonly [actor: string, key: string, method: string, args: readonly unknown[]];
-
-const MAX_DEPTH = 64;
 
 /**
  * Returns a copy in which `swap` has replaced each blob. `structuredClone` would refuse the proxies of
  * reactive state, and would make plain data of class instances, which must fail.
- * @throws TypeError if it is nested too deeply
+ * @throws TypeError if an object in it cannot be sent
  */
 function swapped(value: unknown, swap: (blob: Blob) => unknown, depth = 0): unknown {
-  if (depth > MAX_DEPTH) throw new TypeError(`a value is nested more than ${MAX_DEPTH} levels deep`);
   const inner = (one: unknown): never => swapped(one, swap, depth + 1) as never;
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Blob) return swap(value);
-  if (Array.isArray(value)) return Array.from(value, inner);
+  if (value instanceof Uint8Array) return new Uint8Array(value);
+  checkObject(value, depth);
+  if (Array.isArray(value)) return value.map(inner);
   if (value instanceof Date) return new Date(value.getTime());
   if (value instanceof Map) return new Map(inner([...value]));
   if (value instanceof Set) return new Set(inner([...value]));
   if (value instanceof ArrayBuffer) return inner(new Uint8Array(value));
-  if (value instanceof Uint8Array) return new Uint8Array(value);
-  const isPlain = Object.getPrototypeOf(Object.getPrototypeOf(value) ?? value) === null;
-  return isPlain ? Object.fromEntries(Object.entries(value).map(([key, one]) => [key, inner(one)])) : value;
+  const copy = Object.fromEntries(Object.entries(value).map(([key, one]) => [key, inner(one)]));
+  return Object.getPrototypeOf(value) ? copy : Object.setPrototypeOf(copy, null);
 }
 
 /** The app may change its arguments while the call waits to be sent, or to be sent again. */

@@ -7,6 +7,8 @@ import { EncodeError } from '../errors.ts';
 import type { Limits } from '../platform/limits.ts';
 import { ByteWriter } from '../term/bytes/writer.ts';
 import { EncodedTerm } from '../term/encoded-term.ts';
+import { can } from '../wire/handshake/handshake.ts';
+import { Capability } from '../wire/handshake/messages.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
 import { EtfPayload, PackedMessage } from '../wire/payload/payload.ts';
 import type { Connection } from './connection.ts';
@@ -53,6 +55,12 @@ export class WaitingSignals {
   }
 }
 
+/** What a peer reads. `utf8` is MessagePack without the strings that have half of a surrogate pair. */
+export type Format = 'msgpack' | 'utf8' | 'etf';
+
+export const formatOf = ({ payload, peer }: Connection): Format =>
+  payload === 'msgpack' && !can(peer, Capability.HALVES) ? 'utf8' : payload;
+
 export interface Snapshot {
   readonly bytes: number;
   for(connection: Connection): unknown;
@@ -61,13 +69,16 @@ export interface Snapshot {
 /**
  * Copies messages by encoding them for the peer. If it is not known yet which format the peer understands,
  * the copy has the format of this node's option `payload`. If that is MessagePack, and the peer then needs
- * Erlang's term format, the copy is decoded and encoded again.
+ * another format, the copy is decoded and encoded again.
  */
 export class Snapshots {
   readonly #payload: 'msgpack' | 'etf';
   readonly #frameBytes: number;
-  readonly #msgpack = new MsgpackPayload();
-  readonly #etf = new EtfPayload();
+  readonly #codecs = {
+    msgpack: new MsgpackPayload(),
+    utf8: new MsgpackPayload({ takesHalves: false }),
+    etf: new EtfPayload(),
+  };
 
   constructor(payload: 'msgpack' | 'etf', frameBytes: number) {
     this.#payload = payload;
@@ -75,16 +86,16 @@ export class Snapshots {
   }
 
   /** @throws EncodeError if the message cannot be encoded in this format, or is longer than a frame */
-  take(message: unknown, payload = this.#payload): Snapshot {
+  take(message: unknown, format: Format = this.#payload): Snapshot {
     const writer = new ByteWriter(256);
-    const codec = payload === 'etf' ? this.#etf : this.#msgpack;
+    const codec = this.#codecs[format];
     codec.write(writer, message);
     const bytes = writer.position;
     if (bytes > this.#frameBytes)
       throw new EncodeError(
         `the message takes ${bytes} bytes, but at most ${this.#frameBytes} are allowed (limits.frameBytes)`,
       );
-    if (codec === this.#etf) {
+    if (format === 'etf') {
       const term = new EncodedTerm(writer.toBytes());
       return { bytes, for: () => term };
     }
@@ -92,9 +103,9 @@ export class Snapshots {
     return {
       bytes,
       for: (connection) =>
-        connection.payload === 'msgpack'
+        formatOf(connection) === 'msgpack'
           ? new PackedMessage(copy.subarray(1))
-          : this.#msgpack.read(copy, 0, copy.length),
+          : codec.read(copy, 0, copy.length),
     };
   }
 

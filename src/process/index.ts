@@ -204,6 +204,7 @@ export type {
   SignalSink,
   SpawnTies,
 } from './services.ts';
+export { canSendKey } from './services.ts';
 export { STOP_MS } from './shutdown.ts';
 export {
   Floor,

@@ -275,8 +275,8 @@ export function checkClientOptions(to: unknown, options: ClientOptions): void {
   } = checkOptions('', options, ['timeout', 'signal', 'idempotencyKey', 'retry']);
   checkWaiting(waiting);
   if (retry !== undefined) checkBoolean('retry', retry);
-  if (key !== undefined && (typeof key !== 'string' || key === '' || !key.isWellFormed()))
-    throw wrongOption('idempotencyKey', 'a well-formed string that is not empty', show(key));
+  if (key !== undefined && (typeof key !== 'string' || key === ''))
+    throw wrongOption('idempotencyKey', 'a string that is not empty', show(key));
   if (key !== undefined && retry === false)
     throw wrongOption(
       'retry',

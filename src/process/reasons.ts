@@ -6,6 +6,7 @@
 import {
   EncodeError,
   ExitError,
+  exactMessageOf,
   isError,
   LimitError,
   messageOf,
@@ -248,7 +249,7 @@ export function partsOfReply(error: ReplyError): ReplyParts {
   const { data, code } = error;
   const name = nameOf(error);
   return {
-    message: messageOf(error),
+    message: exactMessageOf(error),
     data,
     ...(name !== 'ReplyError' && { name }),
     ...(code !== 'ReplyError' && code !== undefined && { code }),

@@ -93,11 +93,15 @@ export class TopicDelivery {
   publish(from: Caller, topic: string, value: unknown): void {
     const { node, sink, registry, messages } = this.#system;
     const local: Pid[] = [];
+    const remote: Pid[] = [];
+    for (const member of registry.groups.members(topic)) (member.node === node ? local : remote).push(member);
+    // A value that one member cannot get reaches none.
+    const copy = local.length > 0 ? messages.copy(value) : undefined;
+    if (remote.length > 1) this.#checkFor(remote, value, remote[0]!.node);
     const reached: string[] = [];
-    for (const member of registry.groups.members(topic)) {
-      if (member.node === node) local.push(member);
-      else if (reached.includes(member.node)) continue;
-      else if (sink.isNearlyFull?.(member.node) === true) {
+    for (const member of remote) {
+      if (reached.includes(member.node)) continue;
+      if (sink.isNearlyFull?.(member.node) === true) {
         reached.push(member.node);
         this.#shed(member.node, topic);
       } else if (sink.hasTopics?.(member.node) === true) {
@@ -105,7 +109,28 @@ export class TopicDelivery {
         sink.sendTraced!(from.pid, new At(member.node, PUBLISHED), value, topic);
       } else sink.send(from.pid, member, value);
     }
-    if (local.length > 0) this.#deliver(from.pid, local, messages.copy(value));
+    if (local.length > 0) this.#deliver(from.pid, local, copy);
+  }
+
+  /** For a value that is published later. @throws EncodeError if a member on another node could not get it */
+  check(topic: string, value: unknown): void {
+    const { node, registry } = this.#system;
+    const remote = registry.groups.members(topic).filter((member) => member.node !== node);
+    this.#checkFor(remote, value);
+  }
+
+  /**
+   * Nodes with `TOPICS` refuse only what all nodes refuse, so the check of any node covers them.
+   * @param first - a node that needs no check, because the value is sent to it first
+   */
+  #checkFor(members: readonly Pid[], value: unknown, first?: string): void {
+    const { sink } = this.#system;
+    let last = first;
+    for (const { node } of members) {
+      if (node === last || (last !== undefined && sink.hasTopics?.(node) === true)) continue;
+      sink.check?.(node, value);
+      last = node;
+    }
   }
 
   /** Another node has published a value. */

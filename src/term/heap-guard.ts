@@ -56,6 +56,11 @@ export class HeapGuard {
     if (isUtf8(bytes)) this.#check(isAscii(bytes) ? length : heapOfText(bytes));
   }
 
+  /** Announces a value of this size. */
+  reserve(bytes: number): void {
+    if (bytes >= BYTES_PER_CHECK) this.#check(bytes);
+  }
+
   /** Announces a `Set` or a `Map`. Its table doubles, and has half a bucket and a link per entry. */
   reserveTable(entries: number, slotsPerEntry: 1 | 2): void {
     if (entries >= LARGE_TABLE)

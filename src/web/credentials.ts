@@ -41,14 +41,12 @@ export function credentialsOf(request: IncomingMessage): Credentials | undefined
   const secrets = [encoded, ...tokensOf(request)];
   try {
     const json = new TextDecoder('utf-8', { fatal: true }).decode(Buffer.from(encoded, 'base64url'));
-    const value: unknown = JSON.parse(json, (name, part: unknown) => {
-      if (!name.isWellFormed()) throw new TypeError('half of a surrogate pair');
+    const value: unknown = JSON.parse(json, (_, part: unknown) => {
       // An error may quote a string as JSON, or only a part, such as the signature of a token.
       if (typeof part === 'string')
         secrets.push(part, JSON.stringify(part).slice(1, -1), ...part.split(' '), ...part.split(/[^\w-]/));
       else if (typeof part === 'number') secrets.push(String(part));
-      // Half of a surrogate pair could not be saved, if it became part of the user.
-      return typeof part === 'string' ? part.toWellFormed() : part;
+      return part;
     });
     return { value, secrets };
   } catch {

@@ -135,7 +135,7 @@ describe('a result that cannot be stored', () => {
     ['a list of instances', [new Rows()]],
     ['a function', () => {}],
     ['a cycle', cycle],
-    ['half of an emoji', '\ud83d'],
+    ['a match with its index', /a/.exec('a')],
     ['a Response', new Response('ok')],
   ])('runs its step once if nothing uses it: %s', async (_, value) => {
     let count = 0;

@@ -52,6 +52,7 @@ describe('a value without an Erlang term', () => {
     [[1, , 3], /array with holes.*\(at value\[1\]\)$/],
     [new ImproperList([1], () => 1), /\(at value\.tail\)$/],
     [cyclic(), /cannot contain itself: this is value\.users again \(at value\.users\[0\]\.friends\)$/],
+    [Object.assign([1], { total: 1 }), /the named property "total"/],
     ['half \ud800', /half of a surrogate pair/],
     [{ 'half \ud800': 1 }, /a key with half of a surrogate pair/],
     [atoms({ ['x'.repeat(256)]: 1 }), /255 characters/],

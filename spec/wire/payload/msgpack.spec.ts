@@ -7,6 +7,7 @@ import { ByteWriter } from '../../../src/term/bytes/writer.ts';
 import { AtomMap, atom, type Float, float, ImproperList, Tuple, tuple } from '../../../src/term/index.ts';
 import { EXTENSION } from '../../../src/wire/payload/extension-types.ts';
 import { MSGPACK_MAGIC } from '../../../src/wire/payload/heads.ts';
+import { MsgpackPayload } from '../../../src/wire/payload/msgpack.ts';
 import { runs } from '../../support/seeds.ts';
 import { codec, payload, read, trip, written } from './round-trip.ts';
 import { anyValue, plain, SURVIVES } from './values.ts';
@@ -165,11 +166,12 @@ describe('MsgpackPayload', () => {
     class Point {}
     class Stack extends Array<number> {}
     class Cache extends Map<string, number> {}
-    const refused = (value: unknown): string => {
+    const forUtf8 = new MsgpackPayload({ takesHalves: false });
+    const refused = (value: unknown, payload = codec): string => {
       const writer = new ByteWriter(16);
       writer.u8(7);
       try {
-        codec.write(writer, value);
+        payload.write(writer, value);
       } catch (error) {
         expect(error).toBeInstanceOf(EncodeError);
         // The writer contains only the byte that was there before.
@@ -196,8 +198,10 @@ describe('MsgpackPayload', () => {
       memory: refused(new SharedArrayBuffer(1)),
       boxed: refused({ n: Object(1) }),
       inherits: refused([Object.create({ a: 1 })]),
-      surrogate: refused({ a: '\ud800' }),
-      key: refused({ '\ud800': 1n }),
+      surrogate: refused({ a: '\ud800' }, forUtf8),
+      key: refused({ '\ud800': 1n }, forUtf8),
+      named: refused({ found: /a/.exec('a') }),
+      long: refused([Object.assign(Array(1_000).fill(0), { total: 1 })]),
       cycle: refused(cycle),
       loop: refused(loop),
       holes: refused({ date: new Date(), holes }),
@@ -215,6 +219,8 @@ describe('MsgpackPayload', () => {
       inherits: expect.stringMatching(/\(at value\[0\]\)$/),
       surrogate: expect.stringMatching(/half of a surrogate pair.*\(at value\.a\)$/),
       key: expect.stringMatching(/^a key with half of a surrogate pair/),
+      named: expect.stringMatching(/named property "index".*\(at value\.found\)$/),
+      long: expect.stringMatching(/named property "total".*\(at value\[0\]\)$/),
       cycle: expect.stringMatching(/cannot contain itself.*\(at value\[0\]\)$/),
       loop: expect.stringMatching(/cannot contain itself.*\(at value\.get\("self"\)\)$/),
       holes: expect.stringMatching(/holes.*\(at value\.holes\[1\]\)$/),

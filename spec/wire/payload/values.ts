@@ -45,6 +45,11 @@ export const SURVIVES: readonly (readonly [title: string, value: unknown])[] = [
   ],
   ['a key named __proto__', odd],
   [
+    'halves of surrogate pairs',
+    ['\ud83d', `${'x'.repeat(70_000)}\udc00`, { a: 1, '\ud800': 2 }, new Error('cut \ud83d')],
+  ],
+  ['an object with many fields', Object.fromEntries(Array.from({ length: 66_000 }, (_, i) => [`k${i}`, i]))],
+  [
     'maps',
     new Map<unknown, unknown>([
       ['a', [1]],

@@ -13,6 +13,7 @@ import {
   asStorageWait,
   type Behaviour,
   BUSY,
+  canSendKey,
   describeReason,
   describeThrown,
   PendingCall,
@@ -271,9 +272,9 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   async #load(): Promise<void> {
-    if (this.#owner.copiesStates && !this.key.isWellFormed())
+    if (this.#owner.copiesStates && !canSendKey(this.process.system, this.key))
       throw new EncodeError(
-        'copies() cannot send a key with half of a surrogate pair to other nodes; use toWellFormed() of it',
+        'copies() cannot send a key with half of a surrogate pair to a node that reads only UTF-8; use toWellFormed() of it',
         'key',
       );
     const states = await this.#awaitOpening();

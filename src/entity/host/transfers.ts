@@ -1,7 +1,7 @@
 /** Moves shards between this host and others: it asks the other host, and tells the driver the answer. */
 
 import { ExitError } from '../../errors.ts';
-import { NOCONNECTION } from '../../process/index.ts';
+import { canSendKey, NOCONNECTION } from '../../process/index.ts';
 import { fullKey } from '../../storage/shards.ts';
 import type { Scan } from '../operations/search/scan.ts';
 import type { Group } from '../placement/host-events.ts';
@@ -71,8 +71,8 @@ export class Transfers {
     const { entity, shards, to, isConflict } = group;
     const { system, driver, hosted, routes } = this.#core;
     const offered = hosted.get(entity)!.keys.live(new Set(shards));
-    // Another key cannot be sent. Its state reaches the other host only through the storage.
-    const keys = offered.filter((key) => key.isWellFormed());
+    // The state of a key that cannot be sent reaches the other host only through the storage.
+    const keys = offered.filter((key) => canSendKey(system, key));
     const heardMs = driver.host.detector.lastBeat(to)?.sentMs ?? 0;
     const transfer = { entity, from: system.node, shards, keys, isConflict, heardMs };
     const taken = await this.#offer(to, transfer);

@@ -6,6 +6,7 @@ import { FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import {
   type Behaviour,
+  canSendKey,
   deadError,
   isOwnExit,
   isUnsendable,
@@ -310,7 +311,8 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
 
   /** Returns why the state cannot be sent to another node. Undefined if it can. */
   whyUnsendable(codec: StateCodec): string | undefined {
-    if (!this.life.key.isWellFormed()) return 'the key contains half of a surrogate pair';
+    if (!canSendKey(this.life.process.system, this.life.key))
+      return 'the key has half of a surrogate pair, and a node reads only UTF-8';
     if (this.#read === undefined) return undefined;
     return whyUnsendable(codec, this.#read);
   }

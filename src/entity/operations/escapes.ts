@@ -1,5 +1,5 @@
 /**
- * No message, URL or command line can have half of a surrogate pair, and one such key must not hide all
+ * No URL, command line or Erlang term can have half of a surrogate pair, and one such key must not hide all
  * others from the tools. So a half becomes U+FFFD and four hexadecimal digits, as does a U+FFFD that looks
  * like this.
  */

@@ -100,7 +100,7 @@ export function traceOf({ tracing }: ProcessSystem): string | undefined {
  * @throws OptionsError
  */
 export function addressIn(option: string, address: unknown, what: string): string {
-  if (address instanceof EntityAddress) return storable(describeDestination(address), 'the key');
+  if (address instanceof EntityAddress) return describeDestination(address);
   const got =
     typeof address === 'function' ? `the function ${address.name}. Call it with a key` : show(address);
   throw wrongOption(option, `the address of ${what}`, got);

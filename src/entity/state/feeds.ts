@@ -13,7 +13,7 @@
  * that is kept      in memory       not durable    not committed      to be pushed
  * ```
  */
-import { checkText, isPlain, show, wrongOption } from '../../checks.ts';
+import { checkName, isPlain, show, wrongOption } from '../../checks.ts';
 import type { FeedPosition } from '../../inbox.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
 import { decodeKey, encodePart } from '../../storage/key-order.ts';
@@ -341,7 +341,7 @@ export class Feeds implements Part {
     options: FeedOptions = {},
     takeOver?: () => FeedState<unknown> | undefined,
   ): EventFeed<T> {
-    storable(checkText('name', name, 'the name of the feed, as in self.feed("messages")'), 'name');
+    checkName(name, 'the name of the feed, as in self.feed("messages")');
     if (isTaskFeed(name)) throw wrongOption('name', 'a name that Beamish does not use for tasks', show(name));
     const keep = keepIn(options);
     const rows = options.paged ? this.#rowsFor(PAGED) : undefined;

@@ -12,6 +12,7 @@
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
+import { flawOf, hasNames } from '../../term/arrays.ts';
 import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../term/copy.ts';
 import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
@@ -90,7 +91,12 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
     }
   } else if (kind === 'array') {
     const array = object as readonly unknown[];
-    for (; at < array.length; at += 1) if (!is(array[at], values[at])) return false;
+    // Only for an empty array is it cheap to look for named properties. `capture` looks at the others.
+    if (array.length === 0 && hasNames(array)) return false;
+    for (; at < array.length; at += 1) {
+      const one = array[at];
+      if (!is(one, values[at]) || (one === undefined && !(at in array))) return false;
+    }
   } else return holdsSameOther(object, kind, values);
   return at === values.length;
 }
@@ -141,9 +147,8 @@ const FAULT = Symbol('fault');
 
 /** Returns about the length of the encoding. */
 function checkPrimitive(value: unknown): number {
-  if (typeof value === 'string') {
-    if (value.isWellFormed()) return value.length + 1;
-  } else if (typeof value !== 'function' && typeof value !== 'symbol') return 3;
+  if (typeof value === 'string') return value.length + 1;
+  if (typeof value !== 'function' && typeof value !== 'symbol') return 3;
   throw FAULT;
 }
 
@@ -179,6 +184,7 @@ class Capture {
     const prototype: object | null = Object.getPrototypeOf(object);
     const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
     const values = valuesOf(object, kind);
+    if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
     if (isLeaf(kind)) {
       if (values[0] === undefined) throw FAULT;
       const bytes = (values[0] as Buffer).length ?? 9;
@@ -252,8 +258,6 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
     throw new EncodeError(`${what} cannot be stored. ${advice}`, path);
   };
   if (typeof value === 'function' || typeof value === 'symbol') refuse(`a ${typeof value}`, 'Use plain data');
-  if (typeof value === 'string' && !value.isWellFormed())
-    refuse('a string with half of a surrogate pair', 'Use toWellFormed()');
   if (!isObject(value)) return;
   if (depth > MAX_DEPTH)
     throw new EncodeError('a value contains itself, or is nested too deeply', path.slice(0, 80));
@@ -271,12 +275,11 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
     );
   seen?.set(value, path);
   if (isLeaf(kind)) return;
+  const flaw = kind === 'array' ? flawOf(value as unknown[]) : undefined;
+  if (flaw !== undefined) refuse(...flaw);
   const keys = Object.keys(value);
-  for (const [at, one] of valuesOf(value, kind).entries()) {
-    if (kind === 'array' && !(at in value)) refuse('an array with holes', 'Fill them, or use splice()');
-    if (kind === 'record') explain(keys[at], path, seen, depth);
+  for (const [at, one] of valuesOf(value, kind).entries())
     explain(one, path + stepTo(kind, at, keys[at]), seen, depth + 1);
-  }
 }
 
 function stepTo(kind: Kind, at: number, key = ''): string {
@@ -349,7 +352,9 @@ function emptied({ object, kind, prototype, keys }: Shadow): object {
     const present = Object.keys(object);
     if (present.length !== keys.length || present.some((key, at) => key !== keys[at]))
       for (const key of present) delete object[key as keyof object];
-  } else if (kind === 'array') (object as unknown[]).length = 0;
-  else (object as Set<unknown>).clear();
+  } else if (kind === 'array') {
+    (object as unknown[]).length = 0;
+    for (const name of Object.keys(object)) delete object[name as keyof object];
+  } else (object as Set<unknown>).clear();
   return object;
 }

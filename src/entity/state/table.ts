@@ -3,8 +3,8 @@ import {
   checkBoolean,
   checkInteger,
   checkKeys,
+  checkName,
   checkPlain,
-  checkText,
   show,
   wrongOption,
 } from '../../checks.ts';
@@ -118,7 +118,7 @@ function listingOf(options: ListOptions<TableKey>): Listing {
 
 export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unknown, TableKey> {
   const { access } = owner;
-  storable(checkText('name', name, "the name of the table, as in self.table('scores')"), 'name');
+  checkName(name, "the name of the table, as in self.table('scores')");
   if (name.startsWith(RESERVED))
     throw wrongOption('name', `a name that does not begin with "${RESERVED}"`, show(name));
   const change = (apply: () => void): void => access.change(`has changed its table "${name}"`, apply);

@@ -24,6 +24,7 @@ import {
   checkBoolean,
   checkFunction,
   checkMs,
+  checkName,
   checkOneOf,
   checkOptions,
   checkText,
@@ -40,7 +41,6 @@ import { currentOrigin } from '../key/origins.ts';
 import { type BodyChecks, strictChecksOf } from '../key/strict-hooks.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
-import { storable } from '../state/shadow.ts';
 import { Cancelled, type Cause, cancellation } from './cancellation.ts';
 import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
@@ -531,7 +531,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     ms = Infinity,
     isShield = false,
   ): StepRecord | undefined {
-    storable(checkText('name', name, `a name, as in ${kind}('charge', …)`), 'name');
+    checkName(name, `a name, as in ${kind}('charge', …)`);
     if (oldRuns !== undefined) checkOneOf('oldRuns', oldRuns, ['skip', 'run']);
     if (this.isUpdating)
       this.#fail(

@@ -4,6 +4,7 @@
  * Each renewal of the lease also looks for due sends, because `LISTEN` fails behind PgBouncer. If that look
  * fails or is slow, it moves to the pool, where it delays no lease, until it works again.
  */
+import { messageOf } from '../../errors.ts';
 import {
   type FailedQuery,
   type FailedSend,
@@ -22,7 +23,7 @@ import type { Database } from './database.ts';
 import { type Failure, LOCKED } from './failure.ts';
 import { leadIn, SEND_JSON, sentText } from './functions/sends.ts';
 import { PREFIX_LENGTH } from './indexes.ts';
-import { changedNumberIn } from './send.ts';
+import { argsIn, changedNumberIn } from './send.ts';
 
 /** How many sends behind failed ones are held after each renewal. */
 const HOLDS = 2_000;
@@ -63,16 +64,26 @@ function sendOf({ entity, key, sentMs, dueMs, atMs, host, ...row }: SendRow): In
   };
 }
 
-function takenOf({ args, context, ...row }: Taken['sends'][number], nowMs: number): TakenSend {
+/** Returns the arguments of a send, or why it cannot be delivered. */
+function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'flaw'> {
   const changed = changedNumberIn(args) ?? changedNumberIn(context);
+  const flaw =
+    changed && `JavaScript would change the number ${changed.slice(0, 80)}, so it must be cast to text`;
+  try {
+    return { args: argsIn(args), flaw };
+  } catch (error) {
+    return { args: [], flaw: `its arguments are malformed: ${messageOf(error)}` };
+  }
+}
+
+function takenOf({ args, context, ...row }: Taken['sends'][number], nowMs: number): TakenSend {
   return {
     ...sendOf(row),
-    args: JSON.parse(args),
+    ...contentOf(args, context),
     ...(context !== '{}' && { context }),
     sinceMs: row.sinceMs ?? nowMs,
     isFirst: row.sinceMs === undefined,
     bytes: row.key.length + args.length + context.length,
-    flaw: changed && `JavaScript would change the number ${changed.slice(0, 80)}, so it must be cast to text`,
   };
 }
 
@@ -166,6 +177,7 @@ export class SendsTable implements InboxTable {
     const request = {
       ...take,
       run: this.#run,
+      readsTagged: true,
       outcomes: outcomes.map((outcome) => changeOf(outcome, true, nowMs)),
       busy: busy.join(),
       revives: this.#reviving.delete(entity),

@@ -1,11 +1,12 @@
-/** `db.send()`, and the check that values survive their way through JSON, in both directions. */
+/** `db.send()`, and the way of its values through JSON, in both directions. */
 import { isPlain, show } from '../../checks.ts';
+import { fromJson, toJson } from '../../entity/operations/states/json.ts';
 import { methodsAt } from '../../entity/outbox/delivery.ts';
 import type { Sends } from '../../entity/tasks/methods.ts';
 import { EncodeError } from '../../errors.ts';
 import { activeContext } from '../../platform/call-context.ts';
 import { addressOf } from '../../process/index.ts';
-import { VERBATIM } from './functions/sends.ts';
+import { MAX_ARGS, TAGGED, VERBATIM } from './functions/sends.ts';
 
 /** A statement and its parameters, as `query()` of `pg` takes them. */
 export interface SendQuery {
@@ -31,32 +32,44 @@ function numberText(number: number): string {
   return sign + (power > 0 ? digits.padEnd(power + 1, '0') : `0.${'0'.repeat(-power - 1)}${digits}`);
 }
 
+const isStorable = (text: string): boolean => !text.includes('\0') && text.isWellFormed();
+
 /**
- * Returns a parameter of the type `jsonb` from which the receiver gets this value. Refuses what JSON would
- * change, or PostgreSQL could not store. A field that is undefined is left out.
+ * Returns a parameter of the type `jsonb` from which each host gets this value. Returns undefined if JSON
+ * would change the value, or PostgreSQL could not store it.
  */
-function jsonbOf(whole: unknown, name: string): string {
+function jsonbOf(whole: unknown): string | undefined {
   let mayChange = false;
-  const write = (value: unknown, path: string): string => {
-    if (Array.isArray(value)) return `[${Array.from(value, (one, at) => write(one, `${path}[${at}]`))}]`;
-    if (isPlain(value)) {
-      const fields = Object.entries(value).filter(([, one]) => one !== undefined);
+  let isJson = true;
+  const write = (value: unknown): string => {
+    if (Array.isArray(value)) return `[${value.map(write)}]`;
+    if (isPlain(value) && Object.getPrototypeOf(value) !== null) {
+      const fields = Object.entries(value);
       mayChange ||= fields.length > 1 || VERBATIM in value;
-      return `{${fields.map(([field, one]) => `${write(field, path)}:${write(one, `${path}.${field}`)}`)}}`;
+      return `{${fields.map(([field, one]) => `${write(field)}:${write(one)}`)}}`;
     }
     mayChange ||= Object.is(value, -0);
     if (Number.isFinite(value)) return numberText(value as number);
-    if (value !== null && typeof value !== 'boolean' && typeof value !== 'string')
-      throw new EncodeError(
-        `a send from SQL holds only JSON, got ${show(value)}. Convert it to a string`,
-        path,
-      );
-    if (typeof value === 'string' && (value.includes('\0') || !value.isWellFormed()))
-      throw new EncodeError('PostgreSQL cannot store U+0000 or half of a surrogate pair', path);
-    return JSON.stringify(value);
+    isJson &&=
+      value === null || typeof value === 'boolean' || (typeof value === 'string' && isStorable(value));
+    return isJson ? JSON.stringify(value) : '';
   };
-  const json = write(whole, `send.${name}`);
+  const json = write(whole);
+  if (!isJson) return undefined;
   return mayChange ? JSON.stringify({ [VERBATIM]: json }) : json;
+}
+
+/** Reads the column `args`. @throws Error if a sender has written malformed tags */
+export function argsIn(text: string): unknown[] {
+  const json = JSON.parse(text);
+  if (Array.isArray(json)) return json;
+  const args = fromJson(JSON.parse(json[TAGGED]));
+  if (!Array.isArray(args) || args.length > MAX_ARGS) throw new Error(`expected an array, got ${show(args)}`);
+  return args;
+}
+
+function refuse(path: string): never {
+  throw new EncodeError('PostgreSQL cannot store U+0000 or half of a surrogate pair here', path);
 }
 
 /** @param schema - a quoted name */
@@ -65,10 +78,12 @@ export function sendQueries(schema: string, to: unknown): object {
   const text = `SELECT ${schema}.send($1, $2, $3, $4::text::jsonb, $5::text::jsonb)`;
   return methodsAt(to, ({ to: address, method, args }): SendQuery => {
     const [{ entity, key }, context] = [addressOf(address), activeContext()];
-    const given = args.slice(0, args.findLastIndex((one) => one !== undefined) + 1);
-    // A text column has the same limits as a string in JSON.
-    jsonbOf(key, 'key');
-    return { text, values: [entity, key, method, jsonbOf(given, 'args'), jsonbOf(context ?? {}, 'context')] };
+    if (!isStorable(key)) refuse('send.key');
+    const argsText = jsonbOf(args) ?? JSON.stringify({ [TAGGED]: JSON.stringify(toJson(args)) });
+    return {
+      text,
+      values: [entity, key, method, argsText, jsonbOf({ ...context }) ?? refuse('send.context')],
+    };
   });
 }
 

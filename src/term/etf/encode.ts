@@ -6,6 +6,7 @@
  */
 import { isPlain } from '../../checks.ts';
 import { EncodeError } from '../../errors.ts';
+import { hasNames } from '../arrays.ts';
 import { Atom, atom, FALSE, NIL, TRUE, UNDEFINED } from '../atom.ts';
 import { AtomMap } from '../atom-map.ts';
 import { BitString } from '../binary.ts';
@@ -300,6 +301,7 @@ function writeList(
   depth: number,
   indexes: AtomIndexes | undefined,
 ): void {
+  if (hasNames(list)) throw new EncodeError('an array has named properties');
   const length = list.length;
   if (length === 0) {
     w.u8(tags.NIL_EXT);

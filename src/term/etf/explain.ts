@@ -4,6 +4,7 @@
  */
 import { isPlain } from '../../checks.ts';
 import { BeamishError, EncodeError, messageOf } from '../../errors.ts';
+import { refusalOf } from '../arrays.ts';
 import { MAX_ATOM_CHARACTERS } from '../atom.ts';
 import { AtomMap } from '../atom-map.ts';
 import { isArrayBuffer, isDate, isMap, isSet, isUint8Array } from '../built-ins.ts';
@@ -46,6 +47,8 @@ export function checkForOldNode(value: unknown): void {
 
 /** A format that can carry more values than Erlang's format: the MessagePack format of Beamish nodes. */
 export interface RicherFormat {
+  /** Whether a string may have half of a surrogate pair. */
+  readonly takesHalves: boolean;
   /**
    * Whether this is an instance of a subclass of `Array`, `Map`, `Set` or a similar class, which would arrive
    * as the base class.
@@ -86,10 +89,10 @@ function walk(value: unknown, path: string, on: Walk): EncodeError | undefined {
             path,
           );
     case 'string':
-      return value.isWellFormed()
+      return on.format?.takesHalves || value.isWellFormed()
         ? undefined
         : new EncodeError(
-            'a string with half of a surrogate pair cannot be encoded as UTF-8; send toWellFormed() of it',
+            'a string with half of a surrogate pair cannot be sent to a node that reads only UTF-8; send toWellFormed() of it',
             path,
           );
     case 'object':
@@ -123,7 +126,7 @@ function walkInside(value: object, path: string, on: Walk): EncodeError | undefi
       `a ${classOf(value)} cannot be sent, because other nodes do not know its class; copy it to an Array, Map or Set`,
       path,
     );
-  if (Array.isArray(value)) return walkElements(value, path, on);
+  if (Array.isArray(value)) return walkElements(value, path, on) ?? refusalOf(value, path);
   if (value instanceof Tuple) return walkElements(value.elements, path, on);
   if (value instanceof ImproperList)
     return walkElements(value.elements, path, on) ?? walk(value.tail, `${path}.tail`, on);
@@ -142,8 +145,11 @@ function walkInside(value: object, path: string, on: Walk): EncodeError | undefi
   if (value instanceof AtomMap || isPlain(value)) {
     for (const key of Object.keys(value)) {
       const at = /^[A-Za-z_$][\w$]*$/.test(key) ? `${path}.${key}` : `${path}[${JSON.stringify(key)}]`;
-      if (!key.isWellFormed())
-        return new EncodeError('a key with half of a surrogate pair cannot be encoded as UTF-8', at);
+      if (!on.format?.takesHalves && !key.isWellFormed())
+        return new EncodeError(
+          'a key with half of a surrogate pair cannot be sent to a node that reads only UTF-8',
+          at,
+        );
       if (value instanceof AtomMap && [...key].length > MAX_ATOM_CHARACTERS)
         return new EncodeError(`an atom has at most ${MAX_ATOM_CHARACTERS} characters`, at);
       const found = walk((value as Record<string, unknown>)[key], at, on);

@@ -3,7 +3,14 @@
  * `errors` and their own enumerable properties, such as `code`. An error whose class the receiver does not
  * know arrives as an instance of the nearest base class.
  */
-import { BeamishError, DecodeError, ERROR_CLASSES, messageOf, nameOf, ReplyError } from '../../errors.ts';
+import {
+  BeamishError,
+  DecodeError,
+  ERROR_CLASSES,
+  exactMessageOf,
+  nameOf,
+  ReplyError,
+} from '../../errors.ts';
 
 /** The classes that every Beamish node knows, besides `Error`. */
 const CLASSES: Readonly<Record<string, { readonly prototype: Error }>> = {
@@ -29,7 +36,7 @@ export const FIXED_PARTS = 5;
 export const textsOf = (error: Error): (string | null)[] => [
   classOf(error),
   nameOf(error),
-  messageOf(error),
+  exactMessageOf(error),
   stackText(error),
 ];
 
@@ -53,7 +60,7 @@ function classOf(error: Error): string {
 function stackText(error: Error): string | null {
   try {
     const { stack } = error as { readonly stack?: unknown };
-    return typeof stack === 'string' ? stack.toWellFormed() : null;
+    return typeof stack === 'string' ? stack : null;
   } catch {
     return null;
   }

@@ -31,7 +31,7 @@ export const EXTENSION = {
   ERROR: 9,
   /** sequence of the elements and, last, the tail */
   IMPROPER_LIST: 10,
-  /** sequence of key, value, …: a plain object with a key that MessagePack libraries refuse (`__proto__`) */
+  /** sequence of key, value, …: a plain object with a key that libraries refuse: `__proto__`, or `UTF16` */
   OBJECT: 11,
   /** float64: a `Float`, such as `float(2)` */
   FLOAT: 12,
@@ -43,4 +43,6 @@ export const EXTENSION = {
   BARE_OBJECT: 15,
   /** sequence of one `ERROR`: an `ErrorReason` */
   ERROR_REASON: 16,
+  /** UTF-16, little-endian: a string with half of a surrogate pair, which UTF-8 cannot hold */
+  UTF16: 17,
 } as const;

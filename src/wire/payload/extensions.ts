@@ -43,7 +43,7 @@ export function isExtended(value: object): boolean {
 const EXTENDABLE = [isMap, isSet, isArrayBuffer] as const;
 
 /** With this description, `explained` finds the part of a value that cannot be sent. */
-export const PACKED_FORMAT: RicherFormat = {
+export const PACKED_FORMAT: Omit<RicherFormat, 'takesHalves'> = {
   isExtended,
   inside(value) {
     // An error can always be sent, without the properties that cannot be sent.

@@ -2,45 +2,41 @@
  * Appends the formats of MessagePack to a frame: numbers, text, bytes, and the heads of arrays, maps and
  * extensions. `writer.ts` chooses among them.
  */
-import { EncodeError } from '../../errors.ts';
 import type { ByteWriter } from '../../term/index.ts';
 import * as head from './heads.ts';
 
 /** For longer strings, `Buffer.write` is faster than a loop. */
 const SHORT_TEXT = 31;
 
-export function writeText(w: ByteWriter, text: string): void {
+/** Returns false, and appends nothing, if the text has half of a surrogate pair. */
+export function writeText(w: ByteWriter, text: string): boolean {
   const length = text.length;
-  if (length > SHORT_TEXT) {
-    writeLongText(w, text);
-    return;
-  }
+  if (length > SHORT_TEXT) return writeLongText(w, text);
   if (w.position + 1 + length > w.buffer.length) w.reserve(1 + length);
   const b = w.buffer;
   const p = w.position;
   b[p] = head.FIX_STR | length;
   for (let i = 0; i < length; i++) {
     const code = text.charCodeAt(i);
-    if (code > 127) {
-      writeLongText(w, text);
-      return;
-    }
+    if (code > 127) return writeLongText(w, text);
     b[p + 1 + i] = code;
   }
   w.position = p + 1 + length;
+  return true;
 }
 
 /**
  * Chooses the size of the length field before the text is encoded, so that the text is written only once.
  * UTF-8 has at most three bytes for each UTF-16 unit.
  */
-function writeLongText(w: ByteWriter, text: string): void {
-  if (!text.isWellFormed()) throw new EncodeError('half of a surrogate pair cannot be sent');
+function writeLongText(w: ByteWriter, text: string): boolean {
+  if (!text.isWellFormed()) return false;
   const most = text.length < 65_536 ? text.length * 3 : Buffer.byteLength(text);
   w.reserve(5 + most);
   const start = w.position + 1 + lengthBytes(most);
   const length = w.buffer.write(text, start);
   w.position = writeLength(w.buffer, w.position, head.STR_8, lengthBytes(most), length) + length;
+  return true;
 }
 
 export function writeNumber(w: ByteWriter, value: number): void {
@@ -76,6 +72,21 @@ export function writeNumber(w: ByteWriter, value: number): void {
     b[p + 2] = integer;
     w.position = p + 3;
   } else writeInt32(w, head.INT_32, integer);
+}
+
+/** Replaces the one byte at `at` by the head of a map, and moves the fields behind it if it is longer. */
+export function closeMap(w: ByteWriter, at: number, count: number): void {
+  if (count <= 15) {
+    w.buffer[at] = head.FIX_MAP | count;
+    return;
+  }
+  const more = count <= 0xffff ? 2 : 4;
+  w.reserve(more);
+  const end = w.position + more;
+  w.buffer.copyWithin(at + 1 + more, at + 1, w.position);
+  w.position = at;
+  writeCount(w, head.FIX_MAP, head.MAP_16, count);
+  w.position = end;
 }
 
 function writeInt32(w: ByteWriter, form: number, value: number): void {

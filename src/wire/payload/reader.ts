@@ -346,6 +346,12 @@ export class PackedReader {
         const bytes = this.#rest();
         return toTypedArray(bytes) ?? this.#unknown(`kind ${bytes[0]} of typed array`);
       }
+      case EXTENSION.UTF16: {
+        const bytes = this.#rest();
+        if (bytes.length % 2 === 1) this.#fail('a text is not UTF-16');
+        this.#terms.guard?.reserve(bytes.length);
+        return bytes.toString('utf16le');
+      }
       case EXTENSION.FLOAT_MINUS_ZERO:
         return float(-0);
       default:

@@ -9,6 +9,7 @@
  */
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
+import { hasNames } from '../../term/arrays.ts';
 import { Atom } from '../../term/atom.ts';
 import { AtomMap } from '../../term/atom-map.ts';
 import { BitString } from '../../term/binary.ts';
@@ -32,7 +33,15 @@ import { Tuple } from '../../term/tuple.ts';
 import { FIXED_PARTS, hiddenKeys, shownKeys, textsOf } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
 import { isExtended, typedArrayKind } from './extensions.ts';
-import { closeExtension, openExtension, writeBytes, writeCount, writeNumber, writeText } from './formats.ts';
+import {
+  closeExtension,
+  closeMap,
+  openExtension,
+  writeBytes,
+  writeCount,
+  writeNumber,
+  writeText,
+} from './formats.ts';
 import * as head from './heads.ts';
 
 const OBJECT = Object.prototype;
@@ -42,6 +51,7 @@ const ATOM = Atom.prototype;
 const PID = Pid.prototype;
 const REF = Ref.prototype;
 const BUFFER = Buffer.prototype;
+const isOwn = OBJECT.hasOwnProperty;
 
 /** These terms are sent in the external term format. */
 const LEAF_TERMS = [Atom, Pid, Ref, Port, BitString, ExternalFun, OpaqueFun, EncodedTerm] as const;
@@ -55,13 +65,20 @@ interface Level {
   readonly outer: Level | undefined;
   readonly depth: number;
   readonly isInError: boolean;
-  /** Only the outermost level has this. */
+  /** Only the outermost level has the following two. This one says that the reader knows `UTF16`. */
+  readonly takesHalves?: boolean;
   errors?: Map<Error, { readonly depth: number; readonly bytes: Uint8Array }>;
 }
 
 /** If it throws, the caller must remove the appended bytes. */
-export function writePacked(w: ByteWriter, value: unknown): void {
-  writeValue(w, value, { container: undefined, outer: undefined, depth: 0, isInError: false });
+export function writePacked(w: ByteWriter, value: unknown, takesHalves: boolean): void {
+  writeValue(w, value, { container: undefined, outer: undefined, depth: 0, isInError: false, takesHalves });
+}
+
+function outermostOf(inner: Level): Level {
+  let level = inner;
+  while (level.outer !== undefined) level = level.outer;
+  return level;
 }
 
 function enter(container: object, outer: Level, isInError = outer.isInError): Level {
@@ -79,8 +96,9 @@ function checkNesting(container: object, outer: Level, isInError: boolean): void
 }
 
 function writeValue(w: ByteWriter, value: unknown, outer: Level): void {
-  if (typeof value === 'string') writeText(w, value);
-  else if (typeof value === 'number') writeNumber(w, value);
+  if (typeof value === 'string') {
+    if (!writeText(w, value)) writeUtf16(w, value, outer);
+  } else if (typeof value === 'number') writeNumber(w, value);
   else if (value === null) w.u8(head.NIL);
   else if (typeof value === 'object') writeObject(w, value, outer);
   else if (typeof value === 'boolean') w.u8(value ? head.TRUE : head.FALSE);
@@ -89,12 +107,19 @@ function writeValue(w: ByteWriter, value: unknown, outer: Level): void {
   else throw new EncodeError(`a ${typeof value} cannot be sent`);
 }
 
+function writeUtf16(w: ByteWriter, text: string, outer: Level): void {
+  if (!outermostOf(outer).takesHalves) throw new EncodeError('half of a surrogate pair cannot be sent');
+  const at = openExtension(w, EXTENSION.UTF16, 2 * text.length);
+  w.bytes(Buffer.from(text, 'utf16le'));
+  closeExtension(w, at);
+}
+
 function writeObject(w: ByteWriter, value: object, outer: Level): void {
   const prototype: unknown = Object.getPrototypeOf(value);
   if (prototype === TUPLE) writeTuple(w, (value as Tuple).elements, enter(value, outer));
   else if (prototype === ATOM || prototype === PID || prototype === REF) writeTerm(w, value, prototype);
   else if (prototype === OBJECT) writeRecord(w, value, enter(value, outer));
-  else if (prototype === ARRAY) writeElements(w, value as unknown[], enter(value, outer));
+  else if (prototype === ARRAY) writeArray(w, value as unknown[], enter(value, outer));
   else writeOther(w, value, prototype, outer);
 }
 
@@ -127,7 +152,7 @@ function writeContainer(w: ByteWriter, value: object, level: Level): void {
     // The constructor checks the elements again, because the program may have changed them.
     const { elements, tail } = new ImproperList(value.elements, value.tail);
     writeSequence(w, EXTENSION.IMPROPER_LIST, [...elements, tail], level);
-  } else if (Array.isArray(value)) writeElements(w, value, level);
+  } else if (Array.isArray(value)) writeArray(w, value, level);
   else if (!isPlain(value)) throw new EncodeError('an instance of a class cannot be sent');
   else if (Object.getPrototypeOf(value) !== null) writeRecord(w, value, level);
   else writePairs(w, EXTENSION.BARE_OBJECT, Object.entries(value), level);
@@ -143,27 +168,37 @@ function writeTerm(w: ByteWriter, term: object, prototype: unknown): void {
 }
 
 function writeRecord(w: ByteWriter, record: object, level: Level): void {
-  const keys = Object.keys(record);
   const start = w.position;
-  writeCount(w, head.FIX_MAP, head.MAP_16, keys.length);
-  const fieldsAt = w.position;
-  let hasProto = false;
-  for (let i = 0; i < keys.length; i++) {
-    const key = keys[i]!;
-    if (key === '__proto__') hasProto = true;
-    writeText(w, key);
-    writeValue(w, (record as Record<string, unknown>)[key], level);
+  w.u8(head.FIX_MAP);
+  let count = 0;
+  let hasOddKey = false;
+  // V8 reads the fields faster in this loop than by the result of `Object.keys`.
+  for (const key in record) {
+    if (!isOwn.call(record, key)) continue;
+    const value: unknown = record[key as keyof object];
+    if (!writeText(w, key)) {
+      writeUtf16(w, key, level);
+      hasOddKey = true;
+    } else if (key === '__proto__') hasOddKey = true;
+    writeValue(w, value, level);
+    count++;
   }
-  if (hasProto) rewrap(w, start, w.toBytes(fieldsAt), keys.length);
+  if (hasOddKey) rewrap(w, start, w.toBytes(start + 1), count);
+  else closeMap(w, start, count);
 }
 
-/** Turns a map into the extension OBJECT, because other MessagePack libraries refuse the key `__proto__`. */
+/** Turns a map into the extension OBJECT, because other MessagePack libraries would refuse a key. */
 function rewrap(w: ByteWriter, start: number, fields: Uint8Array, count: number): void {
   w.position = start;
   const at = openExtension(w, EXTENSION.OBJECT);
   writeCount(w, head.FIX_ARRAY, head.ARRAY_16, count * 2);
   w.bytes(fields);
   closeExtension(w, at);
+}
+
+function writeArray(w: ByteWriter, array: readonly unknown[], level: Level): void {
+  writeElements(w, array, level);
+  if (hasNames(array)) throw new EncodeError('an array with named properties cannot be sent');
 }
 
 function writeElements(w: ByteWriter, elements: readonly unknown[], level: Level): void {
@@ -244,8 +279,7 @@ function writeTypedArray(w: ByteWriter, value: Bytes): void {
  * order. At a greater depth an error is encoded again, because there it may contain fewer levels.
  */
 function writeError(w: ByteWriter, error: Error, outer: Level): void {
-  let outermost = outer;
-  while (outermost.outer !== undefined) outermost = outermost.outer;
+  const outermost = outermostOf(outer);
   outermost.errors ??= new Map();
   const known = outermost.errors.get(error);
   if (known !== undefined && known.depth >= outer.depth) {
@@ -258,7 +292,8 @@ function writeError(w: ByteWriter, error: Error, outer: Level): void {
   w.u8(head.ARRAY_32);
   const countAt = w.position;
   w.u32(0);
-  for (const text of textsOf(error)) writeValue(w, text, level);
+  for (const text of textsOf(error))
+    writeValue(w, outermost.takesHalves ? text : (text?.toWellFormed() ?? null), level);
   const hiddenAt = w.position;
   w.u8(0);
   const hidden = writeProperties(w, error, hiddenKeys(error), level);
@@ -279,7 +314,7 @@ function writeProperties(w: ByteWriter, error: Error, keys: readonly string[], l
     const start = w.position;
     try {
       const value: unknown = Reflect.get(error, key);
-      writeText(w, key);
+      writeValue(w, key, level);
       if (key === 'errors' && Array.isArray(value)) writeErrorList(w, value, enter(value, level));
       else writeValue(w, value, level);
       count++;

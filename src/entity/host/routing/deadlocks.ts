@@ -1,5 +1,6 @@
 import {
   type Caller,
+  canSendKey,
   EntityAddress,
   type PendingCall,
   Process,
@@ -48,7 +49,9 @@ export class Deadlocks {
     const add = ({ pendingCalls }: Caller): void => {
       for (let call = pendingCalls; call !== undefined; call = call.nextOfCaller) {
         const from = this.#keyHeldBy(call);
-        if (from?.isWellFormed() !== true || targetOf(call) === undefined) continue;
+        const to = targetOf(call);
+        if (from === undefined || to === undefined || !canSendKey(this.#core.system, `${from} ${to}`))
+          continue;
         if (!found.has(from)) found.set(from, []);
         found.get(from)!.push(call);
       }
@@ -128,18 +131,10 @@ function keyOf(process: Process): string | undefined {
   return process.behaviour instanceof KeyProcess ? process.behaviour.fullKey : undefined;
 }
 
-/**
- * Returns undefined if the call waits for a process that is no entity, or whose key cannot be sent to other
- * nodes.
- */
+/** Returns undefined if the call waits for a process that is no entity. */
 function targetOf({ routed, target }: PendingCall): string | undefined {
-  const key =
-    routed !== undefined
-      ? fullKey(routed.entity, routed.key)
-      : target instanceof Process
-        ? keyOf(target)
-        : undefined;
-  return key?.isWellFormed() ? key : undefined;
+  if (routed !== undefined) return fullKey(routed.entity, routed.key);
+  return target instanceof Process ? keyOf(target) : undefined;
 }
 
 function addressFrom(key: string): EntityAddress {
