@@ -143,6 +143,19 @@ export function checkMs(option: string, value: number, max = Number.MAX_VALUE): 
   throw wrongOption(option, '0 or more milliseconds', showWord(value));
 }
 
+/** A duration, and a time in seconds, lie before this when they count as milliseconds since 1970. */
+export const START_OF_1980_MS = 315_532_800_000;
+
+/** No wait is meant to last about as long as it is since 1970. But the clock of a test may begin there. */
+export const isTimestamp = (ms: number, nowMs: number): boolean =>
+  nowMs >= START_OF_1980_MS && Math.abs(ms - nowMs) <= nowMs / 10;
+
+/** As `checkMs`, and refuses a point in time. @param cure - says how to wait until that time */
+export function checkDelay(option: string, ms: number, clock: { wallMs(): number }, cure: string): number {
+  if (checkMs(option, ms) < START_OF_1980_MS || !isTimestamp(ms, clock.wallMs())) return ms;
+  throw wrongOption(option, 'a delay', `${ms}, which is the time ${new Date(ms).toJSON()}. ${cure}`);
+}
+
 export function checkBoolean(option: string, value: boolean): boolean {
   if (typeof value === 'boolean') return value;
   throw wrongOption(option, 'true or false', showWord(value));

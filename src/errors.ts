@@ -318,13 +318,13 @@ export class StepFailedError extends BeamishError {
 
 /**
  * A step throws it to choose the delay before its next attempt, as a `Retry-After` header asks. The attempt
- * counts as failed, and `maxBackoff` does not limit the delay. Pass a duration: for a timestamp, the step
- * would wait for decades.
+ * counts as failed, and `maxBackoff` does not limit the delay.
  */
 export class RetryAfterError extends BeamishError {
   readonly code = 'RetryAfterError';
   /**
-   * The delay in milliseconds. A negative one counts as 0. If it is no finite number, the backoff applies.
+   * The delay in milliseconds. A negative one counts as 0. If it is a timestamp or no finite number, the
+   * backoff applies.
    */
   readonly ms: number;
 

@@ -129,7 +129,6 @@ describe('a body in a strict simulation', () => {
     ['uses crypto.randomUUID', 'randomUUID()', () => randomUUID()],
     ['makes a request to send()', 'mail.send()', () => void mail.send()],
     ['makes an HTTP request', 'fetch(', () => void fetch('http://a.sim/').catch(nothing)],
-    ['gives "due" the timestamp', "sleep('due'", (c) => c.sleep('due', c.update('now', Date.now))],
     ['has never awaited "b"', "sleep('b'", (c) => [c.until('a', () => false), c.sleep('b', 5)]],
     ['begins "unlock" after a cancellation', "step('unlock'", cleansUp],
     ['begins "unlock" after a', "step('unlock'", inScope(cleansUp)],

@@ -1,6 +1,6 @@
 /** Runs the fragments of docs/concepts/alarms.md. */
 import { expect, it } from 'vitest';
-import { entity, memory } from '../../src/index.ts';
+import { entity, memory, singleton } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 
 it('a new time replaces an alarm, and undefined removes it', async () => {
@@ -36,6 +36,29 @@ it('a new time replaces an alarm, and undefined removes it', async () => {
   ]);
   await cluster.advance(12 * HOUR);
   expect((await states())[0].items).toEqual([]);
+});
+
+it('an interval is longer than the time between deploys', async () => {
+  const HOUR = 5_000;
+  let runs = 0;
+  const cleanUp = async () => runs++;
+  const Cleanup = singleton('cleanup', { state: {} }, (self) => {
+    self.alarm({ in: 36 * HOUR });
+    self.onAlarm(async () => {
+      await cleanUp();
+      self.alarm({ in: 36 * HOUR });
+    });
+    return {};
+  });
+  await using cluster = new SimCluster({ seed: 1 });
+  await cluster.start('shop@one.sim', { entities: [Cleanup], storage: memory() });
+
+  for (let day = 0; day < 4; day += 1) {
+    await cluster.advance(24 * HOUR);
+    await cluster.restart('shop@one.sim');
+  }
+
+  expect(runs).toBe(2);
 });
 
 it('a failing alarm gives up after five attempts', async () => {

@@ -4,7 +4,7 @@
  * the methods that only actors have.
  */
 
-import { checkMs, checkOneOf, checkOptions } from '../checks.ts';
+import { checkDelay, checkOneOf, checkOptions } from '../checks.ts';
 import { ExitError, NotSpawnableError } from '../errors.ts';
 import { iterable } from '../inbox.ts';
 import { activeContext, type CallContext, NO_CONTEXT } from '../platform/call-context.ts';
@@ -459,8 +459,8 @@ export class Self {
    */
   sendAfter(ms: number, message: unknown): () => boolean {
     const process = this.#live();
-    checkMs('ms', ms);
     const { clock, messages, encodeLocal } = process.system;
+    checkDelay('ms', ms, clock, 'Subtract Date.now()');
     const { extra } = process;
     extra.timers ??= new Set();
     const timers = extra.timers;

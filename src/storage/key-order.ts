@@ -10,6 +10,8 @@
  * | 7 | a string | UTF-8, in which 0 is `1 1` and 1 is `1 2`, and then 0 |
  * | 8 | an array | its elements, and then 0 |
  *
+ * Only an index has bigints of 32 KB. Their length is 0 or 0xffff, and the real one follows as a number.
+ *
  * No encoded key is the start of another. Databases have these bytes, so they never change.
  */
 import { show, wrongOption } from '../checks.ts';
@@ -41,6 +43,7 @@ const EXPECTED = 'null, a boolean, number, bigint, Date or string, or an array o
 const [NULL, FALSE, TRUE, NUMBER, BIGINT, DATE, STRING, ARRAY] = [1, 2, 3, 4, 5, 6, 7, 8];
 const END = '00';
 const ZERO_LENGTH = 0x8000;
+const LONG_BIGINT = 0x7fff;
 
 /** Returns a number that is the same for all encoded keys of one type. */
 export function typeIn(key: Ordered): number {
@@ -66,8 +69,12 @@ function encodeBigint(value: bigint): Ordered {
   const digits = (value < 0n ? -value : value).toString(16);
   const bytes = Buffer.from(digits.length % 2 === 0 ? digits : `0${digits}`, 'hex');
   if (value < 0n) flip(bytes, 0);
-  const length = ZERO_LENGTH + (value < 0n ? -bytes.length : bytes.length);
-  return `0${BIGINT}${length.toString(16)}${bytes.toString('hex')}`;
+  const length = value < 0n ? -bytes.length : bytes.length;
+  const head =
+    bytes.length < LONG_BIGINT
+      ? (ZERO_LENGTH + length).toString(16).padStart(4, '0')
+      : (value < 0n ? '0000' : 'ffff') + encodeFloat(NUMBER, length);
+  return `0${BIGINT}${head}${bytes.toString('hex')}`;
 }
 
 /** Removes U+0000 from a string, and keeps the order. */
@@ -84,6 +91,29 @@ export function encodePart(value: unknown): Ordered | undefined {
   if (isDate(value)) return Number.isNaN(value.getTime()) ? undefined : encodeFloat(DATE, value.getTime());
   if (typeof value !== 'string' || !value.isWellFormed()) return undefined;
   return Buffer.from(`\x07${escaped(value)}\0`).toString('hex');
+}
+
+/** UTF-8, which sorts by code point. Half of a surrogate pair keeps its number. */
+export function bytesOfKey(key: string): Ordered {
+  if (key.isWellFormed()) return Buffer.from(key).toString('hex');
+  const ofHalf = (unit: number): Ordered =>
+    Buffer.from([0xed, 0x80 | ((unit >> 6) & 0x3f), 0x80 | (unit & 0x3f)]).toString('hex');
+  return Array.from(key, (one) => (one.isWellFormed() ? bytesOfKey(one) : ofHalf(one.charCodeAt(0)))).join(
+    '',
+  );
+}
+
+const encodeIndexed = (part: unknown): Ordered | undefined =>
+  typeof part === 'string' ? `0${STRING}${bytesOfKey(escaped(part))}${END}` : encodePart(part);
+
+/**
+ * Encodes the value of an indexed field, which may have any length, and half of a surrogate pair. Returns
+ * undefined for a value that has no place in the order.
+ */
+export function encodeValue(value: unknown): Ordered | undefined {
+  if (!Array.isArray(value)) return encodeIndexed(value ?? null);
+  const parts = Array.from(value, encodeIndexed);
+  return parts.includes(undefined) ? undefined : `0${ARRAY}${parts.join('')}${END}`;
 }
 
 /** The size that counts for the limit: that of a string is its length in UTF-8. */
@@ -126,10 +156,12 @@ function decodePart(bytes: Buffer, at: number): readonly [KeyPart, number] {
     return [text.replace(/\x01[\x01\x02]/g, (pair) => (pair[1] === '\x01' ? '\0' : '\x01')), end + 1];
   }
   if (tag === BIGINT) {
-    const length = bytes.readUInt16BE(at + 1) - ZERO_LENGTH;
-    const own = bytes.subarray(at + 3, at + 3 + Math.abs(length));
+    const short = bytes.readUInt16BE(at + 1) - ZERO_LENGTH;
+    const [length, start] =
+      Math.abs(short) < LONG_BIGINT ? [short, at + 3] : (decodePart(bytes, at + 3) as [number, number]);
+    const own = bytes.subarray(start, start + Math.abs(length));
     if (length < 0) flip(own, 0);
-    return [BigInt(Math.sign(length)) * BigInt(`0x${own.toString('hex')}`), at + 3 + own.length];
+    return [BigInt(Math.sign(length)) * BigInt(`0x${own.toString('hex')}`), start + own.length];
   }
   const own = bytes.subarray(at + 1, at + 9);
   if (own[0]! < 0x80) flip(own, 0);
@@ -171,3 +203,24 @@ export const narrowed = (bounds: Bounds, { from = '', to = LAST }: Partial<Bound
 /** What is left of the bounds after a page that has ended with this key. */
 export const beyond = (bounds: Bounds, key: Ordered, reverse: boolean): Bounds =>
   narrowed(bounds, reverse ? { to: key } : { from: justAfter(key) });
+
+// ---- Values that are too long for an index ----
+
+/** In hexadecimal digits: a string of `MAX_KEY_BYTES`, with its first and last byte. */
+const STEM_LENGTH = 2 * (MAX_KEY_BYTES + 2);
+
+/** What an index keeps of a value. It sorts values that have the same stem by what follows, their keys. */
+export const stemOf = (value: Ordered): Ordered => value.slice(0, STEM_LENGTH);
+
+/** The bounds in which an index has all values of these bounds, and perhaps others with their stems. */
+export const widened = ({ from, to }: Bounds): Bounds => ({
+  from: stemOf(from),
+  to: to.length > STEM_LENGTH ? stemOf(to) + LAST : to,
+});
+
+/**
+ * Up to which value an index has listed all rows, when it has listed those up to this place. Among the rows
+ * of one stem, any value may still come. The result is only for `<`, where `g` is above each digit.
+ */
+export const reachedAt = (place: Ordered, reverse: boolean): Ordered =>
+  place.length < STEM_LENGTH ? place : stemOf(place) + (reverse ? 'g' : '');

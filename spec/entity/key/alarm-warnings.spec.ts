@@ -31,17 +31,3 @@ it('the same handler may be set twice', async () => {
   const handler = () => {};
   expect(await warningsOf((self) => [handler, handler].map((one) => self.onAlarm(one)))).toEqual([]);
 });
-
-it.each([
-  [1_000, true],
-  [1_800_000_000, true],
-  [0, false],
-  [-1, false],
-  [Date.UTC(1999, 0), false],
-])('an alarm at %i gets a warning: %s', async (at, warns) => {
-  const lines = await warningsOf((self) => {
-    self.onAlarm(() => {});
-    return self.alarm(at);
-  });
-  expect(lines).toEqual(warns ? [expect.stringContaining(`write self.alarm({ in: ${at} })`)] : []);
-});

@@ -111,7 +111,7 @@ describe('an alarm', () => {
 
   it('refuses a wrong time', async () => {
     const a = await cluster.start(A, { entities: [Bell] });
-    for (const at of [{ in: -1 }, { in: Number.NaN }, { in: 1, at: 2 }, {}, 'tomorrow', null])
+    for (const at of [{ in: '-1' }, { in: Number.NaN }, { in: 1, at: 2 }, {}, 'tomorrow', null])
       await expect(cluster.run(a.call(Bell('k'), 'set', at as never))).rejects.toThrow(
         /at.*: expected|unknown/,
       );

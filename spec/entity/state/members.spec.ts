@@ -5,6 +5,7 @@ import {
   actor,
   type Deferred,
   entity,
+  global,
   type Pid,
   ReplyError,
   type StateSelf,
@@ -208,6 +209,73 @@ describe.each(Object.entries(AFTER_EARLIER_WRITES))('self.%s', (_, use) => {
     expect(lab.seen).toHaveLength(how === 'fails' ? 0 : 1);
   });
 });
+
+describe.each(Object.entries(AFTER_EARLIER_WRITES).slice(0, -2))('self.publish before self.%s', (_, call) => {
+  it.each(['returns', 'throws'])('waits for the commit of a handler that then %s', async (how) => {
+    using lab = await start();
+    const heard = () => lab.seen.filter((one) => one === 7);
+    lab.disk.hold();
+    outcome(
+      lab.run(async (self) => {
+        self.state.count++;
+        self.publish(News, 7);
+        await (call(self, lab) as Promise<unknown>).catch(() => {});
+        if (how === 'throws') throw new ReplyError('no');
+      }),
+    );
+    await lab.cluster.advance(10_000);
+    expect([lab.seen.length, heard()]).toEqual([1, []]);
+    lab.disk.release();
+    await lab.cluster.advance(1_000);
+    expect(heard()).toEqual(how === 'throws' ? [] : [7]);
+  });
+});
+
+it('self.save() lets published progress out before a slow call, also without a change', async () => {
+  using lab = await start();
+  outcome(
+    lab.run(async (self) => {
+      self.publish(News, 1);
+      await self.save();
+      self.publish(News, 2);
+      await self.call(lab.witness, 'see', 'called');
+      await new Promise((resolve) => setTimeout(resolve, 5_000));
+    }),
+  );
+  await lab.cluster.advance(1_000);
+  expect(lab.seen.toSorted()).toEqual([1, 'called']);
+  await lab.cluster.advance(5_000);
+  expect(lab.seen.slice(2)).toEqual([2]);
+});
+
+it.each([0, 1, 2, 3])(
+  'a call overtakes no message to another address of its receiver: %i',
+  async (called) => {
+    using lab = await start();
+    const got: unknown[] = [];
+    const Inbox = entity('inbox', (self) => {
+      self.onMessage((message) => void got.push(message));
+      return { note: (what: unknown) => void got.push(what), pid: () => self.pid };
+    });
+    const Sender = entity('sender', { state: {} }, (self) => ({
+      async run() {
+        for (const [at, to] of addresses.entries()) {
+          self.cast(to, 'note', `cast ${at}`);
+          self.publish(News, at);
+          self.send(to, `send ${at}`);
+        }
+        await self.call(addresses[called]!, 'note', 'call');
+      },
+    }));
+    const node = await lab.cluster.start('b@b.sim', { entities: [Inbox, Sender], storage: lab.disk.storage });
+    const pid = await lab.cluster.run(node.client(Inbox('a')).pid());
+    node.register('desk', pid);
+    await lab.cluster.run(node.global.register('desk', pid));
+    const addresses = [pid, 'desk', global('desk'), Inbox('a')] as never[];
+    await lab.cluster.run(node.client(Sender('a')).run());
+    expect(got).toEqual([...addresses.flatMap((_, at) => [`cast ${at}`, `send ${at}`]), 'call']);
+  },
+);
 
 it('self.remove removes nothing before the write of its handler, or if that throws', async () => {
   using lab = await start();

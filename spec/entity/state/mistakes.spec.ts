@@ -233,8 +233,6 @@ it.each([
   ],
   ['one time beside a schedule', (self) => [self.alarm(CRON), self.alarm({ in: 9e6 }, 'other')]],
   ['one time after a schedule', (self) => [CRON, undefined, { in: 9e6 }].map((at) => self.alarm(at))],
-  ['seconds since 1970', (self) => self.alarm(1_798_596_372), 'multiply it by 1000'],
-  ['a time as the delay', (self) => self.alarm({ in: Date.now() + 100 }), 'takes a delay'],
   ['1,001 times', (self) => many(self, 1_001), 'more than 1000 alarms'],
 ])('alarms with %s', async (_, use, line) => {
   using lab = await start();

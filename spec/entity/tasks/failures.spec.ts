@@ -99,17 +99,16 @@ describe('a failed attempt', () => {
     ]);
   });
 
-  it('warns if RetryAfterError gets a timestamp', async () => {
+  it('has its usual backoff if RetryAfterError gets a timestamp', async () => {
     using job = await world(
       ({ step }) =>
         step('pay', () => Promise.reject(new RetryAfterError('later', job.cluster.clock.wallMs() + MINUTE))),
       LOGGED,
     );
     await job.call('start');
-    await job.advance(SECOND);
-    expect(withCode(job.lines, 'WAIT_DURATION_IS_TIMESTAMP')).toEqual([
-      expect.stringContaining('RetryAfterError takes a duration'),
-    ]);
+    await job.advance(60 * MINUTE);
+    expect(withCode(job.lines, 'STEP_FAILED')[0]).toContain('RetryAfterError takes a duration');
+    expect((await job.look()).status).toBe('stuck');
   });
 
   it('of a send is logged at once', async () => {

@@ -51,14 +51,18 @@ describe('a timestamp as a duration', () => {
   it.each<[string, Program]>([
     ['sleep', (context) => context.sleep('wait', timeOf(context))],
     ['until', (context) => context.until('wait', () => false, { timeout: timeOf(context) })],
-  ])('is logged: %s', async (kind, program) => {
+    ['scope', (context) => context.scope('wait', async () => {}, { timeout: timeOf(context) })],
+  ])('makes the run stuck until a deploy corrects it: %s', async (kind, program) => {
     using w = await world(program, LOGGED);
     await w.call('set', 'now', w.cluster.clock.wallMs());
     await w.call('start');
     await w.advance(SECOND);
-    expect(w.lines).toEqual([
-      line(RegExp(`\\d\\d years at "wait": ${kind}\\(\\) takes a duration.*subtract`)),
-    ]);
+    expect((await w.look()).status).toBe('stuck');
+    expect(w.lines).toEqual([line(RegExp(`${kind}\\(\\) takes a duration, and "wait".*Subtract`))]);
+    await w.deploy(({ sleep }) => sleep('wait', SECOND));
+    await w.look();
+    await w.advance(MINUTE);
+    expect((await w.look()).status).toBe('done');
   });
 
   it('differs from a long wait', async () => {

@@ -161,8 +161,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a RetryAfterError has the usual backoff',
     'entity/tasks/failures.ts',
-    'error instanceof RetryAfterError &&',
-    'false &&',
+    'if (error instanceof RetryAfterError &&',
+    'if (false &&',
     'a step chooses its next delay, and its exhaustion fails the run',
   ),
   mutant('the sends of a handler that throws are delivered', OUTBOX, 'this.#undoAfter(0);', '', 1),

@@ -158,14 +158,12 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   });
 
   it.each([6, 7])(
-    'opens the golden dump of version %i, trusts its places, and changes no key',
+    'opens the golden dump of version %i, keeps its places, and changes only signatures',
     async (version) => {
       psql(readFileSync(new URL(`../../golden/postgres-${version}.sql`, import.meta.url), 'utf8'));
       const schema = `golden${version}`;
       const storage = storageAt(running.server.url, { schema });
-      const rows = () =>
-        query(`SELECT xmin FROM ${schema}.states
-        UNION ALL SELECT xmin FROM ${schema}.beamish_version WHERE ${version} = ${VERSION}`);
+      const rows = () => query(`SELECT to_jsonb(s) - 'signature' AS row FROM ${schema}.states s ORDER BY 1`);
       const before = await rows();
       const node = await startNode({ storage, epmd: { mode: 'off' } });
       onTestFinished(() => node.stop());

@@ -8,7 +8,9 @@
  * Each member checks and copies its arguments at once, because the state may change before the message
  * leaves. A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call
  * (`#call`) waits only for earlier commit points. So that it overtakes no message, it takes the handler's
- * waiting messages along. `spec/entity/state/members.spec.ts` lists the members that bypass the gate.
+ * waiting messages along, to any receiver: the called actor may wait for one of them, or have several
+ * addresses. A published value has no receiver, and stays. `spec/entity/state/members.spec.ts` lists the
+ * members that bypass the gate.
  *
  * `access` knows whether a handler, the body of a task or other code is running, and so for which commit
  * point an output must wait. An output leaves in the async context (`scope`) of the code that has made it.
@@ -158,10 +160,10 @@ export class GatedSelf extends StateSelf {
   }
 
   override publish(topic: never, value: unknown): void {
-    const name = nameOfTopic(topic);
+    nameOfTopic(topic);
     this.#checkAlive();
     const copy = copyOf(value);
-    this.#message(`topic ${name}`, () => super.publish(topic, copy));
+    this.#message(undefined, () => super.publish(topic, copy));
   }
 
   override exit(...args: [unknown] | [unknown, unknown]): never {

@@ -37,8 +37,9 @@ export interface SelfParts extends LimiterParts, SelfOwner {
  * durable, and is dropped if the handler throws. That holds for replies, stream items, feed events, messages,
  * casts, publishes and exit signals, which leave in order.
  *
- * An outgoing call waits only for earlier commit points, and also sends the messages that its handler has
- * queued. Each key has one write in flight, and the next write carries all commit points so far.
+ * An outgoing call waits only for earlier commit points, and takes along the messages, casts and exit signals
+ * that its handler has queued. Published values wait for the commit. Each key has one write in flight, and
+ * the next write carries all commit points so far.
  */
 export class StateSelf<State extends object = object> extends EntitySelf<State> {
   readonly #entity: SelfParts;

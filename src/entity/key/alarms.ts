@@ -7,8 +7,11 @@ import type { Clock, TimerHandle } from '../../platform/clock.ts';
 import { type Entry, type SavedAlarms, toSaved } from '../../storage/stored-alarms.ts';
 import { nextTime, type Schedule } from './cron.ts';
 
-/** Milliseconds since 1970, or all times of a schedule. */
-export type AlarmTime = number | Schedule;
+/** Milliseconds since 1970, such a time that was given as a delay, or all times of a schedule. */
+export type AlarmTime = number | { readonly delayEndsMs: number } | Schedule;
+
+export const isSchedule = (at: AlarmTime | undefined): at is Schedule =>
+  typeof at === 'object' && 'cron' in at;
 
 export interface AlarmsOwner {
   readonly clock: Clock;
@@ -90,10 +93,17 @@ export class Alarms {
     return this.#schedules.has(name);
   }
 
-  /** Whether the alarm already has this schedule. */
-  follows(name: string, at: AlarmTime | undefined): boolean {
+  /**
+   * Whether the alarm stays as it is, because it has this schedule already, or its next time comes before
+   * the end of the setup's delay. Otherwise each restart would postpone it.
+   */
+  ignores(name: string, at: AlarmTime | undefined, isSetup: boolean): boolean {
+    if (typeof at !== 'object') return false;
     const own = this.#schedules.get(name);
-    return typeof at === 'object' && own?.cron === at.cron && own.timeZone === at.timeZone;
+    if (isSchedule(at)) return own?.cron === at.cron && own.timeZone === at.timeZone;
+    return (
+      isSetup && own === undefined && (this.#next.get(name) ?? Number.POSITIVE_INFINITY) <= at.delayEndsMs
+    );
   }
 
   /**
@@ -101,8 +111,9 @@ export class Alarms {
    * one: the handler may still fail, and the setup also runs when the process starts for that alarm.
    */
   set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
-    const atMs = typeof at === 'object' ? nextTime(at, this.#clock.wallMs()) : at;
-    if (typeof at === 'object') this.#schedules.set(name, at);
+    const atMs =
+      typeof at !== 'object' ? at : isSchedule(at) ? nextTime(at, this.#clock.wallMs()) : at.delayEndsMs;
+    if (isSchedule(at)) this.#schedules.set(name, at);
     else this.#schedules.delete(name);
     const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
     if (!isNext) this.#due.delete(name);

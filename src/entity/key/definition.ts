@@ -272,9 +272,9 @@ export interface StateQuery<E extends AnyEntity = AnyEntity, Field extends Order
   readonly where?: WhereOf<E> | undefined;
   /**
    * The field to sort by. It needs an index that has the fields of `where`, and then this one. The order is:
-   * null, booleans, numbers, bigints, dates, strings by code point, and arrays of these. Any other value,
-   * NaN, and a value of over 1 KB is sorted as null. Equal values are sorted by key, by code point, and so
-   * are all rows without this option.
+   * null, booleans, numbers, bigints, dates, strings by code point, and arrays of these. NaN and any other
+   * value are sorted as null. Equal values are sorted by key, by code point, and so are all rows without this
+   * option. A page reads all keys whose values begin with the same 1 KB as one of its rows.
    */
   readonly orderBy?: Field | undefined;
   /** The lowest value of the field of `orderBy`. It is included, also with `reverse`. */

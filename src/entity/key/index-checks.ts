@@ -2,9 +2,10 @@
 import { checkInteger, checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import type { Logger } from '../../platform/logger.ts';
+import { encodeValue } from '../../storage/key-order.ts';
 import { isDate } from '../../term/built-ins.ts';
 import type { Definition } from './definition.ts';
-import { COMPARABLE, encodeValue, fieldsOf, type Order, textOf, type Where } from './indexed-fields.ts';
+import { COMPARABLE, fieldsOf, type Order, textOf, type Where } from './indexed-fields.ts';
 
 /** A signature has a part for each field, and must fit into an index of PostgreSQL. */
 const MAX_FIELDS = 32;

@@ -8,7 +8,8 @@
  *
  * An *order* is a list of fields. It sorts the keys that agree in the others by the last one, and then by
  * key. The index `['a', 'b']` gives the orders `a` and `a, b`. A place is a hash of the order and of the
- * other values, then the last value, then the key. The signature has a tag such as `:41d7…` for each order.
+ * other values, then the stem of the last value, then the key. The signature has a tag such as `:41d7…` for
+ * each order.
  *
  * The tag of `upgrade` is a hash of its source, which misses the functions that it calls. For those, the user
  * calls `states().reindex()`.
@@ -16,7 +17,7 @@
 import { isPlain, show } from '../../checks.ts';
 import type { Logger } from '../../platform/logger.ts';
 import { type Envelope, exists } from '../../storage/envelope.ts';
-import { encodeKey, type Ordered } from '../../storage/key-order.ts';
+import { bytesOfKey, encodeKey, encodeValue, type Ordered, stemOf } from '../../storage/key-order.ts';
 import { fullKey } from '../../storage/shards.ts';
 import {
   type IndexEntry,
@@ -34,7 +35,7 @@ import { upgraded, withDefaults } from './upgrade.ts';
 export type Where = Readonly<Record<string, unknown>>;
 
 export const COMPARABLE = 'a string, number, bigint, boolean, Date or null';
-const ORDERED = `${COMPARABLE}, or an array of these: at most 1 KB, without NaN or half of a surrogate pair`;
+const ORDERED = `${COMPARABLE}, or an array of these, without NaN`;
 
 /** Two values are equal if their texts are. Undefined for a value that cannot be compared. */
 export function textOf(value: unknown): string | undefined {
@@ -47,26 +48,7 @@ export function textOf(value: unknown): string | undefined {
 
 export const typeOf = (value: unknown): string => Object.prototype.toString.call(value);
 
-/** Undefined for a value that has no place in the order. */
-export function encodeValue(value: unknown): Ordered | undefined {
-  try {
-    return encodeKey('', value ?? null);
-  } catch {
-    return undefined;
-  }
-}
-
 export const sortedAs = (value: unknown): Ordered => encodeValue(value) ?? encodeKey('', null);
-
-/** UTF-8, which sorts by code point. Half of a surrogate pair keeps its number. */
-export function bytesOfKey(key: string): Ordered {
-  if (key.isWellFormed()) return Buffer.from(key).toString('hex');
-  const ofHalf = (unit: number): Ordered =>
-    Buffer.from([0xed, 0x80 | ((unit >> 6) & 0x3f), 0x80 | (unit & 0x3f)]).toString('hex');
-  return Array.from(key, (one) => (one.isWellFormed() ? bytesOfKey(one) : ofHalf(one.charCodeAt(0)))).join(
-    '',
-  );
-}
 
 export const fieldIn = (state: Where, field: string): unknown =>
   Object.hasOwn(state, field) ? state[field] : undefined;
@@ -85,6 +67,9 @@ export interface Sample {
 /** It must fit into an index of PostgreSQL. */
 const MAX_SIGNATURE = 2_000;
 
+/** A row without this tag in its signature may have a long value at the place of null. */
+const HAS_STEMS = 'stems';
+
 const tagOf = (text: string): string => termOf(text).slice(0, 12);
 
 const all = new WeakMap<Definition, Fields>();
@@ -102,9 +87,7 @@ export class Fields {
   readonly #upgradeTag: string;
   readonly #tags = new Map<string, { readonly stored: string; readonly byDefault: string }>();
   readonly #orderTags = new Map<Order, string>();
-  /**
-   * The fields of composite indexes. Others may be meant only for `where`, which takes values of any length.
-   */
+  /** The fields of composite indexes. Others may be meant only for `where`. */
   readonly #ordered: readonly string[];
   readonly #taskTerms: readonly Term[];
 
@@ -202,9 +185,9 @@ export class Fields {
     const [places, end] = [[] as Ordered[], bytesOfKey(key)];
     for (const [order, tag] of this.#orderTags) {
       signature += ` ${tag}`;
-      places.push(this.startOf(order, valueIn) + sortedAs(valueIn(order.at(-1)!)) + end);
+      places.push(this.startOf(order, valueIn) + stemOf(sortedAs(valueIn(order.at(-1)!))) + end);
     }
-    return { signature, terms, places };
+    return { signature: `${signature} ${HAS_STEMS}`, terms, places };
   }
 
   /** The start of the places in this order of the keys that have these values in its leading fields. */
@@ -225,8 +208,8 @@ export class Fields {
     const more = oldTags.filter((tag) => !tags.includes(tag));
     const signature = [own.signature, ...more].join(' ');
     const hasOtherDefault = more.some((tag) => own.signature.includes(` ${tag.split('=')[0]}`));
-    if (version !== oldVersion || more.length === 0 || hasOtherDefault || signature.length > MAX_SIGNATURE)
-      return own;
+    const isOutdated = version !== oldVersion || !oldTags.includes(HAS_STEMS);
+    if (isOutdated || more.length === 0 || hasOtherDefault || signature.length > MAX_SIGNATURE) return own;
     const terms = old.terms.filter((term) => !this.#taskTerms.includes(term));
     const places = old.signature.includes(ORDER_MARK) ? old.places! : [];
     return {
@@ -245,7 +228,7 @@ export class Fields {
     return (
       version === this.#versionTag(Number.parseInt(version!, 10)) &&
       [...fields, ...orders.flat()].every(has) &&
-      orders.every((order) => tags.includes(this.#orderTags.get(order)!))
+      orders.every((order) => tags.includes(this.#orderTags.get(order)!) && tags.includes(HAS_STEMS))
     );
   }
 }

@@ -8,7 +8,7 @@
 import { describeReason, describeThrown, type ProcessSystem, reasonOf } from '../../process/index.ts';
 import type { Envelope } from '../../storage/envelope.ts';
 import { entriesOf, type SavedAlarms } from '../../storage/stored-alarms.ts';
-import { Alarms, type AlarmTime } from './alarms.ts';
+import { Alarms, type AlarmTime, isSchedule } from './alarms.ts';
 import type { KeyDeaths } from './deaths/key-deaths.ts';
 import type { Life, StateOwner } from './life.ts';
 import { Due } from './own-messages.ts';
@@ -53,9 +53,9 @@ export class KeyAlarms {
     return this.#alarms?.saved();
   }
 
-  /** Whether the alarm has this schedule already. */
-  follows(name: string, at: AlarmTime | undefined): boolean {
-    return this.#alarms?.follows(name, at) === true;
+  /** Whether `set` would change nothing. */
+  ignores(name: string, at: AlarmTime | undefined, isSetup: boolean): boolean {
+    return this.#alarms?.ignores(name, at, isSetup) === true;
   }
 
   clear(): void {
@@ -174,11 +174,11 @@ export class KeyAlarms {
 
   set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
     const alarms = this.#makeAlarms();
-    if (alarms.follows(name, at)) return;
+    if (alarms.ignores(name, at, isSetup)) return;
     // The setup and the handler run again after a failure. They must not shorten the pause.
     if (!isSetup && name !== alarms.attempted)
       this.#owner.alarms.failing.forget(this.#life.key, (one) => one === name);
-    if (typeof at === 'number' && alarms.repeats(name))
+    if (at !== undefined && !isSchedule(at) && alarms.repeats(name))
       warn(this.#life, {
         code: 'ALARM_SCHEDULE_REPLACED',
         what: `has replaced the cron schedule of its alarm "${name}" with one time, so it repeats no more`,

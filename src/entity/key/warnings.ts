@@ -31,11 +31,6 @@ export function placeOf({ stack = '' }: Site): { readonly text: string; readonly
   };
 }
 
-export const YEAR_MS = 365 * 86_400_000;
-
-/** No wait is meant to last about as long as it is since 1970. */
-export const isTimestamp = (ms: number, nowMs: number): boolean => Math.abs(ms - nowMs) <= nowMs / 10;
-
 export interface Warning extends Pick<About, 'task' | 'step' | 'per'> {
   readonly code: WarningCode;
   /** Follows the name of the key, as in "has sent a message". */

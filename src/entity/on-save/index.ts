@@ -458,7 +458,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
   alarm(name: string, at: AlarmTime | undefined): Promise<void> {
     const isSetup = this.handler !== undefined && this.handler === this.#setup;
     return this.#change(at === undefined ? 'update' : 'create', async () => {
-      if (isSetup && this.alarms.follows(name, at)) return;
+      if (isSetup && this.alarms.ignores(name, at, isSetup)) return;
       this.alarms.set(name, at, isSetup);
       await this.#save();
     });

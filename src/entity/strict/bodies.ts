@@ -8,7 +8,7 @@ import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { Life } from '../key/life.ts';
 import { currentOrigin, type Origin } from '../key/origins.ts';
 import type { BodyChecks, CheckedBody } from '../key/strict-hooks.ts';
-import { here, isTimestamp, type Site } from '../key/warnings.ts';
+import { here, type Site } from '../key/warnings.ts';
 import { deepSite, foreignPlaces, lineOfUser, whereIs } from './lines.ts';
 
 type Fail = (text: string, step?: string) => void;
@@ -87,17 +87,10 @@ class StrictBody implements BodyChecks {
   }
 
   visits(step: StepRecord, isNew: boolean): void {
-    const { kind, beganMs, dueMs = Infinity } = step;
+    const { kind } = step;
     if (kind === 'update') return;
     const site = here();
     if (kind === 'sleep') this.#sleeps.set(step, site);
-    if (isNew && isTimestamp(dueMs - beganMs, beganMs))
-      this.refuse(
-        `gives "${labelOf(step)}" the timestamp ${dueMs - beganMs}`,
-        site,
-        `${kind}() takes a duration. Subtract the current time in an update(), and pass its result`,
-        step,
-      );
     if (kind !== 'scope') this.#checkCancellation(step, isNew, site);
   }
 

@@ -1,14 +1,13 @@
 /** What follows a failed attempt of a task's step: the time of the retry, and a line in the log. */
+import { isTimestamp } from '../../checks.ts';
 import { RetryAfterError } from '../../errors.ts';
 import { describeThrown } from '../../process/index.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
-import { isTimestamp, YEAR_MS } from '../key/warnings.ts';
 import { isExhausted, pauseAfter } from '../outbox/retry.ts';
 import type { AttemptPlan } from './definition.ts';
 import type { TaskOwner } from './owner.ts';
 import type { Failure } from './results.ts';
 import type { Run } from './run.ts';
-import { warnOfRun } from './run-warnings.ts';
 
 /**
  * Returns the milliseconds until the next attempt, or undefined if this failure was the last one.
@@ -18,6 +17,7 @@ export function pauseBeforeRetry(
   step: StepRecord,
   { retry }: AttemptPlan,
   failure: Failure,
+  nowMs: number,
 ): number | undefined {
   const { error, kind } = failure;
   // `forgiven` are the failures before an operator's last retry.
@@ -27,7 +27,8 @@ export function pauseBeforeRetry(
   const isSpared = kind === 'lost' && step.wasLost !== true;
   // `final`: another attempt would fail in the same way.
   if (kind === 'final' || (isExhausted(retry, failures) && !isSpared)) return undefined;
-  if (error instanceof RetryAfterError && Number.isFinite(error.ms)) return Math.max(0, error.ms);
+  if (error instanceof RetryAfterError && Number.isFinite(error.ms) && !isTimestamp(error.ms, nowMs))
+    return Math.max(0, error.ms);
   return pauseAfter(retry, failures);
 }
 
@@ -45,10 +46,8 @@ export function logFailure(
 ): void {
   const [{ system, parts }, task, label] = [owner, run.head.name, labelOf(step)];
   const next = pauseMs === undefined ? 'has no retries left' : `is retried in ${Math.round(pauseMs)} ms`;
-  const text = `the step "${label}" of the task "${task}" of ${parts.fullKey} has failed in attempt ${step.failures}, and ${next}: ${describeThrown(error)}`;
+  const hasTime = error instanceof RetryAfterError && isTimestamp(error.ms, parts.nowMs);
+  const why = hasTime ? ` (RetryAfterError takes a duration, and ${error.ms} is a time)` : '';
+  const text = `the step "${label}" of the task "${task}" of ${parts.fullKey} has failed in attempt ${step.failures}, and ${next}${why}: ${describeThrown(error)}`;
   system.logger.report('STEP_FAILED', text, { key: parts.fullKey, task, step: label, thrown: error });
-  // A second line warns of a pause that looks like a point in time, a likely mistake in a `RetryAfterError`.
-  if (pauseMs === undefined || !isTimestamp(pauseMs, parts.nowMs)) return;
-  const warning = `retries "${label}" in ${Math.round(pauseMs / YEAR_MS)} years: RetryAfterError takes a duration, and ${pauseMs} is the time ${new Date(pauseMs).toISOString()}. Subtract the current time. \`beamish tasks retry\` ends this wait`;
-  warnOfRun(owner, run, 'WAIT_DURATION_IS_TIMESTAMP', warning, step);
 }

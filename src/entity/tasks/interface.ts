@@ -257,8 +257,8 @@ export interface TaskContext<State> {
     options: AddedOptions,
   ): T | undefined;
   /**
-   * Waits for this many milliseconds. It needs no process meanwhile. A negative time counts as 0. To wait
-   * until a fixed time, store what is left:
+   * Waits for this many milliseconds. It needs no process meanwhile. A negative time counts as 0, and a
+   * timestamp makes the run stuck. To wait until a fixed time, store what is left:
    * `await sleep('end', update('left', (state) => state.endsAt - Date.now()))`.
    *
    * @throws TaskCancelledError after `cancel()`

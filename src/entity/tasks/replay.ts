@@ -12,6 +12,7 @@
  * The field `given` of a step says how many results the body had got when it made that call. So two steps
  * with the same `given` began side by side, as in `Promise.all`.
  */
+import { isTimestamp } from '../../checks.ts';
 import { kindOf, labelOf, type StepKind, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { KeyParts } from '../state/index.ts';
 import type { AddedOptions } from './interface.ts';
@@ -144,7 +145,13 @@ export class Replay {
       ...(isShield && { isShield }),
     };
     this.hasNewSteps ||= kind !== 'scope' || unvisited === undefined;
-    this.begun.push(unvisited && oldRuns === 'skip' ? { step, result: { outcome: 'skipped' } } : { step });
+    const isSkipped = unvisited !== undefined && oldRuns === 'skip';
+    this.begun.push(isSkipped ? { step, result: { outcome: 'skipped' } } : { step });
+    if (!isSkipped && isTimestamp(ms, beganMs))
+      this.#fail(
+        `${kind}() takes a duration, and "${labelOf(step)}" has got ${ms}, which is the time ${new Date(ms).toJSON()}. Subtract the current time in an update(), and pass its result`,
+        labelOf(step),
+      );
     if (unvisited && oldRuns === undefined)
       this.#failBefore(unvisited, `begins the new step "${labelOf(step)}"`, adviceForAdded(step));
     return step;

@@ -14,7 +14,6 @@
 import { messageOf, ReplyError, StepFailedError } from '../../errors.ts';
 import type { WarningCode } from '../../platform/logger.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
-import { isTimestamp, YEAR_MS } from '../key/warnings.ts';
 import { short } from '../outbox/retry.ts';
 import type { Body } from './body.ts';
 import { hidingOf } from './cancellation.ts';
@@ -116,15 +115,6 @@ export function logStaleCondition(owner: TaskOwner, run: Run, { staleCondition: 
   if (!acts || begun.some(({ step }) => step.kind === 'until' && step.name === stale.name)) return;
   const text = `goes on after "${labelOf(stale)}", but another task or branch has changed the state, and that condition no longer holds. If it must hold, check it again in the next update(), and wait again if it is false`;
   warnOfRun(owner, run, 'CONDITION_STALE', text, stale);
-}
-
-/** Warns if a new `sleep`, `until` or `scope` has got a timestamp instead of a duration. */
-export function logTimestamp(owner: TaskOwner, run: Run, step: StepRecord): void {
-  const { kind, beganMs, dueMs = Infinity } = step;
-  const ms = dueMs - beganMs;
-  if (!isTimestamp(ms, beganMs)) return;
-  const text = `waits ${Math.round(ms / YEAR_MS)} years at "${labelOf(step)}": ${kind}() takes a duration, and ${ms} is the time ${new Date(ms).toISOString()}. Cancel this run. Then subtract the current time in an update(), and pass its result`;
-  warnOfRun(owner, run, 'WAIT_DURATION_IS_TIMESTAMP', text, step);
 }
 
 /** Call this only for a run that has had a wait. */

@@ -345,17 +345,6 @@ export const KEY_WARNINGS = {
    */
   ALARM_SCHEDULE_REPLACED: ['warn', 'process', 'hour'],
   /**
-   * Code has passed a timestamp to `self.alarm({ in })`, which takes a delay. So the alarm fires only after
-   * decades. For a point in time, write `self.alarm(time)`.
-   */
-  ALARM_DELAY_IS_TIMESTAMP: ['warn', 'process', 'hour'],
-  /**
-   * `self.alarm()` has got a small number, which means milliseconds since 1970, so the alarm fires at once.
-   * For a delay, write `self.alarm({ in: ms })`. If the number is in seconds since 1970, multiply it by
-   * 1,000.
-   */
-  ALARM_IN_1970: ['warn', 'process', 'hour'],
-  /**
    * A key has more than 1,000 alarms, and each write of the key stores all of them. Keep the times in a
    * table, and set one alarm for the earliest.
    */

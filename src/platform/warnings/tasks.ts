@@ -121,13 +121,6 @@ export const TASK_WARNINGS = {
    */
   WAIT_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
-   * `sleep()`, `until()` or `scope()` has got a timestamp instead of a duration, so the run can wait for
-   * decades. Cancel this run. In the code, subtract the current time in an `update()`, and pass its result.
-   * If a `RetryAfterError` has got the timestamp, subtract the current time there, and use
-   * `beamish tasks retry`.
-   */
-  WAIT_DURATION_IS_TIMESTAMP: ['warn', 'process', 'hour'],
-  /**
    * An update has changed an object that an earlier update has stored, through a variable of the body. That
    * works now, but would change nothing after a restart. Change the state through the argument of the update,
    * as in `update(name, (state) => …)`.

@@ -130,6 +130,21 @@ export function indexedCases(make: () => Storage): void {
     expect(log).toEqual(['a query of item waits until its older keys are indexed']);
   });
 
+  it('finds a long value that an earlier release has stored at the place of null', async () => {
+    const storage = make();
+    const Page = itemWith(['at']);
+    // The entry that release 0.3.0 gives this row.
+    const entry = {
+      signature: '1 4e0dabbf4553 :0028f41ee23d',
+      terms: ['1e8176014fe5276d003f3d55802f7267'],
+      places: ['910bbd83bd265d265fed026d016c6f6e67'],
+    };
+    const { token } = await storage.open('item/long');
+    await storage.save('item/long', { at: 'x'.repeat(2_000) }, token, { shard: 0, alarm: undefined, entry });
+    const node = await startWith(storage);
+    expect(await keysOf(node.entityStates(Page, { orderBy: 'at', from: 'x', to: 'y' }))).toEqual(['long']);
+  });
+
   it('lets code with different indexes share the rows, so that neither indexes them again', async () => {
     const storage = make();
     await putAll(storage, manyItems(3));

@@ -45,7 +45,7 @@ const isPart = (value: unknown): boolean =>
   ['boolean', 'bigint'].includes(typeof value) ||
   (typeof value === 'number' && !Number.isNaN(value)) ||
   value instanceof Date ||
-  (typeof value === 'string' && value.isWellFormed() && Buffer.byteLength(value) <= 1_024);
+  typeof value === 'string';
 const sortable = (value: unknown) => ((Array.isArray(value) ? value : [value]).every(isPart) ? value : null);
 const KINDS = ['Null', 'Boolean', 'Number', 'BigInt', 'Date', 'String', 'Array'];
 const kindOf = (value: unknown) => KINDS.indexOf(Object.prototype.toString.call(value).slice(8, -1));
@@ -114,8 +114,11 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     );
     // The first two fill the stem of an index.
     const long = fc.constantFrom(`${'\0'.repeat(1_000)}a`, `${'\0'.repeat(1_000)}b`, 'x'.repeat(1_024));
-    const bound = fc.oneof(part, part, long, fc.array(part, { maxLength: 2 }));
-    const odd = fc.constantFrom<unknown>('x'.repeat(1_025), { a: 1 }, [[1]], ...(isRich ? [Number.NaN] : []));
+    const tooLong = fc
+      .tuple(fc.constantFrom(1_022, 1_024, 4_000), textOf(['x'], 2))
+      .map(([n, end]) => 'x'.repeat(n) + end);
+    const bound = fc.oneof(part, part, long, tooLong, fc.array(fc.oneof(part, tooLong), { maxLength: 2 }));
+    const odd = fc.constantFrom<unknown>({ a: 1 }, [[1]], ...(isRich ? [Number.NaN] : []));
     const status = fc.constantFrom('open', 'opened');
     const owner = fc.constantFrom<unknown>(null, 1, 'y'.repeat(5_000));
     const state = fc.record(
@@ -220,14 +223,45 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
     expect(await node.call(Item('c'), 'first')).toMatchObject([{ key: 'a', state: { at: 0 } }]);
   });
 
+  const stem = 'x'.repeat(1_100);
+  const huge = 1n << 300_000n;
+  it.each<[string, unknown[]]>([
+    [
+      'long strings',
+      ['w', 'x'.repeat(1_024), stem, `${stem}a`, `${stem}b${stem.repeat(90)}`, `${stem}c`, 'y'],
+    ],
+    ['halves of surrogate pairs', ['a', 'a\ud7ff', 'a\ud83d', 'a\ude00', 'a\ue000', 'a\ufffd', 'a😀']],
+    // The stem of these ends inside of a number, before a byte 0xff.
+    ['long arrays', [-3, -2, -1, 0, 1].map((last) => ['x'.repeat(1_020), last])],
+    ...(isRich
+      ? [['long bigints', [-huge << 8n, -huge, -(1n << 9_000n), 0n, huge, huge + 1n]] as never]
+      : []),
+  ])('finds %s in their ranges and in order, whatever their keys are', async (_, values) => {
+    const node = await startWith(make(), Item);
+    const keys = values.map((_, at) => `k${9 - at}`);
+    await setItems(node, openAt(Object.fromEntries(keys.map((key, at) => [key, values[at]]))));
+    for (const reverse of [false, true]) {
+      const found: string[] = [];
+      for (let after: string | undefined, n = 0; n <= keys.length; n += 1) {
+        const [row] = await node.entityStates(Item, { ...OPEN, reverse, limit: 1, after });
+        if (row !== undefined) found.push(row.key);
+        after = row?.cursor;
+      }
+      expect(found).toEqual(reverse ? keys.toReversed() : keys);
+    }
+    const find = (more: object) => keysOf(node.entityStates(Item, { ...OPEN, ...more }));
+    for (const [at, bound] of values.entries()) {
+      expect(await find({ from: bound })).toEqual(keys.slice(at));
+      expect(await find({ to: bound })).toEqual(keys.slice(0, at));
+    }
+  });
+
   it('stores a value that has no place in the order, logs it, and sorts it as null', async () => {
     const node = await startWith(make(), Item);
-    await setItems(node, openAt({ a: 1, b: 'x'.repeat(2_000), c: null }));
-    expect(log.at(-1)).toMatch(
-      /item\/b has a string of length 2000 in its ordered field at, so queries sort it as null/,
-    );
+    await setItems(node, openAt({ a: 1, b: { a: 1 }, c: null }));
+    expect(log.at(-1)).toMatch(/item\/b has an object.* in its ordered field at, so queries sort it as null/);
     const rows = await node.entityStates(Item, OPEN);
-    expect(rows.map(({ state }) => state.at)).toEqual(['x'.repeat(2_000), null, 1]);
+    expect(rows.map(({ state }) => state.at)).toEqual([{ a: 1 }, null, 1]);
     expect(await node.entityKeys(Item, { where: { status: 'open', at: null } })).toEqual(['c']);
   });
 

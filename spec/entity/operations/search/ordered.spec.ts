@@ -1,4 +1,5 @@
 /** `entityStates()` with the storage backends that it scans, and its types and errors. */
+
 import { describe, expect, expectTypeOf, it } from 'vitest';
 import { copies, entity, memory, type StateQuery, singleton, states } from '../../../../src/index.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';

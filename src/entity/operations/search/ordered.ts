@@ -14,12 +14,17 @@ import {
   ALL,
   type Bounds,
   beyond,
+  bytesOfKey,
   decodeKey,
   encodeKey,
+  encodeValue,
   narrowed,
   type Ordered,
+  reachedAt,
   startingWith,
+  stemOf,
   typeIn,
+  widened,
 } from '../../../storage/key-order.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { byCodePoint, inBatches } from '../../../storage/sorted-keys.ts';
@@ -28,8 +33,6 @@ import { copyOf } from '../../../term/copy.ts';
 import type { Definition, StateRow } from '../../key/definition.ts';
 import { checkOrderedQuery, type OrderedQuery, warnOfBounds } from '../../key/index-checks.ts';
 import {
-  bytesOfKey,
-  encodeValue,
   fieldIn,
   fieldsOf,
   matches,
@@ -89,8 +92,8 @@ export class OrderedSearch {
     this.#after = after === undefined ? undefined : this.#cursors.positionOf(after);
     const isFixed = orderBy !== undefined && Object.hasOwn(where, orderBy);
     const bounds = narrowed(isFixed ? startingWith(sortedAs(where[orderBy])) : ALL, {
-      ...(from !== undefined && { from: encodeKey('from', from) }),
-      ...(to !== undefined && { to: encodeKey('to', to) }),
+      ...(from !== undefined && { from: encodeValue(from) ?? encodeKey('from', from) }),
+      ...(to !== undefined && { to: encodeValue(to) ?? encodeKey('to', to) }),
     });
     this.#bounds = this.#after
       ? beyond(bounds, this.#after.value + bytesOfKey(this.#after.key), reverse)
@@ -177,9 +180,9 @@ export class OrderedSearch {
     const starts = this.#orders.map(
       (order) =>
         fieldsOf(definition).startOf(order, (field) => this.#where[field]) +
-        (this.#orderBy === undefined ? sortedAs(this.#where[order.at(-1)!]) : ''),
+        (this.#orderBy === undefined ? stemOf(sortedAs(this.#where[order.at(-1)!])) : ''),
     );
-    let bounds = this.#bounds;
+    let bounds = widened(this.#bounds);
     let checksEnds = this.#checksEnds;
     for (let round = 0; round < ROUNDS; round += 1) {
       const trusted = await indexer.catchUp(definition, [], this.#orders);
@@ -202,7 +205,7 @@ export class OrderedSearch {
           ranges.sort((one, other) => this.#compare(other.reached!, one.reached!))[0]!;
         if (untrusted.length >= MAX_UNTRUSTED) break;
         for (const some of inBatches(untrusted, BATCH)) yield { keys: some.map(proposed) };
-        yield { keys: placed.map(proposed), reached };
+        yield { keys: placed.map(proposed), reached: reached && reachedAt(reached, reverse) };
         if (reached === undefined) return;
         bounds = beyond(bounds, reached, reverse);
       }
