@@ -93,7 +93,7 @@ describe('a node of the last release', needsCommit(LAST_RELEASE), () => {
   it('makes a published value that it cannot read reach no subscriber', async () => {
     const news = today.topic<string>('news');
     const other = await nodes.start();
-    await other.connect(node.name);
+    for (const peer of [other, old]) await node.connect(peer.name);
     const readers = [node.subscribe(news), other.subscribe(news), old.subscribe(last.topic('news'))];
     await expect.poll(() => node.groups.members('news'), { timeout: 20_000 }).toHaveLength(3);
     expect(() => node.publish(news, 'cut \ud83d')).toThrow(today.EncodeError);

@@ -150,9 +150,8 @@ const isName = (key: string | symbol): key is string =>
  * for await (const message of live.room('tea').messages()) console.log(message);
  * ```
  *
- * Arguments and results can be JSON values, `undefined`, `bigint`, `Date`, `Map`, `Set` and `Uint8Array`. An
- * `ArrayBuffer`, a `Blob` or a `File` arrives as a `Uint8Array`. A feed skips any other event, such as a
- * class instance, and counts it in `missed`.
+ * Arguments and results are plain data: see `node_modules/beamish/docs/erlang-elixir/serialization.md`. A
+ * feed skips an event that a browser cannot get, and counts it in `missed`.
  *
  * An actor without keys takes none: `live.counter().add(1)`. With `as const` on `actors`, the types have only
  * the listed methods. After a hot reload, older clients of the same address close their idle connections,

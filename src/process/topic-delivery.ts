@@ -8,7 +8,7 @@
  */
 import { queueMicrotask } from '../platform/microtasks.ts';
 import { Atom, atom } from '../term/atom.ts';
-import { copyOf } from '../term/copy.ts';
+import { copyOf, copyToSend } from '../term/copy.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { At } from './destination.ts';
@@ -112,22 +112,27 @@ export class TopicDelivery {
     if (local.length > 0) this.#deliver(from.pid, local, copy);
   }
 
-  /** For a value that is published later. @throws EncodeError if a member on another node could not get it */
-  check(topic: string, value: unknown): void {
-    const { node, registry } = this.#system;
-    const remote = registry.groups.members(topic).filter((member) => member.node !== node);
-    this.#checkFor(remote, value);
+  /** Copies a value that is published later. @throws EncodeError if a member could not get it */
+  copyFor(topic: string, value: unknown): unknown {
+    const { node, registry, encodeLocal } = this.#system;
+    let accepts: string | undefined = node;
+    const copy = copyToSend(value, (odd) => {
+      encodeLocal?.(odd);
+      accepts = undefined;
+    });
+    this.#checkFor(registry.groups.members(topic), copy, accepts);
+    return copy;
   }
 
   /**
    * Nodes with `TOPICS` refuse only what all nodes refuse, so the check of any node covers them.
-   * @param first - a node that needs no check, because the value is sent to it first
+   * @param accepts - a node that needs no check, because it takes the value, or gets it first
    */
-  #checkFor(members: readonly Pid[], value: unknown, first?: string): void {
-    const { sink } = this.#system;
-    let last = first;
+  #checkFor(members: readonly Pid[], value: unknown, accepts: string | undefined): void {
+    const { sink, node: own } = this.#system;
+    let last = accepts;
     for (const { node } of members) {
-      if (node === last || (last !== undefined && sink.hasTopics?.(node) === true)) continue;
+      if (node === own || node === last || (last !== undefined && sink.hasTopics?.(node) === true)) continue;
       sink.check?.(node, value);
       last = node;
     }

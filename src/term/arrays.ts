@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { EncodeError } from '../errors.ts';
 
 /** From this length on, `inspect` is faster than `Object.values`, because it can skip the elements. */
-const LONG_ARRAY = 256;
+const LONG_ARRAY = 512;
 const NAMES_ONLY = { maxArrayLength: 0, depth: 0, customInspect: false, colors: false, showHidden: false };
 
 /** The answer holds only for an array without holes, so look for those too. */

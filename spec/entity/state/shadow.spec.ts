@@ -248,6 +248,25 @@ describe('for plain data', () => {
     expect(Object.getPrototypeOf(users)).toBe(Object.prototype);
   });
 
+  it.each<[string, unknown[], (state: { list: unknown[]; count: number }) => unknown]>([
+    ['a name on an empty array', [], ({ list }) => Object.assign(list, { ada: 1 })],
+    ['a name on an array that grows', [1], ({ list }) => Object.assign(list, { 1: 2, ada: 1 })],
+    [
+      'a name beside another change',
+      [1],
+      (state) => Object.assign(state, { count: 1, list: Object.assign(state.list, { ada: 1 }) }),
+    ],
+    ['a hole in place of undefined', [undefined], ({ list }) => Reflect.deleteProperty(list, 0)],
+  ])('%s is refused, and is undone', (_, list, change) => {
+    const state = { list: [...list], count: 0 };
+    const before = capture(state, undefined, 'state');
+    change(state);
+    expect(isSame(before)).toBe(false);
+    expect(() => capture(state, before, 'state')).toThrow(/an array with .* \(at state\.list\)$/);
+    expect(restore(before)).toBe(state);
+    expect(isDeepStrictEqual(state, { list, count: 0 })).toBe(true);
+  });
+
   it('one object in two places is refused, wherever a handler has put it', () => {
     fc.assert(
       fc.property(anyState, fc.nat(), (make, target) => {

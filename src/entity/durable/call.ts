@@ -28,7 +28,7 @@
  */
 import { strict as assert } from 'node:assert';
 import type { Asker } from '../../actor/askers.ts';
-import { ExitError, ReplyError } from '../../errors.ts';
+import { EncodeError, ExitError, ReplyError } from '../../errors.ts';
 import {
   type Deferred,
   describeThrown,
@@ -38,10 +38,12 @@ import {
   QUEUES_BEHIND_ANCESTOR,
   RESUMES,
   undoneReason,
+  unsendableReason,
 } from '../../process/index.ts';
 import type { Receipt } from '../../storage/appended.ts';
+import { StateCodec } from '../../storage/state-codec.ts';
 import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
-import { copyOf, withCopiedData } from '../../term/copy.ts';
+import { copyOf, copyToSend, withCopiedData } from '../../term/copy.ts';
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
@@ -49,6 +51,8 @@ import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/r
 import { type MethodCall, StartedRun } from '../tasks/callers.ts';
 import { STARTED } from '../tasks/children.ts';
 import type { OwnParts } from './own-methods.ts';
+
+const codec = new StateCodec();
 
 export interface CallParts extends OwnParts {
   /** Stores a receipt as a commit point of its own. */
@@ -100,6 +104,8 @@ export class Call implements MethodCall {
   #run: StartedRun | undefined;
   /** Whether a commit point in the middle of the handler had a change or an output. Only for a warning. */
   #hasCommitted = false;
+  /** Why the answer was refused. */
+  #unsendable: EncodeError | undefined;
 
   /** @param keyed - undefined if the call has no idempotency key, or its method is not going to run */
   constructor(owner: CallOwner, caller?: Asker, isRepeatable = false, keyed?: Keyed) {
@@ -174,7 +180,7 @@ export class Call implements MethodCall {
       return undefined;
     } else {
       if (isStream(result) && RESUMES in result) this.#warnOfChanges();
-      value = copyOf(result);
+      value = this.#copyAnswer(result);
       transaction.commit(keyed && ((hasChanged) => keyed.receipt(hasChanged, keyed.outcome)));
     }
     if (gate.isOpen) {
@@ -185,6 +191,30 @@ export class Call implements MethodCall {
     this.#takeCaller();
     gate.pass(this.#output({ value }));
     return undefined;
+  }
+
+  /** Whether the answer is encoded as it is: for another node, a browser, or the option `encodeLocal`. */
+  get #isEncoded(): boolean {
+    const caller = this.#caller;
+    const { system, fromBeam } = this.#owner.parts.life.process;
+    // An Erlang node may get the JSON form of the answer.
+    if (caller === undefined || fromBeam !== undefined) return false;
+    if (system.encodeLocal !== undefined) return true;
+    return caller instanceof PendingCall
+      ? caller.options?.passesRuns === true
+      : caller.pid.node !== system.node;
+  }
+
+  /** @throws EncodeError if the caller could not get the answer, so that the method commits nothing */
+  #copyAnswer(result: unknown): unknown {
+    try {
+      return copyToSend(result, (copy) => {
+        if (this.#isEncoded && !isStream(copy)) codec.encode(copy);
+      });
+    } catch (error) {
+      if (error instanceof EncodeError) this.#unsendable = error;
+      throw error;
+    }
   }
 
   /** For a method whose stream resumes by another call of that method, which would repeat its changes. */
@@ -330,7 +360,8 @@ export class Call implements MethodCall {
       return { send, drop };
     }
     const { error } = outcome;
-    const reason = reasonForCaller(error);
+    const isUnsendable = error instanceof EncodeError && error === this.#unsendable;
+    const reason = isUnsendable ? unsendableReason(error) : reasonForCaller(error);
     const send = (): void => {
       if (error instanceof ReplyError) this.#noteProgress();
       fail(reason);

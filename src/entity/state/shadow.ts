@@ -101,6 +101,8 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
   return at === values.length;
 }
 
+const hasGotNames = ({ object, kind }: Shadow): boolean => kind === 'array' && hasNames(object as unknown[]);
+
 function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]): boolean {
   let at = 0;
   if (kind === 'map') {
@@ -163,7 +165,7 @@ class Capture {
       this.hasMoved = true;
       return this.#read(object, undefined, depth);
     }
-    if (!holdsSame(before)) return this.#read(object, before, depth);
+    if (!holdsSame(before) || hasGotNames(before)) return this.#read(object, before, depth);
     let inner: (Shadow | undefined)[] | undefined;
     let { bytes, weight } = before;
     for (let at = 0; at < (before.inner?.length ?? 0); at += 1) {
@@ -333,12 +335,12 @@ export function restore(shadow: Shadow): unknown {
   const { object, kind, inner } = shadow;
   const values = shadow.values.map((value, at) => (inner?.[at] === undefined ? value : restore(inner[at])));
   try {
-    if (holdsSame({ ...shadow, values })) return object;
+    if (holdsSame({ ...shadow, values }) && !hasGotNames(shadow)) return object;
     if (kind === 'other') return copyFrom(shadow);
     if (kind === 'date') (object as Date).setTime(values[0] as number);
     else if (kind === 'bytes') bytesIn(object as Bytes).set(values[0] as Buffer);
     else fill(emptied(shadow), shadow, values);
-    if (holdsSame({ ...shadow, values })) return object;
+    if (holdsSame({ ...shadow, values }) && !hasGotNames(shadow)) return object;
   } catch {
     // The copy takes its place.
   }
