@@ -60,6 +60,8 @@ const Box = entity('box', { state: { changes: 0, value: null as unknown, isOpen:
       rows.set('one', given);
     },
     row: () => rows.get('one'),
+    addRow: (name: string) => rows.set(name, null),
+    rowKeys: async () => (await rows.list()).map((row) => row.key),
     push: () => {
       count();
       events.push(given);
@@ -261,7 +263,7 @@ async function valuesArrive(seed: number, backend: Backend, restartsOverlap = fa
     for (const [name, path] of paths) await send(name, path, `${at} ${name}`, sample);
   expect(faults).toEqual([]);
 
-  // A key is a value too: of an entity, of a receiver of the outbox, and of a call.
+  // A key is a value too: of an entity, of a receiver of the outbox, of a call, and of a row.
   const keys = keysFor(seed);
   const once = (key: string) => world.other.client(Box('once'), { ...PATIENT, idempotencyKey: key });
   for (const key of keys) {
@@ -269,6 +271,7 @@ async function valuesArrive(seed: number, backend: Backend, restartsOverlap = fa
     given = key;
     await world.remote(key).send();
     await once(key).give();
+    await world.remote('rows').addRow(key);
   }
 
   await world.restart(restartsOverlap);
@@ -281,6 +284,7 @@ async function valuesArrive(seed: number, backend: Backend, restartsOverlap = fa
     );
     expect(await once(key).give()).toBe(key);
   }
+  expect((await world.remote('rows').rowKeys()).sort()).toEqual(keys.sort());
   await world.close();
 }
 

@@ -89,8 +89,7 @@ export function encodePart(value: unknown): Ordered | undefined {
   if (typeof value === 'number') return Number.isNaN(value) ? undefined : encodeFloat(NUMBER, value);
   if (typeof value === 'bigint') return encodeBigint(value);
   if (isDate(value)) return Number.isNaN(value.getTime()) ? undefined : encodeFloat(DATE, value.getTime());
-  if (typeof value !== 'string' || !value.isWellFormed()) return undefined;
-  return Buffer.from(`\x07${escaped(value)}\0`).toString('hex');
+  return typeof value === 'string' ? bytesOfKey(`\x07${escaped(value)}\0`) : undefined;
 }
 
 /** UTF-8, which sorts by code point. Half of a surrogate pair keeps its number. */
@@ -103,16 +102,27 @@ export function bytesOfKey(key: string): Ordered {
   );
 }
 
-const encodeIndexed = (part: unknown): Ordered | undefined =>
-  typeof part === 'string' ? `0${STRING}${bytesOfKey(escaped(part))}${END}` : encodePart(part);
+/** The reverse of `bytesOfKey`. */
+function textIn(bytes: Buffer, start: number, end: number): string {
+  const whole = bytes.toString('utf8', start, end);
+  if (!whole.includes('\ufffd')) return whole;
+  let [text, from] = ['', start];
+  for (let at = start; at < end; at += 1) {
+    if (bytes[at] !== 0xed || bytes[at + 1]! < 0xa0) continue;
+    const half = 0xd000 | ((bytes[at + 1]! & 0x3f) << 6) | (bytes[at + 2]! & 0x3f);
+    text += bytes.toString('utf8', from, at) + String.fromCharCode(half);
+    from = at + 3;
+  }
+  return text + bytes.toString('utf8', from, end);
+}
 
 /**
- * Encodes the value of an indexed field, which may have any length, and half of a surrogate pair. Returns
- * undefined for a value that has no place in the order.
+ * Encodes the value of an indexed field, which may have any length. Returns undefined for a value that has no
+ * place in the order.
  */
 export function encodeValue(value: unknown): Ordered | undefined {
-  if (!Array.isArray(value)) return encodeIndexed(value ?? null);
-  const parts = Array.from(value, encodeIndexed);
+  if (!Array.isArray(value)) return encodePart(value ?? null);
+  const parts = Array.from(value, encodePart);
   return parts.includes(undefined) ? undefined : `0${ARRAY}${parts.join('')}${END}`;
 }
 
@@ -129,8 +139,7 @@ export function encodeKey(option: string, key: unknown, table?: string): Ordered
   for (const part of isArray ? key : [key]) {
     const one = encodePart(part);
     if (one === undefined) {
-      const flaw = typeof part === 'string' ? ', which has half of a surrogate pair' : '';
-      const got = isDate(part) ? 'an invalid Date' : show(part) + flaw;
+      const got = isDate(part) ? 'an invalid Date' : show(part);
       throw wrongOption(option, EXPECTED, (isArray ? `an array with ${got}` : got) + where);
     }
     encoded.push(one);
@@ -151,7 +160,7 @@ function decodePart(bytes: Buffer, at: number): readonly [KeyPart, number] {
   if (tag <= TRUE) return [tag === NULL ? null : tag === TRUE, at + 1];
   if (tag === STRING) {
     const end = bytes.indexOf(0, at);
-    const text = bytes.toString('utf8', at + 1, end);
+    const text = textIn(bytes, at + 1, end);
     // biome-ignore lint/suspicious/noControlCharactersInRegex: the escapes
     return [text.replace(/\x01[\x01\x02]/g, (pair) => (pair[1] === '\x01' ? '\0' : '\x01')), end + 1];
   }

@@ -138,7 +138,6 @@ it('a table refuses what is no key, no option or no plain data, and changes noth
     ...[undefined, Number.NaN, new Date(Number.NaN), {}, [[1]], [undefined], Buffer.from('a')].map(
       (key): [Any, string] => [(self: Self) => t(self).set(key as never, 1), KEY],
     ),
-    [(self) => t(self).get('\ud800'), 'half of a surrogate pair'],
     [(self) => t(self).delete('é'.repeat(513)), 'at most 1024 bytes, got 1026 for the table "t". Use a hash'],
     [(self) => t(self).set(['a'.repeat(600), 'b'.repeat(600)], 1), 'at most 1024 bytes'],
     [(self) => t(self).set(2n ** 300_000n, 1), 'at most 1024 bytes'],

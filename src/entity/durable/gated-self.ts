@@ -66,8 +66,11 @@ export class GatedSelf extends StateSelf {
   #check(to: AnyDestination | Ref, content: unknown): void {
     this.#checkAlive();
     if (to instanceof Ref) return;
-    const target = this.#process.system.messages.resolve(to);
-    if (target !== undefined && !(target instanceof Process)) codec.encode(content);
+    const { messages, sink } = this.#process.system;
+    const target = messages.resolve(to);
+    if (target === undefined || target instanceof Process) return;
+    if ('node' in target && sink.check !== undefined) sink.check(target.node, content);
+    else codec.encode(content);
   }
 
   /**
@@ -160,9 +163,9 @@ export class GatedSelf extends StateSelf {
   }
 
   override publish(topic: never, value: unknown): void {
-    nameOfTopic(topic);
+    const name = nameOfTopic(topic);
     this.#checkAlive();
-    const copy = copyOf(value);
+    const copy = this.#process.system.topics.copyFor(name, value);
     this.#message(undefined, () => super.publish(topic, copy));
   }
 

@@ -61,8 +61,8 @@ export interface ListOptions<Key extends TableKey = string> {
  * may read rows that its task does not change, and an `update` may set a row whose old value does not matter.
  *
  * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
- * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, for
- * half of a surrogate pair, and for more than 1 KB.
+ * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, and
+ * for more than 1 KB.
  *
  * Keys are never converted from one type to another. So validate a cursor that comes from a client, and use
  * numbers instead of dates in keys that pass through JSON.
