@@ -353,7 +353,7 @@ it('a list of methods is checked, by TypeScript also against its actor', async (
 it('no value from a page keeps an entity from saving', async () => {
   const room = (await start()).page().room('tea');
   await room.say('😀'.slice(0, 1));
-  expect((await (await room.messages()).next()).value).toBe('\ufffd');
+  expect((await (await room.messages()).next()).value).toBe('\ud83d');
   const deep = JSON.parse(`${'['.repeat(1_500)}${']'.repeat(1_500)}`);
   await expect(room.say(deep)).rejects.toMatchObject({ code: 'EncodeError' });
 });

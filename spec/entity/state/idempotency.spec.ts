@@ -147,7 +147,7 @@ it('only an entity with state takes the options', async () => {
   const pid = node.spawn(actor('actor', () => ({})));
   expect(() => node.client(pid, { idempotencyKey: 'a' })).toThrow(/idempotencyKey: only an entity/);
   expect(() => node.client(Account('ada'), { idempotencyKey: 1 as never })).toThrow(
-    /expected a well-formed string/,
+    /expected a string that is not empty/,
   );
 });
 
