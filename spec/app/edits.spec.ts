@@ -265,6 +265,26 @@ describe('an edit', () => {
       expect(await load([counter(10)])()).toBe(node);
     }));
 
+  it('keeps all old code if it renames a field of stored keys, until it migrates the field', () =>
+    inProgram(async (load, log) => {
+      const wallet = (field: string, more = {}) =>
+        entity('wallet', { state: { [field]: 0 }, ...more }, (self) => ({
+          add: () => `${field} ${++self.state[field]!}`,
+        }));
+      const ada = wallet('')('ada');
+      const node = await load([counter(1), wallet('cents')])();
+      await load([counter(1), wallet('credit')])();
+      expect(await node.call(ada, 'add')).toBe('credit 1');
+
+      await expect(load([counter(10), wallet('balance')])()).rejects.toThrow('credit and gained balance');
+      expect(log).toEqual([expect.stringContaining('cannot take the new code')]);
+      expect([await node.call(ada, 'add'), await node.call(a, 'add')]).toEqual(['credit 2', 1]);
+
+      const upgrade = ({ credit }: { credit: number }) => ({ balance: credit });
+      await load([counter(10), wallet('balance', { version: 2, upgrade })])();
+      expect([await node.call(ada, 'add'), await node.call(a, 'add')]).toEqual(['balance 3', 11]);
+    }));
+
   it.each([false, true])('is told from a second app, if the node has started: %s', (hasStarted) =>
     inProgram(async (load, log) => {
       const getNode = load([counter(1)]);

@@ -285,34 +285,12 @@ describe('a strict node', () => {
     expect(codeAt(await errorOf(a.read()))).toContain('+= 1');
   });
 
-  it('an upgrade that loses values fails the load, and the values stay', async () => {
-    const storage = memory();
-    const add = async (
-      version: number,
-      state: Record<string, number>,
-      upgrade = (old: unknown) => old as typeof state,
-    ) => {
-      const Sum = entity('sum', { state, version, upgrade }, (self) => ({ add: () => (self.state.a! += 1) }));
-      const node = await realNode({ entities: [Sum], storage });
-      return node
-        .client(Sum('1'))
-        .add()
-        .finally(() => node.stop());
-    };
-    await add(1, { a: 0 });
-    for (const state of [{ a: 0 }, { renamed: 0 }])
-      expect(codeAt(await errorOf(add(2, state, () => ({}))))).toContain("entity('sum'");
-    expect(await add(2, { a: 0 })).toBe(2);
-  });
-
   type Fields = Record<string, unknown>;
   const place = { at: { city: 'Rome', zip: '1' } };
 
   it.each<
     [end: string, stored: Fields, state: Fields, upgrade: (old: typeof place & { euros: number }) => Fields]
   >([
-    ['keeps credit', { credit: 7 }, { balance: 0 }, (old) => ({ ...old })],
-    ['keeps credit', { credit: 7 }, { balance: 0 }, (old) => old],
     ['values of at.zip', place, { at: { town: '', zip: '' } }, (old) => ({ at: { town: old.at.city } })],
     ['no error', { euros: 7 }, { cents: 0, points: 0 }, (old) => ({ ...old, cents: old.euros * 100 })],
     [

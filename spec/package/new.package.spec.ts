@@ -420,9 +420,11 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     onTestFinished(() => server.close());
     writeFileSync(join(app, '.env'), `DATABASE_URL="${server.url}"\n`);
     await failOver({ BEAMISH_HOST: '127.0.0.1' });
-    expect(await server.query("SELECT key, state->'orders' AS orders FROM beamish.states")).toEqual([
-      { key: 'guest', orders: [{ item: 'tea', status: 'shipped' }] },
-    ]);
+    expect(
+      await server.query(
+        "SELECT key, state->'orders' AS orders FROM beamish.states WHERE entity <> 'beamish.fields'",
+      ),
+    ).toEqual([{ key: 'guest', orders: [{ item: 'tea', status: 'shipped' }] }]);
     expect(readdirSync(join(app, 'data'))).toEqual(['provider.log']);
   });
 });

@@ -172,6 +172,8 @@ describe('in a simulation', () => {
     });
     expect(await hasReply()).toBe(true);
     await cluster.advance(86_400_000 + 300_000);
+    // The pass that begins after the idle time rests between its folders.
+    await cluster.advance(1_000);
     expect(await hasReply()).toBe(false);
   });
 

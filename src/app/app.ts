@@ -11,7 +11,7 @@ import type { Scope } from '../platform/scope.ts';
 import { atMost } from '../platform/wait.ts';
 import { describeThrown } from '../process/index.ts';
 import type { Pages, Runtime } from '../runtime.ts';
-import { clashOf, takeEdits } from './edits.ts';
+import { checkEdits, clashOf, takeEdits } from './edits.ts';
 
 /** How long a setup or a cleanup is awaited. One that awaits the node would wait for itself. */
 const HOOK_MS = 5_000;
@@ -117,6 +117,8 @@ export class App {
   async #takeCode(running: Running): Promise<Node> {
     const wanted = this.#wanted;
     await wanted.pendingXState();
+    if (running.runtime.stopped === undefined && running.taken !== wanted)
+      await checkEdits(running.runtime, wanted.options);
     if (wanted !== this.#wanted) return await this.#takeCode(running);
     const { node, runtime, first, taken } = running;
     if (runtime.stopped !== undefined || taken === wanted) return node;

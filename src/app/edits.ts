@@ -29,6 +29,16 @@ export function clashOf(last: NodeOptions, next: NodeOptions, isProduction: bool
   return `${second} replaces the one with [${olds.join(', ')}]`;
 }
 
+/** @throws OptionsError if an option is wrong, or an edit renames a field of stored keys */
+export async function checkEdits(runtime: Runtime, next: NodeOptions): Promise<void> {
+  for (const definition of resolveOptions(next, runtime.env).entities) {
+    const running = runtime.entities.hosted(definition.name)?.definition;
+    if (running === undefined) await runtime.entities.checkEdit(withKnownStorage(runtime, definition));
+    else if (running.options.storage !== undefined && running.isSingleton === definition.isSingleton)
+      await runtime.entities.checkEdit(withStorage(definition, running.options.storage));
+  }
+}
+
 /**
  * @param first - the options with which the node has started
  * @param last - the options that it has taken last

@@ -24,7 +24,8 @@ export interface SaveDetails {
  * the name of the entity and the key in it, as in `room/42`, or the name of a singleton. Hosts also write
  * and remove keys that begin with `beamish.place.`, to prove that they share a storage. A backend must accept
  * these keys, whose states are strings, and scripts that read the backend should skip them.
- * The keys `beamish.copy/ENTITY` mark unfinished copies.
+ * The keys `beamish.copy/ENTITY` mark unfinished copies, and `beamish.fields/ENTITY` has a string with the
+ * fields that the entity's code has declared.
  *
  * Each `open` gives a new token and makes earlier tokens invalid (fencing). So a process that was replaced,
  * but does not know it yet, cannot overwrite the state of its successor.

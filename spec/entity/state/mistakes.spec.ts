@@ -1,5 +1,4 @@
 /** Ordinary code that loses data or work, and the log line that says so. */
-import { inspect } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { entity, memory, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
@@ -154,49 +153,46 @@ async function ordersWith(options: object, stored: object[], version = 1) {
   for (const [at, state] of stored.entries()) await states(storage).put(`order/${at}`, state, { version });
   const state = { city: '', cents: 0, at: new Date(0) };
   const Order = entity('order', { state, index: ['at'], ...options }, (self) => ({ read: () => self.state }));
-  return { Order, node: await cluster.start('a@a.sim', { entities: [Order], storage }) };
+  return { Order, storage, node: await cluster.start('a@a.sim', { entities: [Order], storage }) };
 }
 const warnings = () => String(cluster.timeline).match(/log warn process.*/g) ?? [];
 
-it('an upgrade that leaves out a field with a value is logged', async () => {
-  const upgrade = ({ town }) => ({ city: town });
-  const { node, Order } = await ordersWith({ version: 2, upgrade }, [
-    { town: 'Ulm', cents: 5, at: new Date(0) },
-  ]);
-  await cluster.run(node.client(Order('0')).read());
-  expect(warnings()).toEqual([expect.stringContaining('order/0 has lost the values of cents, because')]);
-});
+it.each<[string, (saved: Any) => object]>([
+  ['returns only the new field', ({ town }) => ({ city: town })],
+  ['deletes it from its argument', (saved) => (delete saved.cents ? { ...saved, city: saved.town } : {})],
+])(
+  'a key refuses to load, and queries leave it out, if it has a value and upgrade %s',
+  async (_, upgrade) => {
+    const stored = [5, 0].map((cents) => ({ town: 'Ulm', cents, at: new Date(0) }));
+    const { node, Order, storage } = await ordersWith({ version: 2, upgrade, index: ['cents'] }, stored);
+    await expect(cluster.run(node.client(Order('0')).read())).rejects.toThrow(
+      'has omitted cents for order/0',
+    );
+    expect(await cluster.run(node.client(Order('1')).read())).toMatchObject({ city: 'Ulm', cents: 0 });
+    expect(await cluster.run(node.entityKeys(Order, { where: { cents: 0 } }))).toEqual(['1']);
+    expect(await states(storage).show('order/0')).toMatchObject({ version: 1, state: stored[0] });
+  },
+);
 
 it.each<[string, (saved: Any) => object, boolean]>([
   ['forgets it', ({ cents }) => ({ cents }), true],
   ['misspells it', (saved) => ({ cents: saved.cents, city: saved.twon }), true],
+  ['drops it by name', ({ town: _, ...rest }) => rest, true],
+  ['only spreads the old state', (saved) => ({ ...saved, at: new Date(0) }), true],
   ['converts it', ({ town, cents }) => ({ cents, city: town.toUpperCase() }), false],
-  ['drops it by name', ({ town: _, ...rest }) => rest, false],
-  ['deletes it', (saved) => (delete saved.town ? saved : {}), false],
-  ['changes a clone', (saved) => ({ ...structuredClone(saved), town: undefined }), false],
+  ['uses it for another field', ({ town, cents }) => ({ cents: cents + 0 * town.length }), false],
   ['gives all new fields', ({ cents }) => ({ cents, city: '', at: new Date(0) }), false],
-])('a renamed field is logged only if it is lost, with an upgrade that %s', async (_, upgrade, isLost) => {
-  const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ town: 'Ulm', cents: 5 }]);
-  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
-  const line = expect.stringMatching(/order\/0 has lost the values of town, .* none for city/);
-  expect(warnings()).toEqual(isLost ? [line] : []);
-});
-
-it('console.log shows the values that upgrade gets', async () => {
-  const shown = [];
-  const upgrade = (saved) => shown.push(inspect(Object.assign(saved, { cents: 6, city: 'Ulm' }))) && saved;
-  const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ cents: 5 }]);
-  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 6 });
-  expect(shown).toContain("{ cents: 6, city: 'Ulm' }");
-  expect(shown.join()).not.toContain('Getter');
-});
-
-it('an upgrade that moves a list to another field is not logged', async () => {
-  const options = { state: { tags: [], old: [], at: 0 }, version: 2, upgrade: ({ tags }) => ({ old: tags }) };
-  const { node, Order } = await ordersWith(options, [{ tags: ['tea'] }]);
-  await cluster.run(node.client(Order('0')).read());
-  expect(warnings()).toEqual([]);
-});
+])(
+  'a renamed field fails the start only if it is lost, with an upgrade that %s',
+  async (_, upgrade, isLost) => {
+    const started = ordersWith({ version: 2, upgrade }, [{ town: 'Ulm', cents: 5 }]);
+    if (isLost)
+      return await expect(started).rejects.toThrow('town and gained city, for which upgrade returns no');
+    const { node, Order } = await started;
+    expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
+    expect(warnings()).toEqual([]);
+  },
+);
 
 it('an upgrade without a version is logged', async () => {
   await ordersWith({ upgrade: (saved) => saved }, []);

@@ -92,6 +92,23 @@ export function backupCases(kind: Kind, rounds: number): void {
     expect(await saved.list()).toContain('cart/eve');
   });
 
+  it('a backup carries the record of fields, so an earlier release of the app starts after a restore', async () => {
+    const { data } = await prepared(kind);
+    const [backup, restored] = [`${data}-backup`, `${data}-restored`];
+    const deploy = async (folder: string, state: object): Promise<void> => {
+      const nodes = await Nodes.open();
+      const entities = [entity('cart', { state }, () => ({}))];
+      await nodes.start({ entities, storage: local(folder) }).finally(() => nodes.close());
+    };
+    for (const state of [{ count: 0 }, { count: 0, sum: 0 }, { sum: 0 }]) await deploy(data, state);
+    await states(local(data)).backup(backup);
+    await states(local(restored)).restore(backup);
+    expect(await contentOf(restored)).toEqual(PRESENT);
+    await deploy(restored, { sum: 0 });
+    await expect(deploy(restored, { total: 0 })).rejects.toThrow('sum and gained total');
+    await deploy(restored, { count: 0 });
+  });
+
   it('a restore replaces a backup only after a node has used it', async () => {
     const { data, backup } = await prepared(kind);
     const restore = () => states(local(backup)).restore(data);

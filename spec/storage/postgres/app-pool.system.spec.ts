@@ -26,7 +26,10 @@ describe("postgres() on the app's pool", needs('PostgreSQL', 'PgBouncer'), () =>
       pool,
       insert,
       orders: () => query(`TABLE ${schema}_orders`),
-      stored: async () => (await query(`SELECT state FROM ${schema}.states`)).map(({ state }) => state),
+      stored: async () =>
+        (await query(`SELECT state FROM ${schema}.states WHERE entity <> 'beamish.fields'`)).map(
+          ({ state }) => state,
+        ),
       async abandon(sql = `BEGIN; ${insert}`, count = 1) {
         const clients = await Promise.all(Array.from({ length: count }, () => pool.connect()));
         for (const client of clients) await client.query(sql).catch(() => {});

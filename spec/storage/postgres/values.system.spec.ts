@@ -115,7 +115,9 @@ describe('a value in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await node.client(Order2('version')).place('plain');
     await node.client(Order('removed')).remove();
     await node.client(Order('read')).read();
-    expect(await query('SELECT key, state FROM $.states ORDER BY key')).toEqual(
+    expect(
+      await query("SELECT key, state FROM $.states WHERE entity <> 'beamish.fields' ORDER BY key"),
+    ).toEqual(
       ['alarm', 'feed', 'once', 'plain', 'version'].map((key) => ({ key, state: { status: 'open' } })),
     );
   });

@@ -13,7 +13,7 @@ import { entityOf } from '../../storage/reader.ts';
 import { Claim } from '../operations/states/claim.ts';
 
 /** A node also starts while its storage is down. */
-const START_MS = 2_000;
+export const START_MS = 2_000;
 
 export class CopyGuard {
   readonly #storage: Storage;
@@ -64,9 +64,15 @@ export class CopyGuard {
     if (entity !== undefined) throw unfinishedCopy(entity, this.#storage.place);
   }
 
+  /** @throws OptionsError if the entity has a mark in a built-in storage */
+  async checkCopied(entity: string): Promise<void> {
+    if (unwrappedOf(this.#storage) !== undefined && (await this.#marked()).includes(entity))
+      throw unfinishedCopy(entity, this.#storage.place);
+  }
+
   watch(inner: AppendingStorage): AppendingStorage {
     const check = async (entity: string): Promise<void> => {
-      if ((await this.#marked()).includes(entity)) throw unfinishedCopy(entity, this.#storage.place);
+      await this.checkCopied(entity);
       this.#unmarked.add(entity);
     };
     return {

@@ -96,7 +96,8 @@ export class Fields {
     this.#definition = definition;
     this.#defaults = state as Where;
     this.#version = version;
-    this.#upgradeTag = tagOf(`${version} ${upgrade}`);
+    // The entries of format 7 have another tag, because they may hold the default of an omitted field.
+    this.#upgradeTag = tagOf(`${version} ${upgrade} omits nothing`);
     for (const field of index.flat().sort()) {
       const [stored, value] = [tagOf(field), this.#defaults[field]];
       this.#tags.set(field, { stored, byDefault: `${stored}=${tagOf(textOf(value) ?? sortedAs(value))}` });

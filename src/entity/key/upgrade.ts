@@ -1,4 +1,5 @@
 /** Turns a stored state into the one that the code expects: with its option `upgrade`, and its defaults. */
+import { isDeepStrictEqual } from 'node:util';
 import { isPlain } from '../../checks.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { deletedIn, type Envelope, unknownFormatOf } from '../../storage/envelope.ts';
@@ -31,21 +32,37 @@ export const withoutDeleted = ({ deleted: _, ...envelope }: Envelope): Envelope 
 
 export function upgraded(
   saved: Envelope | undefined,
-  { version = 1, upgrade }: EntityOptions,
+  { version = 1, upgrade, state: defaults }: Definition['options'],
   key: string,
 ): Envelope | undefined {
   if (saved === undefined || saved.version === version) return saved;
   const tooNew = whyTooNew(saved, { version }, key);
   if (tooNew !== undefined) throw new NewerStateError(tooNew);
   if (saved.version < version && upgrade !== undefined) {
+    // `upgrade` may change its argument.
+    const valued = valuedFields(saved.state, defaults);
     const state: unknown = upgrade(saved.state, saved.version);
     const problem = saved.state === undefined ? undefined : noState(state);
-    if (problem === undefined) return { ...withoutDeleted(saved), version, state };
-    throw new Error(
-      `the option upgrade ${problem} for ${key}, so the saved state stays as it is. Return the new state`,
-    );
+    const refusal = (what: string, cure: string): Error =>
+      new Error(`the option upgrade ${what} for ${key}, so the saved state stays as it is. ${cure}`);
+    if (problem !== undefined) throw refusal(problem, 'Return the new state');
+    const omitted = isPlain(state) ? valued.filter((name) => !Object.hasOwn(state, name)) : [];
+    if (omitted.length > 0)
+      throw refusal(
+        `has omitted ${omitted.join(', ')}`,
+        'Return the unchanged fields too, as in { ...old, … }. To reset a field, return its default',
+      );
+    return { ...withoutDeleted(saved), version, state };
   }
   throw new Error(`${versionsText(saved, version, key)}: add the option \`upgrade\``);
+}
+
+/** Returns the fields of the option `state` whose stored values are not their defaults. */
+function valuedFields(stored: unknown, defaults: object = {}): string[] {
+  if (!isPlain(stored)) return [];
+  return Object.entries(defaults).flatMap(([name, usual]) =>
+    Object.hasOwn(stored, name) && !isDeepStrictEqual(Reflect.get(stored, name), usual) ? name : [],
+  );
 }
 
 /** Newer code has stored the key. */

@@ -1,4 +1,4 @@
-/** Finds the likely mistakes of an `upgrade` for which an ordinary node has no warning. */
+/** Finds the nested values that an `upgrade` has probably forgotten. */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain } from '../../checks.ts';
 import type { Upgrade } from '../key/strict-hooks.ts';
@@ -9,19 +9,6 @@ const isFields = (value: unknown): value is Fields => isPlain(value);
 
 /** Returns a text that follows the name of the key. */
 export function mistakeOf({ before, after }: Upgrade, defaults: Fields): string | undefined {
-  // If `upgrade` has changed anything, a field without a default is more likely optional than forgotten.
-  const isUnchanged = isDeepStrictEqual(before, { ...after });
-  const leftOver = isUnchanged ? Object.keys(before).filter((name) => !Object.hasOwn(defaults, name)) : [];
-  const unset = Object.keys(defaults).filter(
-    (name) => !Object.hasOwn(before, name) && !Object.hasOwn(after, name),
-  );
-  for (const old of leftOver) {
-    const renamed = unset.find(
-      (name) => before[old] !== null && typeof defaults[name] === typeof before[old],
-    );
-    if (renamed !== undefined)
-      return `keeps ${old}, which the option state lacks, and has got no value for ${renamed}. If the field was renamed, let upgrade copy it. Otherwise, return the default of ${renamed}`;
-  }
   const lost = nestedLosses(before, after, defaults);
   if (lost.length === 0) return undefined;
   return `has lost the values of ${lost.join(', ')}. Nested fields get no defaults, so spread the old object into the new one`;

@@ -243,7 +243,7 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     const storage = make();
     const saved = states(storage);
     await saved.put('order/bare', { note: 'no status' });
-    await saved.put('order/paid', { isPaid: true, status: 'old' });
+    await saved.put('order/paid', { isPaid: true, status: 'old', customer: null });
     await saved.put('order/newer', { status: 'paid' }, { version: 3 });
     const find = async (options: Parameters<typeof orderWith>[0], status: string) => {
       const Code = orderWith({ index: ['status'], ...options });
@@ -252,16 +252,17 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     };
     expect(await find({}, 'new')).toEqual(['bare']);
     expect(await find({ state: { ...STATE, status: 'draft' } }, 'new')).toEqual([]);
-    const upgrade = (old: { isPaid?: boolean }) => (old.isPaid ? { status: 'paid' } : {});
+    const upgrade = (old: Partial<OrderState> & { isPaid?: boolean }) =>
+      old.isPaid ? { ...old, status: 'paid' } : old;
     expect(await find({ version: 2, upgrade }, 'paid')).toEqual(['newer', 'paid']);
-    expect(await find({ version: 2, upgrade: () => ({ status: 'fixed' }) }, 'fixed')).toEqual([
+    expect(await find({ version: 2, upgrade: (old) => ({ ...old, status: 'fixed' }) }, 'fixed')).toEqual([
       'bare',
       'paid',
     ]);
     // After a rollback.
     expect(await find({}, 'old')).toEqual(['paid']);
     const failing = (old: { isPaid?: boolean }) =>
-      old.isPaid ? expect.unreachable('a bug') : { status: 'paid' };
+      old.isPaid ? expect.unreachable('a bug') : { ...old, status: 'paid' };
     expect(await find({ version: 2, upgrade: failing }, 'paid')).toEqual(['bare', 'newer']);
     expect(log.at(-1)).toMatch(/a search leaves out order\/paid, which cannot start: .*a bug/);
   });

@@ -125,6 +125,15 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
     });
   });
 
+  it('a copy into it and out of it keeps the record of fields, which no list shows', async () => {
+    const [storage, back] = [await copied(), memory()];
+    await states(storage).copy(back, { entities });
+    const Renamed = entity('cart', { state: { goods: [] }, version: 2 }, () => ({})) as never;
+    await expect(withNode(storage, [Renamed], async () => {})).rejects.toThrow('items and gained goods');
+    expect([...(await back.keys('beamish.fields'))].sort()).toEqual(['cart', 'till']);
+    if (isBuiltIn) expect((await states(storage).list()).join()).not.toContain('beamish');
+  });
+
   it('nodes refuse the entities of an interrupted copy, also in a copy of it, until it is run again', async () => {
     const [source, storage, stop] = [states(await shop()), make(), new AbortController()];
     await source.copy(storage, { entities: ['till'] });

@@ -13,13 +13,15 @@
 
 import { show, wrongOption } from '../../../checks.ts';
 import { OptionsError } from '../../../errors.ts';
-import { indexOf } from '../../../storage/abilities.ts';
+import { indexOf, inspectionOf, isCopies } from '../../../storage/abilities.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
+import { FIELD_RECORDS } from '../../../storage/field-records.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
 import { taskTerm } from '../../../storage/term-index.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
 import { fieldsOf, matches } from '../../key/indexed-fields.ts';
+import { fieldSetOf, recordIn, refusalOf, suspectsOf } from '../../state/declared-fields.ts';
 import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
 import { withLists } from '../states/rows.ts';
@@ -60,6 +62,7 @@ export class Search {
   readonly indexer: Indexer;
   readonly #host: Host;
   readonly #lister: Lister;
+  readonly #checked = new WeakSet<AnyEntity>();
   readonly #countings = new Map<string, Counting>();
 
   constructor(host: Host, view: EntityView) {
@@ -76,6 +79,7 @@ export class Search {
     if (Object.values(query).every((value) => value === undefined)) return await this.#lister.all(definition);
     const { after, limit } = query;
     const where = { ...query.where };
+    if (query.where !== undefined && this.#isUnchecked(entity)) await this.#checkFields(entity, definition);
     const names = Object.keys(where);
     let byIndex: Terms | undefined;
     if (names.length > 0 && indexOf(definition.options.storage) !== undefined) {
@@ -93,11 +97,33 @@ export class Search {
 
   /** `node.entityStates()`. */
   async entityStates(entity: AnyEntity, query: OrderedQuery = {}): Promise<readonly StateRow[]> {
-    return await this.states(this.#withStorage('entityStates', entity), query);
+    const definition = this.#withStorage('entityStates', entity);
+    if (this.#isUnchecked(entity)) await this.#checkFields(entity, definition);
+    return await this.states(definition, query);
   }
 
   states(definition: Definition, query: OrderedQuery): Promise<readonly StateRow[]> {
     return new OrderedSearch(definition, query, this.#host.system.logger).run(this.indexer, this.#lister);
+  }
+
+  #isUnchecked(entity: AnyEntity): boolean {
+    return !this.#checked.has(entity) && !this.#host.hosted.has(definitionOf(entity)!.name);
+  }
+
+  /** Refuses code that a host would refuse, because its queries would read the default of a renamed field. */
+  async #checkFields(entity: AnyEntity, definition: Definition): Promise<void> {
+    const { name, options } = definition;
+    if (
+      options.state !== undefined &&
+      inspectionOf(options.storage!) !== undefined &&
+      !isCopies(options.storage!)
+    ) {
+      const record = await this.scan.head({ ...definition, name: FIELD_RECORDS }, name);
+      const set = fieldSetOf(definition);
+      const renamed = suspectsOf(recordIn(record?.state), set).find(({ version }) => version === set.version);
+      if (renamed !== undefined) throw refusalOf(definition, renamed);
+    }
+    this.#checked.add(entity);
   }
 
   #withStorage(method: string, entity: AnyEntity): Definition {

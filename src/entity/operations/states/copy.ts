@@ -146,6 +146,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
 
   const counts = { copied: 0, unchanged: 0, gone: 0, refused: 0 };
   const conflicts: string[] = [];
+  /** The entities of the source whose keys the target has. */
+  const arrived = new Set<string>();
   let [done, failuresInARow] = [0, 0];
   const copyAndCount = async (key: string): Promise<void> => {
     await proceed();
@@ -153,6 +155,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
       const outcome = stranded?.has(key) ? 'refused' : await copyKey(key);
       if (outcome === 'differs') conflicts.push(renamed(key));
       else counts[outcome] += 1;
+      if (outcome === 'copied' || outcome === 'unchanged') arrived.add(entityOf(key));
       failuresInARow = 0;
     } catch (cause) {
       signal?.throwIfAborted();
@@ -171,6 +174,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   const incomplete = new Set([...lacking.map(renamed), ...suspects]);
   await target.whileMarked(incomplete, async () => {
     await forEachKey(keys, copyAndCount);
+    // The target's own record may accept code that has never met these keys.
+    for (const entity of arrived) await target.setFieldRecord(as ?? entity, await source.fieldRecord(entity));
     for (const { key } of failed) incomplete.add(as ?? entityOf(key));
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);
