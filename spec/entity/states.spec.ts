@@ -254,19 +254,20 @@ describe('a saved state', () => {
     expect(await readWith(code)).toBe(1);
   });
 
-  it('stays if the code does not call onSave() any more, and the log says that save() has no effect', async () => {
+  it('stays if the code does not call onSave() any more, and save() is refused', async () => {
+    let refusal: unknown;
     const code = version2((self) => ({
       fail: async () => {
-        await self.save();
+        refusal = await self.save().catch(String);
         fail();
       },
     }));
     expect(await readWith(code)).toBe(1);
-    expect(logged('cell has called self.save() without self.onSave()')).toBe(1);
+    expect(refusal).toContain('Call self.onSave() before self.save()');
   });
 });
 
-it('the log says once that save() has saved nothing because onSave() returned nothing', async () => {
+it('save() is refused if onSave() returns nothing, and an alarm is not', async () => {
   const Forgetful = entity(
     'forgetful',
     (self: EntitySelf) => {
@@ -277,9 +278,7 @@ it('the log says once that save() has saved nothing because onSave() returned no
   );
   const a = await cluster.start(A, { entities: [Forgetful] });
   await cluster.run(a.call(Forgetful('0'), 'later'));
-  expect(logged('forgetful has saved')).toBe(0);
-  for (const key of ['1', '2']) await cluster.run(a.call(Forgetful(key), 'save'));
-  expect(logged('forgetful has saved undefined')).toBe(1);
+  await expect(cluster.run(a.call(Forgetful('1'), 'save'))).rejects.toThrow('has returned undefined');
 });
 
 it.each(['without a storage', 'with a storage'])(

@@ -213,11 +213,9 @@ describe('a strict node', () => {
   });
 
   async function shop() {
-    const shared = { count: 0 };
-    const outside = { change: nothing, cart: { count: 0 } };
+    const outside = { cart: { count: 0 } };
     const Shop = entity('shop', { state: { cart: { count: 0 } } }, (self) => {
       const job = self.task('job', async ({ step }) => step('add', () => (self.state.cart.count += 3)));
-      outside.change = () => (self.state.cart.count += 2);
       return {
         async pay() {
           const receipt = await job.run();
@@ -226,8 +224,6 @@ describe('a strict node', () => {
         },
         run: async () => job.run(),
         keep: () => (outside.cart = self.state.cart),
-        share: () => (self.state.cart = shared),
-        add: () => (self.state.cart.count += 1),
         read: () => self.state.cart.count,
       };
     });
@@ -241,20 +237,13 @@ describe('a strict node', () => {
     expect(await a.read()).toBe(0);
   });
 
-  it('a change outside of handlers fails only the next handler of its key', async () => {
+  it('a change through a kept reference is undone, and fails only the next handler of its key', async () => {
     const { a, b, outside } = await shop();
-    await a.read();
-    outside.change();
-    expect(await b.read()).toBe(0);
-    expect(codeAt(await errorOf(a.add()))).toContain('+= 2');
-    expect(await a.read()).toBe(2);
-  });
-
-  it('a change through a kept reference fails the next handler', async () => {
-    const { a, outside } = await shop();
     await a.keep();
     outside.cart.count = 5;
+    expect(await b.read()).toBe(0);
     expect(codeAt(await errorOf(a.read()))).toContain('keep:');
+    expect(await a.read()).toBe(0);
   });
 
   it('a change outside of handlers fails the next alarm, which is then repeated', async () => {
@@ -276,13 +265,6 @@ describe('a strict node', () => {
 
   it('a change in a step makes its task stuck', async () => {
     expect(codeAt(await errorOf((await shop()).a.run()))).toContain('+= 3');
-  });
-
-  it('a change of a shared object fails the next handler', async () => {
-    const { a, b } = await shop();
-    await Promise.all([a.share(), b.share()]);
-    await a.add();
-    expect(codeAt(await errorOf(a.read()))).toContain('+= 1');
   });
 
   type Fields = Record<string, unknown>;

@@ -13,7 +13,7 @@ it('a test has the real clock again after a change outside of handlers has faile
       processes: 1,
     },
   );
-  await expect(explored).rejects.toThrow('outside of a handler');
+  await expect(explored).rejects.toThrow('only a handler may change it');
   expect(Date.now()).toBeGreaterThanOrEqual(startMs);
   await new Promise((resolve) => setTimeout(resolve, 1));
 });

@@ -40,8 +40,8 @@ import {
 import { checkIndex } from './key/index-checks.ts';
 import type { EntitySelf } from './key/self.ts';
 import { here } from './key/warnings.ts';
-import { anyGetterIn } from './state/audit.ts';
-import { capture } from './state/shadow.ts';
+import { audit } from './state/audit.ts';
+import { capture, copyFrom } from './state/shadow.ts';
 
 type HandlersOf<Made> = Awaited<Made> extends object ? Awaited<Made> : object;
 
@@ -348,15 +348,21 @@ function define(
     checkOneOf('values', values ?? 'terms', ['terms', 'json']) === 'json' ||
     (program as Partial<AnyActor>).fromBeam !== undefined;
   if (state === undefined) return { name, isSingleton, program, options, usesJson };
+  const defaults = capture(state, undefined, 'state');
+  audit(defaults, undefined, 'state');
   // A singleton would start again at once.
   const idle = idleTimeout ?? (isSingleton ? Number.POSITIVE_INFINITY : IDLE_MS);
   return {
     name,
     isSingleton,
     program,
-    options: { ...options, state: copyOf(state), idleTimeout: idle, ...(index && { index: copyOf(index) }) },
+    options: {
+      ...options,
+      state: copyFrom(defaults) as object,
+      idleTimeout: idle,
+      ...(index && { index: copyOf(index) }),
+    },
     usesJson,
-    getter: anyGetterIn(capture(state, undefined, 'state')),
     site: here(),
   };
 }

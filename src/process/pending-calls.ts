@@ -237,7 +237,7 @@ export interface CallListener {
   ended(call: PendingCall, hasFailed: boolean, result: unknown): void;
   cast(caller: Caller, target: PendingCall['target'], method: string, args: readonly unknown[]): void;
   saved(process: Process, state: unknown): void;
-  /** Code that is no handler has changed an entity with `state`. */
+  /** A reference that has outlived its handler has changed the state of an entity. */
   strayed(text: string): void;
   task?(event: TaskEvent): void;
   /** A run has recorded a new step or scope, or the end of a step. `record` is a `StepRecord`. */

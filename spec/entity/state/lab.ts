@@ -32,7 +32,7 @@ export function pool() {
 /** @param keepsFaults - whether a wrong change ends the simulation */
 export async function start(
   setup: Code = () => {},
-  { state = {}, keepsFaults = false, aroundCall = undefined as Any, ...options } = {},
+  { state = {}, keepsFaults = false, strict = false, aroundCall = undefined as Any, ...options } = {},
 ) {
   const cluster = new SimCluster({ record: false });
   const [log, mails, rung, codes]: [string[], unknown[], string[], Code[]] = [[], [], [], []];
@@ -47,7 +47,13 @@ export async function start(
     if (!keepsFaults) runtimeOf(cluster.node(NODE)).processes.calls.pending.listener = undefined;
   };
   const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
-  await cluster.start(NODE, { entities: [Account, Mailer], storage: memory(), log: logger, aroundCall });
+  await cluster.start(NODE, {
+    entities: [Account, Mailer],
+    storage: memory(),
+    log: logger,
+    aroundCall,
+    ...(strict && { strict }),
+  });
   asInProduction();
   const call = (code: Code, key = 'ada') =>
     cluster

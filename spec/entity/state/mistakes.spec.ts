@@ -43,33 +43,37 @@ it.each<[string, (self: Self) => unknown, string[]]>([
 });
 
 it.each<[string, (self: Self) => unknown, string?]>([
-  ['a new value is logged', (self) => self.state.list.push(1), 'self.state.list'],
-  ['a new state is logged', (self) => (self.state = { balance: 7 }), 'self.state.balance'],
-  ['a row is logged', (self) => ['a', 'b'].map((key) => self.table('t').set(key, 2)), 'the table "t"'],
-  ['an event is logged', (self) => self.feed('f').push(2), 'the feed "f"'],
-  ['a read is not logged', (self) => self.state.balance],
-  ['the default state is not logged', (self) => (self.state = { balance: 100, list: [] })],
-  ['a deletion is not logged', (self) => [self.table('t').delete('a'), self.table('t').clear()]],
-  ['a change before a second removal is not logged', (self) => [self.state.balance++, self.remove()]],
-])('after self.remove(), %s, and the key is gone', async (_, use, lost) => {
+  ['a new value is refused', (self) => self.state.list.push(1), 'self.state.list'],
+  ['a new state is refused', (self) => (self.state = { balance: 7 }), 'self.state.balance'],
+  ['a row is refused', (self) => ['a', 'b'].map((key) => self.table('t').set(key, 2)), 'the table "t"'],
+  ['an event is refused', (self) => self.feed('f').push(2), 'the feed "f"'],
+  ['a read is allowed', (self) => self.state.balance],
+  ['the default state is allowed', (self) => (self.state = { balance: 100, list: [] })],
+  ['a deletion is allowed', (self) => [self.table('t').delete('a'), self.table('t').clear()]],
+  ['a change before a second removal is allowed', (self) => [self.state.balance++, self.remove()]],
+])('after self.remove(), %s', async (_, use, lost) => {
   using lab = await start(undefined, { state: { list: [] } });
   const change = (self: Self) => [self.state.balance++, self.table('t').set('a', 1), self.feed('f').push(1)];
   await lab.run(change);
-  await lab.run(async (self) => void [change(self), await self.remove(), use(self)]);
-  expect(lab.log).toEqual(lost ? [expect.stringContaining(`has changed ${lost} after self.remove()`)] : []);
-  expect(await lab.keys()).toEqual([]);
+  const error = await lab.run(async (self) => void [change(self), await self.remove(), use(self)]);
+  expect(error).toEqual(lost && expect.stringContaining(`has changed ${lost} after self.remove()`));
+  expect(await lab.keys()).toEqual(lost ? ['ada'] : []);
 });
 
-it("a task's update after its removal of the key is logged, unless the update is undone", async () => {
+it("a task's update after its removal of the key makes the run stuck", async () => {
   let task: Any;
   using lab = await start((self) => {
     task = self.task('job', async ({ update }) => {
       update('forget', () => void self.remove());
       update('late', (state) => state.balance++);
-      update('undone', () => [self.table('t').set('a', 1), refuse()]);
+      try {
+        update('undone', () => [self.table('t').set('a', 1), refuse()]);
+      } catch {}
     });
   });
-  await lab.run(() => task.run());
+  await lab.run(() => task.start());
+  await lab.cluster.advance(100);
+  expect(await lab.run(() => task.status)).toBe('stuck');
   expect(lab.log).toContainEqual(expect.stringContaining('has changed self.state.balance after'));
 });
 
@@ -103,20 +107,6 @@ it("a step's feed.state() lacks the events of a running handler", async () => {
   expect(seen).toEqual([1]);
 });
 
-it.each([
-  ['is logged if a handler that awaits undoes it', () => sleep(300).then(refuse), 1],
-  ['is not logged if that handler commits it', () => sleep(300), 0],
-])("a listener's change through a reference of the setup %s", async (_, handler, lines) => {
-  let items: number[] = [];
-  using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
-  await lab.run(() => {});
-  lab.cluster.clock.setTimeout(() => items.push(1), 100);
-  await lab.run(handler);
-  expect(lab.log).toEqual(
-    Array(lines).fill(expect.stringMatching(/self.state.items through a kept.*undone/)),
-  );
-});
-
 it("a handler's own change through a reference of the setup is undone without a word", async () => {
   let items: number[] = [];
   using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
@@ -124,22 +114,10 @@ it("a handler's own change through a reference of the setup is undone without a 
   expect([await lab.run((self) => self.state.items), lab.log]).toEqual([[], []]);
 });
 
-it.each<[string, (self: Self) => unknown]>([
-  ['does not use the state', () => {}],
-  ['uses the state afterwards', (self) => self.state.balance],
-])("a failed handler's += that lands while a later one awaits and %s is logged", async (_, use) => {
-  using lab = await start();
-  const add = async (self: Self) => (self.state.balance += await sleep(200).then(() => 5));
-  await lab.run((self) => Promise.all([add(self), sleep(10).then(refuse)]));
-  await lab.run((self) => sleep(500).then(() => use(self)));
-  await lab.run(async (self) => [await sleep(10), await add(self)]);
-  expect(lab.log).toEqual([expect.stringMatching(/self.state.balance through a kept.*allSettled/)]);
-});
-
-it('a task that is started before a removal is logged', async () => {
+it('a removal after the start of a task is refused', async () => {
   using lab = await start(withJob);
-  await lab.run((self) => job(self).start() && self.remove());
-  expect(lab.log).toEqual([expect.stringContaining('"job" that it has just started never runs')]);
+  const error = await lab.run((self) => job(self).start() && self.remove());
+  expect(error).toContain('"job" that it has just started would never run');
 });
 
 let cluster: SimCluster;

@@ -1,10 +1,22 @@
-/** Whose code is it? What timers, listeners, callbacks and steps do to a key, and what the log says. */
+/** Only handlers change a key. What timers, listeners, callbacks and steps can do beside them. */
 import { AsyncResource } from 'node:async_hooks';
+import { EventEmitter } from 'node:events';
+import { inspect } from 'node:util';
 import { describe, expect, it } from 'vitest';
+import { tuple } from '../../../src/index.ts';
+import { StateCodec } from '../../../src/storage/state-codec.ts';
 import { type Any, pool, refuse, type Self, sleep, start } from './lab.ts';
 
 const naming = (text: string) => expect.stringMatching(new RegExp(`${text}.*, at .+:\\d+:\\d+`));
-const BOTH_CURES = /self\.commit\(.*AsyncResource\.bind\(/;
+const REFUSED = /only a handler may.*self\.commit\(.*AsyncResource\.bind\(/;
+const errorOf = (code: () => unknown): string => {
+  try {
+    code();
+    return 'no error';
+  } catch (error) {
+    return String(error);
+  }
+};
 
 /** Debits, waits for a second, and throws. */
 const failSlowly = async (self: Self) => {
@@ -16,6 +28,194 @@ const inTimer =
   (code: (self: Self) => unknown, ms = 500) =>
   (self: Self) =>
     void setTimeout(() => code(self), ms);
+
+const rich = () => ({
+  list: [{ id: 1 }, { id: 2 }],
+  map: new Map([['a', { n: 1 }]]),
+  set: new Set([{ n: 1 }]),
+  at: new Date(1_234),
+  floats: Float64Array.of(2, 1),
+  buffer: Buffer.from('ab'),
+  data: new DataView(new ArrayBuffer(2)),
+  pair: tuple('a', { n: 1 }),
+  error: new Error('e'),
+});
+/** These run in sloppy mode, in which a frozen object ignores a change. */
+const CHANGES = [
+  'self.state.balance += 1',
+  'self.state.added = 1',
+  'delete self.state.balance',
+  'self.state = { balance: 1 }',
+  'Object.assign(self.state, { balance: 1 })',
+  'Object.defineProperty(self.state, "a", { value: 1 })',
+  'Object.setPrototypeOf(self.state, null)',
+  'Object.freeze(self.state)',
+  'Object.getOwnPropertyDescriptor(self.state, "list").value.pop()',
+  'self.state.list.push(1)',
+  'self.state.list.length = 0',
+  'self.state.list.find(({ id }) => id === 2).id = 3',
+  '({ ...self.state }).list[0].id = 3',
+  'self.state.map.set("b", 1)',
+  'self.state.map.clear()',
+  'self.state.map.get("a").n = 2',
+  'self.state.map.forEach((one) => one.n++)',
+  'self.state.map.forEach((_, key, map) => map.delete(key))',
+  'for (const [, one] of self.state.map) one.n++',
+  'self.state.set.add(1)',
+  'for (const one of self.state.set) one.n++',
+  'self.state.at.setFullYear(2000)',
+  'self.state.floats[0] = 3',
+  'self.state.floats.sort()',
+  'self.state.floats.subarray(1)[0] = 3',
+  'self.state.buffer.write("x")',
+  'self.state.buffer.slice(1).fill(0)',
+  'self.state.data.setUint8(0, 1)',
+  'self.state.pair.elements[1].n = 2',
+  'self.state.error.message = "x"',
+  'self.feed("f").push(1)',
+  'self.table("t").set("a", 1)',
+  'self.table("t").delete("a")',
+  'self.table("t").clear()',
+  'self.job.start()',
+  'self.job.cancel()',
+  'self.outbox(address).run(0)',
+];
+
+describe.each<[string, (self: Self) => unknown]>([
+  ['no handler runs', () => {}],
+  ['a method awaits and returns', () => sleep(1_000)],
+  ['a method awaits and throws', failSlowly],
+])('while %s, each change throws at once in', (_, method) => {
+  type Later = (code: () => void) => Promise<void>;
+  it.each<[string, (self: Self, later: Later) => unknown]>([
+    ['a timer', (self, later) => void later(() => self)],
+    ['work of a failed method', (self, later) => Promise.all([later(() => self), sleep(1).then(refuse)])],
+    ['a step', (self) => (self as Any).stepper.start()],
+    [
+      'a stream',
+      async function* (_, later) {
+        yield await later(() => {});
+      },
+    ],
+  ])('%s', async (_, begin) => {
+    let own: Self;
+    let errors: string[] = [];
+    const change = (text: string) => new Function('self', 'address', text)(own, lab.Account('bob'));
+    const later = async () => {
+      await sleep(500);
+      errors = CHANGES.map((text) => `${text}: ${errorOf(() => change(text))}`);
+    };
+    using lab = await start(
+      (self) =>
+        (own = Object.assign(self, {
+          job: self.task('job', () => {}),
+          stepper: self.task('stepper', ({ step }) => step('s', later)),
+        })),
+      { state: rich() },
+    );
+    const stream = await lab.run((self) => begin(self, later));
+    void stream?.next?.();
+    await lab.cluster.advance(50);
+    await lab.run(method);
+    await lab.cluster.advance(1_000);
+    expect(errors).toHaveLength(CHANGES.length);
+    expect(errors.filter((error) => !REFUSED.test(error))).toEqual([]);
+    const rest = (self: Self) => Promise.all([self.feed('f').read(), self.table('t').list()]);
+    expect([await lab.run(rest), lab.log]).toEqual([[[], []], []]);
+    expect(await lab.run((self) => self.state)).toEqual({ balance: 100, ...rich() });
+  });
+});
+
+describe('outside of handlers, self.state', () => {
+  async function view() {
+    let own: Self;
+    const lab = await start((self) => (own = self), { state: rich() });
+    await lab.run(() => {});
+    return Object.assign(lab, { self: own!, state: own!.state });
+  }
+
+  it('reads like the state', async () => {
+    using lab = await view();
+    const { list, map, set, at, floats, buffer, data, error } = lab.state;
+    expect(JSON.stringify(lab.state)).toBe(JSON.stringify({ balance: 100, ...rich() }));
+    expect(inspect(lab.state)).toContain("Map(1) { 'a' => { n: 1 } }");
+    expect([list.indexOf(list[1]), set.has([...set][0]), map.size, new Map(map).get('a')]).toEqual([
+      1,
+      true,
+      1,
+      { n: 1 },
+    ]);
+    expect([new Date(at).getTime(), floats.at(-1), [...floats]]).toEqual([1_234, 1, [2, 1]]);
+    expect([buffer.toString(), Buffer.from(buffer), data.getUint8(1), error.message]).toEqual([
+      'ab',
+      Buffer.from('ab'),
+      0,
+      'e',
+    ]);
+    expect(floats.slice().sort()).toEqual(Float64Array.of(1, 2));
+    await lab.run((self) => self.state.at.setTime(7));
+    expect(lab.self.state.at.getTime()).toBe(7);
+  });
+
+  it('can be sent, encoded and stored', async () => {
+    using lab = await view();
+    const [codec, expected] = [new StateCodec(), { balance: 100, ...rich() }];
+    expect(codec.decode(codec.encode(lab.state))).toEqual(expected);
+    await lab.outside(() => lab.mail(lab.self, lab.state));
+    await lab.run((self) => (self.state.copy = lab.state), 'bob');
+    await lab.run((self) => self.state.copy.map.clear(), 'bob');
+    expect(structuredClone(lab.mails[0])).toMatchObject({ map: expected.map, floats: expected.floats });
+    expect([lab.mails, (await lab.stored('bob')).copy]).toEqual([
+      [expected],
+      { ...expected, map: new Map() },
+    ]);
+  });
+
+  it('protects what a frozen object holds', async () => {
+    using lab = await view();
+    await lab.run((self) => void Object.freeze(self.state.list));
+    expect(errorOf(() => lab.self.state.list[0].id++)).toMatch(REFUSED);
+  });
+
+  it('does not let fetch() send the text of its bytes', async () => {
+    using lab = await view();
+    expect(() => new Response(lab.state.buffer)).toThrow('Buffer.from(bytes)');
+  });
+
+  it('refuses a change after the end of its process too', async () => {
+    using lab = await view();
+    await lab.run((self) => self.remove());
+    await lab.cluster.advance(1_000);
+    expect(errorOf(() => lab.self.state.balance++)).toMatch(REFUSED);
+    expect(errorOf(() => lab.self.feed('f').push(1))).toMatch(REFUSED);
+  });
+
+  it('refuses an assignment that has awaited its value', async () => {
+    using lab = await view();
+    const assign = async () => (lab.self.state.balance = await sleep(10));
+    expect(await lab.outside(() => assign().catch(String))).toMatch(REFUSED);
+  });
+});
+
+it('a listener that a method triggers is a part of that method', async () => {
+  const bank = new EventEmitter();
+  using lab = await start((self) => bank.on('paid', () => self.state.balance++));
+  await lab.run(() => sleep(10).then(() => bank.emit('paid')));
+  await lab.run(() => bank.emit('paid') && refuse());
+  expect([await lab.stored(), lab.log]).toEqual([{ balance: 101 }, []]);
+});
+
+it('a method that the end of its process has cut off, and onStop, run to their ends', async () => {
+  const ends: number[] = [];
+  using lab = await start((self) => self.onStop(() => void ends.push(++self.state.balance)));
+  await lab.run(async (self) => {
+    void sleep(10).then(() => lab.cluster.node('a@a.sim').exit(self.pid, 'shutdown'));
+    await sleep(20_000);
+    ends.push(++self.state.balance);
+  });
+  await lab.cluster.advance(30_000);
+  expect([ends.length, await lab.stored()]).toEqual([2, { balance: 100 }]);
+});
 
 describe('a timer, while a method awaits and then throws,', () => {
   it('commits after it, however long that takes, and is warned of once', async () => {
@@ -32,94 +232,56 @@ describe('a timer, while a method awaits and then throws,', () => {
     expect([seen, lab.log]).toEqual([[70], []]);
   });
 
-  it('keeps its message and its alarm, which do not wait, and each line is logged', async () => {
-    const events: string[] = [];
-    using lab = await start(
-      inTimer(async (self) => {
-        lab.mail(self, 'beat');
-        await self.alarm({ in: 60_000 }, 'timer');
-        events.push('alarm is stored');
-      }),
-    );
-    await lab.run((self) => failSlowly(self).finally(() => events.push(`method ends after ${lab.mails}`)));
-    expect(events).toEqual(['alarm is stored', 'method ends after beat']);
-    expect(lab.log).toEqual([naming('sent a message.*stays'), naming('set an alarm.*stays')]);
-    expect(lab.log[0]).toMatch(BOTH_CURES);
+  it('sends its message at once, and keeps its alarm', async () => {
+    let early: unknown[] = [];
+    using lab = await start(inTimer((self) => [lab.mail(self, 'beat'), self.alarm({ in: 60_000 }, 'timer')]));
+    await lab.run((self) => failSlowly(self).finally(() => (early = [...lab.mails])));
     await lab.cluster.advance(61_000);
-    expect([lab.rung, (await lab.stored()).balance]).toEqual([['timer'], 100]);
+    expect([early, lab.rung, lab.log]).toEqual([['beat'], ['timer'], []]);
   });
 
-  it.each<[string, (self: Self) => unknown]>([
-    ['changed self.state', (self) => self.state.balance++],
-    ['replaced self.state', (self) => (self.state = { balance: 1 })],
-    ['pushed to its feed', (self) => self.feed('events').push(1)],
-  ])('shares its fate once it has %s, and that is logged', async (what, use) => {
-    using lab = await start(
-      inTimer((self) => {
-        use(self);
-        lab.mail(self, 'after');
-        void self.alarm({ in: 1 });
-      }),
-    );
+  it("does not save the method's changes", async () => {
+    using lab = await start(inTimer((self) => self.save()));
     await lab.run(failSlowly);
-    await lab.cluster.advance(1_000);
-    expect(await lab.run((self) => [self.state, self.feed('events').state().events])).toEqual([
-      { balance: 100 },
-      [],
-    ]);
-    expect([lab.mails, lab.rung]).toEqual([[], []]);
-    expect(lab.log).toContainEqual(naming(`${what}.*undone with it`));
-    expect(lab.log).toContainEqual(naming('sent a message.*undone with it'));
+    expect([await lab.stored(), lab.log]).toEqual([{ balance: 100 }, []]);
   });
 
-  it('is logged if its call takes a message of the method along', async () => {
+  it('removes the key afterwards', async () => {
+    using lab = await start(inTimer((self) => self.remove()));
+    await lab.run((self) => (self.state.balance = 1));
+    await lab.run(failSlowly);
+    await lab.cluster.advance(100);
+    expect([await lab.keys(), lab.log]).toEqual([[], []]);
+  });
+
+  it('does not announce the changes that it has read, and the log says so', async () => {
+    using lab = await start(inTimer((self) => lab.mail(self, self.state.balance)));
+    await lab.run(failSlowly);
+    await lab.cluster.advance(100);
+    expect([lab.mails, lab.log]).toEqual([[], [naming('has dropped a message')]]);
+  });
+
+  it('sends what it has read if the method has changed nothing', async () => {
+    using lab = await start(inTimer((self) => lab.mail(self, self.state.balance)));
+    await lab.run(() => sleep(1_000).then(refuse));
+    expect([lab.mails, lab.log]).toEqual([[100], []]);
+  });
+
+  it('takes no message of the method along with its call', async () => {
     using lab = await start(
       inTimer((self) => self.state && self.call(lab.Account('bob'), 'none').catch(() => {})),
     );
     await lab.run((self) => lab.mail(self, 'paid') && failSlowly(self));
-    expect([lab.mails, lab.log]).toEqual([['paid'], [naming('took waiting messages along')]]);
-  });
-
-  it('is logged although another one has sent many messages', async () => {
-    using lab = await start((self) => void setInterval(() => lab.mail(self, 'beat'), 1));
-    await lab.run(inTimer((self) => self.state.balance++));
-    await lab.run(failSlowly);
-    expect(lab.log).toContainEqual(naming('has changed self.state'));
-  });
-
-  it('is logged once an hour for each line', async () => {
-    using lab = await start((self) => void setInterval(() => lab.mail(self, 'beat'), 400));
-    for (const key of ['ada', 'ada', 'bob']) await lab.run(failSlowly, key);
-    expect(lab.log).toHaveLength(1);
-  });
-
-  it('does not remove the key, and that is logged', async () => {
-    using lab = await start(inTimer((self) => self.remove()));
-    await lab.run((self) => (self.state.balance = 1));
-    await lab.run(failSlowly);
-    expect([await lab.keys(), lab.log]).toEqual([['ada'], [naming('has removed the key.*undone')]]);
+    expect(lab.mails).toEqual([]);
   });
 });
 
 describe('a timer, while a method awaits and then returns,', () => {
-  it('logs nothing, whatever it does', async () => {
-    using lab = await start(
-      inTimer((self) => {
-        lab.mail(self, 'before');
-        void self.alarm({ in: 1 });
-        lab.mail(self, self.state.balance--);
-        void self.save();
-      }),
-    );
-    await lab.run((self) => sleep(1_000).then(() => self.state.balance--));
-    await lab.cluster.advance(10);
-    expect([lab.mails, lab.rung, lab.log]).toEqual([['before', 100], ['alarm'], []]);
-  });
-
   it('removes the key, although the method then sets an alarm', async () => {
     using lab = await start(inTimer((self) => self.remove()));
     await lab.run((self) => sleep(1_000).then(() => self.alarm({ in: 60_000 })));
-    expect([await lab.keys(), lab.log]).toEqual([[], [naming('has removed the key')]]);
+    await lab.cluster.advance(100);
+    expect([await lab.keys(), lab.log]).toEqual([[], []]);
   });
 
   it('sets an alarm that an earlier change of the method does not replace', async () => {
@@ -129,19 +291,11 @@ describe('a timer, while a method awaits and then returns,', () => {
     expect(lab.rung).toEqual([]);
   });
 
-  it('is warned if its message waits long, or overtakes one to the same receiver', async () => {
-    using lab = await start(
-      inTimer((self) => {
-        lab.mail(self, 'second');
-        self.send(self.pid, self.state.balance);
-      }),
-    );
-    await lab.run((self) => lab.mail(self, 'first') && sleep(6_000));
+  it('sends the changes that it has read after their commit, and is warned of a long wait', async () => {
+    using lab = await start(inTimer((self) => lab.mail(self, self.state.balance)));
+    await lab.run((self) => self.state.balance-- && lab.mail(self, 'first') && sleep(6_000));
     await lab.cluster.advance(10);
-    expect([lab.mails, lab.log]).toEqual([
-      ['second', 'first'],
-      [naming('has overtaken'), naming('has waited 5 s')],
-    ]);
+    expect([lab.mails, lab.log]).toEqual([['first', 99], [naming('has waited 5 s')]]);
   });
 });
 
@@ -167,31 +321,37 @@ describe.each(['the module', 'a call', 'a failed call', 'an ended step', "anothe
       return Object.assign(lab, { query });
     }
 
-    it("sees the method's changes, and can await an alarm and a save", async () => {
+    it('can await an alarm and a save if it is bound', async () => {
       using lab = await opened();
       const paid = lab.run((self) => {
         self.state.balance -= 30;
-        return lab.query(async () => {
-          await self.alarm({ in: 10 });
-          await self.save();
-          lab.mail(self, self.state.balance);
-          return self.state.balance;
-        });
+        return lab.query(
+          AsyncResource.bind(async () => {
+            await self.alarm({ in: 10 });
+            await self.save();
+            lab.mail(self, self.state.balance);
+            return self.state.balance;
+          }),
+        );
       });
       expect(await paid).toBe(70);
       await lab.cluster.advance(100);
       expect([lab.mails, lab.rung, lab.log]).toEqual([[70], ['alarm'], []]);
     });
 
-    it('is undone with the method, and is logged unless it is bound', async () => {
+    it("reads the method's changes", async () => {
+      using lab = await opened();
+      expect(await lab.run((self) => self.state.balance-- && lab.query(() => self.state.balance))).toBe(99);
+    });
+
+    it('is undone with the method if it is bound, and is refused otherwise', async () => {
       using lab = await opened();
       const pay = (bind: (job: () => unknown) => () => unknown) =>
         lab.run((self) => lab.query(bind(() => lab.mail(self, self.state.balance--))).then(refuse));
       await pay((job) => AsyncResource.bind(job));
       expect(lab.log).toEqual([]);
-      await pay((job) => job);
+      expect(await pay((job) => job)).toMatch(REFUSED);
       expect([(await lab.stored()).balance, lab.mails]).toEqual([100, []]);
-      expect(lab.log[0]).toMatch(BOTH_CURES);
     });
 
     it("gives the method's deferred reply only with the method's changes", async () => {
@@ -204,29 +364,15 @@ describe.each(['the module', 'a call', 'a failed call', 'an ended step', "anothe
       });
       expect(answer).toBe('no');
     });
-
-    it('can await a removal, and take it back', async () => {
-      using lab = await opened();
-      await lab.run((self) => {
-        self.state.balance = 0;
-        return lab.query(() => self.remove().then(() => self.save()));
-      });
-      expect([await lab.keys(), lab.log]).toEqual([expect.arrayContaining(['ada']), []]);
-      await lab.run((self) => lab.query(() => self.remove()));
-      expect(await lab.keys()).not.toContain('ada');
-    });
   },
 );
 
 describe('a commit point in a method that then throws', () => {
-  it.each<[string, (self: Self) => unknown]>([
-    ['self.commit() of the method', (self) => self.commit(() => {})],
-    ['self.save() of a timer', () => sleep(600)],
-  ])('is logged if earlier changes stay: %s', async (what, commit) => {
-    using lab = await start(inTimer((self) => what.endsWith('timer') && self.save()));
+  it('is logged if earlier changes stay', async () => {
+    using lab = await start();
     await lab.run(async (self) => {
       self.state.balance -= 30;
-      await commit(self);
+      await self.commit(() => {});
       refuse();
     });
     expect([(await lab.run((self) => self.state)).balance, lab.log]).toEqual([
@@ -253,60 +399,11 @@ describe('a commit point in a method that then throws', () => {
 });
 
 describe('a change between handlers', () => {
-  it('is logged, and is durable before its message leaves', async () => {
-    using lab = await start();
-    await lab.run(inTimer((self) => lab.mail(self, --self.state.balance)));
-    await lab.cluster.until(() => lab.mails.length > 0, { withinMs: 1_000 });
-    lab.cluster.crash('a@a.sim');
-    await lab.cluster.restart('a@a.sim');
-    expect([await lab.run((self) => self.state.balance), lab.log]).toEqual([
-      99,
-      [naming('outside of a handler')],
-    ]);
-  });
-
-  it.each<[string, (self: Self) => unknown]>([
-    ['the state', (self) => self.state.balance--],
-    ['a feed', (self) => self.feed('events').push(1)],
-  ])('of %s is undone if a failed handler has started that work', async (_, change) => {
-    using lab = await start();
-    await lab.run((self) => Promise.all([sleep(200).then(() => change(self)), sleep(1).then(refuse)]));
-    await lab.cluster.advance(1_000);
-    expect([await lab.keys(), lab.log]).toEqual([
-      [],
-      [naming('a failed handler had started, so that is undone, like all later changes of that work')],
-    ]);
-  });
-
-  it('takes its message with it when it is undone', async () => {
-    using lab = await start();
-    await lab.run((self) => inTimer(() => lab.mail(self, self.state.balance--))(self) ?? refuse());
-    await lab.cluster.advance(1_000);
-    expect(lab.mails).toEqual([]);
-  });
-
   it('stays if the work of a failed handler commits it', async () => {
     using lab = await start();
     await lab.run((self) => inTimer(() => self.commit(() => self.state.balance--))(self) ?? refuse());
     await lab.cluster.advance(1_000);
     expect([(await lab.stored()).balance, lab.log]).toEqual([99, []]);
-  });
-
-  it('is logged if work of a failed handler makes it while the next one runs', async () => {
-    using lab = await start();
-    await lab.run((self) => inTimer(() => self.state.balance--)(self) ?? refuse());
-    await lab.run(() => sleep(1_000));
-    expect(lab.log).toEqual([naming('the running handler takes that over')]);
-  });
-
-  it('through a reference from the setup is not undone by the next call', async () => {
-    let items: number[] = [];
-    using lab = await start((self) => (items = self.state.items), { state: { items: [] } });
-    await lab.run(refuse);
-    items.push(1);
-    await lab.run(refuse);
-    expect(lab.log).toEqual([expect.stringContaining('self.state.items through a kept reference')]);
-    expect((await lab.stored()).items).toEqual([1]);
   });
 
   it.each([false, true])('by `-= await` of a failed handler is undone (a timer reads: %s)', async (reads) => {
@@ -317,22 +414,10 @@ describe('a change between handlers', () => {
     await lab.run((self) => Promise.all([charge(self), sleep(1).then(refuse)]));
     await lab.cluster.advance(1_000);
     expect(await lab.run((self) => self.state.balance)).toBe(100);
-    expect(lab.log).toEqual([expect.stringMatching(/self.state.balance through a kept.*that is undone/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/outlived its handler, and that is undone/)]);
   });
 
-  it('by `-= await` of a failed handler is logged if another call has come between', async () => {
-    using lab = await start();
-    const charge = async (self: Self) => {
-      self.state.balance -= await sleep(200).then(() => 30);
-    };
-    await lab.run((self) => Promise.all([charge(self), sleep(1).then(refuse)]));
-    await lab.run(() => {});
-    await lab.cluster.advance(1_000);
-    await lab.run(() => {});
-    expect(lab.log).toEqual([expect.stringMatching(/self.state.balance through a kept.*allSettled/)]);
-  });
-
-  it('is undone also if middleware has caught the error', async () => {
+  it('is refused also if middleware has caught the error', async () => {
     const aroundCall = async (_: unknown, next: () => Promise<unknown>) =>
       await next()?.catch?.(() => 'fallback');
     using lab = await start(undefined, { aroundCall });
@@ -343,65 +428,21 @@ describe('a change between handlers', () => {
     expect(await lab.keys()).toEqual([]);
   });
 
-  it('fails the deferred reply that follows it, if it is undone', async () => {
-    using lab = await start();
-    const answer = await lab.run((self) => {
-      const { reply } = self.deferReply();
-      setTimeout(() => reply(Object.assign(self.state, { balance: () => {} }) && 'stored'), 10);
-    });
-    expect(answer).toContain('was undone');
-  });
-
-  it('stays if the work of a failed handler saves it', async () => {
-    using lab = await start();
-    await lab.run((self) => inTimer(() => self.state.balance-- && self.save())(self) ?? refuse());
-    await lab.cluster.advance(1_000);
-    expect([(await lab.stored()).balance, lab.log]).toEqual([99, [naming('outside of a handler')]]);
-  });
-
-  it('is looked for once in a loop that reads, awaits and sends', async () => {
-    using lab = await start();
-    let reads = 0;
-    await lab.run(
-      (self) =>
-        void Object.defineProperty(self.state, 'probe', { get: () => void reads++, enumerable: true }),
-    );
-    await lab.run(
-      inTimer(async (self) => {
-        reads = 0;
-        for (let round = 0; round < 100; round += 1) await self.state.balance;
-        for (let round = 0; round < 100; round += 1) lab.mail(self, self.state.balance);
-      }),
-    );
-    await lab.cluster.advance(1_000);
-    expect([reads, lab.mails.length]).toEqual([1, 100]);
-  });
-
-  it('that cannot be stored is undone, and fails no call', async () => {
-    using lab = await start();
-    await lab.run(inTimer((self) => (self.state.balance = () => {})));
-    await lab.cluster.advance(1_000);
-    expect(await lab.run((self) => self.state.balance)).toBe(100);
-    expect(lab.log[1]).toContain('a function cannot be stored');
-  });
-
-  it.each([false, true])('fails a simulation (after a failure: %s)', async (fails) => {
+  it('through a kept reference fails a simulation', async () => {
     using lab = await start(undefined, { keepsFaults: true });
-    await lab.run((self) => inTimer(() => self.state.balance--)(self) ?? (fails && refuse()));
-    await expect(lab.cluster.advance(1_000)).rejects.toThrow('has changed self.state');
+    await lab.run(({ state }) => void setTimeout(() => state.balance--, 10));
+    await lab.cluster.advance(100);
+    await expect(lab.run(() => sleep(10))).rejects.toThrow('has changed self.state through a reference');
   });
 
   it('costs an ordinary call no second comparison', async () => {
     using lab = await start();
     let reads = 0;
-    await lab.run(
-      (self) =>
-        Object.defineProperty(self.state, 'probe', { get: () => void reads++, enumerable: true }) && 0,
-    );
-    await lab.cluster.advance(100);
+    await lab.run((self) => {
+      Object.defineProperty(self.state, 'balance', { get: () => ++reads && 100 });
+    });
     reads = 0;
-    for (let calls = 0; calls < 5; calls += 1)
-      await lab.run((self) => sleep(1).then(() => self.state.balance));
+    for (let calls = 0; calls < 5; calls += 1) await lab.run((self) => sleep(1).then(() => self.state && 0));
     expect(reads).toBe(5);
   });
 });
@@ -431,56 +472,21 @@ describe('a step', () => {
     expect(runs).toBe(1);
   });
 
+  it('that changes the state is not retried, and its run is stuck', async () => {
+    let task: { start(): unknown; status: string };
+    let mails = 0;
+    using lab = await start((self) => {
+      task = self.task('t', ({ step }) => step('mail', () => (self.state.sent = ++mails)));
+    });
+    await lab.run(() => task.start());
+    await lab.cluster.advance(60_000);
+    expect([await lab.run(() => task.status), mails]).toEqual(['stuck', 1]);
+  });
+
   it('sees the committed state', async () => {
     const seen: number[] = [];
     using lab = await beside((self) => seen.push(self.state.balance), failSlowly);
     expect([seen, lab.log]).toEqual([[100], []]);
-  });
-
-  it.each<[string, (self: Self) => unknown, object]>([
-    ['a Set', (self) => self.state.tags.add(1), { tags: new Set([1]) }],
-    ['a field, in sloppy mode', new Function('self', 'self.state.url = 1') as never, { url: 1 }],
-  ])('that changes %s while a method has changes is logged, and repeated', async (_, change, stored) => {
-    using lab = await beside(change, failSlowly);
-    expect(lab.log[0]).toEqual(naming('has changed a copy of self.state'));
-    expect(await lab.stored()).toMatchObject({ balance: 100, ...stored });
-  });
-
-  it('that changes a copy and goes on is logged before its end', async () => {
-    let task: { start(): unknown };
-    using lab = await start((self) => {
-      const work = () => sleep(500).then(() => self.state.balance-- && sleep(9e6));
-      task = self.task('t', ({ step }) => step('s', work));
-    });
-    await lab.run(() => task.start());
-    await lab.run(failSlowly);
-    expect(lab.log).toEqual([naming('has changed a copy of self.state')]);
-  });
-
-  it('that reads a copy between awaits compares it far less often than it reads', async () => {
-    let task: { start(): unknown };
-    let comparisons = 0;
-    using lab = await start((self) => {
-      const work = async () => {
-        await sleep(500);
-        Object.defineProperty(self.state, 'balance', { get: () => ++comparisons && 100 });
-        for (let read = 0; read < 1_000; read += 1) await self.state;
-      };
-      task = self.task('t', ({ step }) => step('s', work));
-    });
-    await lab.run(() => task.start());
-    await lab.run(failSlowly);
-    expect(comparisons).toBeGreaterThan(0);
-    expect(comparisons).toBeLessThan(20);
-    expect(lab.log).toEqual([]);
-  });
-
-  it('that changes the state while a method has none is logged', async () => {
-    using lab = await beside(
-      (self) => self.state.balance--,
-      () => sleep(1_000).then(refuse),
-    );
-    expect(lab.log).toEqual([naming('has changed self.state outside of a handler')]);
   });
 });
 
@@ -494,16 +500,20 @@ describe('bytes of the state that are transferred, as to a worker, stay stored',
     expect(await lab.run((self) => self.state)).toMatchObject(OPTIONS.state);
   });
 
-  it('and a timer that does so is logged', async () => {
-    using lab = await start(inTimer(transfer), OPTIONS);
+  it('and a timer that does so gets an error', async () => {
+    let error = '';
+    using lab = await start(
+      inTimer((self) => (error = errorOf(() => transfer(self)))),
+      OPTIONS,
+    );
     await lab.run(() => {});
     await lab.cluster.advance(1_000);
     expect(await lab.run((self) => self.state)).toMatchObject(OPTIONS.state);
-    expect(lab.log.at(-1)).toMatch(/has lost that change.*detached/);
+    expect(error).toContain('DataCloneError');
   });
 });
 
-it('a generator cannot commit a change of the copy that it got while a method had changes', async () => {
+it('a generator cannot commit a change of an object that it has got outside of the commit', async () => {
   using lab = await start(undefined, { state: { job: { done: 0 } } });
   const stream = await lab.run(async function* (self) {
     await sleep(500);
@@ -512,7 +522,7 @@ it('a generator cannot commit a change of the copy that it got while a method ha
   });
   const item = stream.next();
   await lab.run(failSlowly);
-  expect((await lab.cluster.run(item)).value).toContain('has changed a copy of self.state');
+  expect((await lab.cluster.run(item)).value).toMatch(REFUSED);
 });
 
 it('a method that middleware has abandoned does not undo the next one', async () => {
@@ -533,69 +543,11 @@ it('a method that middleware runs from a queue is still the handler', async () =
   expect([lab.rung, lab.log]).toEqual([[], []]);
 });
 
-describe('while a method removes its key,', () => {
-  it.each<[string, (self: Self) => unknown]>([
-    ['has saved', (self) => self.save()],
-    ['has set an alarm', (self) => self.alarm({ in: 60_000 })],
-  ])('a timer that only %s has no effect, whatever came before the removal', async (what, use) => {
-    using lab = await start((self) => {
-      for (const ms of [100, 400]) inTimer(() => self.state.balance, ms)(self);
-      inTimer(use)(self);
-    });
-    await lab.run((self) => self.state.balance++);
-    await lab.run(async (self) => {
-      self.state.balance = 0;
-      await sleep(300);
-      await self.remove();
-      await sleep(1_000);
-    });
-    expect(await lab.keys()).toEqual([]);
-    expect(lab.log).toEqual([naming(`${what} while a running handler removes the key.*no effect`)]);
-  });
-
-  const saving = (change: (self: Self) => unknown) => (self: Self) => {
-    change(self);
-    return self.save();
-  };
-  let job: { start(): unknown; status: string };
-  it.each<[string, (self: Self) => unknown, (self: Self) => unknown, unknown]>([
-    ['saves a state', saving((self) => (self.state.balance = 7)), (self) => self.state.balance, 7],
-    [
-      'saves a state that it has awaited',
-      async (self) => {
-        self.state.balance = await sleep(10).then(() => 7);
-        await self.save();
-      },
-      (self) => self.state.balance,
-      7,
-    ],
-    [
-      'saves an event',
-      saving((self) => self.feed('f').push(7)),
-      (self) => self.feed('f').state().events,
-      [7],
-    ],
-    ['saves a row', saving((self) => self.table('t').set('a', 7)), (self) => self.table('t').get('a'), 7],
-    ['starts a task', () => job.start(), () => job.status, 'waiting'],
-  ])('its callback in a pool that %s keeps the key, and is logged', async (_, use, read, expected) => {
-    using lab = await start((self) => {
-      job = self.task('job', ({ sleep }) => sleep('long', 60_000));
-    });
-    const query = pool();
-    await lab.outside(() => query(() => {}));
-    await lab.run((self) => self.state.balance++);
-    await lab.run((self) => self.remove().then(() => query(() => use(self))));
-    await lab.stored();
-    expect(await lab.run(read)).toEqual(expected);
-    expect(lab.log).toContainEqual(naming('while a running handler removes the key, so the key stays'));
-  });
-});
-
 describe.each<[string, (self: Self, job: Any) => unknown, (self: Self, job: Any) => unknown]>([
   ['the status of a task', (_, job) => job.status, (_, job) => job.start()],
   ['the position of a feed', (self) => self.feed('f').position, (self) => self.feed('f').push(1)],
 ])('a timer that sends %s, while a method awaits and then throws,', (_, read, change) => {
-  it.each([false, true])('shares its fate only if the method has changed that: %s', async (changes) => {
+  it.each([false, true])('shares its fate only if it has read a change: %s', async (changes) => {
     let job: unknown;
     using lab = await start((self) => {
       job = self.task('job', () => {});
@@ -607,21 +559,8 @@ describe.each<[string, (self: Self, job: Any) => unknown, (self: Self, job: Any)
     });
     await lab.cluster.advance(100);
     expect(lab.mails).toHaveLength(changes ? 0 : 1);
-    expect(lab.log).toEqual([naming(changes ? 'is undone with it' : 'stays in effect')]);
+    expect(lab.log).toEqual(changes ? [naming('has dropped a message')] : []);
   });
-});
-
-it('a timer that a failed method has started needs self.commit() for good, and the log says so', async () => {
-  using lab = await start();
-  await lab.run((self) => {
-    setInterval(() => self.feed('f').push('plain'), 1_000);
-    setInterval(() => self.commit(() => self.feed('f').push('committed')), 1_000);
-    refuse();
-  });
-  await lab.run((self) => self.state.balance++);
-  await lab.cluster.advance(2_500);
-  expect(await lab.run((self) => self.feed('f').state().events)).toEqual(['committed', 'committed']);
-  expect(lab.log).toEqual([expect.stringMatching(/like all later changes of that work.*self\.commit\(/)]);
 });
 
 it("a commit that cannot store its method's changes yet leaves them to the method", async () => {
@@ -639,18 +578,8 @@ it("a commit that cannot store its method's changes yet leaves them to the metho
   ]);
 });
 
-it('a change after a removal in self.commit() is logged', async () => {
+it('a change after a removal in self.commit() fails the method', async () => {
   using lab = await start();
-  await lab.run((self) => self.commit(() => void self.remove()).then(() => self.state.balance++));
-  expect(lab.log).toEqual([expect.stringContaining('later changes of that handler are not stored')]);
-});
-
-it('the error of a change between handlers is logged', async () => {
-  const fill = (self: Self) => self.table('one too many').set('a', 1);
-  using lab = await start(inTimer(fill));
-  await lab.run((self) => {
-    for (let at = 0; at < 1_000; at += 1) self.table(`table ${at}`).set('a', 1);
-  });
-  await lab.cluster.advance(1_000);
-  expect(lab.log).toContainEqual(expect.stringContaining('has lost that change'));
+  const answer = lab.run((self) => self.commit(() => void self.remove()).then(() => self.state.balance++));
+  expect(await answer).toContain('was removed in self.commit(), so this handler cannot store anything more');
 });

@@ -1,4 +1,4 @@
-/** After a commit, a restart loads what memory holds, or the log says why not. */
+/** After a commit, a restart loads what memory holds, and any other state is refused. */
 import { describe, expect, it } from 'vitest';
 import {
   AtomMap,
@@ -79,49 +79,33 @@ describe('a getter', () => {
       'on an old object',
       (self) => Object.defineProperty(self.state, 'total', { get: () => 1, enumerable: true }),
     ],
-  ])('%s is logged', async (_, store) => {
+  ])('%s is refused', async (_, store) => {
     using lab = await start();
-    await lab.run((self) => void store(self));
-    expect(lab.log).toEqual([expect.stringContaining('has the getter "total" in self.state')]);
+    expect(await lab.run((self) => void store(self))).toMatch(
+      /the getter "total" cannot be stored.*at self.state/,
+    );
+    expect(await lab.run((self) => self.state)).toEqual({ balance: 100 });
   });
 
-  it('in the option state is logged', async () => {
-    using lab = await start(undefined, { state: { cart: cart() } });
-    await lab.run(() => {});
-    expect(lab.log).toEqual([expect.stringContaining('has the getter "total" in its option state')]);
+  it('in the option state is refused', () => {
+    expect(() => entity('cart', { state: { cart: cart() } }, () => ({}))).toThrow('the getter "total"');
   });
 });
 
-describe('an object that two keys share', () => {
-  it.each(['before', 'after'])('is logged if one changes it %s the other has stored it', async (when) => {
-    using lab = await start();
-    const initial = { items: [] as string[] };
-    const reset = (key: string) => lab.run((self) => set(self, { state: { ...initial } }), key);
-    await reset('ada');
-    if (when === 'after') await reset('bob');
-    expect(lab.log).toEqual([]);
-    await lab.run((self) => self.state.items.push('tea'));
-    if (when === 'before') await reset('bob');
-    expect(lab.log).toEqual([expect.stringContaining('shares an object in self.state.items')]);
-  });
+const queryWith = (inherited: object) =>
+  Object.assign(Object.create(Object.assign(Object.create(null), inherited)), { page: 1 });
 
-  it('stays the object of the handler, and is not logged while it is a constant', async () => {
-    using lab = await start();
-    const FREE = { limits: [1, 2] };
-    for (const key of ['ada', 'bob', 'ada']) await lab.run((self) => set(self.state, { plan: FREE }), key);
-    expect([await lab.run((self) => self.state.plan === FREE), lab.log]).toEqual([true, []]);
-  });
-});
-
-it.each([
-  ['an empty prototype', {}, []],
-  ['inherited fields', { size: 10 }, [expect.stringContaining('has an object with inherited fields')]],
-])('a change in an object with %s is stored', async (_, fields, log) => {
+it('a change in an object with an empty prototype is stored', async () => {
   using lab = await start();
-  const query = Object.assign(Object.create(Object.assign(Object.create(null), fields)), { page: 1 });
-  await lab.run((self) => set(self.state, { query }));
+  await lab.run((self) => set(self.state, { query: queryWith({}) }));
   await lab.run((self) => self.state.query.page++);
-  expect([(await lab.stored()).query.page, lab.log]).toEqual([2, log]);
+  expect([(await lab.stored()).query.page, lab.log]).toEqual([2, []]);
+});
+
+it('an object with inherited fields is refused', async () => {
+  using lab = await start();
+  const error = await lab.run((self) => set(self.state, { query: queryWith({ size: 10 }) }));
+  expect(error).toMatch(/an object with inherited fields.*at self.state.query/);
 });
 
 describe('an instance of a subclass of a term', () => {
@@ -133,18 +117,15 @@ describe('an instance of a subclass of a term', () => {
   it.each([
     [Wallet.name, Object.assign(new Wallet(), { constructor: null })],
     [Pair.name, new Pair([1, 2])],
-  ])('is logged when a handler stores it: %s', async (name, term) => {
+  ])('is refused when a handler stores it: %s', async (name, term) => {
     using lab = await start();
-    await lab.run((self) => set(self.state, { term }));
-    expect(lab.log).toEqual([expect.stringContaining(`has an instance of ${name} in self.state.term`)]);
+    expect(await lab.run((self) => set(self.state, { term }))).toContain(
+      `an instance of ${name} cannot be stored`,
+    );
   });
 
-  it('in the option state is logged when a handler changes it for all keys', async () => {
-    using lab = await start(undefined, { state: { wallet: new Wallet() } });
-    await lab.run((self) => self.state.wallet.coins++);
-    expect(lab.log).toEqual([
-      expect.stringContaining(`has an instance of ${Wallet.name} in self.state.wallet`),
-    ]);
+  it('in the option state is refused', () => {
+    expect(() => entity('wallet', { state: { wallet: new Wallet() } }, () => ({}))).toThrow(Wallet.name);
   });
 
   it('is not mistaken for an error, or for a term itself', async () => {
@@ -203,8 +184,9 @@ describe('an update', () => {
       await sleep('first', 1_000);
       update('moved', (state) => set(state, { box: { item: state.items.pop() } }));
     });
-    const item = { name: 'tea' };
-    await lab.run((self) => self.state.items.push(item));
+    let item: object;
+    await lab.run((self) => self.state.items.push({ name: 'tea' }));
+    await lab.run((self) => (item = self.state.items[0]));
     await lab.end();
     expect(await lab.run((self) => self.state.box.item === item)).toBe(true);
   });
@@ -216,28 +198,15 @@ describe('an update', () => {
     update('paid', () => set(order, { isPaid: order.notes.push({ by: 'card' }) > 0 }));
   };
 
-  it("that changes an earlier one's object through a variable still works, and is logged", async () => {
+  it("that changes an earlier one's object through a variable makes its run stuck", async () => {
     using lab = await running(throughVariable);
-    expect([await lab.end(), (await lab.stored()).order]).toEqual([
-      'done',
-      { isPaid: true, notes: [{ by: 'card' }] },
-    ]);
-    expect(lab.log).toEqual([expect.stringContaining('After a restart, it would change nothing')]);
+    expect(await lab.end()).toContain('through a variable of the body');
+    expect((await lab.stored()).order).toEqual({ isPaid: false, notes: [] });
   });
 
-  it('is stuck instead if a method has changed the copy', async () => {
-    using lab = await running(throughVariable);
-    await lab.run((self) => (self.state.order.isGift = true));
-    expect(await lab.end()).toContain('the state has changed since');
+  it('that stores a getter makes its run stuck', async () => {
+    const lazy = Object.defineProperty({}, 'total', { get: () => 1, enumerable: true });
+    using lab = await running(({ update }) => update('made', (state) => set(state, { lazy })));
+    expect(await lab.end()).toContain('the getter "total"');
   });
-});
-
-it('a change of an Error that keys share is logged, and its replacement is not', async () => {
-  using lab = await start(undefined, { state: { last: new Error('none') } });
-  await lab.run((self) => self.state.balance--);
-  await lab.run((self) => set(self.state, { last: new Error('declined') }));
-  await lab.run((self) => self.state.balance--);
-  expect(lab.log).toEqual([]);
-  await lab.run((self) => set(self.state.last, { message: 'declined' }), 'bob');
-  expect(lab.log).toEqual([expect.stringContaining('account/bob has changed an Error in self.state.last')]);
 });

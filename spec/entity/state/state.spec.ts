@@ -381,15 +381,13 @@ describe('self.commit()', () => {
     await using cluster = new SimCluster();
     const { run } = await start(cluster);
     await cluster.run(run((self) => void cluster.clock.setTimeout(() => self.state.balance++, 5)));
-    await expect(cluster.advance(10)).rejects.toThrow(
-      /account\/ada has changed self.state outside of a handler.*self\.commit/,
-    );
+    await expect(cluster.advance(10)).rejects.toThrow(/only a handler may change it.*self\.commit/);
   });
 });
 
 describe('removal', () => {
   it.each<[string, Script, number]>([
-    ['changes the state', (_, add) => add(1), 0],
+    ['only reads the state', (self) => self.state.balance, 0],
     ['saves', (self) => self.save(), 5],
     ['sets an alarm', (self) => self.alarm({ in: 60_000 }), 5],
   ])('if the handler then %s', async (_, after, balance) => {

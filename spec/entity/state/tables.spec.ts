@@ -380,7 +380,7 @@ describe('a read of a table', () => {
 describe('an error says what to do', () => {
   it.each<[string, (self: Self) => unknown, RegExp]>([
     ['reads', (self) => t(self).get(1), /reads the table "t".*await step\(name/],
-    ['changes', (self) => t(self).set(1, 1), /has changed its table "t".*update\(name/],
+    ['changes', (self) => t(self).set(1, 1), /tries to change its table "t".*update\(name/],
     ['pages through', (self) => self.feed('f').read(), /reads the feed "f".*await step\(name/],
   ])('if the body of a task %s rows', async (_, body, error) => {
     let task: Any;

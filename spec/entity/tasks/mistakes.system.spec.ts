@@ -177,57 +177,6 @@ describe('a child that the end of its parent cancels', () => {
   });
 });
 
-describe('an object that an update has stored, and that a variable keeps after the run', () => {
-  const LOST = line(/job\/1 has changed an object \{ id, isPaid \}.*not stored.*self\.state/);
-
-  async function stored(count: number) {
-    const items = Array.from({ length: count }, (_, id) => ({ id, isPaid: false }));
-    const program: Program = ({ update }) => update('add', (state: Any) => state.items.push(...items));
-    const w = await world(program, { ...LOGGED, state: { items: [] } });
-    await w.call('start');
-    await w.advance(SECOND);
-    return { w, items, [Symbol.dispose]: w[Symbol.dispose] };
-  }
-
-  it('is logged when a method changes it', async () => {
-    using lab = await stored(3);
-    await lab.w.run(() => (lab.items[1]!.isPaid = true));
-    expect(lab.w.lines).toEqual([LOST]);
-  });
-
-  it.each(['calls', 'a stop'])('is found among many, by %s', async (how) => {
-    using lab = await stored(500);
-    await lab.w.run(() => (lab.items[250]!.isPaid = true));
-    expect(lab.w.lines).toEqual([]);
-    if (how === 'calls') for (let calls = 0; calls < 25; calls += 1) await lab.w.call('set', 'n', calls);
-    else await lab.w.deploy(undefined, 'stop');
-    expect(lab.w.lines).toEqual([LOST]);
-  });
-
-  it('does no harm if it was transferred', async () => {
-    const bytes = new Uint8Array([1, 2]);
-    using w = await world(
-      ({ update }) => update('add', (state: Any) => void Object.assign(state, { bytes })),
-      LOGGED,
-    );
-    await w.call('start');
-    await w.advance(SECOND);
-    await w.run(() => void structuredClone(bytes, { transfer: [bytes.buffer] }));
-    expect([[...(await w.look()).state.bytes], w.lines]).toEqual([[1, 2], []]);
-  });
-
-  it('is no mistake if the state has lost the copy, has the original, or changes itself', async () => {
-    using lab = await stored(3);
-    await lab.w.run(({ state }) => {
-      state.items[0].isPaid = true;
-      state.items.pop();
-      lab.items[2]!.isPaid = true;
-      state.last = Object.assign(lab.items[1]!, { isPaid: true });
-    });
-    expect(lab.w.lines).toEqual([]);
-  });
-});
-
 it('explore finds an update that writes a variable of the body', { tags: 'slow' }, async () => {
   const exploring = explore(() => {
     const charges = new Set<number>();

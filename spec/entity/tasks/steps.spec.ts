@@ -470,7 +470,7 @@ describe('cancel()', () => {
 
 describe('a mistake makes the task stuck at once, and the key goes on', () => {
   const MISTAKES: Record<string, [Program, RegExp]> = {
-    'a push in the body': [({ self }) => self.feed('news').push(1), /pushed to its feed.*update\(/],
+    'a push in the body': [({ self }) => self.feed('news').push(1), /push to its feed.*update\(/],
     'a call in the body': [({ self }) => self.call('other', 'x'), /makes a call.*step\(/],
     'a cast in the body': [({ self }) => self.cast('other', 'x'), /sends a message/],
     'an alarm in the body': [({ self }) => self.alarm({ in: 1 }), /sets an alarm/],

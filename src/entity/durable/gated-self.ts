@@ -97,13 +97,13 @@ export class GatedSelf extends StateSelf {
   /**
    * An outgoing call does not wait for the commit point of its own handler, which may need its answer. The
    * promise is `iterable`, so that `for await` can read an answer that is a stream.
-   * @param to - the receiver, if it exists yet. Only for the warning that a call has overtaken a message
+   * @param to - the receiver, if it exists yet. It decides whether the answer is a copy already
    */
   #call(to: unknown, begin: () => Promise<unknown>): Promise<never> {
     const { gate, access } = this.#entity;
     // `calls` releases the waiting messages. It refuses the body of a task, and makes that run stuck. The
     // body must not go on then, so its call never ends.
-    if (!access.calls(to)) return iterable(new Promise(() => {})) as Promise<never>;
+    if (!access.calls()) return iterable(new Promise(() => {})) as Promise<never>;
     const scope = currentScope();
     const answer = new Promise<unknown>((resolve, reject) => {
       const failed = (error: unknown): void => {

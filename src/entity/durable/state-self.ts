@@ -58,7 +58,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   /**
    * The state of this key: plain data, which handlers change or replace. The end of a handler stores its
    * changes, and an error undoes them. Code outside of handlers may read it, and changes it with `commit()`.
-   * A change without `commit()` fails a simulation.
+   * Without `commit()`, such a change throws a `TypeError`.
    */
   get state(): State {
     // While the `select` of `latest()` runs, it sees the snapshot that it selects from.
@@ -67,7 +67,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
 
   set state(state: State) {
     if (!isPlain(state)) throw wrongOption('state', 'a plain object', show(state));
-    this.#entity.access.change('has replaced self.state', () => {
+    this.#entity.access.change('replace self.state', () => {
       this.#entity.transaction.value = state;
     });
   }

@@ -110,37 +110,27 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /**
    * The state of a new key: an object of plain data. It defines the type of `self.state`, and fills in the
    * top-level fields that a stored state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`.
-   * The state is a tree, not a proxy. One object in two places is an error, because a restart would make two
-   * of it. A restart loads what was committed, so a deleted field stays deleted. Use no getters, because only
-   * their current values are stored. If two keys need the same object, give each a `structuredClone()` of it.
+   * The state is a tree. One object in two places is an error, because a restart would make two of it, and
+   * so is a getter. A restart loads what was committed, so a deleted field stays deleted. The end of a
+   * handler replaces each object that came from outside the state by a copy, so no two keys share one.
    *
    * Only handlers may change the state. A handler includes all code that its function awaits or starts while
-   * it runs. Beamish tracks that code with `AsyncLocalStorage`. If other code uses `self` without
-   * `self.commit()` or `AsyncResource.bind()`, the result depends on what that code is:
+   * it runs. Beamish tracks that code with `AsyncLocalStorage`. For all other code, `self.state` is a
+   * read-only proxy, and a change of the state, a feed, a table, a task or the outbox throws a `TypeError`.
+   * Such code needs `self.commit()`, or `AsyncResource.bind()` if it is a handler's own callback.
    *
-   * - **A step or a generator of this key** sees the committed state. A change may fail the attempt.
-   * - **Other code, between handlers,** sees the committed state. A change is committed by itself. If a
-   *   failed handler started that work, as in `Promise.all`, the change is undone, but its alarms, removals
-   *   and saves stay.
-   * - **Other code, while a handler awaits,** sees that handler's changes. Once it has used the state, a
-   *   feed, a task or `save()`, it shares the handler's commit points and rollback. Until then, its messages
-   *   and alarms do not wait for the handler, and stay. All code that one handler, or none, has started
-   *   counts as one.
+   * - **A step or a generator of this key** reads the committed state. So does the callback of a pool that a
+   *   running step has opened, until you bind it.
+   * - **Any other code** also reads the changes of a handler that is awaiting. What it then sends waits for
+   *   that handler's commit point, and is dropped by a rollback.
+   * - `self.save()`, `self.alarm()` and `self.remove()` wait for the running handler, like `commit()`.
    *
-   * The changes of the first two cases fail a simulation. If a handler throws after its own `self.commit()`,
-   * its earlier changes stay. If the setup reads `self.state`, and for a minute after an async handler has
-   * failed, each call compares the state twice, to find changes through kept references.
+   * Native functions such as `structuredClone()` refuse a proxy, so give them a copy:
+   * `await self.commit(() => self.state)`, or `Buffer.from(self.state.bytes)`. An `ArrayBuffer` is read as a
+   * copy.
    *
-   * In three cases, Beamish cannot tell whose change it is:
-   *
-   * - A kept reference, such as `const { items } = self.state`, can show changes that are rolled back. A
-   *   change through it may count as that of the running, the next or a failed handler, so read through
-   *   `self.state`. `self.state.items.push(await load())` keeps a reference too. If no handler awaits that
-   *   code, its change is stored and shown only with the next handler.
-   * - A callback of a pool that a running step of the same key has opened counts as that step, until you bind
-   *   it.
-   * - If work of a failed handler reads `self.state` and changes it while a later handler runs, the later
-   *   handler commits the change.
+   * A handler gets the objects themselves. A reference that outlives it, such as `const { items } =
+   * self.state`, can show changes that are rolled back, and a change through it can be lost.
    */
   readonly state: State;
   /**
@@ -191,8 +181,6 @@ export interface Definition {
       readonly index?: readonly (string | readonly string[])[];
     };
   readonly usesJson: boolean;
-  /** The name of a getter that the option `state` had, for a warning. */
-  readonly getter?: string | undefined;
   /** The stack of the call that has defined the entity, for the errors of `strict`. */
   readonly site?: Error;
 }

@@ -17,10 +17,6 @@ export const currentOrigin = (): Origin | undefined => origins.getStore();
 export class Origin {
   /** Of the key's process. For other processes, this origin means nothing. */
   readonly pid: Pid;
-  /** Whether it is that of a handler that has thrown. */
-  hasFailed = false;
-  /** Whether that handler has returned a promise. */
-  hasAwaited = false;
 
   constructor(pid: Pid) {
     this.pid = pid;

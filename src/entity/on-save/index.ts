@@ -346,7 +346,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
   }
 
   save(): Promise<void> {
-    return this.#change('create', () => this.#saveAndWarn());
+    return this.#change('create', () => this.#save(true));
   }
 
   /** Runs `write` at once, unless `self.remove()` was called. */
@@ -359,30 +359,28 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
     );
   }
 
-  async #saveAndWarn(): Promise<void> {
-    const saved = await this.#save();
-    if (saved === undefined || (this.#read !== undefined && saved.state !== undefined)) return;
-    const { name } = this.life.definition;
-    const code = this.#read === undefined ? 'SAVE_WITHOUT_ON_SAVE' : 'ON_SAVE_RETURNS_UNDEFINED';
-    const mistake =
-      this.#read === undefined
-        ? 'called self.save() without self.onSave(), so no change was saved. Call self.onSave() first'
-        : 'saved undefined, so the next process starts without a state. Check that the function of self.onSave() returns the state';
-    this.life.process.system.logger.report(code, `${name} has ${mistake}`, { key: this.life.fullKey });
+  /** @throws TypeError if `self.save()` would store no state */
+  #checkHasState({ state }: Envelope): void {
+    if (this.#read === undefined)
+      throw new TypeError(`${this.life.fullKey} has nothing to save. Call self.onSave() before self.save()`);
+    if (state === undefined)
+      throw new TypeError(
+        `${this.life.fullKey} has saved nothing, because the function of self.onSave() has returned undefined. Let it return the state, or null`,
+      );
   }
 
-  /** Returns what was saved. Undefined without a storage. */
-  async #save(): Promise<Envelope | undefined> {
+  /** @param needsState - true for `self.save()`. A key may have alarms and no state */
+  async #save(needsState = false): Promise<void> {
     if (!this.life.process.alive) throw deadError(this.life.process);
     if (this.owner.storage === undefined) {
       if (this.#leaving !== undefined) this.#leaving = this.#envelope();
-      return undefined;
+      return;
     }
     try {
       const envelope = this.#envelope();
+      if (needsState) this.#checkHasState(envelope);
       await this.#write(envelope);
       if (this.#leaving !== undefined) this.#leaving = { ...envelope, isStored: !!this.#leaving.isStored };
-      return envelope;
     } catch (error) {
       if (error instanceof FencedError) this.life.leave('fenced');
       throw error;
@@ -431,7 +429,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
   }
 
   storeAlarms(): Promise<void> {
-    return this.#change('update', async () => void (await this.#save()));
+    return this.#change('update', () => this.#save());
   }
 
   async #write(envelope: Envelope): Promise<void> {

@@ -24,13 +24,6 @@ export class AlarmChanges implements Part {
     this.#add(() => this.#alarms.set(name, at, isSetup));
   }
 
-  /** Sets an alarm that no undo takes back. Returns whether the storage lacks it. */
-  setAlone(name: string, at: AlarmTime | undefined): boolean {
-    // An earlier change of the running handler must not replace it.
-    if (this.hasChanges) this.set(name, at, false);
-    return this.#apply([() => this.#alarms.set(name, at, false)]);
-  }
-
   /** For an alarm whose handler has succeeded. */
   done(name: string): void {
     this.#add(() => this.#alarms.done(name));

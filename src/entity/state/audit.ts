@@ -1,98 +1,132 @@
 /**
- * Finds what a restart would not load as memory holds it, although it can be stored: a getter, inherited
- * fields, a subclass of a term, and an object that two keys share and that has changed. It looks only at the
- * objects that a commit point has added or changed. It also finds a state that is too large.
+ * Finds the objects that a commit point adds to a state, and refuses those that a restart would not load as
+ * memory holds them: with a getter, with inherited fields, of a subclass of a term, or in two places. It also
+ * finds a state that is too large.
  */
 import { isPlain } from '../../checks.ts';
-import { isError } from '../../errors.ts';
+import { EncodeError, isError } from '../../errors.ts';
 import { isOfSubclass } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
-import { warn } from '../key/warnings.ts';
-import type { KeyParts } from './parts.ts';
-import type { Shadow } from './shadow.ts';
+import { canChange, capture, objectsIn, type Shadow, stepTo } from './shadow.ts';
 
 const LARGE_BYTES = 1_000_000;
 
 /** The entities that have warned of a large state, by node. */
 const warned = new WeakSet<object>();
-/** The first key whose handlers have put each object into its state. */
-const owners = new WeakMap<object, string>();
-const changed = new WeakSet<object>();
-const shared = new WeakSet<object>();
+const NO_SHADOWS: readonly Shadow[] = [];
 
-/** Returns the name of a getter of the object itself. @param before - the same object, without getters */
-export function getterIn({ object, keys, values }: Shadow, before?: Shadow): string | undefined {
-  const isKnown = (at: number): boolean =>
-    before?.keys[at] === keys[at] && Object.is(before!.values[at], values[at]);
-  return keys.find(
-    (key, at) => !isKnown(at) && Object.getOwnPropertyDescriptor(object, key)?.get !== undefined,
-  );
+const isConstant = ({ kind, object }: Shadow): boolean =>
+  kind === 'other' && !canChange(object) && !isOfSubclass(object);
+
+/** Returns the place of an object, for an error. */
+type PathOf = (shadow: Shadow) => string;
+
+/** The objects that are not where they were, with all that is in them. */
+interface Moves {
+  readonly arrived: Shadow[];
+  readonly left: Shadow[];
 }
 
-export const anyGetterIn = (shadow: Shadow): string | undefined =>
-  getterIn(shadow) ?? shadow.inner?.map((one) => one && anyGetterIn(one)).find((name) => name !== undefined);
-
-export function warnOfGetter(life: Life, name: string, path: string): void {
-  const what = `has the getter "${name}" in ${path}, which is stored as a constant`;
-  warn(life, { code: 'STATE_HAS_GETTER', per: name, what, cure: `Compute "${name}" in a function instead` });
-}
-
-/** @param before - what was in the same place at the last commit point */
-export function audit(life: Life, shadow: Shadow, before: Shadow | undefined, path = 'self.state'): void {
-  const { object, kind, keys, values, inner } = shadow;
-  const old = before?.object === object ? before : undefined;
-  if (kind === 'other') {
-    auditPrototype(life, object, path);
-    if (old !== undefined && isError(object)) {
-      const what = `has changed an Error in ${path}, which keys and callers may share`;
-      warn(life, { code: 'STATE_ERROR_CHANGED', what, cure: 'Replace it, or store plain data' });
+/**
+ * Returns the objects that the earlier state had nowhere, if there are any.
+ * @throws EncodeError
+ */
+export function audit(
+  state: Shadow,
+  before: Shadow | undefined,
+  name = 'self.state',
+): Set<object> | undefined {
+  const pathOf: PathOf = (shadow) => name + pathIn(state, shadow);
+  const moves: Moves = { arrived: [], left: [] };
+  compare(state, before, moves, pathOf);
+  if (moves.arrived.length === 0) return undefined;
+  // An object that has only moved has left its earlier place. Its second arrival counts as an addition.
+  const moved = new Set<object>();
+  for (const shadow of moves.left) objectsIn(shadow, moved);
+  const added = new Set<object>();
+  // The loop also reaches what it appends.
+  for (const shadow of moves.arrived) {
+    // Atoms and the like may be in many places.
+    if (isConstant(shadow)) continue;
+    if (!moved.delete(shadow.object)) {
+      auditNew(shadow, pathOf);
+      added.add(shadow.object);
     }
+    if (shadow.inner !== undefined)
+      for (const one of shadow.inner) if (one !== undefined) moves.arrived.push(one);
+  }
+  if (added.size === 0) return undefined;
+  // `capture` then throws the error that names both places.
+  if (countIn(state, added) > added.size) capture(state.object, undefined, name);
+  return added;
+}
+
+/** Compares what is in one place now with what was there then. */
+function compare(now: Shadow | undefined, then: Shadow | undefined, moves: Moves, pathOf: PathOf): void {
+  if (now === undefined || now.object !== then?.object) {
+    if (now !== undefined) moves.arrived.push(now);
+    if (then !== undefined) moves.left.push(then);
     return;
   }
   // A shadow keeps the array of values until the object itself changes.
-  if (old?.values !== values) auditOne(life, shadow, old, path);
-  for (let at = 0; at < (inner?.length ?? 0); at += 1) {
-    const [now, then] = [inner![at], old?.inner?.[at]];
-    if (now !== undefined && now !== then)
-      audit(life, now, then, path === 'self.state' ? `${path}.${keys[at]}` : path);
+  if (now.values !== then.values) refuseGetter(now, then, pathOf);
+  const news = now.inner ?? NO_SHADOWS;
+  const olds = then.inner ?? NO_SHADOWS;
+  for (let at = 0, was = 0; at < news.length || was < olds.length; at += 1, was += 1) {
+    if (news[at] === olds[was]) continue;
+    // After a `shift()`, all later elements are one place ahead. That need not count as a move.
+    if (news[at] !== undefined && news[at]!.object === olds[was + 1]?.object)
+      compare(undefined, olds[was++], moves, pathOf);
+    compare(news[at], olds[was], moves, pathOf);
   }
 }
 
-function auditPrototype(life: Life, object: object, path: string): void {
-  if (isPlain(object)) {
-    const what = `has an object with inherited fields in ${path}, which a restart loads without them`;
-    warn(life, { code: 'STATE_HAS_INHERITED_FIELDS', what, cure: 'Store a plain object' });
-  } else if (!isError(object) && isOfSubclass(object)) {
-    const name = Object.getPrototypeOf(object).constructor.name || 'a class';
-    const what = `has an instance of ${name} in ${path}, which keys and callers may share, and which a restart loads without its class`;
-    warn(life, {
-      code: 'STATE_HAS_CLASS_INSTANCE',
-      what,
-      cure: 'Store plain data, or a term from atoms() or tuple()',
-    });
+function countIn({ object, inner }: Shadow, objects: ReadonlySet<object>): number {
+  let count = objects.has(object) ? 1 : 0;
+  if (inner !== undefined) for (const one of inner) if (one !== undefined) count += countIn(one, objects);
+  return count;
+}
+
+/** Checks one object, without those in it. @throws EncodeError */
+export function auditNew(shadow: Shadow, pathOf: PathOf): void {
+  const { object, kind } = shadow;
+  if (kind !== 'other') refuseGetter(shadow, undefined, pathOf);
+  else if (isPlain(object))
+    throw new EncodeError(
+      'an object with inherited fields cannot be stored. Use a plain object',
+      pathOf(shadow),
+    );
+  else if (!isError(object) && isOfSubclass(object))
+    throw new EncodeError(
+      `an instance of ${Object.getPrototypeOf(object).constructor.name || 'a class'} cannot be stored. Use plain data, or a term from atoms() or tuple()`,
+      pathOf(shadow),
+    );
+}
+
+/** @param before - the same object, without getters */
+function refuseGetter(shadow: Shadow, before: Shadow | undefined, pathOf: PathOf): void {
+  const { object, keys, values } = shadow;
+  for (let at = 0; at < keys.length; at += 1) {
+    const key = keys[at]!;
+    if (before?.keys[at] === key && Object.is(before.values[at], values[at])) continue;
+    if (Object.getOwnPropertyDescriptor(object, key)?.get !== undefined)
+      throw new EncodeError(
+        `the getter "${key}" cannot be stored, because it would become a constant. Compute it in a function`,
+        pathOf(shadow),
+      );
   }
 }
 
-function auditOne(life: Life, shadow: Shadow, old: Shadow | undefined, path: string): void {
-  const { object } = shadow;
-  const owner = owners.get(object);
-  const hasOnlyMoved = old === undefined && owner === life.fullKey;
-  const getter = hasOnlyMoved ? undefined : getterIn(shadow, old);
-  if (getter !== undefined) warnOfGetter(life, getter, path);
-  if (owner === undefined) {
-    if (old === undefined) owners.set(object, life.fullKey);
-    return;
+function pathIn(outer: Shadow, wanted: Shadow): string | undefined {
+  if (outer === wanted) return '';
+  for (const [at, one] of outer.inner?.entries() ?? []) {
+    const rest = one && pathIn(one, wanted);
+    if (rest !== undefined) return stepTo(outer.kind, at, outer.keys[at]) + rest;
   }
-  if (old !== undefined) changed.add(object);
-  if (owner !== life.fullKey) shared.add(object);
-  if (shared.has(object) && changed.has(object)) {
-    const other = owner === life.fullKey ? 'another key' : owner;
-    const what = `shares an object in ${path} with ${other}, and one of them has changed it for both`;
-    warn(life, { code: 'STATE_OBJECT_SHARED', what, cure: 'Store a structuredClone() of it' });
-  }
+  return undefined;
 }
 
-export function warnIfLarge({ life, owner }: KeyParts, { bytes }: Shadow): void {
+export function warnIfLarge({ life, owner }: { life: Life; owner: object }, { bytes }: Shadow): void {
   if (bytes <= LARGE_BYTES || warned.has(owner)) return;
   warned.add(owner);
   life.process.system.logger.report(

@@ -23,7 +23,7 @@ import { copyOf } from '../../term/copy.ts';
 import { EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
 import type { FeedEntry, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { Due } from '../key/own-messages.ts';
-import type { AccessOwner } from './access/rules.ts';
+import type { AccessOwner } from './access/owner.ts';
 import { type PagedFeed, PagingReader, readPaged } from './feed-pages.ts';
 import type { Gate } from './gate.ts';
 import { RESERVED, type Rows } from './rows.ts';
@@ -100,7 +100,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
 
   override push(event: T): void {
     const copy = storable(event, 'event');
-    this.#access.change(`has pushed to its feed "${this.name}"`, () => {
+    this.#access.change(`push to its feed "${this.name}"`, () => {
       this.add(copy);
       this.#access.owner.transaction.addsTo('feed', this.name);
     });

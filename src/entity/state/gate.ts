@@ -6,7 +6,7 @@
  * From there, or directly if they belong to no handler, outputs *pass* into a queue, and leave it in order.
  */
 import { strict as assert } from 'node:assert';
-import { describeDestination, Mailbox } from '../../process/index.ts';
+import { Mailbox } from '../../process/index.ts';
 import type { Lease } from '../key/life.ts';
 
 export interface Output {
@@ -81,11 +81,6 @@ export class Gate {
 
   get held(): number {
     return this.#held?.length ?? 0;
-  }
-
-  holdsMessageTo(to: unknown): boolean {
-    const isSame = (other: unknown): boolean => describeDestination(other) === describeDestination(to);
-    return to !== undefined && this.#held?.some((output) => isSame(output.to)) === true;
   }
 
   /** Passes the messages, so that the handler's next call cannot overtake them. */

@@ -41,9 +41,8 @@ export interface Handler {
 /** Is told of each run, in this order. */
 export interface HandlerWatcher {
   beforeHandler(): void;
-  /** Only if it returns a promise. */
-  awaits(): void;
-  beforeEnd(hasReturned: boolean): void;
+  /** Only if it has returned. If this throws, the handler counts as failed. */
+  beforeCommit(): void;
   beforeUndo(): void;
   /** The phase is `idle` or `closed`. */
   afterHandler(): void;
@@ -64,6 +63,8 @@ export class Handlers {
   #origin: Origin | undefined;
   #waits: Map<string, TimerHandle> | undefined;
   #watcher: HandlerWatcher | undefined;
+  /** Of the handler code that goes on in the phase `closed`. */
+  #lastOrigin: Origin | undefined;
 
   constructor(process: Process, transaction: Transaction, gate: Gate) {
     this.#process = process;
@@ -81,6 +82,11 @@ export class Handlers {
 
   get origin(): Origin | undefined {
     return this.#origin;
+  }
+
+  /** Whether the code belongs to the running handler, or to one that the end of the process has cut off. */
+  get isOwnCode(): boolean {
+    return (this.#origin ?? this.#lastOrigin)?.isCurrent === true;
   }
 
   watch(watcher: HandlerWatcher): void {
@@ -118,28 +124,11 @@ export class Handlers {
       return this.#end(handler, false, error);
     }
     if (!isPromise(result)) return this.#end(handler, true, result);
-    if (this.#handler === handler) {
-      this.#phase = 'awaiting';
-      this.#origin!.hasAwaited = true;
-      this.#watcher?.awaits();
-    }
+    if (this.#handler === handler) this.#phase = 'awaiting';
     return result.then(
       (value) => this.#end(handler, true, value),
       (error) => this.#end(handler, false, error),
     );
-  }
-
-  /** Commits what was changed while no handler ran. @throws EncodeError, after the undo */
-  commitAlone(): void {
-    this.#begin(this.plain());
-    try {
-      this.#transaction.commit();
-    } catch (error) {
-      this.#transaction.undo();
-      throw error;
-    } finally {
-      this.#leave();
-    }
   }
 
   #begin(handler: Handler): Origin {
@@ -159,9 +148,10 @@ export class Handlers {
     this.#phase = 'running';
     let result: unknown;
     try {
-      this.#watcher?.beforeEnd(hasReturned);
       result = this.#settle(handler, hasReturned, outcome);
     } finally {
+      // The updates of a turn have made their own copies.
+      this.#transaction.detach(handler.kind !== 'turn');
       this.#leave();
       this.#watcher?.afterHandler();
     }
@@ -175,7 +165,10 @@ export class Handlers {
     try {
       if (hasReturned && handler.kind === 'call')
         strictChecksOf(this.#process.system)?.handlerReturned(this.#process);
-      if (hasReturned) return handler.returned(outcome);
+      if (hasReturned) {
+        this.#watcher?.beforeCommit();
+        return handler.returned(outcome);
+      }
     } catch (thrown) {
       error = thrown;
     }
@@ -197,7 +190,6 @@ export class Handlers {
   undo(): void {
     if (this.#phase === 'closed') return;
     assert(this.#origin !== undefined, 'only a running handler can fail');
-    this.#origin.hasFailed = true;
     this.#watcher?.beforeUndo();
     this.#transaction.undo();
   }
@@ -232,8 +224,15 @@ export class Handlers {
     this.close();
   }
 
+  /** Runs `onStop` after `close`. It may use the key as a handler does, but nothing commits. */
+  afterClose<T>(code: () => T): T {
+    this.#lastOrigin ??= new Origin(this.#process.pid);
+    return this.#lastOrigin.run(code);
+  }
+
   close(): void {
     this.#phase = 'closed';
+    this.#lastOrigin ??= this.#origin;
     this.#leave();
     this.#watcher?.afterHandler();
   }

@@ -15,7 +15,7 @@
  * Its call fails, and the process goes on.
  *
  * **Code that is no handler.** While a handler awaits, or between handlers, timers, callbacks and steps can
- * use `self` too. Each use asks `access/index.ts`, whose table says what happens.
+ * use `self` too. They may read, but each change throws, unless it is in `self.commit()` (`access/index.ts`).
  *
  * **A write fails.** Nobody knows whether the storage has it. The gate drops all outputs, and the process
  * leaves. Its calls with idempotency keys go to the next process, which finds their receipts (`receipts.ts`)

@@ -3,7 +3,7 @@ import type { Receipt } from '../../storage/appended.ts';
 import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
 import type { StateOwner } from '../key/life.ts';
 import type { Access } from './access/index.ts';
-import type { AccessOwner } from './access/rules.ts';
+import type { AccessOwner } from './access/owner.ts';
 import type { Feeds } from './feeds.ts';
 import type { KeptLists } from './kept-lists.ts';
 import type { Unanswered } from './receipts.ts';

@@ -1,4 +1,4 @@
-/** The warnings for a handler that goes on using its key after `self.remove()`. */
+/** Checks a handler that goes on using its key after `self.remove()`. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Life } from '../key/life.ts';
 import { type Site, warn } from '../key/warnings.ts';
@@ -28,16 +28,13 @@ export function warnOfKept(life: Life, site: Site, kept: readonly string[]): voi
   warn(life, { code: 'REMOVAL_TAKEN_BACK', what, site, cure });
 }
 
-/** Warns if a removal deletes data that is newer than itself. @param last - the state at the commit */
-export function warnOfDiscarded(life: Life, { shadow, added }: SinceRemoval, last: Shadow): void {
+/** Throws if a removal would delete data that is newer than itself. @param last - the state at the commit */
+export function refuseDiscarded(life: Life, { shadow, added }: SinceRemoval, last: Shadow): void {
   const lost = [...(shadow === undefined ? [] : lostFields(life, shadow, last)), ...added];
   if (lost.length === 0) return;
-  warn(life, {
-    code: 'CHANGE_AFTER_REMOVAL',
-    per: life.definition.name,
-    what: `has changed ${listed(lost)} after self.remove(), and those changes are deleted with the key`,
-    cure: 'To reset the key, assign self.state and clear() its tables instead. To delete the key, call self.remove() last',
-  });
+  throw new TypeError(
+    `${life.fullKey} has changed ${listed(lost)} after self.remove(), which would delete those changes. To reset the key, assign self.state and clear() its tables instead. To delete the key, call self.remove() last`,
+  );
 }
 
 /** A field that was deleted, or set to its default, is not lost: a new key has the defaults. */

@@ -52,7 +52,7 @@ const is = (one: unknown, other: unknown): boolean =>
   one === other ? one !== 0 || Object.is(one, other) : Object.is(one, other);
 
 /** Atoms, pids and the like cannot change. */
-const canChange = (term: object): boolean =>
+export const canChange = (term: object): boolean =>
   term instanceof Tuple ||
   term instanceof AtomMap ||
   term instanceof ImproperList ||
@@ -228,13 +228,14 @@ function checkOnce({ object, kind, inner }: Shadow, seen: Set<object>): void {
 /**
  * Returns the shadow of an object as it is now.
  * @param path - the name of the object in errors
+ * @param isAudited - whether `audit` follows, which finds an object in two places with less work
  * @throws EncodeError if it cannot be stored, or has one object in two places
  */
-export function capture(object: object, before: Shadow | undefined, path: string): Shadow {
+export function capture(object: object, before: Shadow | undefined, path: string, isAudited = false): Shadow {
   try {
     const run = new Capture();
     const shadow = run.shadowOf(object, before, 0);
-    if (run.hasMoved) checkOnce(shadow, new Set());
+    if (run.hasMoved && !isAudited) checkOnce(shadow, new Set());
     return shadow;
   } catch (error) {
     if (error === FAULT) explain(object, path, new Map(), 0);
@@ -284,10 +285,17 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
     explain(one, path + stepTo(kind, at, keys[at]), seen, depth + 1);
 }
 
-function stepTo(kind: Kind, at: number, key = ''): string {
+export function stepTo(kind: Kind, at: number, key = ''): string {
   if (kind === 'record') return /^[a-z_$][\w$]*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
   if (kind === 'map') return `.${at % 2 === 0 ? 'key' : 'value'}(${at >> 1})`;
   return kind === 'set' ? `.member(${at})` : `[${at}]`;
+}
+
+/** Returns the object of a shadow, and all objects in that. */
+export function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
+  found.add(object);
+  if (inner !== undefined) for (const one of inner) if (one !== undefined) objectsIn(one, found);
+  return found;
 }
 
 /** Whether two shadows would be stored alike, although they may be of different objects. */

@@ -121,7 +121,7 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
   checkName(name, "the name of the table, as in self.table('scores')");
   if (name.startsWith(RESERVED))
     throw wrongOption('name', `a name that does not begin with "${RESERVED}"`, show(name));
-  const change = (apply: () => void): void => access.change(`has changed its table "${name}"`, apply);
+  const change = (apply: () => void): void => access.change(`change its table "${name}"`, apply);
   const read = <T>(listing: Listing, result: (found: Row[]) => T): Promise<T> =>
     access.read(`the table "${name}"`, (isLive) => {
       const found = rows.read(name, listing, isLive);

@@ -47,9 +47,6 @@ export const KEY_CHECKS: Omit<StrictChecks, 'watchBody'> = {
         forThisHandler.set(life.process, text);
         break;
       case 'CHANGE_OUTSIDE_HANDLER':
-      case 'CHANGE_AFTER_ROLLBACK':
-      case 'CHANGE_IN_STEP_OR_STREAM':
-      case 'STATE_OBJECT_SHARED':
         if (!forNextHandler.has(life.process))
           forNextHandler.set(life.process, hasLine ? text : `${text}. ${nearestLine(life)}`);
     }

@@ -109,7 +109,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.#owner = owner;
     this.#order = new ResultOrder(run);
     this.#replay = new Replay(run, owner.parts, this.#order, (text, step) => this.#fail(text, step));
-    this.#updates = new Updates(owner, run.head.name, (text, step, cause) => this.#fail(text, step, cause));
+    this.#updates = new Updates(owner, (text, step, cause) => this.#fail(text, step, cause));
     this.#strict = strictChecksOf(owner.system)?.watchBody(this, owner.parts.life, (text, step) =>
       this.#fail(text, step),
     );

@@ -78,18 +78,14 @@ export function warnOfAwaitedRun(life: Life, task: string): void {
   });
 }
 
-/** Called for `self.remove()`. The caller of a `run()` gets a cancellation, so that needs no warning. */
-export function warnOfRemovedStarts(life: Life, changes: TaskChanges): void {
+/** Called for `self.remove()`. The caller of a `run()` gets a cancellation, so that start is not lost. */
+export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
   // Only the start of a `run()` has `started`.
   for (const { task, started } of changes.starts)
     if (started === undefined)
-      warn(life, {
-        code: 'TASK_STARTED_BEFORE_REMOVAL',
-        task: task.name,
-        what: `removes itself, so the task "${task.name}" that it has just started never runs`,
-        cure: 'Call self.remove() in the last update() of that new run',
-        site: here(),
-      });
+      throw new TypeError(
+        `${life.fullKey} cannot be removed, because the task "${task.name}" that it has just started would never run. Call self.remove() in the last update() of that new run`,
+      );
 }
 
 /**

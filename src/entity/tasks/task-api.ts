@@ -40,11 +40,7 @@ const IDLE: Status = { status: 'idle', error: undefined };
 export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
   const { access } = task.owner.parts;
   const { overlap, keep } = task.code!;
-  /**
-   * Makes a change if it is possible. Outside of a handler, `access` makes the change later, so the result
-   * only says whether the change is possible now.
-   * @param skip - called in place of `change` if the change is impossible at its time
-   */
+  /** Makes a change if it is possible, and returns whether it is. Otherwise it calls `skip`. */
   const request = (
     what: string,
     isPossible: () => boolean,
@@ -52,7 +48,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
     skip?: () => void,
   ): boolean => {
     const result = isPossible();
-    access.change(`has ${what} the task "${task.name}"`, () => (isPossible() ? change() : skip?.()));
+    access.change(`${what} the task "${task.name}"`, () => (result ? change() : skip?.()));
     return result;
   };
   return {
@@ -60,7 +56,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
       const input = inputOf(task, args);
       if (wouldOutliveCancellation(task)) return false;
       return request(
-        'started',
+        'start',
         () => overlap !== 'skip' || !changes.isOpen(task),
         () => addStart(task, changes, input),
         // At most one warning: `warnIfBlocked` returns whether it has warned.
@@ -74,7 +70,7 @@ export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
       ),
     cancel: () =>
       request(
-        'cancelled',
+        'cancel',
         () => changes.canCancel(task),
         () => changes.addCancel(task),
       ),
@@ -107,7 +103,7 @@ function readStatus(task: Task, changes: TaskChanges): Status {
   if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
   // If a task's body reads this, `refuses` makes that body's run stuck.
   const isRefused = access.refuses(`reads the status of the task "${name}"`);
-  // A callback that sees an uncommitted change counts as a part of the running handler from now on.
+  // What other code sends after it has seen an uncommitted change must wait for that change.
   if (!isRefused && changes.has(task)) access.reads();
   // A handler that polls this status would wait for ever, because the task cannot go on meanwhile.
   // `polls` only notes the read, so that a timeout or the log can name it.
@@ -118,7 +114,7 @@ function readStatus(task: Task, changes: TaskChanges): Status {
   return { status, error: status === run?.head.status ? run.head.error : undefined };
 }
 
-/** Takes the trace and the context now, because the change itself may come later. @throws EncodeError */
+/** @throws EncodeError */
 function inputOf(task: Task, given: readonly unknown[]): Input {
   const args = storable(given, 'arguments');
   const trace = traceOf(task.owner.system);
@@ -131,8 +127,7 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
   const { access, handlers, fullKey, views, life } = task.owner.parts;
   const call = handlers.running;
   views?.refuseInSelect();
-  // `reads` is false for code that is no part of the running handler, such as a step of a task.
-  if (!(isCall(call) && access.reads()))
+  if (!(isCall(call) && access.isHandler))
     throw new TypeError(
       `run() of the task "${task.name}" is only for a method, which returns it to its caller. Use start() here. To wait for a run in a task, use call()`,
     );

@@ -9,40 +9,32 @@
  * update('more', () => (line.count += 1));          // a mistake: after a restart, this changes nothing
  * ```
  *
- * Such a change is written through to the copy, and logged.
+ * Such a change makes the run stuck.
  *
  * A *shadow* is a snapshot of an object, by which changes are found: the `object`, its `values`, and in
  * `inner` the shadows of those. `capture` makes one, and `restore` writes its values into its object. A
- * `Pair` has the shadows of an original and of its copy, without `inner`, because nested objects have their
- * own pairs. Both are from the time of the copy, or of the last write-through. `isUnchanged(pair)` compares
- * the original with its shadow, and `isSame(pair.copy)` compares the copy with its shadow.
+ * `Pair` has the shadow of an original from the time of its copy, and `isUnchanged(pair)` compares with that.
  */
-import type { Life } from '../key/life.ts';
-import { warn } from '../key/warnings.ts';
-import { getterIn, warnOfGetter } from '../state/audit.ts';
-import { capture, copyFrom, isSame, restore, type Shadow } from '../state/shadow.ts';
-import { isUnchanged, type Originals, objectsIn, type Pair } from './originals.ts';
+import { auditNew } from '../state/audit.ts';
+import { isUnchanged, type Originals, type Pair } from '../state/originals.ts';
+import { capture, copyFrom, objectsIn, restore, type Shadow } from '../state/shadow.ts';
 
 const CURE = 'Change the state through the argument of the update, as in update(name, (state) => …)';
 
 export class UpdateCopies {
-  readonly #life: Life;
-  readonly #task: string;
-  readonly #originals: Originals;
+  readonly #originals: Originals | undefined;
   /** By the original. */
   readonly #pairs = new Map<object, Pair>();
   /** The originals that the body itself changed before the running update, which may store them again. */
   #changedByBody = new Set<Pair>();
 
-  constructor(life: Life, originals: Originals, task: string) {
-    this.#life = life;
-    this.#task = task;
+  constructor(originals: Originals | undefined) {
     this.#originals = originals;
   }
 
-  /** Called when the body is over. From then on, `Originals` logs the changes of the originals. */
+  /** Called when the body is over. From then on, a strict node watches the originals. */
   close(): void {
-    for (const pair of this.#pairs.values()) this.#originals.watch(pair);
+    for (const pair of this.#pairs.values()) this.#originals?.watch(pair);
     this.#pairs.clear();
   }
 
@@ -60,7 +52,7 @@ export class UpdateCopies {
     if (changed.length === 0) return false;
     const stored = objectsIn(state);
     for (const { original } of changed) this.#pairs.delete(original.object);
-    return changed.some(({ copy }) => stored.has(copy.object));
+    return changed.some(({ copy }) => stored.has(copy));
   }
 
   #changed(): Pair[] {
@@ -70,9 +62,9 @@ export class UpdateCopies {
   /**
    * Called after an update. Returns the state, in which copies have replaced the new objects.
    * @param before - the shadow of the state before the update
-   * @throws Error if the update has changed an original whose copy has changed too
+   * @throws Error if the update has changed an original whose copy stays in the state
    */
-  detach(state: object, before: Shadow, label: string): object {
+  detach(state: object, before: Shadow): object {
     const now = capture(state, before, 'self.state');
     // Collect these before `#copyNew`, which replaces the pair of an original that is stored again.
     const changedByUpdate = this.#changed().filter((pair) => !this.#changedByBody.has(pair));
@@ -80,13 +72,14 @@ export class UpdateCopies {
     if (now === before && changedByUpdate.length === 0) return state;
     const known = objectsIn(before);
     // Forget the originals whose copies have left the state.
-    for (const [object, { copy }] of this.#pairs) if (!known.has(copy.object)) this.#pairs.delete(object);
+    for (const [object, { copy }] of this.#pairs) if (!known.has(copy)) this.#pairs.delete(object);
     const detached = this.#copyNew(now, known, before);
     if (changedByUpdate.length === 0) return detached;
-    // A copy that this update has removed or replaced needs no write-through.
     const stored = objectsIn(capture(detached, before, 'self.state'));
-    for (const pair of changedByUpdate)
-      if (stored.has(pair.copy.object)) this.#writeThrough(pair, known, label);
+    if (changedByUpdate.some(({ copy }) => stored.has(copy)))
+      throw new Error(
+        `it changes an object that an earlier update has stored, through a variable of the body. The state has a copy of that object. ${CURE}`,
+      );
     return detached;
   }
 
@@ -105,35 +98,10 @@ export class UpdateCopies {
     // Without `inner`, `restore` and `copyFrom` take these values as they are, and touch no nested object.
     const flat = { ...shadow, values, inner: undefined };
     if (known.has(object)) return restore(flat) as object;
-    const getter = getterIn(shadow);
-    if (getter !== undefined) warnOfGetter(this.#life, getter, 'the state');
-    const copy = { ...flat, object: copyFrom(flat) as object };
+    auditNew(shadow, () => 'the state');
+    const copy = copyFrom(flat) as object;
     // An immutable term, such as an atom, is its own copy, and needs no pair.
-    if (copy.object !== object) this.#pairs.set(object, { original: { ...shadow, inner: undefined }, copy });
-    return copy.object;
-  }
-
-  /** Applies the change of an original to its copy in the state. */
-  #writeThrough({ original, copy }: Pair, known: ReadonlySet<object>, label: string): void {
-    const what = 'an object that an earlier update has stored, through a variable of the body';
-    if (!isSame(copy)) throw new Error(`it changes ${what}, and the state has changed since. ${CURE}`);
-    const now = capture(original.object, undefined, 'the object');
-    // A nested object that has a copy already keeps that copy. Its own changes have their own write-through.
-    const values = now.values.map((value, at) => {
-      const inner = now.inner?.[at];
-      return inner === undefined
-        ? value
-        : (this.#pairs.get(inner.object)?.copy.object ?? this.#copyNew(inner, known));
-    });
-    const next = { ...now, object: copy.object, values, inner: undefined };
-    restore(next);
-    this.#pairs.set(original.object, { original: { ...now, inner: undefined }, copy: next });
-    warn(this.#life, {
-      code: 'UPDATE_CHANGES_BODY_VARIABLE',
-      task: this.#task,
-      step: label,
-      what: `has an update "${label}" that changes ${what}. After a restart, it would change nothing`,
-      cure: CURE,
-    });
+    if (copy !== object) this.#pairs.set(object, { original: { ...shadow, inner: undefined }, copy });
+    return copy;
   }
 }

@@ -32,9 +32,9 @@ export class Updates {
   /** The entity's data after the last update, or else at the start of the turn. Undefined between turns. */
   #savepoint: Savepoint | undefined;
 
-  constructor(owner: TaskOwner, task: string, fail: Fail) {
+  constructor(owner: TaskOwner, fail: Fail) {
     this.#owner = owner;
-    this.#copies = new UpdateCopies(owner.parts.life, owner.originals, task);
+    this.#copies = new UpdateCopies(owner.parts.transaction.originals);
     this.#fail = fail;
   }
 
@@ -71,7 +71,7 @@ export class Updates {
     this.#copies.beforeUpdate();
     this.running = label;
     try {
-      const result = this.#changeState(label, change);
+      const result = this.#changeState(change);
       this.#savepoint = this.#owner.parts.transaction.savepoint(this.#savepoint);
       return result;
     } catch (error) {
@@ -84,7 +84,7 @@ export class Updates {
   }
 
   /** A `ReplyError` undoes the update, and is its result. Other errors pass. */
-  #changeState(label: string, change: (state: object) => unknown): Result {
+  #changeState(change: (state: object) => unknown): Result {
     const { transaction, handlers } = this.#owner.parts;
     try {
       if (types.isAsyncFunction(change)) throw asynchronous();
@@ -96,7 +96,7 @@ export class Updates {
       // `returned` and `refused` copy their argument. That must come first, because it may be a part of the
       // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
       const result = returned(value);
-      transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow, label);
+      transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow);
       return result;
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;

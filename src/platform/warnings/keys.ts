@@ -61,66 +61,20 @@ export const KEY_WARNINGS = {
   // ---- Code that is not a handler ----
 
   /**
-   * Code that is not a handler, such as a timer or a listener, has changed the state, a table, a feed or a
-   * task. Beamish commits the change by itself, but that code does not learn whether it was stored. Wrap the
-   * change in `self.commit(() => …)`. If a failed handler has started that code, let the handler wait for it,
-   * for example with `Promise.allSettled()`.
+   * Code has changed the state through a reference that a handler had got, after the end of that handler.
+   * The change is undone. Write `self.commit(() => …)`, and use `self.state` inside that function. If a
+   * failed handler has started that code, let the handler wait for it, for example with
+   * `Promise.allSettled()`. A strict node and a simulation look for such a change before each handler, and
+   * other nodes only after a handler has failed.
    */
   CHANGE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],
   /**
-   * Code that is not a handler has made a change that could not be committed, so the change is lost. The line
-   * gives the reason, such as a value that is not plain data. Make the change in `self.commit(() => …)`,
-   * which rejects in that case.
-   */
-  CHANGE_OUTSIDE_HANDLER_LOST: ['warn', 'process', 'hour'],
-  /**
-   * A step or a generator has changed `self.state` while a handler ran. If it has changed a copy of the
-   * state, the change is lost, and a step is repeated. Wrap the change in `self.commit(() => …)`. If the code
-   * is really the handler's own callback, in a pool that a step has opened, wrap it in `AsyncResource.bind()`
-   * in the handler.
-   */
-  CHANGE_IN_STEP_OR_STREAM: ['warn', 'process', 'hour'],
-  /**
-   * A handler has failed, and work that it had started has changed the key afterwards. That change is undone,
-   * like all later changes of that work. Let the handler wait for the work, for example with
-   * `Promise.allSettled()`, or use `self.commit(() => …)` if the work is independent of the handler. If the
-   * code is really a later handler's own callback, wrap it in `AsyncResource.bind()` in that handler.
-   */
-  CHANGE_AFTER_ROLLBACK: ['warn', 'process', 'hour'],
-  /**
-   * A handler has failed, and work that it had started has changed `self.state` while a later handler ran.
-   * The change is committed or undone with that later handler. Let the first handler wait for the work, for
-   * example with `Promise.allSettled()`, or use `self.commit(() => …)` if the work is independent. If the
-   * code is really the later handler's own callback, wrap it in `AsyncResource.bind()` in that handler.
-   */
-  CHANGE_JOINS_LATER_HANDLER: ['warn', 'process', 'hour'],
-  /**
-   * A handler has failed, and work that it had started has then sent a message, set an alarm or removed the
-   * key. That stays in effect, although the handler's changes are undone. Let the handler wait for the work,
-   * for example with `Promise.allSettled()`, or use `self.commit(() => …)` if the work is independent. If the
-   * code is really a later handler's own callback, wrap it in `AsyncResource.bind()` in that handler.
-   */
-  EFFECT_AFTER_ROLLBACK: ['warn', 'process', 'hour'],
-  /**
-   * Code has used `self` while a handler awaited, and that handler has then failed. Beamish cannot always
-   * tell whether such code belongs to the handler, so the line says what was undone or has stayed. If the
-   * code is independent, as a timer is, use `self.commit(() => …)` there. If it is the handler's own
-   * callback, wrap it in `AsyncResource.bind()` in the handler.
+   * A handler, or code that it has started, has called `self.commit()`, and the handler has then failed. That
+   * commit has stored the handler's earlier changes too, so they stay. If that is meant, let the handler call
+   * `self.save()` first. If the commit belongs to a listener, wrap the listener in `AsyncResource.bind()` in
+   * the setup.
    */
   ROLLBACK_RACE: ['warn', 'process', 'hour'],
-  /**
-   * While a handler awaited, code has changed the state through a reference that it had kept from earlier.
-   * The change is committed or undone with that handler. If the code is independent of the handler, use
-   * `self.commit(() => …)` there, and otherwise write `self.state` instead of the reference. If a failed
-   * handler has started the code, let that handler wait for it.
-   */
-  KEPT_REFERENCE_CHANGED: ['warn', 'process', 'hour'],
-  /**
-   * While a handler awaited, code has changed the state through a kept reference, such as a variable of the
-   * setup. The handler has then failed, so that change is undone too. If the code is independent of the
-   * handler, use `self.commit(() => …)` there. Otherwise write `self.state` instead of the reference.
-   */
-  KEPT_REFERENCE_CHANGE_UNDONE: ['warn', 'process', 'hour'],
   /**
    * Code has waited five seconds for a running handler, in order to commit, save or set an alarm. If that
    * handler awaits this code, the key is in a deadlock. Wrap the code in `AsyncResource.bind()` in the
@@ -129,42 +83,21 @@ export const KEY_WARNINGS = {
    */
   COMMIT_BLOCKED: ['warn', 'process', 'hour'],
   /**
-   * Code has used the state while a handler awaited, so its message leaves only with that handler's commit.
+   * Code has read the changes of a running handler, so its message leaves only with that handler's commit.
    * The message has now waited five seconds. If the code is independent of the handler, use
    * `self.commit(() => …)` there. If it is the handler's own callback, wrap it in `AsyncResource.bind()` in
    * the handler.
    */
   MESSAGE_BLOCKED: ['warn', 'process', 'hour'],
-  /**
-   * A handler's message waits for its commit, and other code has meanwhile sent a message or made a call to
-   * the same receiver. The later one arrives first. If that code is independent of the handler, use
-   * `self.commit(() => …)` there. If it is the handler's own callback, wrap it in `AsyncResource.bind()` in
-   * the handler.
-   */
-  MESSAGE_OVERTAKEN: ['warn', 'process', 'hour'],
 
   // ---- Removal of a key ----
 
-  /**
-   * A handler and other code ran at the same time. One of them has removed the key, and the other has saved,
-   * set an alarm or started a task; the line says which has won. If the other code is independent of the
-   * handler, use `self.commit(() => …)` there. If it is the handler's own callback, wrap it in
-   * `AsyncResource.bind()` in the handler.
-   */
-  REMOVAL_RACE: ['warn', 'process', 'hour'],
   /**
    * After `self.remove()`, the same handler has saved, set an alarm or started a task. That takes the removal
    * back, so the key keeps its old data. Call `self.remove()` last. To begin with an empty key, use the next
    * call.
    */
   REMOVAL_TAKEN_BACK: ['warn', 'process', 'hour'],
-  /**
-   * After `self.remove()`, and before the end of that handler, code has changed the state, set a row or
-   * pushed to a feed. Those changes are deleted with the key. To reset a key, assign `self.state` and
-   * `clear()` its tables instead of removing it. To delete a key, call `self.remove()` last, for example
-   * after the last event for the readers of a feed.
-   */
-  CHANGE_AFTER_REMOVAL: ['warn', 'process', 'hour'],
   /**
    * Code has tried to save while a running handler had removed the key, so nothing was saved. If that code is
    * the handler's own callback, wrap it in `AsyncResource.bind()` in the handler, after `self.remove()`.
@@ -179,32 +112,6 @@ export const KEY_WARNINGS = {
    * more keys. A node logs this once for each entity.
    */
   STATE_LARGE: ['warn', 'process', 'always'],
-  /**
-   * An object in the state has a getter. Beamish stores the getter's current value, so after a restart the
-   * field is a constant. Compute the value in a function instead.
-   */
-  STATE_HAS_GETTER: ['warn', 'process', 'hour'],
-  /**
-   * An object in the state inherits fields from another object. Inherited fields are not stored, so a restart
-   * loads the object without them. Store a plain object.
-   */
-  STATE_HAS_INHERITED_FIELDS: ['warn', 'process', 'hour'],
-  /**
-   * The state holds an instance of a subclass of an Erlang term. Beamish does not copy it, so keys and
-   * callers may share it, and a restart loads it without its class. Store plain data, or a term from
-   * `atoms()` or `tuple()`.
-   */
-  STATE_HAS_CLASS_INSTANCE: ['warn', 'process', 'hour'],
-  /**
-   * Code has changed an `Error` that the state holds. Keys and callers may share that object, and then see
-   * the change too. Replace the error with a new one, or store plain data.
-   */
-  STATE_ERROR_CHANGED: ['warn', 'process', 'hour'],
-  /**
-   * The states of two keys hold the same object, such as a constant of a module, and one key has changed it
-   * for both. Store a `structuredClone()` of the object.
-   */
-  STATE_OBJECT_SHARED: ['warn', 'process', 'hour'],
   /**
    * The result of the option `upgrade` lacks fields that the stored state had. They get their defaults, and
    * the next write makes that final. Return `{ ...saved, … }`. To reset a field on purpose, return its
@@ -237,16 +144,6 @@ export const KEY_WARNINGS = {
    * the files without being one cluster. Let them join, or give each its own storage.
    */
   STORAGE_FILE_CONFLICT: ['warn', 'process', 'hour'],
-  /**
-   * An entity without the option `state` has called `self.save()`, but has not said what to save. So no
-   * change of its state was saved. Call `self.onSave()` first.
-   */
-  SAVE_WITHOUT_ON_SAVE: ['warn', 'process', 'hour'],
-  /**
-   * The function of `self.onSave()` has returned `undefined`, so the key's next process starts without a
-   * state. Check that the function returns the state.
-   */
-  ON_SAVE_RETURNS_UNDEFINED: ['warn', 'process', 'hour'],
 
   // ---- Tables, feeds and queries ----
 

@@ -68,11 +68,6 @@ export const TASK_WARNINGS = {
    */
   TASK_START_SKIPPED: ['warn', 'process', 'minute'],
   /**
-   * A handler has started a task and has then removed its key, so the new run never begins. Call
-   * `self.remove()` in the last `update()` of that run instead.
-   */
-  TASK_STARTED_BEFORE_REMOVAL: ['warn', 'process', 'hour'],
-  /**
    * A method awaits `task.run()`, which does not wait for the run. Write `return task.run(…)`, and move the
    * code that needs the outcome into the task.
    */
@@ -120,18 +115,6 @@ export const TASK_WARNINGS = {
    * `await`, or make the call only where the wait is needed.
    */
   WAIT_NOT_AWAITED: ['warn', 'process', 'hour'],
-  /**
-   * An update has changed an object that an earlier update has stored, through a variable of the body. That
-   * works now, but would change nothing after a restart. Change the state through the argument of the update,
-   * as in `update(name, (state) => …)`.
-   */
-  UPDATE_CHANGES_BODY_VARIABLE: ['warn', 'process', 'hour'],
-  /**
-   * An update has stored a copy of an object, and code has later changed the original. That change does not
-   * reach the state. Look the object up in `self.state`, and keep only its id or index in variables.
-   */
-  UPDATE_ORIGINAL_CHANGED: ['warn', 'process', 'hour'],
-
   /**
    * A run goes on after an `until()` whose condition no longer holds. One change wakes all tasks and branches
    * that wait for it, so two of them can spend the same deposit. Check the condition again in the `update()`

@@ -14,10 +14,12 @@ import { Due } from '../../key/own-messages.ts';
 import { here, type Site, warn } from '../../key/warnings.ts';
 import { LONG_WAIT_MS } from '../handlers.ts';
 import type { StepScope } from '../scopes.ts';
-import type { AccessOwner } from './rules.ts';
+import type { AccessOwner } from './owner.ts';
 
 const DEADLOCK =
   'If that handler awaits this code, this is a deadlock: wrap the code in AsyncResource.bind() in the handler, or let the handler answer with self.deferReply()';
+const OWN_COMMIT =
+  'If that is meant, let the handler call self.save() first. If this self.commit() is independent of the handler, as in a listener, wrap that listener in AsyncResource.bind() in the setup';
 
 /** One call of `self.commit()`. */
 class Commit {
@@ -79,8 +81,6 @@ class Commit {
 
   #work(): unknown {
     const result = this.#change();
-    const lost = this.#step?.checkCopy();
-    if (lost !== undefined) throw lost;
     if (!isPromise(result)) return copyOf(result);
     result.then(undefined, () => {});
     throw new TypeError(
@@ -97,14 +97,15 @@ class Commit {
 
 export class Commits {
   readonly #owner: AccessOwner;
-  readonly #beforeInline: (site: Site) => void;
   readonly #waiting = new Set<Commit>();
   /** Each commit that is served ends a handler, which would serve the next one on a deeper stack. */
   #isServing = false;
 
-  constructor(owner: AccessOwner, beforeInline: (site: Site) => void) {
+  /** An inline commit that has stored earlier changes of the running handler. */
+  #inlineSite: Site | undefined;
+
+  constructor(owner: AccessOwner) {
     this.#owner = owner;
-    this.#beforeInline = beforeInline;
   }
 
   /** Resolves with the result when its changes are durable. @param step - the step or the stream that asks */
@@ -113,13 +114,13 @@ export class Commits {
     const { running, origin } = handlers;
     const commit = new Commit(this.#owner, change, step);
     this.#waiting.add(commit);
-    if (running === undefined) this.serve();
+    if (running === undefined) this.#serve();
     else if (origin!.isCurrent || running.kind === 'onStop') {
       const site = here();
       queueMicrotask(() => {
         // If the handler has ended without an `await`, the commit has come after it.
         if (handlers.running !== running || !this.#waiting.delete(commit)) return;
-        this.#beforeInline(site);
+        if (this.#owner.transaction.hasChanges()) this.#inlineSite = site;
         commit.runInline();
       });
     } else {
@@ -132,8 +133,20 @@ export class Commits {
     return commit.promise as Promise<T>;
   }
 
+  /** The handler may not know of a commit that a listener has made in its name. */
+  handlerFailed(): void {
+    const what = 'has committed the changes of a running handler that then failed, so they are not undone';
+    const site = this.#inlineSite;
+    if (site !== undefined) warn(this.#owner.life, { code: 'ROLLBACK_RACE', what, site, cure: OWN_COMMIT });
+  }
+
+  handlerEnded(): void {
+    this.#inlineSite = undefined;
+    this.#serve();
+  }
+
   /** Runs the commits that wait, unless a handler runs. */
-  serve(): void {
+  #serve(): void {
     if (this.#isServing) return;
     const { process } = this.#owner.life;
     this.#isServing = true;
@@ -154,7 +167,7 @@ export class Commits {
       const isOver = handlers.phase === 'closed' || transaction.isRemoved || gate.phase === 'failed';
       // The process takes its next message when it has a lease again.
       if (!isOver && !life.beginsHandler()) {
-        life.process.post(new Due(() => this.serve()));
+        life.process.post(new Due(() => this.#serve()));
         return;
       }
       this.#waiting.delete(commit);

@@ -1,94 +1,61 @@
 /**
- * Decides what each use of `self` does, by whose code makes it. Only the origin of the code and the phase of
- * the handlers count: no source text and no timer. Each row has a file with its `Rules`.
+ * Decides what each use of `self` does. There is one rule: **only the running handler changes the key.** Its
+ * code is known by its origin (`../../key/origins.ts`). All other code, such as a timer, a listener, a step
+ * or a stream, gets in through `self.commit()` (`commits.ts`).
  *
- * | whose code | `self.state` | a feed, a table, a task, `save()` | a message, an alarm |
- * |---|---|---|---|
- * | `handler-code.ts`: the running handler | live | its change | waits for its commit point |
- * | `other-code.ts`: unknown, while a handler awaits | live, and joins it | joins it | at once, unless joined |
- * | `independent-code.ts`: a step, or between handlers | committed | a handler of its own | at once |
+ * | use | in the handler | in other code |
+ * |---|---|---|
+ * | `self.state` | the objects themselves | a view that throws at each change (`read-only.ts`) |
+ * | a change of a feed, a table, a task or the outbox | joins its next commit point | throws |
+ * | `save()`, `alarm()`, `remove()` | the same | runs in a `self.commit()` |
+ * | a message or an answer | waits for that commit point | waits only if it may show the handler's changes |
  *
- * While the function of a handler is on the stack, all code but a step is the handler's. During a turn of a
- * task, all code but the turn is independent. The body of a task must not use `self` at all. `commits.ts` has
- * `self.commit()`, and `visits.ts` finds the changes of the state that no handler has made.
- *
- * A *visit* is a time in which code that is no handler holds `self.state`. A handler is *unread* while it
- * awaits and has not used `self.state` yet. Both end with a comparison, which must come before the handler's
- * own changes, so that a difference can only be the other code's.
+ * A step or a stream reads what is committed. Any other code also reads the changes of a handler that awaits,
+ * because it may be that handler's own callback in a pool. The body of a task must not use `self` at all.
  */
 import type { AlarmTime } from '../../key/alarms.ts';
-import { currentOrigin } from '../../key/origins.ts';
+import { currentOrigin, type Origin } from '../../key/origins.ts';
 import { strictChecksOf } from '../../key/strict-hooks.ts';
-import type { Site } from '../../key/warnings.ts';
-import { warn } from '../../key/warnings.ts';
+import { here, warn } from '../../key/warnings.ts';
 import type { Output } from '../gate.ts';
-import type { HandlerWatcher } from '../handlers.ts';
+import { type HandlerWatcher, LONG_WAIT_MS } from '../handlers.ts';
 import { StepScope, TaskBodyScope } from '../scopes.ts';
+import { copyFrom, type Shadow } from '../shadow.ts';
 import { Commits } from './commits.ts';
-import { HandlerCode } from './handler-code.ts';
-import { IndependentCode, type IndependentParts } from './independent-code.ts';
-import { OtherCode } from './other-code.ts';
-import type { AccessOwner, Rules } from './rules.ts';
-import { Visits } from './visits.ts';
+import { type AccessOwner, durable } from './owner.ts';
+import { ReadOnlyError, readOnly, WAYS_IN } from './read-only.ts';
 
 const USE_UPDATE = 'Write update(name, (state) => …)';
 const USE_STEP = 'Write await step(name, () => …)';
-const OWN_COMMIT_CURES =
-  'If that is meant, let the handler call self.save() first. If this self.commit() is independent of the handler, as in a listener, wrap that listener in AsyncResource.bind() in the setup';
+
+/** The committed states that code has read while a handler ran. */
+const copies = new WeakMap<Shadow, object>();
 
 /**
  * For a refused use whose result or effect the body would rely on. Its task is stuck, so it must not go on.
  */
 const never = (): Promise<never> => new Promise(() => {});
 
-export class Access implements HandlerWatcher, IndependentParts {
+export class Access implements HandlerWatcher {
   readonly owner: AccessOwner;
-  readonly handler: HandlerCode;
-  /** Most keys never need these three. The last one belongs to the running handler. */
-  #visits: Visits | undefined;
+  /** Most keys never need this. */
   #commits: Commits | undefined;
-  #others: OtherCode | undefined;
-  /** Whether any code has read the state since the last handler began. */
-  #hasRead = false;
+  /** The other code that has read the running handler's data, and whether an output of it is held. */
+  #readers: Map<Origin | undefined, boolean> | undefined;
+  /** Whether the last handler has got the state, and whether it has then failed. */
+  #stateUse: 'none' | 'got' | 'failed' = 'none';
 
   constructor(owner: AccessOwner) {
     this.owner = owner;
-    this.handler = new HandlerCode(owner);
     owner.handlers.watch(this);
-  }
-
-  get visits(): Visits {
-    this.#visits ??= new Visits(this.owner);
-    return this.#visits;
-  }
-
-  get commits(): Commits {
-    this.#commits ??= new Commits(this.owner, (site: Site) =>
-      this.#otherCode.beforeCommit(site, OWN_COMMIT_CURES),
-    );
-    return this.#commits;
-  }
-
-  get #otherCode(): OtherCode {
-    this.#others ??= new OtherCode(this.owner, this.handler, this.visits);
-    return this.#others;
   }
 
   // ---- Whose code is it? ----
 
-  #rules(): Rules {
-    const { phase, origin, running } = this.owner.handlers;
-    if (origin?.isCurrent) {
-      // The handler goes on after an `await`, so a visit of other code ends here.
-      if (phase === 'awaiting') this.#visits?.close();
-      return this.handler;
-    }
-    const step = this.#step();
-    // The running handler has called this code, perhaps a listener that is bound to another origin.
-    if (step === undefined && phase === 'running') return this.handler;
-    // A turn of a task awaits no callback of the user.
-    if (step === undefined && phase === 'awaiting' && running!.kind !== 'turn') return this.#otherCode;
-    return new IndependentCode(this, step);
+  /** A function that the handler calls directly counts too, even if it is bound to another origin. */
+  get isHandler(): boolean {
+    const { handlers } = this.owner;
+    return handlers.isOwnCode || (handlers.phase === 'running' && this.#scope() === undefined);
   }
 
   /** The running step, stream or body of this key. Those of other keys, and ended ones, are ordinary code. */
@@ -117,23 +84,36 @@ export class Access implements HandlerWatcher, IndependentParts {
     return this.refuses(what, USE_STEP);
   }
 
-  // ---- The uses of `self`. `rules.ts` describes them ----
-
-  state(): object {
-    if (this.refuses('uses self.state')) return this.owner.transaction.committedState();
-    if (this.owner.handlers.running?.kind === 'setup') this.visits.setupReads();
-    this.#hasRead = true;
-    this.#visits?.endUnread('goes on');
-    const { process } = this.owner.life;
-    strictChecksOf(process.system)?.usesState(process);
-    return this.#rules().state();
+  /** Whether the running code is a handler whose changes can still commit. */
+  get #isInOpenHandler(): boolean {
+    return this.owner.handlers.running !== undefined && this.isHandler;
   }
 
-  /** Returns whether the code sees the changes that are not committed. */
+  // ---- Reads ----
+
+  state(): object {
+    const { life, transaction, handlers } = this.owner;
+    if (this.refuses('uses self.state')) return transaction.committedState();
+    if (this.isHandler) {
+      strictChecksOf(life.process.system)?.usesState(life.process);
+      this.#stateUse = 'got';
+      return transaction.value;
+    }
+    if (handlers.running === undefined || this.reads()) return readOnly(transaction.value);
+    const { shadow } = transaction;
+    if (!copies.has(shadow)) copies.set(shadow, copyFrom(shadow) as object);
+    return readOnly(copies.get(shadow)!);
+  }
+
+  /** Notes a read. Returns whether the code sees the changes that are not committed. */
   reads(): boolean {
-    const rules = this.#rules();
-    rules.reads?.();
-    return !(rules instanceof IndependentCode);
+    if (this.isHandler) return true;
+    const { running } = this.owner.handlers;
+    // A turn of a task awaits no callback of the user.
+    if (running === undefined || running.kind === 'turn' || this.#step() !== undefined) return false;
+    this.#readers ??= new Map();
+    if (!this.#readers.has(currentOrigin())) this.#readers.set(currentOrigin(), false);
+    return true;
   }
 
   /** For a read that may need the storage. */
@@ -154,79 +134,140 @@ export class Access implements HandlerWatcher, IndependentParts {
     return result;
   }
 
+  // ---- Changes ----
+
+  /** @param what - for the error, as in `start the task "ship"` */
   change(what: string, change: () => void): void {
-    this.owner.views?.refuseInSelect();
-    if (!this.refuses(what)) this.#rules().change(what, change);
-  }
-
-  output(output: Output): void {
-    if (this.refuses('sends a message or an answer')) output.drop?.(undefined);
-    else this.#rules().output(output);
-  }
-
-  /** Returns false if the call must not be made. */
-  calls(to: unknown): boolean {
-    if (this.#refusesAtOnce('makes a call')) return false;
-    this.#rules().calls(to);
-    return true;
-  }
-
-  alarm(name: string, at: AlarmTime | undefined): Promise<void> {
-    return this.refuses('sets an alarm') ? Promise.resolve() : this.#rules().alarm(name, at);
-  }
-
-  remove(): Promise<void> {
-    return this.refuses('removes the key') ? Promise.resolve() : this.#rules().remove();
-  }
-
-  save(): Promise<void> {
-    return this.#refusesAtOnce('calls self.save()') ? never() : this.#rules().save();
+    const { life, handlers, views } = this.owner;
+    views?.refuseInSelect();
+    if (this.isHandler) {
+      if (handlers.phase !== 'closed') change();
+    } else if (!this.refuses(`tries to ${what}`))
+      throw new ReadOnlyError(`${life.fullKey} cannot ${what} here, because only a handler may. ${WAYS_IN}`);
   }
 
   commit<T>(change: () => T): Promise<T> {
-    return this.#refusesAtOnce('calls self.commit()') ? never() : this.commits.add(change, this.#step());
+    if (this.#refusesAtOnce('calls self.commit()')) return never();
+    this.#commits ??= new Commits(this.owner);
+    return this.#commits.add(change, this.#step());
+  }
+
+  alarm(name: string, at: AlarmTime | undefined): Promise<void> {
+    if (this.refuses('sets an alarm')) return Promise.resolve();
+    if (!this.#isInOpenHandler) return this.commit(() => void this.alarm(name, at));
+    const { transaction, handlers, alarmChanges } = this.owner;
+    this.#checkNotRemoved();
+    if (at !== undefined) transaction.takeBackRemoval();
+    alarmChanges.set(name, at, handlers.running!.kind === 'setup');
+    return Promise.resolve();
+  }
+
+  remove(): Promise<void> {
+    if (this.refuses('removes the key')) return Promise.resolve();
+    if (!this.#isInOpenHandler) return this.commit(() => void this.remove());
+    const { transaction, handlers } = this.owner;
+    this.#checkNotRemoved();
+    // The next setup would do the same, without end.
+    if (handlers.running!.kind !== 'setup' || transaction.existence !== 'new') transaction.remove();
+    return Promise.resolve();
+  }
+
+  save(): Promise<void> {
+    if (this.#refusesAtOnce('calls self.save()')) return never();
+    if (!this.#isInOpenHandler) return this.commit(() => {});
+    try {
+      this.#checkNotRemoved();
+      this.owner.handlers.commitSoFar();
+    } catch (error) {
+      return Promise.reject(error);
+    }
+    return durable(this.owner);
+  }
+
+  /** Only `self.commit()` can commit a removal in the middle of a handler, whose caller must learn of it. */
+  #checkNotRemoved(): void {
+    const { life, transaction, handlers } = this.owner;
+    if (transaction.isRemoved && handlers.running!.kind !== 'onStop')
+      throw new Error(
+        `${life.fullKey} was removed in self.commit(), so this handler cannot store anything more`,
+      );
+  }
+
+  // ---- Messages and calls ----
+
+  output(output: Output): void {
+    const { gate, handlers, transaction } = this.owner;
+    if (this.refuses('sends a message or an answer')) output.drop?.(undefined);
+    else if (this.#isInOpenHandler) gate.hold(output);
+    else if (this.#readers?.has(currentOrigin()) && transaction.hasChanges()) this.#holdForReader(output);
+    else if (handlers.phase !== 'closed') gate.pass(output);
+  }
+
+  /** The output may show a change of the running handler, so it shares the fate of that change. */
+  #holdForReader(output: Output): void {
+    const { life, gate, handlers } = this.owner;
+    const [site, cure] = [here(), WAYS_IN];
+    const what = `has sent a message that has waited ${LONG_WAIT_MS / 1_000} s for a running handler`;
+    handlers.ifItLasts(
+      'message',
+      () => gate.held > 0 && warn(life, { code: 'MESSAGE_BLOCKED', what, site, cure }),
+    );
+    this.#readers!.set(currentOrigin(), true);
+    const drop = (reason: unknown): void => {
+      const what = 'has dropped a message, because its sender had read changes that were then undone';
+      if (reason === undefined) warn(life, { code: 'MESSAGE_DROPPED', what, site, cure });
+      output.drop?.(reason);
+    };
+    gate.hold({ ...output, drop });
+  }
+
+  /**
+   * Returns false if a call must not be made. A call does not wait for the commit point, which may need its
+   * answer. It takes the held messages along, so that it overtakes none of its sender's.
+   */
+  calls(): boolean {
+    if (this.#refusesAtOnce('makes a call')) return false;
+    if (this.isHandler || this.#readers?.get(currentOrigin())) this.owner.gate.passMessages();
+    return true;
   }
 
   // ---- Each run of a handler ----
 
+  /**
+   * Undoes a change through a reference that has outlived its handler. To find one takes a comparison of the
+   * whole state. So only tests always look, and other nodes after a failure, which may have cut off a
+   * `self.state.total += await price()`.
+   */
   beforeHandler(): void {
-    const { system } = this.owner.life.process;
-    const isSimulated = system.calls.pending.listener !== undefined;
-    const alwaysCompares = isSimulated || system.isStrict;
-    (alwaysCompares ? this.visits : this.#visits)?.beforeHandler(alwaysCompares);
-    this.#hasRead = false;
-  }
-
-  awaits(): void {
-    if (!this.#hasRead) this.#visits?.awaitsUnread();
-  }
-
-  beforeEnd(hasReturned: boolean): void {
-    this.#visits?.close();
-    this.#visits?.endUnread(hasReturned ? 'goes on' : 'fails');
-    if (hasReturned) this.#others?.returned();
     const { life, transaction, handlers } = this.owner;
-    if (
-      hasReturned &&
-      transaction.isRemoved &&
-      handlers.running?.kind !== 'onStop' &&
-      transaction.hasUnstored()
-    )
-      warn(life, {
-        code: 'CHANGE_AFTER_REMOVAL',
-        what: 'was removed in self.commit(), so the later changes of that handler are not stored',
-        cure: 'Call self.remove() outside of self.commit(), or last',
-      });
+    const { system } = life.process;
+    const looks =
+      this.#stateUse === 'failed' || system.isStrict || system.calls.pending.listener !== undefined;
+    this.#stateUse = 'none';
+    transaction.originals?.forgetChanged(transaction.shadow);
+    if (!looks || handlers.phase !== 'idle' || !transaction.isDirty()) return;
+    transaction.undo();
+    warn(life, {
+      code: 'CHANGE_OUTSIDE_HANDLER',
+      what: 'has changed self.state through a reference that has outlived its handler, and that is undone',
+      cure: 'Write self.commit(() => …), and use self.state inside that function. If a failed handler has started that work, let it wait, as with Promise.allSettled()',
+      isFault: true,
+    });
+  }
+
+  beforeCommit(): void {
+    const { life, transaction } = this.owner;
+    transaction.originals?.check(life.fullKey, () => transaction.savepoint().shadow);
+    if (transaction.isRemoved && transaction.hasUnstored()) this.#checkNotRemoved();
   }
 
   beforeUndo(): void {
-    this.#visits?.close();
-    if (this.#hasRead) this.visits.readerFailed(this.owner.handlers.origin!.hasAwaited);
-    this.#others?.failed();
+    if (this.#stateUse === 'got') this.#stateUse = 'failed';
+    this.#commits?.handlerFailed();
   }
 
   afterHandler(): void {
-    this.#others = undefined;
-    this.#commits?.serve();
+    this.#readers = undefined;
+    this.#commits?.handlerEnded();
   }
 }
