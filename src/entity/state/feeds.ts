@@ -45,7 +45,7 @@ export const tableOfFeed = (feed: string): string => `${RESERVED}feed/${feed}`;
 /** See `access/`. */
 export interface FeedAccess {
   readonly owner: Pick<AccessOwner, 'views' | 'life' | 'handlers' | 'transaction'>;
-  /** Runs `change` as a part of the running handler, or else as a handler of its own. */
+  /** Runs `change` as a part of the running handler. Throws in other code. */
   change(what: string, change: () => void): void;
   /** Returns whether the running code sees events that are not committed. */
   reads(): boolean;
