@@ -159,7 +159,8 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /** Merges the two states of a key after a network partition: see `EntityOptions`. */
   readonly merge?: (mine: NoInfer<State>, theirs: NoInfer<State>) => NoInfer<State>;
   /**
-   * Migrates a state of an older `version`. Each top-level field that it leaves out gets its default. With
+   * Migrates a state of an older `version`. If it omits a field of `state` whose stored value is not the
+   * default, the key refuses to load, and stays intact. Other omitted fields get their defaults. With
    * `index`, run `beamish states reindex` after you have changed a function that it calls.
    *
    * This function does not see the rows of tables. To migrate rows, store a version in each row, or let a

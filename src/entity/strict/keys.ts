@@ -32,17 +32,9 @@ function nearestLine(life: Life): string {
     : `The entity is at ${lineOfEntity(life)}`;
 }
 
-const refusedUpgrade = (life: Life, text: string): TypeError =>
-  new TypeError(
-    `strict: the upgrade of the entity at ${lineOfEntity(life)} is refused, and the stored state stays as it is. After that upgrade, ${text}`,
-  );
-
 export const KEY_CHECKS: Omit<StrictChecks, 'watchBody'> = {
   beforeWarning(life, code, text, hasLine) {
     switch (code) {
-      case 'UPGRADE_DROPS_FIELDS':
-      case 'UPGRADE_RESETS_FIELDS':
-        throw refusedUpgrade(life, text);
       case 'TASK_RUN_AWAITED':
         forThisHandler.set(life.process, text);
         break;
@@ -53,7 +45,10 @@ export const KEY_CHECKS: Omit<StrictChecks, 'watchBody'> = {
   },
   afterUpgrade(life, upgrade) {
     const text = mistakeOf(upgrade, life.definition.options.state as Record<string, unknown>);
-    if (text !== undefined) throw refusedUpgrade(life, `${life.fullKey} ${text}`);
+    if (text !== undefined)
+      throw new TypeError(
+        `strict: the upgrade of the entity at ${lineOfEntity(life)} is refused, and the stored state stays as it is. After that upgrade, ${life.fullKey} ${text}`,
+      );
   },
   usesState: (process) => void lastUses.set(process, here()),
   takeMistake: (process) => take(forNextHandler, process),

@@ -112,18 +112,6 @@ export const KEY_WARNINGS = {
    * more keys. A node logs this once for each entity.
    */
   STATE_LARGE: ['warn', 'process', 'always'],
-  /**
-   * The result of the option `upgrade` lacks fields that the stored state had. They get their defaults, and
-   * the next write makes that final. Return `{ ...saved, … }`. To reset a field on purpose, return its
-   * default.
-   */
-  UPGRADE_RESETS_FIELDS: ['warn', 'process', 'hour'],
-  /**
-   * The option `upgrade` has not read some stored fields that the state no longer has, and has given no value
-   * to some new fields. If a field was renamed, its value is lost with the next write, so let `upgrade` copy
-   * it. Otherwise, return the defaults of the new fields.
-   */
-  UPGRADE_DROPS_FIELDS: ['warn', 'process', 'hour'],
 
   // ---- Writes ----
 
