@@ -129,7 +129,7 @@ it.each([
         step('fast', effect('fast', 2 * SECOND)),
       ]);
       update('remove', () => void self.remove());
-      if (keeps) update('keep', () => void self.alarm(DAY));
+      if (keeps) update('keep', () => void self.alarm({ in: DAY }));
       return winner;
     };
     using w = await world(program, { more: [Child] });
