@@ -367,26 +367,6 @@ describe('SQLite keeps no overwritten value', needsSqlite, () => {
     expect(filesWith(root, 'secret')).toEqual([]);
   });
 
-  const freePagesOf = (file: string): unknown => {
-    const database = new (load().DatabaseSync)(file);
-    const count = database.prepare('PRAGMA freelist_count').get()!.freelist_count;
-    database.close();
-    return count;
-  };
-
-  it.each([
-    [100_000, true],
-    [5_000_000, false],
-  ])('with sqlite(), only if a VACUUM is short: %d bytes', async (bytes, isVacuumed) => {
-    const file = newRoot();
-    const storage = sqlite(file);
-    await save(storage, 'note/ada', 'x'.repeat(bytes));
-    await save(storage, 'note/ada', '');
-    await abilitiesOf(storage).sweeper!.finish!();
-    await storage.close!();
-    expect(freePagesOf(file) === 0).toBe(isVacuumed);
-  });
-
   it('after a run in which only the sweep has deleted', async () => {
     const file = newRoot();
     const storage = sqlite(file);
@@ -398,7 +378,10 @@ describe('SQLite keeps no overwritten value', needsSqlite, () => {
     for await (const _ of sweeper!.sweep(host));
     await sweeper!.finish!();
     await storage.close!();
-    expect([freePagesOf(file), filesWith(join(file, '..'), 'xxxxxxxx')]).toEqual([0, []]);
+    expect(filesWith(join(file, '..'), 'xxxxxxxx')).toEqual([]);
+    const database = new (load().DatabaseSync)(file);
+    onTestFinished(() => database.close());
+    expect(database.prepare('SELECT ms FROM entity_rewrites').get()!.ms).toBeLessThanOrEqual(Date.now());
   });
 
   it('in a log that is never idle', () => {

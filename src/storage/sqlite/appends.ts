@@ -5,6 +5,7 @@
 import { ABSENT_MARKS, type Appended, type Head, MARK, type Receipt, type StoredEvent } from '../appended.ts';
 import type { StateCodec } from '../state-codec.ts';
 import { sealed, unsealed } from './checksums.ts';
+import { createIndex } from './rewrite-names.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
 
 /** The parts of `node:sqlite` that we use. The types of Node.js 20 do not have this module. */
@@ -36,7 +37,6 @@ const SCHEMA = `
   CREATE TABLE IF NOT EXISTS entity_events (key TEXT, feed INTEGER, number INTEGER, event BLOB,
     PRIMARY KEY (key, feed, number)) WITHOUT ROWID;
   CREATE TABLE IF NOT EXISTS entity_receipts (key TEXT, id TEXT, until REAL, receipt BLOB, UNIQUE (key, id));
-  CREATE INDEX IF NOT EXISTS entity_receipts_until ON entity_receipts (key, until);
 `;
 
 const STATEMENTS = {
@@ -117,6 +117,7 @@ export class AppendedRows {
   get #sql(): Prepared<typeof STATEMENTS> {
     if (this.#statements === undefined) {
       this.#database.exec(SCHEMA);
+      createIndex(this.#database, 'entity_receipts_until', 'entity_receipts (key, until)');
       this.#statements = prepareAll(this.#database, STATEMENTS);
     }
     return this.#statements;

@@ -4,6 +4,7 @@ import { resolve } from 'node:path';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { MissingStorageError } from '../reader.ts';
 import { APPEND_TABLES, type Database } from './appends.ts';
+import { createIndex, REWRITE_TABLES } from './rewrite-names.ts';
 import { ROW_TABLES } from './rows.ts';
 import { findSqlite, type Sqlite } from './sharing.ts';
 import { INDEX_TABLES } from './terms.ts';
@@ -32,7 +33,6 @@ const SCHEMA = `
   PRAGMA secure_delete = ON;
   PRAGMA temp_store = MEMORY;
   CREATE TABLE IF NOT EXISTS entities (key TEXT PRIMARY KEY, token BLOB, state BLOB, shard INTEGER, alarm REAL);
-  CREATE INDEX IF NOT EXISTS entities_alarms ON entities (shard, alarm) WHERE alarm IS NOT NULL;
 `;
 
 /** What to do about an error of SQLite, by a part of its text. */
@@ -127,28 +127,15 @@ export function prepareTables(database: Database, file: string, mayCreate: boole
   const hasHadLog = (): boolean => database.prepare('PRAGMA journal_mode').get()!.journal_mode === 'wal';
   if (!hasStates && !mayCreate && hasHadLog()) throw new Error(LOST);
   database.exec(SCHEMA);
+  createIndex(database, 'entities_alarms', 'entities (shard, alarm) WHERE alarm IS NOT NULL');
   if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
 }
 
-/** Other OS processes wait for a `VACUUM`, which also keeps a copy of the database in memory. */
-const MAX_VACUUM_BYTES = 64_000_000;
-/** The `VACUUM` of `sqlite()` also blocks the app's event loop, for about 10 ms per MB. */
-const MAX_BLOCKING_VACUUM_BYTES = 4_000_000;
-
-/**
- * Writes a small database anew. When SQLite moves values between pages, it can leave a copy in the unused
- * part of a page, which `secure_delete` never finds. In tables of the user, `VACUUM` could change the rowids.
- */
-export function vacuum(database: Database, isLocal: boolean): void {
-  const sql = 'SELECT page_count * page_size AS bytes FROM pragma_page_count, pragma_page_size';
-  const isSmall =
-    Number(database.prepare(sql).get()!.bytes) <= (isLocal ? MAX_VACUUM_BYTES : MAX_BLOCKING_VACUUM_BYTES);
-  if (isSmall && database.prepare(USER_TABLES).get() === undefined) database.exec('VACUUM');
-}
+export const DATA_TABLES = ['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES];
 
 /** Selects the tables that neither SQLite nor Beamish has made. */
 export const USER_TABLES = `SELECT name FROM sqlite_master WHERE type = 'table' AND name NOT GLOB 'sqlite_*'
-  AND name NOT IN ('${['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES].join("', '")}')`;
+  AND name NOT IN ('${[...DATA_TABLES, ...REWRITE_TABLES].join("', '")}')`;
 
 /** @throws OptionsError if the database has another format, or belongs to another program */
 export function checkTables(

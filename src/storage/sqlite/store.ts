@@ -33,8 +33,9 @@ import {
   TOKEN_BYTES,
 } from './checksums.ts';
 import { Connection } from './connection.ts';
-import { corruption, endCreation, explained, isBeingCreated, placeOf, vacuum } from './file.ts';
+import { corruption, endCreation, explained, isBeingCreated, isLocked, placeOf } from './file.ts';
 import { fromText, toText } from './key-text.ts';
+import { abandonCopy, makeAllDue, REWRITE_PRAGMAS, rewriteStep } from './rewrite.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
 import { Sharing, versionOf } from './sharing.ts';
@@ -143,13 +144,19 @@ export interface StoreRequests extends IndexRequests, SweepRequests {
   discard(key: string): Promise<void>;
   release(blanks: readonly Held[]): Promise<void>;
   restore(blank: Held, nowMs: number): Promise<void>;
-  /** Does nothing unless this session has changed a key, or its sweep has deleted something. */
-  vacuum(): void;
+  /** Does one step of `rewrite.ts`. Resolves with whether more may be left. */
+  rewrite(nowMs: number): Promise<boolean>;
+  /** Begins to rewrite all tables, if this session has changed a key, or its sweep has deleted something. */
+  finish(nowMs: number): Promise<void>;
   /** Throws if the database cannot be used. */
   check(): void;
   /** Resolves with whether the connection has closed. */
   close(): Promise<boolean>;
 }
+
+/** How long a stop rewrites tables, and waits for another program's lock. The next run does the rest. */
+const FINISH_MS = 2_000;
+const FINISH_BUSY_MS = 100;
 
 const NO_PARTS: Parts = {};
 
@@ -262,6 +269,21 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
     }
   };
 
+  const rewrite = async (nowMs: number, busyMs?: number): Promise<boolean> => {
+    const alone = { pragmas: REWRITE_PRAGMAS, busyMs };
+    // A database in memory has no file that could keep anything.
+    const step = (database: Database): boolean =>
+      connection.place !== '' && rewriteStep(database, file, nowMs);
+    try {
+      return await transactions.run(step, never, alone);
+    } catch (error) {
+      if (isLocked((error as Error).cause ?? error)) return false;
+      // The table may be damaged, or the disk full. The other tables and the saves must not suffer from that.
+      await transactions.run(abandonCopy, never, alone);
+      throw error;
+    }
+  };
+
   return {
     ...indexRequests((work) => transactions.run(() => work(termRows))),
     ...sweepRequests((work) =>
@@ -337,12 +359,17 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       transactions.run(() => {
         if (place === connection.place) statements.restore.run(toText(key), tokenOf(id, saved), nowMs);
       }),
-    vacuum: () => {
+    rewrite: (nowMs) => rewrite(nowMs),
+    finish: async (nowMs) => {
+      if (!hasWritten) return;
+      hasWritten = false;
+      const endMs = performance.now() + FINISH_MS;
+      const alone = { pragmas: {}, busyMs: FINISH_BUSY_MS };
       try {
-        if (hasWritten) vacuum(connection.use(), isLocal === true);
-        hasWritten = false;
+        await transactions.run((database) => makeAllDue(database, nowMs), never, alone);
+        while (performance.now() < endMs && (await rewrite(nowMs, FINISH_BUSY_MS)));
       } catch {
-        // Another program writes, or the disk is full. Stray copies stay until a session writes and stops.
+        // The sweep of the next run does the work within a day, and reports a failure that lasts.
       }
     },
     check: () => connection.check(),

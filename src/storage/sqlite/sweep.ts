@@ -4,6 +4,7 @@
  */
 import { deleteUndatedBlanks } from '../earlier/sqlite-blanks.ts';
 import type { Database } from './appends.ts';
+import { createIndex } from './rewrite-names.ts';
 import { sweepRows } from './rows.ts';
 
 export const IS_BLANK = 'state IS NULL AND shard IS NULL';
@@ -16,8 +17,6 @@ const SQL = {
   blanks: `DELETE FROM entities WHERE rowid IN
     (SELECT rowid FROM entities WHERE ${IS_BLANK} AND alarm < ? LIMIT ${BATCH})`,
   hasReceipts: "SELECT 1 FROM sqlite_master WHERE name = 'entity_receipts'",
-  // Not a part of the schema, which connections that cannot write also ask for.
-  index: 'CREATE INDEX IF NOT EXISTS entity_receipts_expiry ON entity_receipts (until)',
   expired: 'SELECT 1 FROM entity_receipts WHERE until <= ? LIMIT 1',
   receipts: `DELETE FROM entity_receipts WHERE rowid IN
     (SELECT rowid FROM entity_receipts WHERE until <= ? LIMIT ${BATCH})`,
@@ -38,7 +37,8 @@ export const sweepRequests = (run: Run): SweepRequests => ({
   hasExpiredReceipts: (nowMs) =>
     run((database) => {
       if (database.prepare(SQL.hasReceipts).get() === undefined) return false;
-      database.exec(SQL.index);
+      // Not a part of the schema, which connections that cannot write also ask for.
+      createIndex(database, 'entity_receipts_expiry', 'entity_receipts (until)');
       return database.prepare(SQL.expired).get(nowMs) !== undefined;
     }),
   sweep: (what, untilMs) =>

@@ -20,6 +20,7 @@ import { type Database, type Prepared, prepareAll } from './appends.ts';
 import { HEAD_COLUMNS, type HeadRow } from './checksums.ts';
 import { KEY_STATEMENTS, pageOfKeys, type SentPage } from './key-pages.ts';
 import { toText } from './key-text.ts';
+import { createIndex } from './rewrite-names.ts';
 
 const TERMS_TABLE = 'entity_terms';
 const PLACES_TABLE = 'entity_places';
@@ -67,9 +68,6 @@ const PLACES_SCHEMA = `
 `;
 
 const IN_RANGE = 'SELECT place, key FROM entity_places WHERE place >= ? AND place < ? ORDER BY place';
-
-/** Only queries of fields need it. */
-const SIGNATURES = 'CREATE INDEX IF NOT EXISTS entities_signatures ON entities (signature, key)';
 
 /** How many rows get new terms in one transaction. Other writes wait for it. */
 const PAGE = 256;
@@ -151,7 +149,8 @@ export class TermRows {
 
   signatures(entity: string): string[] {
     const { nextSignature } = this.sql;
-    this.#database.exec(SIGNATURES);
+    // Only queries of fields need it.
+    createIndex(this.#database, 'entities_signatures', 'entities (signature, key)');
     const all: string[] = [];
     for (let next: unknown = ''; next !== null; next = nextSignature.get(next)!.signature)
       all.push(next as string);

@@ -16,9 +16,18 @@ import { explained, isCorrupt, isLocked } from './file.ts';
 const BUSY_MS = 4_000;
 const RETRY_MS = 20;
 
+/** For work that gets a transaction of its own. */
+export interface Alone {
+  /** These hold only during that transaction. */
+  readonly pragmas: Readonly<Record<string, number>>;
+  /** Replaces `BUSY_MS`. */
+  readonly busyMs?: number | undefined;
+}
+
 interface Step {
   /** When the step first found the database locked. */
   sinceMs: number | undefined;
+  readonly alone: Alone | undefined;
   needsSync(): boolean;
   run(database: Database): void;
   done(): void;
@@ -31,6 +40,19 @@ export interface TransactionHooks {
 }
 
 const always = (): boolean => true;
+
+function withPragmas(database: Database, pragmas: Alone['pragmas'], work: () => void): void {
+  const names = Object.keys(pragmas);
+  const set = (values: Readonly<Record<string, unknown>>): void =>
+    database.exec(names.map((name) => `PRAGMA ${name} = ${values[name]};`).join(''));
+  const before = Object.assign({}, ...names.map((name) => database.prepare(`PRAGMA ${name}`).get()));
+  set(pragmas);
+  try {
+    work();
+  } finally {
+    set(before);
+  }
+}
 
 export class Transactions {
   readonly #file: string;
@@ -48,11 +70,12 @@ export class Transactions {
   }
 
   /** Resolves after the commit. If `work` throws, other work in the same transaction may fail too. */
-  run<T>(work: (database: Database) => T, needsSync: () => boolean = always): Promise<T> {
+  run<T>(work: (database: Database) => T, needsSync: () => boolean = always, alone?: Alone): Promise<T> {
     return new Promise((resolve, reject) => {
       let result: T;
       this.#waiting.push({
         sinceMs: undefined,
+        alone,
         needsSync,
         run: (database) => {
           result = work(database);
@@ -80,13 +103,19 @@ export class Transactions {
 
   #runAll(): void {
     this.#isScheduled = false;
-    this.#runTogether(this.#waiting.splice(0));
+    const steps = this.#waiting.splice(0);
+    const shared = steps.filter(({ alone }) => alone === undefined);
+    if (shared.length > 0) this.#runTogether(shared);
+    for (const step of steps) if (step.alone !== undefined) this.#runTogether([step]);
   }
 
   #runTogether(steps: Step[]): void {
     let hasCommitted = false;
     try {
-      this.#commit(this.#connection.use(), steps);
+      const database = this.#connection.use();
+      const { alone } = steps[0]!;
+      if (alone === undefined) this.#commit(database, steps);
+      else withPragmas(database, alone.pragmas, () => this.#commit(database, steps));
       hasCommitted = true;
       this.#connection.afterCommit();
       for (const step of steps) step.done();
@@ -99,7 +128,7 @@ export class Transactions {
       if (!hasCommitted && (isLocked(error) || error instanceof RepairPendingError)) {
         const nowMs = performance.now();
         for (const step of steps) step.sinceMs ??= nowMs;
-        const isLate = ({ sinceMs }: Step): boolean => nowMs - sinceMs! >= BUSY_MS;
+        const isLate = ({ sinceMs, alone }: Step): boolean => nowMs - sinceMs! >= (alone?.busyMs ?? BUSY_MS);
         this.#waiting = this.#waiting.concat(steps.filter((step) => !isLate(step)));
         steps = steps.filter(isLate);
         if (this.#waiting.length > 0) this.#schedule(RETRY_MS);

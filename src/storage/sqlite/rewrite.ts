@@ -1,0 +1,213 @@
+/**
+ * Erases stray copies of values. When SQLite balances a b-tree, it can leave a copy of a row in the unused
+ * middle of a page, which `secure_delete` never finds. Only a page that is freed becomes zeros for certain.
+ * `VACUUM` would block all writers for its whole length, and can change the rowids of the app's tables. So
+ * each of our tables is replaced by a copy, one table at a time, in short transactions:
+ *
+ * 1. `COPY` gets the table's columns and indexes, and then its rows, in the order of their keys. It always
+ *    has exactly the table's rows up to its own last key, because triggers repeat each write there.
+ * 2. With the last rows, the copy takes the name and the triggers of the table, which becomes `TRASH`.
+ * 3. The rows of `TRASH` are deleted, and it is dropped.
+ *
+ * The database itself says how far the work is, so any OS process can do the next step, also after a crash.
+ */
+import { statfsSync } from 'node:fs';
+import type { Database } from './appends.ts';
+import { corruption, DATA_TABLES } from './file.ts';
+import { COPY, exists, TIMES, TRASH, twinOf } from './rewrite-names.ts';
+
+const EVERY_MS = 86_400_000;
+/** A step ends with so many rows, or with the row that exceeds so many bytes. Other writes wait for it. */
+const STEP_ROWS = 500;
+const STEP_BYTES = 500_000;
+/** The space that must be free, as a multiple of the data. */
+const SPACE_FACTOR = 1.25;
+
+/** For the steps. Otherwise, the app's views and foreign keys would follow a renamed table into the trash. */
+export const REWRITE_PRAGMAS = { legacy_alter_table: 1, foreign_keys: 0 } as const;
+
+/** The triggers that keep the copy current, with the rows that each looks at. */
+const MIRRORS = { insert: ['NEW'], update: ['OLD', 'NEW'], delete: ['OLD'] } as const;
+
+interface Definition {
+  readonly name: string;
+  readonly sql: string;
+}
+
+const quoted = (name: unknown): string => `"${String(name).replaceAll('"', '""')}"`;
+
+/** Returns a definition from its list of columns on, which is the same for a table and its copy. */
+const bodyOf = ({ sql }: Definition): string => sql.slice(sql.indexOf('('));
+
+class Table {
+  readonly name: string;
+  readonly columns: readonly string[];
+  /** The columns that identify a row. A rowid does not, because `REPLACE` and a backup change it. */
+  readonly keys: readonly string[];
+  readonly #database: Database;
+
+  constructor(database: Database, name: string) {
+    const all = database.prepare('SELECT name, pk FROM pragma_table_info(?) ORDER BY pk, cid').all(name);
+    const primary = all.filter(({ pk }) => pk !== 0).map((column) => quoted(column.name));
+    this.#database = database;
+    this.name = name;
+    this.columns = all.map((column) => quoted(column.name));
+    // Only receipts have no primary key.
+    this.keys = primary.length > 0 ? primary : ['key', 'id'];
+  }
+
+  definitions(type: 'table' | 'index' | 'trigger'): readonly Definition[] {
+    const sql = 'SELECT name, sql FROM sqlite_master WHERE type = ? AND tbl_name = ? AND sql IS NOT NULL';
+    return this.#database.prepare(sql).all(type, this.name) as unknown as Definition[];
+  }
+
+  get shape(): string {
+    return [...this.definitions('table'), ...this.definitions('index')].map(bodyOf).sort().join();
+  }
+
+  /** Selects the last key of the copy. */
+  get lastCopied(): string {
+    return `SELECT ${this.keys} FROM ${COPY} ORDER BY ${this.keys.map((key) => `${key} DESC`)} LIMIT 1`;
+  }
+
+  /** Returns how many of the rows, given as `FROM … ORDER BY …`, one step takes. */
+  stepLength(rows: string): number {
+    const bytes = this.columns.map((column) => `ifnull(length(${column}), 0)`).join(' + ');
+    let [count, sum] = [0, 0];
+    for (const row of this.#database.prepare(`SELECT ${bytes} AS bytes ${rows} LIMIT ${STEP_ROWS}`).all()) {
+      if (sum < STEP_BYTES) count += 1;
+      sum += Number(row.bytes);
+    }
+    return count;
+  }
+
+  /** Returns the keys of the first rows, as texts that can only be compared. */
+  firstKeys(rows: string, count: number): unknown[] {
+    const text = this.keys.map((key) => `hex(${key})`).join(" || ' ' || ");
+    const found = this.#database.prepare(`SELECT ${text} AS text ${rows} LIMIT ${count}`).all();
+    return found.map((row) => row.text);
+  }
+}
+
+/** Does one step, in the caller's transaction, with `REWRITE_PRAGMAS`. Returns false if nothing was due. */
+export function rewriteStep(database: Database, file: string, nowMs: number): boolean {
+  if (exists(database, TRASH)) emptyTrash(database);
+  else if (exists(database, COPY)) copyRows(database);
+  else {
+    noteTables(database, nowMs);
+    const sql = `SELECT name FROM ${TIMES} JOIN sqlite_master USING (name) WHERE ms <= ? ORDER BY ms LIMIT 1`;
+    const name = database.prepare(sql).get(nowMs - EVERY_MS)?.name as string | undefined;
+    if (name === undefined) return false;
+    checkSpace(database, file);
+    database.prepare(`UPDATE ${TIMES} SET ms = ? WHERE name = ?`).run(nowMs, name);
+    beginCopy(database, new Table(database, name));
+  }
+  return true;
+}
+
+/** The tables keep their order, so short runs of a node do not rewrite the same table again and again. */
+export function makeAllDue(database: Database, nowMs: number): void {
+  noteTables(database, nowMs);
+  database.prepare(`UPDATE ${TIMES} SET ms = min(ms, ?) - ${EVERY_MS}`).run(nowMs);
+}
+
+/** Turns an unfinished copy into trash. Its table is rewritten when it is due again. */
+export function abandonCopy(database: Database): void {
+  if (!exists(database, COPY)) return;
+  dropMirrors(database);
+  database.exec(`ALTER TABLE ${COPY} RENAME TO ${TRASH}`);
+}
+
+/** Starts the wait of new tables, and of those whose time came from a wrong clock. */
+function noteTables(database: Database, nowMs: number): void {
+  database.exec(`CREATE TABLE IF NOT EXISTS ${TIMES} (name TEXT PRIMARY KEY, ms REAL) WITHOUT ROWID`);
+  const sql = `INSERT INTO ${TIMES} SELECT name, ? FROM sqlite_master WHERE name IN ('${DATA_TABLES.join("', '")}')
+    ON CONFLICT DO UPDATE SET ms = excluded.ms WHERE ms > excluded.ms + ${EVERY_MS}`;
+  database.prepare(sql).run(nowMs);
+}
+
+/** The copy must not take the space that saves need. It first uses the pages that the last trash has freed. */
+function checkSpace(database: Database, file: string): void {
+  const sql = `SELECT (page_count - 2 * freelist_count) * page_size AS bytes
+    FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
+  const needed = SPACE_FACTOR * Number(database.prepare(sql).get()!.bytes);
+  const { bavail, bsize } = statfsSync(file);
+  if (bavail * bsize < needed)
+    throw new Error(
+      `to erase overwritten values, its disk needs ${Math.ceil(needed / 1e6)} MB of free space`,
+    );
+}
+
+function beginCopy(database: Database, table: Table): void {
+  const { name, columns, keys } = table;
+  database.exec(`CREATE TABLE ${COPY} ${bodyOf(table.definitions('table')[0]!)}`);
+  // A program that knows only the first name of an index has created that index again.
+  for (const index of table.definitions('index'))
+    if (!index.name.endsWith('_2')) database.exec(`DROP INDEX IF EXISTS ${quoted(twinOf(index.name))}`);
+  for (const index of table.definitions('index')) {
+    const kind = index.sql.startsWith('CREATE UNIQUE') ? 'UNIQUE INDEX' : 'INDEX';
+    database.exec(`CREATE ${kind} ${quoted(twinOf(index.name))} ON ${COPY} ${bodyOf(index)}`);
+  }
+  // The row is read from the table, because another trigger may have changed it since.
+  const mirror = (row: string): string => {
+    const key = keys.map((column) => `${row}.${column}`);
+    return `DELETE FROM ${COPY} WHERE (${keys}) = (${key});
+      INSERT INTO ${COPY} (${columns}) SELECT ${columns} FROM ${name}
+      WHERE (${keys}) = (${key}) AND (${key}) <= (${table.lastCopied});`;
+  };
+  for (const [event, rows] of Object.entries(MIRRORS))
+    database.exec(
+      `CREATE TRIGGER ${COPY}_${event} AFTER ${event} ON ${name} BEGIN ${rows.map(mirror).join('')} END`,
+    );
+}
+
+function dropMirrors(database: Database): void {
+  for (const event of Object.keys(MIRRORS)) database.exec(`DROP TRIGGER IF EXISTS ${COPY}_${event}`);
+}
+
+function copyRows(database: Database): void {
+  const source = database.prepare(`SELECT tbl_name FROM sqlite_master WHERE name = '${COPY}_insert'`).get();
+  const table = new Table(database, String(source?.tbl_name));
+  const { name, columns, keys } = table;
+  // The first search or receipt adds columns and indexes.
+  if (table.shape !== new Table(database, COPY).shape) {
+    abandonCopy(database);
+    return;
+  }
+
+  const isEmpty = database.prepare(table.lastCopied).get() === undefined;
+  const later = `FROM ${name} WHERE (${keys}) > (${table.lastCopied}) ORDER BY ${keys}`;
+  const rest = isEmpty ? `FROM ${name} ORDER BY ${keys}` : later;
+  const count = table.stepLength(rest);
+  const expected = table.firstKeys(rest, count + 1);
+  // An index has the keys too. If the copy took them from there, the check below would miss a damaged row.
+  const hasRowid = !table.definitions('table')[0]!.sql.endsWith('WITHOUT ROWID');
+  const rows = hasRowid
+    ? `FROM ${name} WHERE rowid IN (SELECT rowid ${rest} LIMIT ${count})`
+    : `${rest} LIMIT ${count}`;
+  database.exec(`INSERT INTO ${COPY} (${columns}) SELECT ${columns} ${rows}`);
+
+  // SQLite does not notice a damaged key, which could make the copy skip rows.
+  const copied = table
+    .firstKeys(`FROM ${COPY} ORDER BY ${keys.map((key) => `${key} DESC`)}`, count)
+    .reverse();
+  if (String([...copied, ...table.firstKeys(later, 1)]) !== String(expected))
+    throw corruption(`the keys of the table ${name} are malformed`);
+  if (expected.length === count) replaceByCopy(database, table);
+}
+
+function replaceByCopy(database: Database, table: Table): void {
+  dropMirrors(database);
+  const triggers = table.definitions('trigger');
+  for (const { name } of triggers) database.exec(`DROP TRIGGER ${quoted(name)}`);
+  database.exec(`ALTER TABLE ${table.name} RENAME TO ${TRASH}; ALTER TABLE ${COPY} RENAME TO ${table.name}`);
+  for (const { sql } of triggers) database.exec(sql);
+}
+
+function emptyTrash(database: Database): void {
+  const trash = new Table(database, TRASH);
+  const rows = `FROM ${TRASH} ORDER BY ${trash.keys}`;
+  const sql = `DELETE FROM ${TRASH} WHERE (${trash.keys}) IN (SELECT ${trash.keys} ${rows} LIMIT ?)`;
+  if (Number(database.prepare(sql).run(trash.stepLength(rows)).changes) === 0)
+    database.exec(`DROP TABLE ${TRASH}`);
+}
