@@ -26,8 +26,8 @@ const SPACE_FACTOR = 1.25;
 /** For the steps. Otherwise, the app's views and foreign keys would follow a renamed table into the trash. */
 export const REWRITE_PRAGMAS = { legacy_alter_table: 1, foreign_keys: 0 } as const;
 
-/** The triggers that keep the copy current, with the rows that each looks at. */
-const MIRRORS = { insert: ['NEW'], update: ['OLD', 'NEW'], delete: ['OLD'] } as const;
+/** The writes that a trigger repeats in the copy. */
+const MIRRORS = ['insert', 'update', 'delete'] as const;
 
 interface Definition {
   readonly name: string;
@@ -148,21 +148,19 @@ function beginCopy(database: Database, table: Table): void {
     const kind = index.sql.startsWith('CREATE UNIQUE') ? 'UNIQUE INDEX' : 'INDEX';
     database.exec(`CREATE ${kind} ${quoted(twinOf(index.name))} ON ${COPY} ${bodyOf(index)}`);
   }
+  const keyOf = (row: string): string => keys.map((column) => `${row}.${column}`).join();
+  const remove = (row: string): string => `DELETE FROM ${COPY} WHERE (${keys}) = (${keyOf(row)});`;
   // The row is read from the table, because another trigger may have changed it since.
-  const mirror = (row: string): string => {
-    const key = keys.map((column) => `${row}.${column}`);
-    return `DELETE FROM ${COPY} WHERE (${keys}) = (${key});
-      INSERT INTO ${COPY} (${columns}) SELECT ${columns} FROM ${name}
-      WHERE (${keys}) = (${key}) AND (${key}) <= (${table.lastCopied});`;
-  };
-  for (const [event, rows] of Object.entries(MIRRORS))
-    database.exec(
-      `CREATE TRIGGER ${COPY}_${event} AFTER ${event} ON ${name} BEGIN ${rows.map(mirror).join('')} END`,
-    );
+  const add = `INSERT INTO ${COPY} (${columns}) SELECT ${columns} FROM ${name}
+    WHERE (${keys}) = (${keyOf('NEW')}) AND (${keyOf('NEW')}) <= (${table.lastCopied});`;
+  // `REPLACE` runs no trigger for the row that it deletes.
+  const bodies = { insert: remove('NEW') + add, update: remove('OLD') + add, delete: remove('OLD') };
+  for (const event of MIRRORS)
+    database.exec(`CREATE TRIGGER ${COPY}_${event} AFTER ${event} ON ${name} BEGIN ${bodies[event]} END`);
 }
 
 function dropMirrors(database: Database): void {
-  for (const event of Object.keys(MIRRORS)) database.exec(`DROP TRIGGER IF EXISTS ${COPY}_${event}`);
+  for (const event of MIRRORS) database.exec(`DROP TRIGGER IF EXISTS ${COPY}_${event}`);
 }
 
 function copyRows(database: Database): void {
