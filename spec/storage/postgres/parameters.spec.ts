@@ -5,6 +5,7 @@ import pg from 'pg';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { OptionsError } from '../../../src/index.ts';
 import { type PostgresOptions, postgres } from '../../../src/storage/postgres/index.ts';
+import { Authority } from '../../support/certificates.ts';
 
 const URL = 'postgres://shop:s3cret@db.invalid:6432/orders';
 const PLACE = 'schema beamish of db.invalid:6432/orders';
@@ -73,21 +74,16 @@ it('a dbname that differs from the path is refused, and the error names the data
   );
 });
 
-it.each([
-  'channel_binding=require',
-  'gssencmode=require',
-  'require_auth=scram-sha-256',
-  'requiressl=1',
-  'sslcertmode=require',
-  'sslaccept=strict',
-  'ssl_min_protocol_version=TLSv1.2',
-])('%s is refused only without TLS', (query) => {
-  for (const more of ['', '&sslmode=disable', '&sslmode=verify-full&sslmode=disable'])
-    expect(outcomeOf(query + more)).toContain(`parameter ${query.split('=')[0]} demands protection`);
-  expect(outcomeOf(`${query}&sslmode=verify-full`)).toBe(PLACE);
-  vi.stubEnv('PGSSLMODE', 'verify-full');
-  expect(outcomeOf(query)).toBe(PLACE);
-});
+it.each(['channel_binding=require', 'requiressl=1', 'sslaccept=strict', 'ssl_min_protocol_version=TLSv1.2'])(
+  '%s is refused only without TLS',
+  (query) => {
+    for (const more of ['', '&sslmode=disable', '&sslmode=verify-full&sslmode=disable'])
+      expect(outcomeOf(query + more)).toContain(`parameter ${query.split('=')[0]} demands protection`);
+    expect(outcomeOf(`${query}&sslmode=verify-full`)).toBe(PLACE);
+    vi.stubEnv('PGSSLMODE', 'verify-full');
+    expect(outcomeOf(query)).toBe(PLACE);
+  },
+);
 
 it.each([
   'database=other',
@@ -111,6 +107,26 @@ it.each([
   expect(outcomeOf(query)).toMatch(new RegExp(`^postgres: .* ${query.split('=')[0]}\\b`));
 });
 
+it.each([
+  'gssencmode=require',
+  'require_auth=scram-sha-256',
+  'require_auth=!password',
+  'require_auth=none',
+  'sslcertmode=require',
+  'channel_binding=Require',
+  'requirepeer=postgres&host=/run/postgresql',
+])('%s, which pg cannot enforce, is refused by its name with and without TLS', (query) => {
+  for (const more of ['', '&sslmode=verify-full'])
+    expect(outcomeOf(query + more)).toContain(`parameter ${query.split('=')[0]} `);
+});
+
+it('sslcertmode=disable is refused only if pg would send a certificate', () => {
+  const connectionString = `${URL}?sslcertmode=disable`;
+  const ssl = new Authority('test').issue({ hosts: ['localhost'] });
+  expect(() => postgres(new pg.Pool({ connectionString, ssl }))).toThrow('parameter sslcertmode ');
+  expect(outcomeOf('sslcertmode=disable&sslmode=verify-full')).toBe(PLACE);
+});
+
 it('an unknown parameter is not named if it may be a part of a password', () => {
   expect(outcomeOf('password=a&s3cret=b')).toContain('a parameter of the URL is unknown');
 });
@@ -121,6 +137,7 @@ it.each([
   ['PGSSLMODE', 'require\r', 'sslmode=disable'],
   ['PGSSLROOTCERT', 'system', 'sslmode=verify-full'],
   ['PGSSLMINPROTOCOLVERSION', 'TLSv1.3', 'sslmode=verify-full&ssl_min_protocol_version=TLSv1.2'],
+  ['PGGSSENCMODE', 'require', 'gssencmode=disable'],
   ['PGHOSTADDR', '192.0.2.1', 'hostaddr=db.invalid'],
   ['PGTARGETSESSIONATTRS', 'read-only', 'target_session_attrs=any'],
 ])('the variable %s is checked, unless it is blank or the URL overrides it', (variable, value, override) => {

@@ -2,6 +2,7 @@
 import { execFile } from 'node:child_process';
 import { chmodSync } from 'node:fs';
 import { join } from 'node:path';
+import { TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
@@ -15,8 +16,15 @@ import { fill, storageAt, useServer } from './server.ts';
 const SESSION = `SELECT concat_ws(' ', current_database(), current_user, ssl) AS session
   FROM pg_stat_ssl WHERE pid = pg_backend_pid()`;
 
+const WEAK_LOGINS = ['password', 'md5', 'trust'];
+
 describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
-  const running = useServer({ hba: ['host all ada all scram-sha-256'] });
+  const running = useServer({
+    hba: [
+      'host all ada all scram-sha-256',
+      ...WEAK_LOGINS.map((method) => `host all by_${method} all ${method}`),
+    ],
+  });
   const urlWith = (rest: string) =>
     running.server.urlOf(rest.replace('CA', join(running.server.folder, 'ca.pem')), 'ada:s3cret');
 
@@ -33,6 +41,9 @@ describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
     for (const sql of [
       "CREATE ROLE ada LOGIN PASSWORD 's3cret'",
       'CREATE DATABASE shop OWNER ada',
+      ...WEAK_LOGINS.map(
+        (method) => `SET password_encryption = md5; CREATE ROLE by_${method} LOGIN PASSWORD 's3cret'`,
+      ),
       'ALTER SYSTEM SET ssl = on',
     ])
       await server.query(sql);
@@ -71,6 +82,10 @@ describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
     ['shop?host=localhost&sslmode=prefer&sslrootcert=CA', 'shop ada t'],
     ['shop?channel_binding=require', 'refused'],
     ['shop?gssencmode=require', 'refused'],
+    ['shop?host=localhost&sslmode=verify-full&sslrootcert=CA&gssencmode=require', 'refused'],
+    ['shop?host=localhost&sslmode=verify-full&sslrootcert=CA&require_auth=md5', 'refused'],
+    ['shop?host=localhost&sslmode=verify-full&sslrootcert=CA&channel_binding=yes', 'refused'],
+    ['shop?requirepeer=nobody', 'shop ada f'],
     ['shop?target_session_attrs=standby', 'refused'],
     ['shop?service=missing', 'refused'],
     ['shop?sslmod=require', 'refused'],
@@ -93,6 +108,20 @@ describe('a URL beside psql', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await byBeamish(urlWith('shop?sslmode=no-verify&channel_binding=require'))).toBe('shop ada t');
     expect(login).toHaveBeenCalledWith('SCRAM-SHA-256-PLUS', expect.anything());
   });
+
+  it.each(WEAK_LOGINS)(
+    'channel_binding=require refuses a login by %s, and sends no password',
+    async (method) => {
+      const url = urlWith(`shop?host=localhost&sslmode=verify-full&sslrootcert=CA&user=by_${method}`);
+      expect(await byBeamish(url)).toBe(`shop by_${method} t`);
+      const write = vi.spyOn(TLSSocket.prototype, 'write');
+      onTestFinished(() => write.mockRestore());
+      expect(await byPsql(`${url}&channel_binding=require`)).toBe('refused');
+      await expect(byBeamish(`${url}&channel_binding=require`)).rejects.toThrow('SCRAM-SHA-256-PLUS');
+      // Each message with a password begins with "p".
+      expect(write.mock.calls.filter(([bytes]) => String(bytes).startsWith('p'))).toEqual([]);
+    },
+  );
 
   it('a command refuses a URL with a schema, and finds the stored keys with the flag that it advises', async () => {
     await fill(storageAt(urlWith('shop'), {}), ['room/kept']);

@@ -10,6 +10,7 @@ import tls, { type ConnectionOptions } from 'node:tls';
 import type pg from 'pg';
 import { OptionsError } from '../../errors.ts';
 import { ifSet } from '../../settings.ts';
+import { withChannelBinding } from './channel-binding.ts';
 import type { Server } from './source.ts';
 
 interface Context {
@@ -100,6 +101,22 @@ const rootCert: Rule = (path, server, context) => {
   return (path === 'system' ? needsTls() : tlsFile('ca'))(path, server, context);
 };
 
+const channelBinding: Rule = (value, ...rest) =>
+  ['', 'disable', 'prefer', 'require'].includes(value)
+    ? needsTls('', 'disable', 'prefer')(value, ...rest)
+    : 'has an unknown value. Use require, or disable';
+
+/** libpq checks the server's user only on a Unix socket. */
+const requirePeer: Rule = (user, server, context) =>
+  server.host.startsWith('/') &&
+  refuse("Remove it, and let only the server's user write the socket's folder", '')(user, server, context);
+
+/** `pg` offers its certificate if it has one, and does not notice whether the server asks for it. */
+const certMode: Rule = (mode, server, context) =>
+  (mode !== 'disable' || Boolean(tlsOf(server).cert)) &&
+  refuse('Remove it, and give sslcert only if you want to send one', '', 'allow')(mode, server, context);
+
+const USE_TLS = 'Remove it, and set sslmode=verify-full, which encrypts and proves who the server is';
 const PRIMARY = 'Nodes need the primary server, so remove it';
 const IN_POOL = 'Remove it, and pass a Pool with the option ssl';
 
@@ -152,9 +169,12 @@ const TABLE: readonly (readonly [names: string, rule: Rule])[] = [
   ['replication', (value) => !/^(?:0|false|off|no)?$/.test(value) && 'allows no ordinary SQL. Remove it'],
 
   // Demands for protection.
-  ['channel_binding gssencmode', needsTls('disable', 'prefer')],
-  ['require_auth requirepeer requiressl', needsTls('', '0', 'none')],
-  ['sslcertmode', needsTls('disable', 'allow')],
+  ['channel_binding', channelBinding],
+  ['requiressl', needsTls('', '0')],
+  ['gssencmode', refuse(USE_TLS, '', 'disable', 'prefer')],
+  ['require_auth', refuse(USE_TLS, '')],
+  ['requirepeer', requirePeer],
+  ['sslcertmode', certMode],
   ['sslaccept', sslAccept],
   ['ssl_min_protocol_version', minVersion],
 
@@ -224,5 +244,5 @@ export function followParameters(
   const refusal = refusalOf(config, server, context);
   if (refusal !== undefined) throw new OptionsError('postgres', `postgres: ${refusal}`);
   const binding = given.get('channel_binding') || ifSet(process.env.PGCHANNELBINDING);
-  return binding === 'require' ? { ...config, enableChannelBinding: true } : config;
+  return binding === 'require' ? withChannelBinding(config) : config;
 }
