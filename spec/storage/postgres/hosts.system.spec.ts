@@ -57,6 +57,16 @@ describe('with a server', needs('PostgreSQL'), () => {
     Promise.all(KEYS.map((key) => node.client(Counter(key), { timeout: 60_000 })[method]()));
   const owners = () => server.query(`SELECT host, count(*) FROM ${schema}.shards GROUP BY 1 ORDER BY 1`);
 
+  it('a host whose tables were all emptied says what it lacks, and goes on when that is back', async () => {
+    const counter = (await start()).client(Counter('a'), { timeout: 60_000 });
+    await counter.add();
+    await server.query(`CREATE TABLE kept_${schema} AS TABLE ${schema}.beamish_version;
+      TRUNCATE ${schema}.beamish_version, ${schema}.hosts, ${schema}.shards, ${schema}.states`);
+    expect(await nodes.logged(/cannot renew the lease/)).toContain('beamish_version is empty');
+    await server.query(`INSERT INTO ${schema}.beamish_version TABLE kept_${schema}`);
+    expect(await counter.get()).toBe(0);
+  });
+
   it('renewals do what their model in the simulations does', async () => {
     const run = fc.constantFrom('a', 'b', 'c');
     const number = fc.integer({ min: 1, max: 6 });

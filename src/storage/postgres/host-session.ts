@@ -89,9 +89,12 @@ export class HostSession implements Session {
   /** Reads the rows, and the salt, which a restore may have changed. */
   async #look(): Promise<HostRow[]> {
     const { schema } = this.#database;
-    const { salt, hosts } = await this.#query<{ salt: string; hosts: StoredRow[] | null }>(
+    const found = await this.#query<{ salt: string; hosts: StoredRow[] | null } | undefined>(
       `SELECT salt, ${listOfHosts(schema)} AS hosts FROM ${schema}.beamish_version`,
     );
+    if (found === undefined)
+      throw new Error(`the table ${schema}.beamish_version is empty. Restore its row, or a backup`);
+    const { salt, hosts } = found;
     this.#salt = salt;
     // To compare takes time, and without a mark there is nothing to compare.
     const marks = hosts?.some(({ cookies }) => cookies) ? await this.#ownMarks() : undefined;
