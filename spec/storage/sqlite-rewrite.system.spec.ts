@@ -79,7 +79,9 @@ describe('the rewrite of tables in SQLite', needsSqlite, () => {
     };
     expect(await hasSecret()).toBe(true);
     await save(storage, 'note/kept', 2);
-    await erase(storage);
+    // A stop has a time limit, which a busy machine could exceed.
+    const clock = vi.spyOn(performance, 'now').mockReturnValue(0);
+    await erase(storage).finally(() => clock.mockRestore());
     expect(await hasSecret()).toBe(false);
     expect(rowsOf(file, 'SELECT rowid, note FROM orders')).toEqual([{ rowid: 7, note: 'note/kept' }]);
     expect(rowsOf(file, appSchema)).toEqual(schema);

@@ -1,5 +1,5 @@
 /** The database file of `sqlite()`: its format, how it is opened, and what its errors mean. */
-import { existsSync, rmSync, statSync } from 'node:fs';
+import { existsSync, rmSync, statfsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { MissingStorageError } from '../reader.ts';
@@ -129,6 +129,21 @@ export function prepareTables(database: Database, file: string, mayCreate: boole
   database.exec(SCHEMA);
   createIndex(database, 'entities_alarms', 'entities (shard, alarm) WHERE alarm IS NOT NULL');
   if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
+}
+
+/** The space that must be free for a rewrite, as a multiple of the data. */
+const SPACE_FACTOR = 1.25;
+
+/** Throws if the copy of a table could take the space that saves need. A copy first uses free pages. */
+export function checkSpace(database: Database, file: string): void {
+  const sql = `SELECT (page_count - 2 * freelist_count) * page_size AS bytes
+    FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
+  const needed = SPACE_FACTOR * Number(database.prepare(sql).get()!.bytes);
+  const { bavail, bsize } = statfsSync(file);
+  if (bavail * bsize < needed)
+    throw new Error(
+      `to erase overwritten values, its disk needs ${Math.ceil(needed / 1e6)} MB of free space`,
+    );
 }
 
 export const DATA_TABLES = ['entities', ...INDEX_TABLES, ...APPEND_TABLES, ...ROW_TABLES];

@@ -2,7 +2,11 @@
  * The names that a rewrite (`rewrite.ts`) adds to the database. SQLite cannot rename an index, so each index
  * has two names, and changes to the other one with each rewrite of its table.
  */
-import type { Database } from './appends.ts';
+
+interface Database {
+  exec(sql: string): void;
+  prepare(sql: string): { get(name: string): unknown };
+}
 
 /** When the last rewrite of each table began. */
 export const TIMES = 'entity_rewrites';

@@ -11,17 +11,14 @@
  *
  * The database itself says how far the work is, so any OS process can do the next step, also after a crash.
  */
-import { statfsSync } from 'node:fs';
 import type { Database } from './appends.ts';
-import { corruption, DATA_TABLES } from './file.ts';
+import { checkSpace, corruption, DATA_TABLES } from './file.ts';
 import { COPY, exists, TIMES, TRASH, twinOf } from './rewrite-names.ts';
 
 const EVERY_MS = 86_400_000;
 /** A step ends with so many rows, or with the row that exceeds so many bytes. Other writes wait for it. */
 const STEP_ROWS = 500;
 const STEP_BYTES = 500_000;
-/** The space that must be free, as a multiple of the data. */
-const SPACE_FACTOR = 1.25;
 
 /** For the steps. Otherwise, the app's views and foreign keys would follow a renamed table into the trash. */
 export const REWRITE_PRAGMAS = { legacy_alter_table: 1, foreign_keys: 0 } as const;
@@ -124,18 +121,6 @@ function noteTables(database: Database, nowMs: number): void {
   const sql = `INSERT INTO ${TIMES} SELECT name, ? FROM sqlite_master WHERE name IN ('${DATA_TABLES.join("', '")}')
     ON CONFLICT DO UPDATE SET ms = excluded.ms WHERE ms > excluded.ms + ${EVERY_MS}`;
   database.prepare(sql).run(nowMs);
-}
-
-/** The copy must not take the space that saves need. It first uses the pages that the last trash has freed. */
-function checkSpace(database: Database, file: string): void {
-  const sql = `SELECT (page_count - 2 * freelist_count) * page_size AS bytes
-    FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
-  const needed = SPACE_FACTOR * Number(database.prepare(sql).get()!.bytes);
-  const { bavail, bsize } = statfsSync(file);
-  if (bavail * bsize < needed)
-    throw new Error(
-      `to erase overwritten values, its disk needs ${Math.ceil(needed / 1e6)} MB of free space`,
-    );
 }
 
 function beginCopy(database: Database, table: Table): void {

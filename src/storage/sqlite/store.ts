@@ -145,18 +145,14 @@ export interface StoreRequests extends IndexRequests, SweepRequests {
   release(blanks: readonly Held[]): Promise<void>;
   restore(blank: Held, nowMs: number): Promise<void>;
   /** Does one step of `rewrite.ts`. Resolves with whether more may be left. */
-  rewrite(nowMs: number): Promise<boolean>;
-  /** Begins to rewrite all tables, if this session has changed a key, or its sweep has deleted something. */
-  finish(nowMs: number): Promise<void>;
+  rewrite(nowMs: number, busyMs?: number): Promise<boolean>;
+  /** Resolves with false, and does nothing, unless this session has changed a key, or swept something. */
+  makeAllDue(nowMs: number, busyMs: number): Promise<boolean>;
   /** Throws if the database cannot be used. */
   check(): void;
   /** Resolves with whether the connection has closed. */
   close(): Promise<boolean>;
 }
-
-/** How long a stop rewrites tables, and waits for another program's lock. The next run does the rest. */
-const FINISH_MS = 2_000;
-const FINISH_BUSY_MS = 100;
 
 const NO_PARTS: Parts = {};
 
@@ -269,21 +265,6 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
     }
   };
 
-  const rewrite = async (nowMs: number, busyMs?: number): Promise<boolean> => {
-    const alone = { pragmas: REWRITE_PRAGMAS, busyMs };
-    // A database in memory has no file that could keep anything.
-    const step = (database: Database): boolean =>
-      connection.place !== '' && rewriteStep(database, file, nowMs);
-    try {
-      return await transactions.run(step, never, alone);
-    } catch (error) {
-      if (isLocked((error as Error).cause ?? error)) return false;
-      // The table may be damaged, or the disk full. The other tables and the saves must not suffer from that.
-      await transactions.run(abandonCopy, never, alone);
-      throw error;
-    }
-  };
-
   return {
     ...indexRequests((work) => transactions.run(() => work(termRows))),
     ...sweepRequests((work) =>
@@ -359,18 +340,25 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       transactions.run(() => {
         if (place === connection.place) statements.restore.run(toText(key), tokenOf(id, saved), nowMs);
       }),
-    rewrite: (nowMs) => rewrite(nowMs),
-    finish: async (nowMs) => {
-      if (!hasWritten) return;
-      hasWritten = false;
-      const endMs = performance.now() + FINISH_MS;
-      const alone = { pragmas: {}, busyMs: FINISH_BUSY_MS };
+    rewrite: async (nowMs, busyMs) => {
+      const alone = { pragmas: REWRITE_PRAGMAS, busyMs };
+      // A database in memory has no file that could keep anything.
+      const step = (database: Database): boolean =>
+        connection.place !== '' && rewriteStep(database, file, nowMs);
       try {
-        await transactions.run((database) => makeAllDue(database, nowMs), never, alone);
-        while (performance.now() < endMs && (await rewrite(nowMs, FINISH_BUSY_MS)));
-      } catch {
-        // The sweep of the next run does the work within a day, and reports a failure that lasts.
+        return await transactions.run(step, never, alone);
+      } catch (error) {
+        if (isLocked((error as Error).cause ?? error)) return false;
+        // The table may be damaged, or the disk full. Other tables and saves must not suffer from that.
+        await transactions.run(abandonCopy, never, alone);
+        throw error;
       }
+    },
+    makeAllDue: async (nowMs, busyMs) => {
+      if (!hasWritten) return false;
+      await transactions.run((database) => makeAllDue(database, nowMs), never, { pragmas: {}, busyMs });
+      hasWritten = false;
+      return true;
     },
     check: () => connection.check(),
     close: () => transactions.close(),
