@@ -381,7 +381,7 @@ describe('SQLite keeps no overwritten value', needsSqlite, () => {
     expect(filesWith(join(file, '..'), 'xxxxxxxx')).toEqual([]);
     const database = new (load().DatabaseSync)(file);
     onTestFinished(() => database.close());
-    expect(database.prepare('SELECT ms FROM entity_rewrites').get()!.ms).toBeLessThanOrEqual(Date.now());
+    expect(database.prepare('SELECT ms FROM beamish_rewrites').get()!.ms).toBeLessThanOrEqual(Date.now());
   });
 
   it('in a log that is never idle', () => {

@@ -6,8 +6,10 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { entity, type Storage, sqlite } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
+import { writeBackup } from '../../src/storage/backup/index.ts';
 import type { Database } from '../../src/storage/sqlite/appends.ts';
 import { DATA_TABLES, load } from '../../src/storage/sqlite/file.ts';
+import { COPY, TRASH } from '../../src/storage/sqlite/rewrite-names.ts';
 import { needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 
@@ -142,7 +144,7 @@ describe('the rewrite of tables in SQLite', needsSqlite, () => {
     let copies = 0;
     for (const day of [1, 2]) {
       await sweep(storage, day, async () => {
-        if (has(file, 'entity_copy')) copies += 1;
+        if (has(file, COPY)) copies += 1;
         write(300);
         if (next(4) === 0) await storage.close!();
       });
@@ -157,16 +159,12 @@ describe('the rewrite of tables in SQLite', needsSqlite, () => {
     const { file, storage } = newStorage();
     await fill(storage, 1_200);
     await sweep(storage, 0);
-    await sweep(
-      storage,
-      1,
-      () => has(file, 'entity_copy') && rowsOf(file, 'SELECT 1 FROM entity_copy').length > 0,
-    );
+    await sweep(storage, 1, () => has(file, COPY) && rowsOf(file, `SELECT 1 FROM ${COPY}`).length > 0);
     await storage.close!();
-    expect(rowsOf(file, 'SELECT 1 FROM entity_copy')).toHaveLength(500);
+    expect(rowsOf(file, `SELECT 1 FROM ${COPY}`)).toHaveLength(500);
     await sweep(storage, 1);
-    expect([has(file, 'entity_copy'), has(file, 'entity_trash')]).toEqual([false, false]);
-    await sweep(storage, 1.9, () => expect(has(file, 'entity_copy')).toBe(false));
+    expect([has(file, COPY), has(file, TRASH)]).toEqual([false, false]);
+    await sweep(storage, 1.9, () => expect(has(file, COPY)).toBe(false));
     expect(await storage.keys!('note')).toHaveLength(1_200);
   });
 
@@ -174,7 +172,7 @@ describe('the rewrite of tables in SQLite', needsSqlite, () => {
     const { file, storage } = newStorage();
     await fill(storage, 10);
     await sweep(storage, 0);
-    await sweep(storage, 1, () => has(file, 'entity_copy'));
+    await sweep(storage, 1, () => has(file, COPY));
     using(file, (database) => database.exec('ALTER TABLE entities ADD more; UPDATE entities SET more = 1'));
     for (const day of [1, 2]) await sweep(storage, day);
     expect(rowsOf(file, 'SELECT 1 FROM entities WHERE more = 1')).toHaveLength(10);
@@ -189,6 +187,102 @@ describe('the rewrite of tables in SQLite', needsSqlite, () => {
     );
     await sweep(storage, 2);
     expect(rowsOf(file, "SELECT 1 FROM sqlite_master WHERE name GLOB 'entities_alarms*'")).toHaveLength(1);
+  });
+
+  it("leaves the app's tables alone, also if their names are like ours", async () => {
+    const { file, storage } = newStorage();
+    const names = ['entity_copy', 'entity_trash', 'entity_rewrites'];
+    for (const name of names)
+      using(file, (database) =>
+        database.exec(`CREATE TABLE ${name} (id PRIMARY KEY); INSERT INTO ${name} VALUES (1)`),
+      );
+    await fill(storage, 10);
+    for (const day of [0, 1]) await sweep(storage, day);
+    for (const name of names) expect(rowsOf(file, `SELECT id FROM ${name}`)).toEqual([{ id: 1 }]);
+  });
+
+  it.each([
+    [
+      'trigger',
+      'CREATE TRIGGER tidy AFTER DELETE ON Entities BEGIN DELETE FROM orders WHERE note = OLD.key; END',
+    ],
+    ['index', 'CREATE INDEX orders_of ON entities (shard); CREATE UNIQUE INDEX orders_of_2 ON orders (note)'],
+    ['partial index', 'CREATE INDEX "orders (due)" ON entities (alarm) WHERE entities.shard = 1'],
+  ])("keeps the app's %s on our table as it is", async (_, sql) => {
+    const { file, storage } = newStorage();
+    await fill(storage, 10);
+    using(file, (database) =>
+      database.exec(`CREATE TABLE orders AS SELECT key AS note FROM entities; ${sql}`),
+    );
+    const appSchema = "SELECT name, sql FROM sqlite_master WHERE sql LIKE '%orders%' ORDER BY name";
+    const schema = rowsOf(file, appSchema);
+    for (const day of [0, 1]) await sweep(storage, day);
+    expect(rowsOf(file, 'SELECT 1 FROM orders')).toHaveLength(10);
+    expect(rowsOf(file, appSchema)).toEqual(schema);
+    expect(has(file, 'entities_alarms_2')).toBe(true);
+  });
+
+  it.each([`TRIGGER ${COPY}_update`, `TABLE ${COPY}`])('recovers from DROP %s by a tool', async (what) => {
+    const { file, storage } = newStorage();
+    await fill(storage, 600);
+    await sweep(storage, 0);
+    await sweep(storage, 1, () => has(file, COPY) && rowsOf(file, `SELECT 1 FROM ${COPY}`).length > 0);
+    await storage.close!();
+    using(file, (database) => database.exec(`DROP ${what}`));
+    await save(storage, 'note/1000x', 'new');
+    await sweep(storage, 1);
+    expect((await storage.open('note/1000x')).state).toBe('new');
+  });
+
+  it('finds the next rows without reading those that it has copied', async () => {
+    const { file, storage } = newStorage();
+    await fill(storage, 1);
+    using(file, (database) =>
+      database.exec(`CREATE TABLE entity_terms (term TEXT, key TEXT, PRIMARY KEY (term, key)) WITHOUT ROWID;
+        INSERT INTO entity_terms VALUES ('active', 'a')`),
+    );
+    await sweep(storage, 0);
+    const { prototype } = load().DatabaseSync;
+    const { prepare } = prototype;
+    const plans = new Set<unknown>();
+    const spy = vi.spyOn(prototype, 'prepare').mockImplementation(function (this: Database, sql) {
+      if (String(sql).includes('FROM entity_terms WHERE'))
+        plans.add(prepare.call(this, `EXPLAIN QUERY PLAN ${sql}`).get().detail);
+      return prepare.call(this, sql);
+    });
+    await sweep(storage, 1).finally(() => spy.mockRestore());
+    expect([...plans]).toEqual([expect.stringContaining('(term,key)>')]);
+  });
+
+  it.each([COPY, TRASH])('keeps %s out of a backup', async (table) => {
+    const { file, storage } = newStorage();
+    await fill(storage, 600);
+    await save(storage, 'note/zoe', 'secret');
+    await sweep(storage, 0);
+    await sweep(storage, 1, () => has(file, table));
+    await storage.remove('note/zoe', (await storage.open('note/zoe')).token);
+    const backup = `${file}.backup`;
+    await writeBackup(abilitiesOf(storage).onDisk!, backup);
+    expect(readFileSync(backup).includes('secret')).toBe(false);
+    expect(rowsOf(backup, `SELECT name FROM sqlite_master WHERE sql LIKE '%${table}%'`)).toEqual([]);
+    expect(rowsOf(backup, 'SELECT 1 FROM entities')).toHaveLength(600);
+  });
+
+  it('rewrites only if some program has written since the last time', async () => {
+    const { file, storage } = newStorage();
+    const rewrites = async (day: number): Promise<boolean> => {
+      let hasCopied = false;
+      await sweep(storage, day, () => {
+        hasCopied ||= has(file, COPY);
+      });
+      return hasCopied;
+    };
+    await fill(storage, 10);
+    expect([await rewrites(0), await rewrites(1), await rewrites(2)]).toEqual([false, true, false]);
+    await save(storage, 'note/ada', 1);
+    expect([await rewrites(3), await rewrites(4)]).toEqual([true, false]);
+    using(file, (database) => database.exec("DELETE FROM entities WHERE key = 'note/ada'"));
+    expect([await rewrites(5), await rewrites(6)]).toEqual([true, false]);
   });
 
   it('leaves a table with a damaged key as it is', async () => {

@@ -11,6 +11,7 @@ import type { Database } from '../sqlite/appends.ts';
 import { checkedState, damagedKey, HEAD_COLUMNS, type HeadRow, unsealed } from '../sqlite/checksums.ts';
 import { COLUMNS, checkTables, hasLog, isLocked, load, USER_TABLES } from '../sqlite/file.ts';
 import { fromText } from '../sqlite/key-text.ts';
+import { COPY, MIRRORS, TRASH } from '../sqlite/rewrite-names.ts';
 
 /** A reader waits only while another connection recovers or closes the database. */
 const BUSY_MS = 10_000;
@@ -24,7 +25,7 @@ const { parentPort, workerData: { file, readOnly, sql, values } } = process.getB
 let database;
 try {
   database = new (process.getBuiltinModule('node:sqlite').DatabaseSync)(file, { readOnly });
-  database.exec('PRAGMA busy_timeout = ${BUSY_MS}');
+  database.exec('PRAGMA busy_timeout = ${BUSY_MS}; PRAGMA secure_delete = ON');
   parentPort.postMessage(database.prepare(sql).all(...values).map((row) => Object.values(row)[0]));
 } catch (error) {
   parentPort.postMessage({ ...error, message: error.message });
@@ -54,6 +55,10 @@ function query(file: string, sql: string, ...values: readonly string[]): Promise
   });
 }
 
+/** Selects what an unfinished rewrite has added, triggers first. Its trash has states that are removed. */
+const OF_REWRITE = `SELECT type, name FROM sqlite_master
+  WHERE name IN ('${[COPY, TRASH, ...MIRRORS].join("', '")}') ORDER BY type DESC`;
+
 /**
  * Writes one commit of a database to a new file, which the caller syncs.
  *
@@ -73,6 +78,7 @@ export async function copyDatabase(file: string, to: string): Promise<boolean> {
   const copy = new DatabaseSync(to);
   try {
     const { hasStates } = checkTables(copy, file);
+    for (const { type, name } of copy.prepare(OF_REWRITE).all()) await query(to, `DROP ${type} ${name}`);
     if (hasStates) await checkValues(copy, file);
     return hasStates;
   } finally {

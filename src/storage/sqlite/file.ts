@@ -4,7 +4,7 @@ import { resolve } from 'node:path';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { MissingStorageError } from '../reader.ts';
 import { APPEND_TABLES, type Database } from './appends.ts';
-import { createIndex, REWRITE_TABLES } from './rewrite-names.ts';
+import { COPY, createIndex, dropMirrors, exists, REWRITE_TABLES } from './rewrite-names.ts';
 import { ROW_TABLES } from './rows.ts';
 import { findSqlite, type Sqlite } from './sharing.ts';
 import { INDEX_TABLES } from './terms.ts';
@@ -128,6 +128,8 @@ export function prepareTables(database: Database, file: string, mayCreate: boole
   if (!hasStates && !mayCreate && hasHadLog()) throw new Error(LOST);
   database.exec(SCHEMA);
   createIndex(database, 'entities_alarms', 'entities (shard, alarm) WHERE alarm IS NOT NULL');
+  // If somebody has dropped an unfinished copy, its triggers would fail each write.
+  if (!exists(database, COPY)) dropMirrors(database);
   if (needsFormat) database.exec(`PRAGMA user_version = ${FORMAT}`);
 }
 

@@ -4,16 +4,17 @@
  * `VACUUM` would block all writers for its whole length, and can change the rowids of the app's tables. So
  * each of our tables is replaced by a copy, one table at a time, in short transactions:
  *
- * 1. `COPY` gets the table's columns and indexes, and then its rows, in the order of their keys. It always
- *    has exactly the table's rows up to its own last key, because triggers repeat each write there.
- * 2. With the last rows, the copy takes the name and the triggers of the table, which becomes `TRASH`.
+ * 1. `COPY` gets the table's columns and our indexes, and then its rows, in the order of their keys. It
+ *    always has exactly the table's rows up to its own last key, because triggers repeat each write there.
+ * 2. With the last rows, the copy takes the table's name, its triggers and the app's indexes. The table
+ *    becomes `TRASH`.
  * 3. The rows of `TRASH` are deleted, and it is dropped.
  *
  * The database itself says how far the work is, so any OS process can do the next step, also after a crash.
  */
 import type { Database } from './appends.ts';
 import { checkSpace, corruption, DATA_TABLES } from './file.ts';
-import { COPY, exists, TIMES, TRASH, twinOf } from './rewrite-names.ts';
+import { COPY, dropMirrors, exists, isOurIndex, MIRRORS, TIMES, TRASH, twinOf } from './rewrite-names.ts';
 
 const EVERY_MS = 86_400_000;
 /** A step ends with so many rows, or with the row that exceeds so many bytes. Other writes wait for it. */
@@ -23,8 +24,14 @@ const STEP_BYTES = 500_000;
 /** For the steps. Otherwise, the app's views and foreign keys would follow a renamed table into the trash. */
 export const REWRITE_PRAGMAS = { legacy_alter_table: 1, foreign_keys: 0 } as const;
 
-/** The writes that a trigger repeats in the copy. */
-const MIRRORS = ['insert', 'update', 'delete'] as const;
+/** The `versionOf` each connection after its last step. */
+const versions = new WeakMap<Database, string>();
+
+/** Changes with each write of any connection. */
+function versionOf(database: Database): string {
+  const sql = 'SELECT total_changes(), * FROM pragma_data_version, pragma_schema_version';
+  return JSON.stringify(database.prepare(sql).get());
+}
 
 interface Definition {
   readonly name: string;
@@ -54,17 +61,28 @@ class Table {
   }
 
   definitions(type: 'table' | 'index' | 'trigger'): readonly Definition[] {
-    const sql = 'SELECT name, sql FROM sqlite_master WHERE type = ? AND tbl_name = ? AND sql IS NOT NULL';
+    // A trigger has the name of its table as its author has spelled it.
+    const sql = `SELECT name, sql FROM sqlite_master
+      WHERE type = ? AND tbl_name = ? COLLATE NOCASE AND sql IS NOT NULL`;
     return this.#database.prepare(sql).all(type, this.name) as unknown as Definition[];
   }
 
-  get shape(): string {
-    return [...this.definitions('table'), ...this.definitions('index')].map(bodyOf).sort().join();
+  get ourIndexes(): readonly Definition[] {
+    return this.definitions('index').filter(({ name }) => isOurIndex(name));
   }
 
-  /** Selects the last key of the copy. */
+  get shape(): string {
+    return [...this.definitions('table'), ...this.ourIndexes].map(bodyOf).sort().join();
+  }
+
+  /** The rows of the copy, from the last to the first. */
+  get copiedRows(): string {
+    return `FROM ${COPY} ORDER BY ${this.keys.map((key) => `${key} DESC`)}`;
+  }
+
+  /** Selects the last key of the copy. Without `+`, SQLite would search for it by its first column alone. */
   get lastCopied(): string {
-    return `SELECT ${this.keys} FROM ${COPY} ORDER BY ${this.keys.map((key) => `${key} DESC`)} LIMIT 1`;
+    return `SELECT ${this.keys.map((key) => `+${key}`)} ${this.copiedRows} LIMIT 1`;
   }
 
   /** Returns how many of the rows, given as `FROM … ORDER BY …`, one step takes. */
@@ -88,37 +106,46 @@ class Table {
 
 /** Does one step, in the caller's transaction, with `REWRITE_PRAGMAS`. Returns false if nothing was due. */
 export function rewriteStep(database: Database, file: string, nowMs: number): boolean {
+  if (versions.get(database) !== versionOf(database)) noteWrite(database, nowMs);
+  let hasWorked = true;
   if (exists(database, TRASH)) emptyTrash(database);
   else if (exists(database, COPY)) copyRows(database);
-  else {
-    noteTables(database, nowMs);
-    const sql = `SELECT name FROM ${TIMES} JOIN sqlite_master USING (name) WHERE ms <= ? ORDER BY ms LIMIT 1`;
-    const name = database.prepare(sql).get(nowMs - EVERY_MS)?.name as string | undefined;
-    if (name === undefined) return false;
-    checkSpace(database, file);
-    database.prepare(`UPDATE ${TIMES} SET ms = ? WHERE name = ?`).run(nowMs, name);
-    beginCopy(database, new Table(database, name));
-  }
+  else hasWorked = beginNext(database, file, nowMs);
+  versions.set(database, versionOf(database));
+  return hasWorked;
+}
+
+function beginNext(database: Database, file: string, nowMs: number): boolean {
+  const sql = `SELECT name FROM ${TIMES} JOIN sqlite_master USING (name)
+    WHERE written AND ms <= ? ORDER BY ms LIMIT 1`;
+  const name = database.prepare(sql).get(nowMs - EVERY_MS)?.name as string | undefined;
+  if (name === undefined) return false;
+  checkSpace(database, file);
+  database.prepare(`UPDATE ${TIMES} SET ms = ?, written = 0 WHERE name = ?`).run(nowMs, name);
+  beginCopy(database, new Table(database, name));
   return true;
 }
 
 /** The tables keep their order, so short runs of a node do not rewrite the same table again and again. */
 export function makeAllDue(database: Database, nowMs: number): void {
-  noteTables(database, nowMs);
+  noteWrite(database, nowMs);
   database.prepare(`UPDATE ${TIMES} SET ms = min(ms, ?) - ${EVERY_MS}`).run(nowMs);
 }
 
 /** Turns an unfinished copy into trash. Its table is rewritten when it is due again. */
 export function abandonCopy(database: Database): void {
-  if (!exists(database, COPY)) return;
   dropMirrors(database);
-  database.exec(`ALTER TABLE ${COPY} RENAME TO ${TRASH}`);
+  if (exists(database, COPY)) database.exec(`ALTER TABLE ${COPY} RENAME TO ${TRASH}`);
 }
 
-/** Starts the wait of new tables, and of those whose time came from a wrong clock. */
-function noteTables(database: Database, nowMs: number): void {
-  database.exec(`CREATE TABLE IF NOT EXISTS ${TIMES} (name TEXT PRIMARY KEY, ms REAL) WITHOUT ROWID`);
-  const sql = `INSERT INTO ${TIMES} SELECT name, ? FROM sqlite_master WHERE name IN ('${DATA_TABLES.join("', '")}')
+/** Also starts the wait of new tables, and of those whose time came from a wrong clock. */
+function noteWrite(database: Database, nowMs: number): void {
+  database.exec(
+    `CREATE TABLE IF NOT EXISTS ${TIMES} (name TEXT PRIMARY KEY, ms REAL, written) WITHOUT ROWID`,
+  );
+  database.exec(`UPDATE ${TIMES} SET written = 1 WHERE NOT written`);
+  const sql = `INSERT INTO ${TIMES} SELECT name, ?, 1 FROM sqlite_master
+    WHERE name IN ('${DATA_TABLES.join("', '")}')
     ON CONFLICT DO UPDATE SET ms = excluded.ms WHERE ms > excluded.ms + ${EVERY_MS}`;
   database.prepare(sql).run(nowMs);
 }
@@ -127,12 +154,10 @@ function beginCopy(database: Database, table: Table): void {
   const { name, columns, keys } = table;
   database.exec(`CREATE TABLE ${COPY} ${bodyOf(table.definitions('table')[0]!)}`);
   // A program that knows only the first name of an index has created that index again.
-  for (const index of table.definitions('index'))
-    if (!index.name.endsWith('_2')) database.exec(`DROP INDEX IF EXISTS ${quoted(twinOf(index.name))}`);
-  for (const index of table.definitions('index')) {
-    const kind = index.sql.startsWith('CREATE UNIQUE') ? 'UNIQUE INDEX' : 'INDEX';
-    database.exec(`CREATE ${kind} ${quoted(twinOf(index.name))} ON ${COPY} ${bodyOf(index)}`);
-  }
+  for (const index of table.ourIndexes)
+    if (!index.name.endsWith('_2')) database.exec(`DROP INDEX IF EXISTS ${twinOf(index.name)}`);
+  for (const index of table.ourIndexes)
+    database.exec(`CREATE INDEX ${twinOf(index.name)} ON ${COPY} ${bodyOf(index)}`);
   const keyOf = (row: string): string => keys.map((column) => `${row}.${column}`).join();
   const remove = (row: string): string => `DELETE FROM ${COPY} WHERE (${keys}) = (${keyOf(row)});`;
   // The row is read from the table, because another trigger may have changed it since.
@@ -140,20 +165,19 @@ function beginCopy(database: Database, table: Table): void {
     WHERE (${keys}) = (${keyOf('NEW')}) AND (${keyOf('NEW')}) <= (${table.lastCopied});`;
   // `REPLACE` runs no trigger for the row that it deletes.
   const bodies = { insert: remove('NEW') + add, update: remove('OLD') + add, delete: remove('OLD') };
-  for (const event of MIRRORS)
-    database.exec(`CREATE TRIGGER ${COPY}_${event} AFTER ${event} ON ${name} BEGIN ${bodies[event]} END`);
-}
-
-function dropMirrors(database: Database): void {
-  for (const event of MIRRORS) database.exec(`DROP TRIGGER IF EXISTS ${COPY}_${event}`);
+  for (const [event, body] of Object.entries(bodies))
+    database.exec(`CREATE TRIGGER ${COPY}_${event} AFTER ${event} ON ${name} BEGIN ${body} END`);
 }
 
 function copyRows(database: Database): void {
   const source = database.prepare(`SELECT tbl_name FROM sqlite_master WHERE name = '${COPY}_insert'`).get();
   const table = new Table(database, String(source?.tbl_name));
   const { name, columns, keys } = table;
-  // The first search or receipt adds columns and indexes.
-  if (table.shape !== new Table(database, COPY).shape) {
+  // A tool may have dropped a trigger, and the first search or receipt adds columns and indexes.
+  if (
+    !MIRRORS.every((mirror) => exists(database, mirror)) ||
+    table.shape !== new Table(database, COPY).shape
+  ) {
     abandonCopy(database);
     return;
   }
@@ -171,9 +195,7 @@ function copyRows(database: Database): void {
   database.exec(`INSERT INTO ${COPY} (${columns}) SELECT ${columns} ${rows}`);
 
   // SQLite does not notice a damaged key, which could make the copy skip rows.
-  const copied = table
-    .firstKeys(`FROM ${COPY} ORDER BY ${keys.map((key) => `${key} DESC`)}`, count)
-    .reverse();
+  const copied = table.firstKeys(table.copiedRows, count).reverse();
   if (String([...copied, ...table.firstKeys(later, 1)]) !== String(expected))
     throw corruption(`the keys of the table ${name} are malformed`);
   if (expected.length === count) replaceByCopy(database, table);
@@ -182,9 +204,12 @@ function copyRows(database: Database): void {
 function replaceByCopy(database: Database, table: Table): void {
   dropMirrors(database);
   const triggers = table.definitions('trigger');
+  // The app knows its indexes by their names, so they cannot grow with the copy.
+  const indexes = table.definitions('index').filter(({ name }) => !isOurIndex(name));
   for (const { name } of triggers) database.exec(`DROP TRIGGER ${quoted(name)}`);
+  for (const { name } of indexes) database.exec(`DROP INDEX ${quoted(name)}`);
   database.exec(`ALTER TABLE ${table.name} RENAME TO ${TRASH}; ALTER TABLE ${COPY} RENAME TO ${table.name}`);
-  for (const { sql } of triggers) database.exec(sql);
+  for (const { sql } of [...indexes, ...triggers]) database.exec(sql);
 }
 
 function emptyTrash(database: Database): void {
