@@ -40,14 +40,14 @@ const HELPERS = `
 /** An Elixir node with `Beamish.Entity`, and hosts of `fixtures/entity-host.mjs`, each in an OS process. */
 export class ElixirCluster {
   readonly lab: Lab;
-  readonly #folder: string;
+  readonly folder: string;
   readonly #shell: ChildProcess;
   readonly #lines: AsyncIterator<string>;
   readonly #hosts = new Map<string, ChildProcess>();
 
   private constructor(lab: Lab, folder: string, shell: ChildProcess) {
     this.lab = lab;
-    this.#folder = folder;
+    this.folder = folder;
     this.#shell = shell;
     this.#lines = createInterface({ input: shell.stdout! })[Symbol.asyncIterator]();
     keepErrorsOf(shell);
@@ -60,8 +60,8 @@ export class ElixirCluster {
     const script = path('fixtures/shell.exs');
     const shell = await spawnElixir({ name: 'app@127.0.0.1', cookie, epmdPort, script, args: [] });
     const cluster = new ElixirCluster(lab, await mkdtemp(join(tmpdir(), 'beamish-')), shell);
-    if (commit !== undefined) extract(commit, [LIBRARY], cluster.#folder);
-    const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.#folder, LIBRARY);
+    if (commit !== undefined) extract(commit, [LIBRARY], cluster.folder);
+    const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.folder, LIBRARY);
     // `call.ex` needs a guard of `run.ex`.
     const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
     for (const file of ['reply_error.ex', 'stream.ex', ...parts, 'entity.ex'])
@@ -80,12 +80,24 @@ export class ElixirCluster {
     }
   }
 
-  /** Resolves when the host is connected to all nodes. @param release - the bundled file of Beamish */
-  async start(alive: string, release = compiled('src/index')): Promise<void> {
+  /**
+   * Resolves when the host is connected to `others`, and to the Elixir node.
+   * @param release - the bundled file of Beamish
+   */
+  async start(
+    alive: string,
+    release = compiled('src/index'),
+    { folder = this.folder, others = [...this.#hosts.keys()], registry = true } = {},
+  ): Promise<void> {
     const { cookie, epmdPort: port } = this.lab;
-    const options = { name: `${alive}@127.0.0.1`, cookie, epmd: { mode: 'external', port } };
-    const peers = [...this.#hosts.keys(), 'app'].map((peer) => `${peer}@127.0.0.1`);
-    const args = [path('fixtures/entity-host.mjs'), release, JSON.stringify(options), this.#folder, ...peers];
+    const options = {
+      name: `${alive}@127.0.0.1`,
+      cookie,
+      epmd: { mode: 'external', port },
+      ...(!registry && { registry }),
+    };
+    const peers = [...others, 'app'].map((peer) => `${peer}@127.0.0.1`);
+    const args = [path('fixtures/entity-host.mjs'), release, JSON.stringify(options), folder, ...peers];
     const child = spawn(process.execPath, args);
     keepErrorsOf(child);
     this.#hosts.set(alive, child);
@@ -116,6 +128,6 @@ export class ElixirCluster {
     this.#shell.kill('SIGKILL');
     for (const alive of [...this.#hosts.keys()]) await this.stop(alive, 'SIGKILL');
     await this.lab.close();
-    await rm(this.#folder, { recursive: true });
+    await rm(this.folder, { recursive: true });
   }
 }

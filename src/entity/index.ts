@@ -20,6 +20,7 @@
  * the others to give the new host its share.
  *
  * Heartbeats count only from hosts that have proven that they share the storages (`host/storage-check.ts`).
+ * A starting host takes no keys until then (`host/storage-hold.ts`).
  *
  * Hosts of one folder or SQLite database also find each other through that storage (`host/siblings.ts`). A
  * newcomer takes no shards until it hears each earlier host there, and gets a share only if it asks for one.

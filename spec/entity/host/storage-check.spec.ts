@@ -21,9 +21,10 @@ const counter = (name: string) =>
   }));
 const [Stock, Cart] = [counter('stock'), counter('cart')];
 const Room = entity('room', (self) => ({ host: () => self.node }));
+const Cache = counter('cache').with({ storage: copies(2) });
 
 const full = (name: string): string => `${name}@${name}.sim`;
-const at = (place: string): Storage => ({ ...memory(), place });
+const at = (place: string): Storage => ({ ...jsonStorage(), place });
 /** The node finds the nodes `peers`, and no others. */
 const start = (name: string, storage: Storage | undefined, peers: string[] = [], options = {}) =>
   cluster.start(full(name), {
@@ -232,6 +233,169 @@ describe('an open proof', () => {
   });
 });
 
+describe.each(['fails', 'hangs'] as const)('while a storage %s', (how) => {
+  const mixed = (name: string, storage: Storage, peers: string[]) =>
+    start(name, undefined, peers, { entities: [Stock.with({ storage }), Room, Cache] });
+  const brokenDisk = (inner: Storage) =>
+    Object.assign(watched(inner), how === 'fails' ? { isDown: true } : { delayMs: 25_000, isDown: true });
+  const repair = (disk: object) => Object.assign(disk, { isDown: false, delayMs: 0 });
+  const roomsOf = (node: Node) => cluster.run(Promise.all(KEYS.map((key) => node.client(Room(key)).host())));
+  const addToCache = async (node: Node) =>
+    new Set(await cluster.run(Promise.all(KEYS.map((key) => node.client(Cache(key)).add()))));
+
+  it('hosts that start together share their other entities, and the stored ones when it is back', async () => {
+    const disk = brokenDisk(memory());
+    const names = [...'abc'];
+    const nodes = await Promise.all(names.map((name) => mixed(name, disk.storage, names)));
+    nodes.push(await start('web', undefined, names));
+    await cluster.advance(8_000);
+    const rooms = await roomsOf(nodes[0]!);
+    expect(new Set(rooms).size).toBe(3);
+    for (const [at, node] of nodes.entries()) {
+      expect(await roomsOf(node)).toEqual(rooms);
+      expect(await addToCache(node)).toEqual(new Set([at + 1]));
+    }
+    await expect(addAll(nodes[0]!)).rejects.toThrow();
+    repair(disk);
+    await cluster.advance(70_000);
+    expect(await hostsOf(nodes[3]!)).toEqual(names);
+    expect(await roomsOf(nodes[1]!)).toEqual(rooms);
+    expect(await addToCache(nodes[2]!)).toEqual(new Set([5]));
+    expect(logged('STORAGE_MISMATCH')).toEqual([]);
+  });
+
+  it('the entities of a second storage run', async () => {
+    const disk = brokenDisk(memory());
+    const entities = [Stock, Cart.with({ storage: jsonStorage() })];
+    const nodes = await Promise.all(
+      [...'ab'].map((name) => start(name, disk.storage, ['a', 'b'], { entities })),
+    );
+    await cluster.advance(8_000);
+    for (const [at, node] of nodes.entries())
+      expect(await cluster.run(node.client(Cart('k')).add())).toBe(at + 1);
+  });
+
+  it('a newcomer on a copy shares the other entities, and never touches the stored ones', async () => {
+    const production = await mixed('b', at('/srv/one'), []);
+    await addAll(production);
+    const disk = brokenDisk(at('/srv/two'));
+    const newcomer = await mixed('a', disk.storage, ['b']);
+    await cluster.advance(20_000);
+    const rooms = await roomsOf(newcomer);
+    expect(new Set(rooms).size).toBe(2);
+    await expect(addAll(newcomer)).rejects.toThrow('has not yet proven');
+    const waiting = outcome(newcomer.client(Stock('k0'), { timeout: 60_000 }).add());
+    repair(disk);
+    for (let count = 2; count < 70; count += 1) {
+      expect(await addAll(production)).toEqual(new Set([count]));
+      await cluster.advance(1_000);
+    }
+    expect([waiting.error === undefined, hasStopped(newcomer)]).toEqual([false, false]);
+    await expect(addAll(newcomer)).rejects.toThrow('two different storages');
+    expect(logged('this node gets no keys of stock, because stock has two')).toHaveLength(1);
+    expect([await roomsOf(production), await roomsOf(newcomer)]).toEqual([rooms, rooms]);
+  });
+
+  it('a newcomer on a copy that has run no key stops when it is back', async () => {
+    await addAll(await start('b', at('/srv/one')));
+    const disk = brokenDisk(at('/srv/two'));
+    const newcomer = await start('a', disk.storage, ['b']);
+    await cluster.advance(100_000);
+    repair(disk);
+    await cluster.advance(40_000);
+    expect(hasStopped(newcomer)).toBe(true);
+  });
+
+  it('only one of two starting hosts with different storages ever runs the stored entities', async () => {
+    const disks = [brokenDisk(at('/srv/one')), brokenDisk(at('/srv/two'))];
+    const nodes = await Promise.all([...'ab'].map((name, at) => mixed(name, disks[at]!.storage, ['a', 'b'])));
+    await cluster.advance(8_000);
+    await roomsOf(nodes[0]!);
+    const calls = nodes.map((node) => outcome(node.client(Stock('k0'), { timeout: 90_000 }).add()));
+    disks.forEach(repair);
+    await cluster.advance(100_000);
+    expect(calls.filter(({ error }) => error === undefined)).toHaveLength(1);
+    expect(nodes.filter(hasStopped)).toEqual([]);
+  });
+
+  it('a node without entities reaches the other entities of a host that has restarted', async () => {
+    const disk = watched(jsonStorage());
+    const old = await mixed('a', disk.storage, []);
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.run(old.stop());
+    const broken = brokenDisk(disk.storage);
+    await mixed('b', broken.storage, ['web']);
+    await cluster.advance(5_000);
+    expect(new Set(await roomsOf(web))).toEqual(new Set([full('b')]));
+    repair(broken);
+    await cluster.advance(30_000);
+    expect(await addAll(web)).toEqual(new Set([2]));
+  });
+});
+
+describe('a node without entities, after all hosts have ended,', () => {
+  /** Returns a backend, and a function that copies it, with its stamps. */
+  function copyable() {
+    const inner = at('/data');
+    const saved = new Map<string, unknown>();
+    const save: Storage['save'] = async (key, state, ...rest) => {
+      await inner.save(key, state, ...rest);
+      saved.set(key, structuredClone(state));
+    };
+    const copy = async (place: string): Promise<Storage> => {
+      const target = at(place);
+      for (const [key, state] of [...saved])
+        await target.save(key, state, (await target.open(key)).token, { shard: 0, alarm: undefined });
+      return target;
+    };
+    return { storage: { ...inner, save }, copy };
+  }
+
+  it.each(['stop', 'drain', 'crash'])('refuses an earlier copy at the same path: %s', async (end) => {
+    const { storage, copy } = copyable();
+    const production = await start('a', storage);
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.advance(5_000);
+    const backup = await copy('/data');
+    await addAll(web);
+    if (end === 'crash') {
+      await cluster.advance(1_100);
+      cluster.crash(production.name);
+    } else await cluster.run(production.stop(end === 'drain' ? { drain: 5_000 } : {}));
+    const restored = await start('b', backup, ['web']);
+    await addAll(restored);
+    await cluster.advance(20_000);
+    await expect(addAll(web)).rejects.toThrow();
+    expect(logged('STORAGE_MISMATCH')).toEqual([
+      expect.stringContaining('If you have restored a backup or replaced the storage, restart web@web.sim'),
+    ]);
+    await cluster.stop(web.name);
+    expect(await addAll(await start('web', undefined, ['b']))).toEqual(new Set([3]));
+  });
+
+  it('goes on with a storage that has moved to another address', async () => {
+    const { storage, copy } = copyable();
+    const production = await start('a', storage);
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.run(production.stop());
+    await start('b', await copy('db2.example:5432'), ['web']);
+    expect(await addAll(web)).toEqual(new Set([2]));
+    expect(logged('STORAGE_MISMATCH')).toEqual([]);
+  });
+
+  it('goes on with the new memory() of a host that has restarted', async () => {
+    const old = await start('a', memory());
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.run(old.stop());
+    await start('b', memory(), ['web']);
+    expect(await addAll(web)).toEqual(new Set([1]));
+  });
+});
+
 describe('nodes that have run keys', () => {
   it('refuse each other, and keep their keys even in a drain', async () => {
     const [one, other] = [await start('a', memory()), await start('b', memory())];
@@ -268,7 +432,7 @@ describe('nodes that have run keys', () => {
     await cluster.advance(2_000);
     await expect(addAll(web)).rejects.toThrow();
     expect(logged('STORAGE_MISMATCH')).toEqual([
-      expect.stringMatching(/a@a.sim is refused .*\/home\/ada.*\/srv\/one.*restart web@web.sim/),
+      expect.stringMatching(/a@a.sim is refused .*\/home\/ada.*writes of b@b.sim.*restart web@web.sim/),
     ]);
     await start('c', storage, ['web'], options);
     await cluster.advance(5_000);
@@ -309,6 +473,20 @@ describe('hosts of one storage', () => {
     expect(disk.writes).toBe(2);
   });
 
+  it('write stamps only for a node without their entities, and only after other writes', async () => {
+    const disk = watched(jsonStorage());
+    const host = await start('a', disk.storage);
+    await addAll(host);
+    await cluster.advance(5_000);
+    expect(disk.writes).toBe(0);
+    await start('web', undefined, ['a']);
+    await cluster.advance(30_000);
+    expect(disk.writes).toBe(1);
+    await addAll(host);
+    await cluster.advance(30_000);
+    expect([disk.writes, disk.marks.size]).toEqual([2, 1]);
+  });
+
   it('have nothing to compare with copies()', async () => {
     await addAll(await start('a', copies(2)));
     const newcomer = await start('b', copies(2), ['a']);
@@ -320,19 +498,23 @@ describe('hosts of one storage', () => {
 describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
   it.each(seedsFor(80))('seed %i', async (seed) => {
     await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
-    const [storage, copy] = [
-      { ...create(), place: 'production' },
-      { ...create(), place: 'copy' },
-    ];
+    // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
+    const lasting = (): Storage => ({
+      ...(Object.fromEntries(Object.entries(create())) as Storage),
+      place: '/data',
+    });
+    const storage = lasting();
     const world = {
       start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
       run: <T>(promise: Promise<T>) => sim.run(promise),
       pause: (ms: number) => sim.advance(ms),
       production: () => storage,
       copy: async () => {
-        for (const key of (await storage.keys('account')).map((one) => `account/${one}`)) {
+        const copy = lasting();
+        const accounts = (await storage.keys('account')).map((one) => `account/${one}`);
+        for (const key of [...accounts, 'beamish.place.beamish.stamps']) {
           const [{ state }, { token }] = [await storage.open(key), await copy.open(key)];
-          await copy.save(key, state, token, { shard: 0, alarm: undefined });
+          if (state !== undefined) await copy.save(key, state, token, { shard: 0, alarm: undefined });
         }
         return () => copy;
       },

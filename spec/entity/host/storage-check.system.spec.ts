@@ -31,6 +31,7 @@ const Account = entity('account', { state: { balance: 0 } }, (self) => ({
   deposit: () => ++self.state.balance,
   host: () => self.node,
 }));
+const Room = entity('room', (self) => ({ host: () => self.node }));
 const KEYS = Array.from({ length: 40 }, (_, at) => `k${at}`);
 const callAll = async (node: Node, method: 'deposit' | 'host') =>
   new Set(await Promise.all(KEYS.map((key) => node.client(Account(key), { timeout: 60_000 })[method]())));
@@ -43,11 +44,12 @@ const worldOf = (storages: Pick<World, 'production' | 'copy'>): World => ({
 });
 
 function onDisk(create: (path: string) => Storage): World {
-  const [production, copy] = [join(root, 'production'), join(root, 'copy')];
+  const production = join(root, 'production');
   mkdirSync(production);
   return worldOf({
     production: () => create(join(production, 'data')),
     copy: async () => {
+      const copy = mkdtempSync(join(root, 'copy-'));
       cpSync(production, copy, { recursive: true });
       return () => create(join(copy, 'data'));
     },
@@ -126,9 +128,11 @@ describe.each(seedsFor(3))('production stays apart from a copy, with seed %i', {
   it('in postgres()', needs('PostgreSQL'), async () => {
     const server = await newServer();
     await server.query('CREATE DATABASE production');
+    let copies = 0;
     const copy = async () => {
-      await server.query('CREATE DATABASE copy TEMPLATE production');
-      return () => postgres(server.urlOf('copy'));
+      const name = `copy${++copies}`;
+      await server.query(`CREATE DATABASE ${name} TEMPLATE production`);
+      return () => postgres(server.urlOf(name));
     };
     await expectApart(
       worldOf({ production: () => postgres(server.urlOf('production')), copy }),
@@ -144,12 +148,14 @@ describe('three hosts that start at once on PostgreSQL share the keys', needs('P
     const hosts = await Promise.all(
       [1, 2, 3].map(() => {
         const storage = postgres(server.url);
-        return nodes.start({ entities: [Account], storage, discovery: storage.discovery() });
+        return nodes.start({ entities: [Account.with({ storage }), Room], discovery: storage.discovery() });
       }),
     );
     if (state === 'down') {
       await Promise.all(hosts.slice(1).map((host) => host.connect(hosts[0]!.name)));
       await expect(hosts[0]!.client(Account('a'), { timeout: 1_500 }).deposit()).rejects.toThrow();
+      const rooms = hosts.map((host) => host.client(Room('lobby'), { timeout: 60_000 }).host());
+      expect(new Set(await Promise.all(rooms)).size).toBe(1);
       await server.start();
     }
     for (const [at, host] of hosts.entries())

@@ -1,9 +1,10 @@
 /**
  * Production and a copy of its storage, whose nodes start and connect in a random order. No node that has run
- * a key stops, and no call through production reaches the copy.
+ * a key stops, and no call through production reaches the copy, also not from a node that only calls. Hosts
+ * that start while their storage is down run their other entities.
  */
 import { expect } from 'vitest';
-import { entity, memory, type Node, type NodeOptions, type Storage } from '../../../src/index.ts';
+import { entity, type Node, type NodeOptions, type Storage } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { SeededRandom } from '../../../src/testing/index.ts';
 
@@ -33,6 +34,7 @@ export async function expectApart(world: World, seed: number): Promise<void> {
     };
   });
   const Room = entity('room', () => ({}));
+  const Chat = entity('chat', (self) => ({ host: () => self.node }));
   const deposit = (node: Node, amount: number) =>
     world.run(Promise.all(KEYS.map((key) => node.client(Account(key), { timeout: 60_000 }).deposit(amount))));
   const host = (name: string, storage: Storage) =>
@@ -91,15 +93,24 @@ export async function expectApart(world: World, seed: number): Promise<void> {
   const restartProduction = async (): Promise<void> => {
     const old = production.filter((node) => !callers.includes(node));
     for (const node of old) await world.run(node.stop({ drain: 20_000 }));
-    // A host of a third storage that has run a key arrives in the gap. The new hosts meet only the callers.
+    // A backup lacks the last writes of production, which come from a host that meets only the callers.
+    const backup = await world.copy();
+    const last = await host(nameOf('prod'), world.production());
+    for (const caller of callers) await connect(last, caller);
+    production.splice(0, production.length, last, ...callers);
+    await checkProduction();
+    await world.run(last.stop(random.u32() % 2 ? { drain: 20_000 } : {}));
+    // A host of that backup that has run a key arrives in the gap.
     const laptop = await world.start(nameOf('copy'), {
       entities: [Account],
-      storage: memory(),
+      storage: backup(),
       registry: false,
     });
     await deposit(laptop, 1_000);
     for (const caller of callers) await connect(laptop, caller);
     await world.pause(any([0, 300, 1_500]));
+    for (const caller of callers)
+      await expect(world.run(caller.client(Account('k0'), { timeout: 300 }).deposit(0))).rejects.toThrow();
     const hosts: Node[] = [];
     for (const _ of old) {
       const node = await host(nameOf('prod'), world.production());
@@ -110,10 +121,41 @@ export async function expectApart(world: World, seed: number): Promise<void> {
     production.splice(0, production.length, ...hosts, ...callers);
     expect(hasStopped(laptop)).toBe(false);
   };
+  const addHostsInOutage = async (): Promise<void> => {
+    const disk = { isDown: true };
+    const nodes: Node[] = [];
+    const sides = any([['prod'], ['copy'], ['prod', 'prod'], ['prod', 'copy']]);
+    for (const side of sides) {
+      const storage = breakable(side === 'prod' ? world.production() : copy(), disk);
+      const node = await world.start(nameOf(side), {
+        entities: [Account.with({ storage }), Chat],
+        registry: false,
+      });
+      for (const other of shuffled([...production, ...nodes], random)) await connect(node, other);
+      nodes.push(node);
+    }
+    const hosts = nodes.map((node) => node.client(Chat('lobby'), { timeout: 30_000 }).host());
+    expect(new Set(await world.run(Promise.all(hosts))).size).toBe(1);
+    await checkProduction();
+    // These calls would change the balances if they reached production.
+    for (const node of nodes.filter((_, at) => sides[at] === 'copy'))
+      for (const key of KEYS)
+        node
+          .client(Account(key), { timeout: 60_000 })
+          .deposit(1_000)
+          .catch(() => {});
+    disk.isDown = false;
+    for (const [at, node] of nodes.entries()) if (sides[at] === 'prod') production.push(node);
+    await checkProduction();
+    await world.pause(any([0, 1_500, 5_000]));
+    await checkProduction();
+    for (const [at, node] of nodes.entries()) if (sides[at] === 'copy') await world.run(node.stop());
+  };
   const steps = [
     () => addCaller({}),
     () => addCaller({ entities: [Room] }),
     addHost,
+    addHostsInOutage,
     addCopy,
     cross,
     cross,
@@ -131,6 +173,18 @@ export async function expectApart(world: World, seed: number): Promise<void> {
   await world.run(production.shift()!.stop({ drain: 20_000 }));
   await checkProduction();
   expect([...production, ...copies].filter((node) => haveRun.has(node.name) && hasStopped(node))).toEqual([]);
+}
+
+/** Returns the storage with methods that fail while the disk is down. */
+function breakable(storage: Storage, disk: { readonly isDown: boolean }): Storage {
+  const check = async (): Promise<void> => {
+    if (disk.isDown) throw new Error('the disk is gone');
+  };
+  return {
+    ...storage,
+    open: (...args) => check().then(() => storage.open(...args)),
+    save: (...args) => check().then(() => storage.save(...args)),
+  };
 }
 
 const shuffled = <T>(list: readonly T[], random: SeededRandom): T[] =>

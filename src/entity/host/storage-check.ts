@@ -10,30 +10,33 @@
  * a node without entities stays with the first storage that it has met. A host also answers for the entities
  * of the hosts that it counts, or two hosts of a third entity would unite their clusters. No mark is needed
  * if a counted host of the entity has the proof already. While no witness is left, as in a restart of all
- * hosts, only a host that names the same place as an earlier witness counts.
+ * hosts, a host must find the last stamp that this node has got (`storage-stamps.ts`).
  *
- * **A starting node** has run no key, has no shards in a cluster of its storage, and has not had shards alone
- * for a minute. Such a node is *held back* while a proof is open: it takes no shards and opens no key. If it
- * reaches only hosts of another storage, it stops. Of two such nodes that reach only each other, the later
- * one stops.
+ * **Rounds.** A host can suspend a storage that it cannot prove (`storage-hold.ts`). It then counts, and is
+ * counted, like a host without those entities. When it uses the storage again, a new round of proofs begins.
  */
 
-import { ExitError, messageOf } from '../../errors.ts';
+import { messageOf } from '../../errors.ts';
 import type { Storage } from '../../storage/index.ts';
-import { atom } from '../../term/atom.ts';
 import { LOST_MS } from '../placement/failure-detector.ts';
-import type { HostEvent, MissingHost } from '../placement/host-events.ts';
-import type { HostMachine } from '../placement/host-machine.ts';
+import type { HostEvent } from '../placement/host-events.ts';
 import type { WholeBeat } from './delta-encoding.ts';
 import type { Peers } from './peers.ts';
-import { MARK_MS, type MarkCore, type MarkOperation, StorageMarks } from './storage-marks.ts';
+import { MARK_MS, type MarkCore, type MarkOperation, type StorageMarks } from './storage-marks.ts';
 import type { Kept, StorageNews, Verdict } from './storage-news.ts';
+import type { StorageStamps } from './storage-stamps.ts';
 
 /** What the check needs of `core.ts`. */
-interface Core extends MarkCore {
-  readonly machine: HostMachine;
+export interface CheckCore extends MarkCore {
   readonly peers: Peers;
-  readonly options: { missing(): readonly MissingHost[]; fail(error: ExitError): void };
+  readonly marks: StorageMarks;
+  readonly stamps: StorageStamps;
+  readonly storageHold: {
+    readonly isStarting: boolean;
+    readonly aloneSinceMs: number | undefined;
+    isSuspended(entity: string): boolean;
+    judge(): void;
+  };
   step(event: HostEvent): void;
 }
 
@@ -44,15 +47,20 @@ interface Witness {
 }
 
 /** The proof for one start of a host. */
-interface Proof {
+export interface Proof {
   readonly node: string;
   readonly creation: number;
+  /** See `StorageNews.round`. */
+  round: number;
   verdict: Verdict;
-  /** A refusal is tested again if it rests on a place alone, or on a starting third node, which may stop. */
+  /** A refusal is tested again if it rests on a stamp, or on a starting third node, which may stop. */
   isFinal: boolean;
-  isUnderWay: boolean;
-  /** The entities whose marks the host has found. */
-  readonly proven: Set<string>;
+  /** The questions that are under way. */
+  readonly asked: Set<string>;
+  /** The answers to earlier questions. They outlast a round, which may be shorter. */
+  readonly answers: Map<string, boolean>;
+  /** The entity that is being compared with this node's own storage, and since when. */
+  compared: { readonly entity: string; readonly sinceMs: number } | undefined;
   /** The last failure, or for a refusal the two places. */
   obstacle: string | undefined;
   /** Undefined without a connection. */
@@ -62,37 +70,32 @@ interface Proof {
 
 /** A host that was silent for this time must prove its storage again. */
 const FORGET_MS = 3_600_000;
-/** A lone host that has had its shards for this time is no longer starting, even if nobody has called it. */
-const STARTING_MS = 60_000;
+const OPEN = { verdict: 'open', isFinal: false, compared: undefined, obstacle: undefined } as const;
 
-const ADVICE =
+export const ADVICE =
   'Give all nodes one storage: postgres() on several machines, local() with the same absolute path on one machine, ' +
   'or in a test the same memory() object. If the nodes belong to different clusters, give each cluster its own BEAMISH_COOKIE';
 
-const keptBy = ({ beat }: Proof): readonly Kept[] => beat?.storages?.kept ?? [];
-const ownOf = (proof: Proof): Kept[] => keptBy(proof).filter(({ node }) => node === proof.node);
+export const keptBy = ({ beat }: Proof): readonly Kept[] => beat?.storages?.kept ?? [];
+export const ownOf = (proof: Proof): Kept[] => keptBy(proof).filter(({ node }) => node === proof.node);
 
-const verdictOn = ({ node, creation }: Pick<Proof, 'node' | 'creation'>, judge: Proof): Verdict | undefined =>
-  judge.beat?.storages?.verdicts.find((one) => one[0] === node && one[1] === creation)?.[2];
+function verdictOn(host: Pick<Proof, 'node' | 'creation' | 'round'>, judge: Proof): Verdict | undefined {
+  const { verdicts = [] } = judge.beat?.storages ?? {};
+  const found = verdicts.find(([node, creation]) => node === host.node && creation === host.creation);
+  return found && (found[2] === host.round ? found[3] : 'open');
+}
+
+/** The key in `Proof.answers`: whether two hosts keep the entity in one storage. */
+const questionOf = (entity: string, ours: Kept, theirs: Kept): string =>
+  `${ours.node} ${theirs.node} ${entity}`;
 
 export class StorageCheck {
-  /** Why this node takes no keys, as a clause. */
-  whyHeldBack: string | undefined;
-  readonly #core: Core;
-  readonly #marks: StorageMarks;
+  readonly #core: CheckCore;
   readonly #proofs = new Map<string, Proof>();
-  /** What the counted hosts have said of their own storages, by entity and place. Outlasts those hosts. */
-  readonly #places = new Map<string, Map<string, Kept>>();
-  readonly #startedMs: number;
-  #isStarting = true;
-  #heldBackMs = 0;
-  /** Since when this node has shards, and is not held back. */
-  #ownsSinceMs: number | undefined;
+  #round = 0;
 
-  constructor(core: Core) {
+  constructor(core: CheckCore) {
     this.#core = core;
-    this.#marks = new StorageMarks(core);
-    this.#startedMs = core.system.clock.wallMs();
   }
 
   /** Returns undefined for a node that has sent no heartbeat. */
@@ -105,13 +108,14 @@ export class StorageCheck {
     return (this.verdict(node) ?? 'counted') !== 'counted';
   }
 
-  get hasHosts(): boolean {
-    return this.#heard().length > 0;
+  hasHeard(node: string): boolean {
+    return this.#proofs.get(node)?.beat !== undefined;
   }
 
   // ---- What is known ----
 
-  #heard(verdict?: Verdict): Proof[] {
+  /** The hosts whose heartbeats arrive. */
+  hosts(verdict?: Verdict): Proof[] {
     const nowMs = this.#core.upkeep.nowMs();
     return [...this.#proofs.values()].filter(
       (one) =>
@@ -119,13 +123,21 @@ export class StorageCheck {
     );
   }
 
-  #own(): Kept[] {
+  /** What another host says about this one. */
+  verdictOf(judge: Proof): Verdict | undefined {
+    const { node, creation } = this.#core.system;
+    return verdictOn({ node, creation, round: this.#round }, judge);
+  }
+
+  /** The storages of this node, also the suspended ones. */
+  own(): Kept[] {
     const byStorage = new Map<Storage | undefined, Kept & { readonly entities: string[] }>();
     const { node } = this.#core.system;
-    for (const { name, hasPlace, place, storageId: id, definition } of this.#core.hosted.values()) {
+    const { isStarting } = this.#core.storageHold;
+    for (const { name, hasPlace, place, definition } of this.#core.hosted.values()) {
       const { storage } = definition.options;
       if (hasPlace && !byStorage.has(storage))
-        byStorage.set(storage, { node, place, id, entities: [], isStarting: this.#isStarting });
+        byStorage.set(storage, { node, place, entities: [], isStarting });
       byStorage.get(storage)?.entities.push(name);
     }
     return [...byStorage.values()];
@@ -133,11 +145,12 @@ export class StorageCheck {
 
   /** @param isDirect - whether a witness must host the entity itself */
   #witnesses(isDirect: boolean): Map<string, Witness> {
-    const counted = this.#heard('counted');
+    const counted = this.hosts('counted');
+    const isSuspended = ({ entities }: Kept): boolean => this.#core.storageHold.isSuspended(entities[0]!);
     const through = (of: (proof: Proof) => readonly Kept[]): Witness[] =>
       counted.flatMap((proof) => of(proof).map((kept) => ({ via: proof.node, kept })));
     const all = [
-      ...this.#own().map((kept) => ({ via: kept.node, kept })),
+      ...this.own().flatMap((kept) => (isSuspended(kept) ? [] : { via: kept.node, kept })),
       ...through(ownOf).sort((one, other) => Number(one.kept.isStarting) - Number(other.kept.isStarting)),
       ...(isDirect ? [] : through(keptBy)),
     ];
@@ -147,135 +160,158 @@ export class StorageCheck {
     return witnesses;
   }
 
-  get #hasStorage(): boolean {
-    return [...this.#core.hosted.values()].some(({ hasPlace }) => hasPlace);
-  }
-
-  /** Whether this node keeps entities in a storage, and no counted host has one of them. */
-  get #isAlone(): boolean {
-    const { hosted } = this.#core;
-    if (!this.#hasStorage) return false;
-    const isCommon = ({ entities }: Kept): boolean => entities.some((name) => hosted.get(name)?.hasPlace);
-    return !this.#heard('counted').some((proof) => ownOf(proof).some(isCommon));
-  }
-
   /** For the heartbeats of this host. */
   news(): StorageNews | undefined {
     const witnesses = this.#witnesses(true);
-    if (witnesses.size === 0) return undefined;
+    if (witnesses.size === 0 && this.#round === 0) return undefined;
     const kept = [...new Set(Array.from(witnesses.values(), ({ kept }) => kept))].map((one) => ({
       ...one,
       entities: one.entities.filter((entity) => witnesses.get(entity)!.kept === one),
     }));
     return {
       kept,
-      verdicts: this.#heard().map(({ node, creation, verdict }) => [node, creation, verdict]),
-      aloneSinceMs: this.#isStarting && this.#isAlone ? this.#startedMs : undefined,
-      isStuck: this.#isStarting && this.#marks.isFailing,
+      verdicts: this.hosts().map(({ node, creation, round, verdict }) => [node, creation, round, verdict]),
+      aloneSinceMs: this.#core.storageHold.aloneSinceMs,
+      round: this.#round,
     };
   }
 
   // ---- Proofs ----
 
   heard(beat: WholeBeat): void {
-    const { from: node, creation, port, coordinator } = beat;
-    const core = this.#core;
+    const { from: node, creation } = beat;
+    const { round = 0 } = beat.storages ?? {};
     let proof = this.#proofs.get(node);
     if (proof?.creation !== creation) {
-      const isOpen = { verdict: 'open', isFinal: false, isUnderWay: false, obstacle: undefined } as const;
-      proof = { node, creation, ...isOpen, proven: new Set(), beat, heardMs: 0 };
+      proof = { node, creation, round, ...OPEN, asked: new Set(), answers: new Map(), beat, heardMs: 0 };
       this.#proofs.set(node, proof);
     }
+    if (proof.round !== round) Object.assign(proof, OPEN, { round });
     proof.beat = beat;
-    proof.heardMs = core.upkeep.nowMs();
-    if (!proof.isFinal) this.#advance(proof);
+    proof.heardMs = this.#core.upkeep.nowMs();
+    this.review(proof);
+  }
+
+  /** Advances the proof of a connected host, and gives its last heartbeat to the machine if it counts. */
+  review(proof: Proof): void {
+    const core = this.#core;
+    const beat = proof.beat!;
+    const { from: node, port, coordinator } = beat;
+    this.#advance(proof);
     // Clusters of two storages can meet in hosts that had nothing to compare when they counted each other.
     const isRefused = proof.verdict === 'refused' || this.verdict(coordinator) === 'refused';
-    if (proof.verdict === 'counted') this.#remember(proof);
+    if (proof.verdict === 'counted') core.stamps.follow(node, ownOf(proof));
     if (proof.verdict === 'counted' && !isRefused) core.step({ type: 'beat', beat });
     else core.step({ type: 'uncounted', node, port, isRefused });
-    this.judge();
+    core.storageHold.judge();
   }
 
-  #remember(proof: Proof): void {
-    const { aloneSinceMs, verdicts = [] } = proof.beat!.storages ?? {};
-    // A starting host that stops for its storage must not bind this node to that storage.
-    const mayStop = aloneSinceMs !== undefined && verdicts.some((one) => one[2] === 'refused');
-    for (const kept of ownOf(proof))
-      for (const entity of kept.entities) {
-        const places = this.#places.get(entity) ?? new Map<string, Kept>();
-        this.#places.set(entity, places);
-        // A place that a settled host has named is never forgotten.
-        if (places.get(kept.place)?.isStarting === false) continue;
-        if (mayStop) places.delete(kept.place);
-        else places.set(kept.place, kept);
-      }
+  /** Call this when this node has suspended a storage, or uses it again. */
+  nextRound(): void {
+    this.#round += 1;
+    for (const proof of this.#proofs.values()) Object.assign(proof, OPEN);
+    for (const proof of this.hosts()) this.review(proof);
+    this.#core.storageHold.judge();
   }
 
-  /** Counts the host, or begins to compare the next of its storages. */
+  /** Counts or refuses the host, or begins to compare the next of its storages. */
   #advance(proof: Proof): void {
+    if (proof.isFinal) return;
+    const { system, upkeep } = this.#core;
     const witnesses = this.#witnesses(false);
-    const vouchers = this.#heard('counted').filter((one) => verdictOn(proof, one) === 'counted');
+    const vouchers = this.hosts('counted').filter((one) => verdictOn(proof, one) === 'counted');
     const vouched = new Set(vouchers.flatMap(ownOf).flatMap(({ entities }) => entities));
     for (const theirs of keptBy(proof)) {
-      if (theirs.node === this.#core.system.node || this.verdict(theirs.node) === 'counted') continue;
-      const open = theirs.entities.filter((one) => !proof.proven.has(one) && !vouched.has(one));
-      if (open.some((entity) => !witnesses.has(entity) && this.#refusesPlace(proof, entity, theirs))) return;
-      const witness = open.map((entity) => witnesses.get(entity)).find((one) => one !== undefined);
-      if (witness === undefined) continue;
-      // One mark speaks for all entities that both sides keep together.
-      const entities = open.filter((entity) => witnesses.get(entity) === witness);
-      if (!proof.isUnderWay) void this.#compare(proof, entities, witness, theirs);
-      return;
+      if (theirs.node === system.node || this.verdict(theirs.node) === 'counted') continue;
+      for (const entity of theirs.entities.filter((one) => !vouched.has(one))) {
+        const witness = witnesses.get(entity);
+        if (witness === undefined) {
+          if (this.#hasStamp(proof, entity, theirs)) continue;
+          return;
+        }
+        const question = questionOf(entity, witness.kept, theirs);
+        const isShared = proof.answers.get(question);
+        if (isShared) continue;
+        if (isShared === false) this.#refuse(proof, entity, witness.kept, theirs);
+        else this.#inquire(proof, question, () => this.#compare(proof, witness, theirs));
+        if (witness.via === system.node && proof.compared?.entity !== entity)
+          proof.compared = { entity, sinceMs: upkeep.nowMs() };
+        return;
+      }
     }
     proof.verdict = 'counted';
     proof.isFinal = true;
     // A host that is away was no witness. When it returns, it must prove that it agrees with this one.
     const isNew = (entity: string): boolean => !witnesses.has(entity);
     if (!keptBy(proof).some(({ entities }) => entities.some(isNew))) return;
-    const heard = this.#heard();
+    const heard = this.hosts();
     for (const other of this.#proofs.values())
       if (other.verdict === 'counted' && !heard.includes(other)) this.#proofs.delete(other.node);
   }
 
-  /** Refuses the host until a witness returns, if earlier witnesses have kept the entity in other places. */
-  #refusesPlace(proof: Proof, entity: string, theirs: Kept): boolean {
-    const places = [...(this.#places.get(entity)?.values() ?? [])];
-    const isSame = ({ place, id }: Kept): boolean =>
-      place === theirs.place || (id !== '' && id === theirs.id);
-    const [known] = places;
-    if (known === undefined || places.some(isSame)) return false;
-    const { node, logger } = this.#core.system;
-    proof.verdict = 'refused';
-    proof.obstacle = `${entity} is in ${theirs.place} on ${theirs.node}, but was in ${known.place} on ${known.node}`;
-    const advice = `Start a host with the earlier storage. If the storage has moved, restart ${node}`;
-    const line = `${proof.node} is refused as a host, because ${proof.obstacle}. ${advice}`;
-    logger.report('STORAGE_MISMATCH', line, { per: `${proof.node} ${proof.creation}` });
-    return true;
+  /** Asks the host for the last stamp of the entity. Without it, the host is refused until a witness returns. */
+  #hasStamp(proof: Proof, entity: string, theirs: Kept): boolean {
+    const last = this.#core.stamps.lastOf(entity);
+    if (last === undefined) return true;
+    const question = `${theirs.node} ${entity} ${last.stamp}`;
+    const isFound = proof.answers.get(question);
+    if (isFound === undefined)
+      this.#inquire(proof, question, async () => {
+        proof.answers.set(
+          question,
+          await this.#ask(proof.node, 'find stamp', entity, last.stamp, theirs.node),
+        );
+      });
+    else if (!isFound) {
+      const obstacle = `${theirs.place} on ${theirs.node} lacks the last writes of ${last.host}, an earlier host of ${entity}`;
+      const advice = `Start a host with the earlier storage. If you have restored a backup or replaced the storage, restart ${this.#core.system.node}`;
+      this.#reportRefusal(proof, obstacle, advice);
+    }
+    return isFound === true;
   }
 
-  async #compare(proof: Proof, entities: readonly string[], witness: Witness, theirs: Kept): Promise<void> {
-    const entity = entities[0]!;
-    proof.isUnderWay = true;
-    const isShared = await this.#isShared(entity, witness.via, proof.node).catch((error: unknown) => {
-      if (proof.verdict === 'open') proof.obstacle = messageOf(error);
-    });
-    proof.isUnderWay = false;
-    // After a failure, the next heartbeat tries again.
-    if (isShared === undefined || proof.isFinal || this.#proofs.get(proof.node) !== proof) return;
-    if (this.#core.system.stopping) return;
-    if (isShared) for (const one of entities) proof.proven.add(one);
-    else this.#refuse(proof, entity, witness.kept, theirs);
-    if (proof.beat !== undefined && (isShared || proof.isFinal)) this.heard(proof.beat);
+  /** Advances the proof when `ask` has added an answer. After a failure, the next heartbeat tries again. */
+  #inquire(proof: Proof, question: string, ask: () => Promise<void>): void {
+    if (proof.asked.has(question)) return;
+    proof.asked.add(question);
+    ask().then(
+      () => {
+        proof.asked.delete(question);
+        if (proof.isFinal || this.#proofs.get(proof.node) !== proof || this.#core.system.stopping) return;
+        if (proof.beat !== undefined) this.review(proof);
+      },
+      (error: unknown) => {
+        proof.asked.delete(question);
+        if (proof.verdict === 'open') proof.obstacle = messageOf(error);
+      },
+    );
   }
 
-  async #isShared(entity: string, witness: string, host: string): Promise<boolean> {
-    const { node, creation, random, clock } = this.#core.system;
+  /** Resolves when a suspended storage can be compared with some host, or answers if it has no other host. */
+  async probe(ours: Kept): Promise<unknown> {
+    const witness = { via: ours.node, kept: ours };
+    const isCommon = ({ entities }: Kept): boolean => entities.some((one) => ours.entities.includes(one));
+    const comparisons = this.hosts('counted').flatMap((proof) =>
+      keptBy(proof).flatMap((theirs) => (isCommon(theirs) ? this.#compare(proof, witness, theirs) : [])),
+    );
+    if (comparisons.length > 0) return await Promise.any(comparisons);
+    return await this.#isShared(ours.entities[0]!, witness, witness);
+  }
+
+  /** One mark speaks for all entities that both sides keep together. */
+  async #compare(proof: Proof, witness: Witness, theirs: Kept): Promise<void> {
+    const entities = theirs.entities.filter((entity) => witness.kept.entities.includes(entity));
+    const isShared = await this.#isShared(entities[0]!, witness, { via: proof.node, kept: theirs });
+    for (const entity of entities) proof.answers.set(questionOf(entity, witness.kept, theirs), isShared);
+  }
+
+  async #isShared(entity: string, witness: Witness, host: Witness): Promise<boolean> {
+    const { creation, random, clock } = this.#core.system;
     const id = [creation, clock.wallMs(), random.u32(), random.u32()]
       .map((part) => Math.floor(part).toString(36))
       .join('');
-    const ask = (to: string, operation: MarkOperation): Promise<boolean> =>
-      to === node ? this.#marks.run(operation, entity, id) : this.#ask(to, operation, entity, id);
+    const ask = ({ via, kept }: Witness, operation: MarkOperation): Promise<boolean> =>
+      this.#ask(via, operation, entity, id, kept.node);
     await ask(witness, 'write');
     const isFound = await ask(host, 'find').catch((error: unknown) => {
       ask(witness, 'remove').catch(() => {});
@@ -287,32 +323,39 @@ export class StorageCheck {
     return isFound;
   }
 
-  async #ask(to: string, ...args: readonly [MarkOperation, entity: string, id: string]): Promise<boolean> {
-    return (await this.#core.peers.call(to, 'mark', args, MARK_MS)) as boolean;
+  async #ask(via: string, ...args: Parameters<StorageCheck['mark']>): Promise<boolean> {
+    const { system, peers } = this.#core;
+    return (await (via === system.node
+      ? this.mark(...args)
+      : peers.call(via, 'mark', args, MARK_MS))) as boolean;
   }
 
-  /** Answers the request `mark` of another node. */
-  async mark(operation: MarkOperation, entity: string, id: string): Promise<boolean> {
-    const { node } = this.#core.system;
-    const via = this.#witnesses(true).get(entity)?.via;
-    if (via === undefined) throw new Error(`${node} knows no storage of ${entity}`);
-    return await (via === node
-      ? this.#marks.run(operation, entity, id)
-      : this.#ask(via, operation, entity, id));
+  /** Answers the request `mark`, which concerns the storage of `host`: this node, or one that it counts. */
+  async mark(operation: MarkOperation, entity: string, id: string, host: string): Promise<boolean> {
+    const { system, hosted, marks } = this.#core;
+    if (host === system.node && hosted.get(entity)?.hasPlace) return await marks.run(operation, entity, id);
+    if (this.verdict(host) !== 'counted') throw new Error(`${system.node} knows no storage of ${entity}`);
+    return await this.#ask(host, operation, entity, id, host);
   }
 
   #refuse(proof: Proof, entity: string, ours: Kept, theirs: Kept): void {
-    const { node, logger } = this.#core.system;
-    proof.verdict = 'refused';
+    const { node } = this.#core.system;
     proof.isFinal = [ours, theirs].every((one) => !one.isStarting || [node, proof.node].includes(one.node));
-    proof.obstacle = `${entity} has two different storages: ${ours.place} on ${ours.node}, and ${theirs.place} on ${theirs.node}`;
-    const line = `${proof.node} is refused as a host, because ${proof.obstacle}. ${ADVICE}`;
-    logger.report('STORAGE_MISMATCH', line, { per: `${proof.node} ${proof.creation}` });
+    if (!proof.isFinal) proof.answers.clear();
+    const obstacle = `${entity} has two different storages: ${ours.place} on ${ours.node}, and ${theirs.place} on ${theirs.node}`;
+    this.#reportRefusal(proof, obstacle, ADVICE);
+  }
+
+  #reportRefusal(proof: Proof, obstacle: string, advice: string): void {
+    proof.verdict = 'refused';
+    proof.obstacle = obstacle;
+    const line = `${proof.node} is refused as a host, because ${obstacle}. ${advice}`;
+    this.#core.system.logger.report('STORAGE_MISMATCH', line, { per: `${proof.node} ${proof.creation}` });
   }
 
   nodeUp(node: string, creation: number): void {
     if (this.#proofs.get(node)?.creation !== creation) this.#proofs.delete(node);
-    this.judge();
+    this.#core.storageHold.judge();
   }
 
   nodeDown(node: string): void {
@@ -322,112 +365,6 @@ export class StorageCheck {
     const nowMs = this.#core.upkeep.nowMs();
     for (const one of this.#proofs.values())
       if (nowMs - one.heardMs > FORGET_MS) this.#proofs.delete(one.node);
-    this.judge();
-  }
-
-  // ---- A starting node ----
-
-  /** Decides whether this node is held back. Call this when a peer has changed. */
-  judge(): void {
-    const core = this.#core;
-    if (!this.#isStarting || !core.machine.isHost) return;
-    const hosted = [...core.hosted.values()];
-    const nowMs = core.system.clock.nowMs();
-    const hasShards = hosted.some(({ holdings }) => holdings.owned.size > 0);
-    const ownsSinceMs = this.#ownsSinceMs ?? nowMs;
-    this.#isStarting = !hosted.some(({ hasRunKey }) => hasRunKey) && nowMs - ownsSinceMs < STARTING_MS;
-    const why = this.#isStarting ? (this.#whyUndecided() ?? this.whyApart) : undefined;
-    const owns = hasShards && why === undefined;
-    this.#ownsSinceMs = owns ? ownsSinceMs : undefined;
-    if (owns && !this.#isAlone) this.#isStarting = false;
-    const hasChanged = (why === undefined) !== (this.whyHeldBack === undefined);
-    this.whyHeldBack = why;
-    if (!hasChanged) return;
-    this.#heldBackMs = core.upkeep.nowMs();
-    core.step({ type: why === undefined ? 'released' : 'held back' });
-  }
-
-  /** Returns a proof for which a starting node must wait. */
-  #awaitedProof(): Proof | undefined {
-    const { system } = this.#core;
-    return this.#heard().find((proof) => {
-      // Two starting nodes would wait for each other, but one that is stuck runs no key meanwhile.
-      if (proof.verdict === 'open') return !proof.beat!.storages?.isStuck || this.#marks.isFailing;
-      return proof.verdict === 'counted' && (verdictOn(system, proof) ?? 'counted') !== 'counted';
-    });
-  }
-
-  #whyUndecided(): string | undefined {
-    const { machine, upkeep } = this.#core;
-    const open = this.#awaitedProof();
-    if (open !== undefined)
-      return `${open.node} has not yet proven that it uses the same storage${open.obstacle ? `: ${open.obstacle}` : ''}`;
-    if (!this.#hasStorage) return undefined;
-    const unheard = machine.peers
-      .awaitedTakers(upkeep.nowMs())
-      .find((node) => this.#proofs.get(node)?.beat === undefined);
-    return unheard && `${unheard} has not yet said which storage it uses`;
-  }
-
-  /** Set while this node is starting, and reaches only hosts of another storage. */
-  get whyApart(): string | undefined {
-    return this.#isStarting && this.#isAlone ? this.#rivals()[0]?.obstacle : undefined;
-  }
-
-  /** The refused hosts that have an entity of this node in another storage. */
-  #rivals(): Proof[] {
-    const isOurs = (entity: string): boolean => this.#core.hosted.get(entity)?.hasPlace === true;
-    return this.#heard('refused').filter((proof) =>
-      keptBy(proof).some(({ entities }) => entities.some(isOurs)),
-    );
-  }
-
-  /** Called once a second on a host. */
-  tick(nowMs: number): void {
-    this.#marks.tick(nowMs);
-    this.judge();
-    if (this.whyHeldBack === undefined) return;
-    if (this.#mustStop(nowMs)) this.#stop();
-    else if (nowMs - this.#heldBackMs > LOST_MS) this.#reportHeldBack();
-  }
-
-  #reportHeldBack(): void {
-    const { node, logger } = this.#core.system;
-    const awaited = this.#awaitedProof();
-    const broken = this.#marks.isFailing ? node : awaited?.node;
-    let advice = broken === undefined ? '' : `. Repair the storage of ${broken}, or stop ${broken}`;
-    if (broken !== node && awaited?.verdict === 'counted') advice = `. The log of ${broken} says why`;
-    logger.report('STORAGE_JOIN_FAILED', `this node gets no keys, because ${this.whyHeldBack}${advice}`);
-  }
-
-  #mustStop(nowMs: number): boolean {
-    const { system, machine, options } = this.#core;
-    if (this.whyApart === undefined || this.#whyUndecided() !== undefined || machine.isLeaving) return false;
-    // The other host gets time to log its error too, and a host of our storage gets time to connect.
-    const refused = this.#rivals();
-    const mayChange =
-      refused.some((proof) => verdictOn(system, proof) !== 'refused') ||
-      machine.peers.isAnyAwaited(nowMs) ||
-      options.missing().some(({ isAlive }) => isAlive);
-    if (mayChange && nowMs - this.#heldBackMs < LOST_MS) return false;
-    return refused.some(({ node, beat, isFinal }) => {
-      const { aloneSinceMs = Number.NEGATIVE_INFINITY } = beat!.storages ?? {};
-      return (
-        isFinal && (aloneSinceMs === this.#startedMs ? node < system.node : aloneSinceMs < this.#startedMs)
-      );
-    });
-  }
-
-  #stop(): void {
-    const { system, options } = this.#core;
-    const text = `${system.node} stops, because ${this.whyApart}. ${ADVICE}`;
-    system.logger.report('STORAGE_MISMATCH', text, { per: 'stop' });
-    // The last heartbeat tells other nodes not to remember this storage.
-    this.#core.step({ type: 'tick' });
-    options.fail(new ExitError(atom('storage_mismatch'), system.node, text));
-  }
-
-  close(): Promise<void> {
-    return this.#marks.close();
+    this.#core.storageHold.judge();
   }
 }

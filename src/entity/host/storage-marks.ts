@@ -5,6 +5,7 @@
  * A mark needs no lease, since a host may get its lease only after others have counted it.
  */
 
+import { messageOf } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import { atMost } from '../../platform/wait.ts';
 import type { ProcessSystem } from '../../process/index.ts';
@@ -12,6 +13,7 @@ import type { Storage } from '../../storage/index.ts';
 import { limited, STORAGE_MS } from '../../storage/limited.ts';
 import { placeMarkOf } from '../../storage/shards.ts';
 import type { HostedEntity } from './hosted-entity.ts';
+import { hasStamp } from './storage-stamps.ts';
 
 export interface MarkCore {
   readonly system: ProcessSystem;
@@ -19,8 +21,8 @@ export interface MarkCore {
   readonly hosted: ReadonlyMap<string, HostedEntity>;
 }
 
-/** `find` and `remove` answer whether the mark was there. */
-export type MarkOperation = 'write' | 'find' | 'remove';
+/** `find` and `remove` answer whether the mark was there. `find stamp` looks for a stamp instead. */
+export type MarkOperation = 'write' | 'find' | 'remove' | 'find stamp';
 
 /** An operation calls the storage twice. */
 export const MARK_MS = 2 * STORAGE_MS;
@@ -30,8 +32,8 @@ const ABANDONED_MS = 3 * MARK_MS;
 const CLOSE_MS = 1_000;
 
 export class StorageMarks {
-  /** Whether the last operation has failed. */
-  isFailing = false;
+  /** The entities whose storages have not answered since the time, with the last error. */
+  readonly unanswered = new Map<string, { readonly sinceMs: number; error: string | undefined }>();
   readonly #core: MarkCore;
   /** The marks that this host has written and not removed, by their ids. */
   readonly #written = new Map<string, { readonly entity: string; atMs: number }>();
@@ -48,12 +50,14 @@ export class StorageMarks {
     const storage = limited(hosted.get(entity)!.definition.options.storage!, system.clock);
     const running = this.#run(storage, operation, entity, id);
     this.#running.add(running);
+    const wait = this.unanswered.get(entity) ?? { sinceMs: this.#core.upkeep.nowMs(), error: undefined };
+    this.unanswered.set(entity, wait);
     try {
       const isThere = await running;
-      this.isFailing = false;
+      this.unanswered.delete(entity);
       return isThere;
     } catch (error) {
-      this.isFailing = true;
+      wait.error = messageOf(error);
       throw error;
     } finally {
       this.#running.delete(running);
@@ -61,6 +65,7 @@ export class StorageMarks {
   }
 
   async #run(storage: Storage, operation: MarkOperation, entity: string, id: string): Promise<boolean> {
+    if (operation === 'find stamp') return await hasStamp(storage, id);
     const key = placeMarkOf(entity, id);
     const { state, token } = await storage.open(key);
     const isThere = state === id;

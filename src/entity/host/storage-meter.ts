@@ -34,8 +34,11 @@ export class StorageMeter {
     this.#system = system;
   }
 
-  /** @param onStall - gets the full name of a key whose call has ended after a long time */
-  watch(storage: AppendingStorage, onStall: (key: string) => void): AppendingStorage {
+  /**
+   * @param onStall - gets the full name of a key whose call has ended after a long time
+   * @param onWrite - called when a save or a removal has ended
+   */
+  watch(storage: AppendingStorage, onStall: (key: string) => void, onWrite?: () => void): AppendingStorage {
     const { clock } = this.#system;
     const timed = <T>(operation: Operation, key: string | undefined, call: Promise<T>): Promise<T> => {
       const running = { operation, sinceMs: clock.nowMs() };
@@ -44,6 +47,7 @@ export class StorageMeter {
         const tookMs = clock.nowMs() - running.sinceMs;
         this.ended(operation, tookMs, hasFailed);
         if (key === undefined) return;
+        if (operation === 'save' || operation === 'remove') onWrite?.();
         if (calls.get(key) === running) calls.delete(key);
         if (tookMs >= STALL_MS) onStall(key);
       };

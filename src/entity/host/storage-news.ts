@@ -6,9 +6,8 @@ export type Verdict = (typeof VERDICTS)[number];
 /** One storage, with the host that has it and the entities that this host keeps there. */
 export interface Kept {
   readonly node: string;
+  /** Only for log lines. */
   readonly place: string;
-  /** Equal for all paths of one folder, as through links. Empty if the storage has no such name. */
-  readonly id: string;
   readonly entities: readonly string[];
   readonly isStarting: boolean;
 }
@@ -17,9 +16,9 @@ export interface Kept {
 export interface StorageNews {
   /** The storages of the sender, and for all other entities those of the hosts that it counts. */
   readonly kept: readonly Kept[];
-  readonly verdicts: readonly (readonly [node: string, creation: number, verdict: Verdict])[];
+  readonly verdicts: readonly (readonly [node: string, creation: number, round: number, verdict: Verdict])[];
   /** Set while the sender is starting and shares a storage with nobody: its start, on the wall clock. */
   readonly aloneSinceMs: number | undefined;
-  /** Whether the sender is starting, and cannot use its own storage. */
-  readonly isStuck: boolean;
+  /** Grows when the sender suspends a storage, or uses it again. All its proofs then begin anew. */
+  readonly round: number;
 }

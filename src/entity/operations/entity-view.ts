@@ -147,6 +147,8 @@ interface KeyHere {
   readonly isLeaving?: boolean;
   /** Always true. The Elixir package of 0.3.0 requires it, or it does not rely on `isLeaving`. */
   readonly tellsLeaving?: boolean;
+  /** Tells an Elixir node that this host can prove its storage, and for how long both have been connected. */
+  readonly connectedForMs?: number | undefined;
   readonly isOwner: boolean;
   readonly since: number | undefined;
   readonly hasLease: boolean;
@@ -166,6 +168,8 @@ interface KeysHere {
 }
 
 export class EntityView {
+  /** When each Erlang or Elixir node has connected. */
+  readonly connectedMs = new Map<string, number>();
   readonly #host: Host;
 
   constructor(host: Host) {
@@ -175,7 +179,7 @@ export class EntityView {
   methods(self: ActorSelf) {
     return {
       snapshot: () => this.#withRelease(),
-      keyHere: (entity: string, key: string) => this.#keyHere(entity, key),
+      keyHere: (entity: string, key: string, asker?: string) => this.#keyHere(entity, key, asker),
       keysHere: (entity: string, after: string, limit: number, search = '') => {
         const reply = self.deferReply<KeysHere | undefined>();
         this.#keysHere(entity, after, limit, search).then(reply.reply, reply.fail);
@@ -281,17 +285,19 @@ export class EntityView {
     return await Promise.all([system.node, ...others].sort().map(ask));
   }
 
-  #keyHere(entity: string, key: string): KeyHere | undefined {
+  #keyHere(entity: string, key: string, asker = ''): KeyHere | undefined {
     const { hosted: all, routes, system } = this.#host;
     const hosted = all.get(entity);
     if (hosted === undefined) return undefined;
     const { members, onPartition } = hosted.definition.options;
     const keyProcess = hosted.keyProcessOf(key);
+    const connectedMs = hosted.hasPlace ? this.connectedMs.get(asker) : undefined;
     return {
       place: hosted.hasPlace ? hosted.definition.options.storage!.place : '',
       isSingleton: hosted.definition.isSingleton,
       isLeaving: this.#host.isEnding,
       tellsLeaving: true,
+      ...(connectedMs !== undefined && { connectedForMs: system.clock.nowMs() - connectedMs }),
       isOwner: hosted.owns(key),
       since: keyProcess?.hasBegun ? keyProcess.startedAtMs : undefined,
       hasLease: system.clock.nowMs() < hosted.leaseMs && hosted.mayOpen(key),

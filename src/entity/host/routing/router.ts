@@ -192,7 +192,7 @@ export class Router implements AddressRouter {
     // owner, and may not have been told yet. Then the call waits.
     if (relay !== undefined && (!isAway || this.#core.machine.isLeaving)) this.#refuse(call, relay, to);
     else if (isAway && this.#system.stopping) calls.fail(call, 'refused', SHUTDOWN);
-    else if (isAway) this.#hold(to, this.#heldCall(call, to));
+    else if (isAway || this.#core.storageHold.waits(to.entity)) this.#hold(to, this.#heldCall(call, to));
     else {
       calls.transmit(call, entranceOf(to, owner));
       this.#open.sent(call);
@@ -269,11 +269,12 @@ export class Router implements AddressRouter {
     }
     const owner = this.#core.routes.ownerOf(to.entity, to.key);
     const isLate = system.clock.nowMs() - held.sinceMs! > HOLD_MS;
-    if (hops >= MAX_HOPS || (isLate && this.#isAway(owner))) {
+    const mustWait = this.#isAway(owner) || this.#core.storageHold.waits(to.entity);
+    if (hops >= MAX_HOPS || (isLate && mustWait)) {
       system.telemetry.count('entity.undeliverable');
       return;
     }
-    if (this.#isAway(owner)) {
+    if (mustWait) {
       this.#hold(to, held);
       return;
     }
