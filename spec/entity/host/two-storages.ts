@@ -135,7 +135,10 @@ export async function expectApart(world: World, seed: number): Promise<void> {
       nodes.push(node);
     }
     const hosts = nodes.map((node) => node.client(Chat('lobby'), { timeout: 30_000 }).host());
-    expect(new Set(await world.run(Promise.all(hosts))).size).toBe(1);
+    const lobbies = await world.run(Promise.all(hosts));
+    // A host of the copy may find the other hosts of its folder, and join those.
+    const hasCopyCluster = !copies.every(hasStopped);
+    expect(new Set(lobbies.filter((_, at) => sides[at] === sides[0] || !hasCopyCluster)).size).toBe(1);
     await checkProduction();
     // These calls would change the balances if they reached production.
     for (const node of nodes.filter((_, at) => sides[at] === 'copy'))

@@ -249,7 +249,7 @@ export class StorageCheck {
       if (other.verdict === 'counted' && !heard.includes(other)) this.#proofs.delete(other.node);
   }
 
-  /** Asks the host for the last stamp of the entity. Without it, the host is refused until a witness returns. */
+  /** Asks the host for the last stamp. Without it, the host is refused until a witness returns. */
   #hasStamp(proof: Proof, entity: string, theirs: Kept): boolean {
     const last = this.#core.stamps.lastOf(entity);
     if (last === undefined) return true;
