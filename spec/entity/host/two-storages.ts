@@ -117,6 +117,8 @@ export async function expectApart(world: World, seed: number): Promise<void> {
       for (const other of [...hosts, ...callers]) await connect(node, other);
       await deposit(node, 0);
       hosts.push(node);
+      // Of two hosts that have started alone in the same moment, either may keep the shards.
+      await world.pause(100);
     }
     production.splice(0, production.length, ...hosts, ...callers);
     expect(hasStopped(laptop)).toBe(false);
@@ -129,7 +131,6 @@ export async function expectApart(world: World, seed: number): Promise<void> {
       const storage = breakable(side === 'prod' ? world.production() : copy(), disk);
       const node = await world.start(nameOf(side), {
         entities: [Account.with({ storage }), Chat],
-        registry: false,
       });
       for (const other of shuffled([...production, ...nodes], random)) await connect(node, other);
       nodes.push(node);
