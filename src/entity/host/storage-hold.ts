@@ -165,7 +165,7 @@ export class StorageHold {
   tick(nowMs: number): void {
     this.judge();
     for (const suspension of new Set(this.#suspended.values())) this.#probe(suspension);
-    this.#suspendStuck(nowMs);
+    if (this.#whyApart === undefined) this.#suspendStuck(nowMs);
     if (!this.isAnyHeldBack) return;
     if (this.#mustStop(nowMs)) this.#stop();
     else if (nowMs - this.#heldBackMs > LOST_MS) this.#reportHeldBack();
@@ -206,6 +206,8 @@ export class StorageHold {
       this.#suspended.set(name, suspension);
       this.#waiting.add(name);
     }
+    // The next round lets this host report to others, which must not hear of its shards.
+    this.#core.step({ type: 'suspended', entities: kept.entities });
     storageCheck.nextRound();
   }
 
