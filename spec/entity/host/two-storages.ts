@@ -61,6 +61,7 @@ export async function expectApart(world: World, seed: number): Promise<void> {
     }
   };
   await checkProduction();
+  await world.pause(100);
 
   const any = <T>(list: readonly T[]): T => list[random.u32() % list.length]!;
   const connect = (one: Node, other: Node) =>

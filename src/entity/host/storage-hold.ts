@@ -206,8 +206,11 @@ export class StorageHold {
       this.#suspended.set(name, suspension);
       this.#waiting.add(name);
     }
-    // The next round lets this host report to others, which must not hear of its shards.
-    this.#core.step({ type: 'suspended', entities: kept.entities });
+    // The next round lets this host report to others, which must not hear of the shards that it took alone.
+    this.#core.step({
+      type: 'suspended',
+      entities: this.#held === 'all' ? [...hosted.keys()] : kept.entities,
+    });
     storageCheck.nextRound();
   }
 
