@@ -33,8 +33,9 @@ import {
   TOKEN_BYTES,
 } from './checksums.ts';
 import { Connection } from './connection.ts';
-import { corruption, endCreation, explained, isBeingCreated, placeOf, vacuum } from './file.ts';
+import { corruption, endCreation, explained, isBeingCreated, isLocked, placeOf } from './file.ts';
 import { fromText, toText } from './key-text.ts';
+import { abandonCopy, makeAllDue, REWRITE_PRAGMAS, rewriteStep } from './rewrite.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
 import { Sharing, versionOf } from './sharing.ts';
@@ -143,8 +144,10 @@ export interface StoreRequests extends IndexRequests, SweepRequests {
   discard(key: string): Promise<void>;
   release(blanks: readonly Held[]): Promise<void>;
   restore(blank: Held, nowMs: number): Promise<void>;
-  /** Does nothing unless this session has changed a key, or its sweep has deleted something. */
-  vacuum(): void;
+  /** Does one step of `rewrite.ts`. Resolves with whether more may be left. */
+  rewrite(nowMs: number, busyMs?: number): Promise<boolean>;
+  /** Resolves with false, and does nothing, unless this session has changed a key, or swept something. */
+  makeAllDue(nowMs: number, busyMs: number): Promise<boolean>;
   /** Throws if the database cannot be used. */
   check(): void;
   /** Resolves with whether the connection has closed. */
@@ -337,13 +340,25 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       transactions.run(() => {
         if (place === connection.place) statements.restore.run(toText(key), tokenOf(id, saved), nowMs);
       }),
-    vacuum: () => {
+    rewrite: async (nowMs, busyMs) => {
+      const alone = { pragmas: REWRITE_PRAGMAS, busyMs };
+      // A database in memory has no file that could keep anything.
+      const step = (database: Database): boolean =>
+        connection.place !== '' && rewriteStep(database, file, nowMs);
       try {
-        if (hasWritten) vacuum(connection.use(), isLocal === true);
-        hasWritten = false;
-      } catch {
-        // Another program writes, or the disk is full. Stray copies stay until a session writes and stops.
+        return await transactions.run(step, never, alone);
+      } catch (error) {
+        if (isLocked((error as Error).cause ?? error)) return false;
+        // The table may be damaged, or the disk full. Other tables and saves must not suffer from that.
+        await transactions.run(abandonCopy, never, alone);
+        throw error;
       }
+    },
+    makeAllDue: async (nowMs, busyMs) => {
+      if (!hasWritten) return false;
+      await transactions.run((database) => makeAllDue(database, nowMs), never, { pragmas: {}, busyMs });
+      hasWritten = false;
+      return true;
     },
     check: () => connection.check(),
     close: () => transactions.close(),
