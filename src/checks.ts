@@ -111,6 +111,12 @@ export function checkText(option: string, value: string, expected = 'text'): str
   throw wrongOption(option, expected, show(value));
 }
 
+/** For a name that is stored. Databases and hashes take it as UTF-8. */
+export function checkName(name: string, expected: string): void {
+  if (!checkText('name', name, expected).isWellFormed())
+    throw wrongOption('name', expected, `${show(name)}, with half of a surrogate pair. Use toWellFormed()`);
+}
+
 /** Refuses a secret in place of a path, where errors and the file system would show it. */
 export function checkPathText(option: string, value: string, expected: string): string {
   const path = checkText(option, value, expected).trim();
@@ -135,6 +141,19 @@ export function checkNumber(option: string, value: number, min: number, max: num
 export function checkMs(option: string, value: number, max = Number.MAX_VALUE): number {
   if (typeof value === 'number' && value >= 0 && value <= max) return value;
   throw wrongOption(option, '0 or more milliseconds', showWord(value));
+}
+
+/** A duration, and a time in seconds, lie before this when they count as milliseconds since 1970. */
+export const START_OF_1980_MS = 315_532_800_000;
+
+/** No wait is meant to last about as long as it is since 1970. But the clock of a test may begin there. */
+export const isTimestamp = (ms: number, nowMs: number): boolean =>
+  nowMs >= START_OF_1980_MS && Math.abs(ms - nowMs) <= nowMs / 10;
+
+/** As `checkMs`, and refuses a point in time. @param cure - says how to wait until that time */
+export function checkDelay(option: string, ms: number, clock: { wallMs(): number }, cure: string): number {
+  if (checkMs(option, ms) < START_OF_1980_MS || !isTimestamp(ms, clock.wallMs())) return ms;
+  throw wrongOption(option, 'a delay', `${ms}, which is the time ${new Date(ms).toJSON()}. ${cure}`);
 }
 
 export function checkBoolean(option: string, value: boolean): boolean {

@@ -318,13 +318,13 @@ export class StepFailedError extends BeamishError {
 
 /**
  * A step throws it to choose the delay before its next attempt, as a `Retry-After` header asks. The attempt
- * counts as failed, and `maxBackoff` does not limit the delay. Pass a duration: for a timestamp, the step
- * would wait for decades.
+ * counts as failed, and `maxBackoff` does not limit the delay.
  */
 export class RetryAfterError extends BeamishError {
   readonly code = 'RetryAfterError';
   /**
-   * The delay in milliseconds. A negative one counts as 0. If it is no finite number, the backoff applies.
+   * The delay in milliseconds. A negative one counts as 0. If it is a timestamp or no finite number, the
+   * backoff applies.
    */
   readonly ms: number;
 
@@ -375,6 +375,15 @@ export function isError(thrown: unknown): thrown is Error {
 
 export function messageOf(thrown: unknown): string {
   return textOf(() => (isError(thrown) ? thrown.message : thrown));
+}
+
+/** For an error that travels as a value. Unlike the other texts, this one keeps half of a surrogate pair. */
+export function exactMessageOf(error: Error): string {
+  try {
+    return String(error.message);
+  } catch {
+    return messageOf(error);
+  }
 }
 
 export function stackOf(thrown: unknown): string {

@@ -124,11 +124,24 @@ describe('a state that is too long for a message to another node', () => {
   });
 });
 
-it('a key with half of a surrogate pair harms no other key when its node is drained', async () => {
+it.each([
+  ['without a storage', Cell, 'keep'],
+  ['with copies()', Cell.with({ storage: copies(2) }), 'set'],
+])('a key with half of a surrogate pair moves with its state, %s', async (_, Kind, method) => {
+  const keys = ['Ada \ud83d', 'Ada \ud83e', 'Ada \ufffd'];
+  const a = await cluster.start(A, { entities: [Kind] });
+  for (const key of keys) await cluster.run(a.call(Cell(key), method, key));
+  const b = await cluster.start(B, { entities: [Kind] });
+  await cluster.advance(15_000);
+  await cluster.run(a.stop({ drain: 20_000 }), { withinMs: 60_000 });
+  expect(await readAll(b, keys)).toEqual(keys);
+});
+
+it('a key that a peer cannot read harms no other key when its node is drained', async () => {
   const a = await cluster.start(A, { entities: [Cell] });
   await cluster.run(a.call(Cell('Ada \ud83d'), 'keep', 1));
   for (const [index, key] of KEYS.entries()) await cluster.run(a.call(Cell(key), 'keep', index));
-  const b = await cluster.start(B, { entities: [Cell] });
+  const b = await cluster.start(B, { entities: [Cell], payload: 'etf' });
   await cluster.advance(15_000);
   expect(await cluster.run(a.call(Cell('Ada \ud83d'), 'read'))).toBe(1);
   await expect(cluster.run(b.call(Cell('Ada \ud83d'), 'read'))).rejects.toThrow(/surrogate/);
@@ -136,9 +149,9 @@ it('a key with half of a surrogate pair harms no other key when its node is drai
   expect(await readAll(b, KEYS)).toEqual(KEYS.map((_, index) => index));
 });
 
-it('a key with half of a surrogate pair cannot use copies(), and harms no other copy', async () => {
+it('a key that a peer cannot read cannot use copies(), and harms no other copy', async () => {
   const entities = [Cell.with({ storage: copies(2) })];
-  const [a, b] = [await cluster.start(A, { entities }), await cluster.start(B, { entities })];
+  const [a, b] = [await cluster.start(A, { entities }), await cluster.start(B, { entities, payload: 'etf' })];
   await cluster.advance(5_000);
   for (const from of [a, b])
     await expect(cluster.run(from.call(Cell('Ada \ud83d'), 'set', 1))).rejects.toThrow(/surrogate/);
@@ -154,7 +167,7 @@ it('a message that waits for an owner and cannot be sent harms no other message'
   const b = await cluster.start(B);
   b.cast(Cell('Ada \ud83d'), 'keep', 1);
   b.cast(Cell('x'), 'keep', 1);
-  await cluster.start(A, { entities: [Cell] });
+  await cluster.start(A, { entities: [Cell], payload: 'etf' });
   await cluster.advance(10_000);
   expect(await cluster.run(b.call(Cell('x'), 'read'))).toBe(1);
   expect(logged('is lost, because it cannot be sent')).toBe(1);
@@ -241,19 +254,20 @@ describe('a saved state', () => {
     expect(await readWith(code)).toBe(1);
   });
 
-  it('stays if the code does not call onSave() any more, and the log says that save() has no effect', async () => {
+  it('stays if the code does not call onSave() any more, and save() is refused', async () => {
+    let refusal: unknown;
     const code = version2((self) => ({
       fail: async () => {
-        await self.save();
+        refusal = await self.save().catch(String);
         fail();
       },
     }));
     expect(await readWith(code)).toBe(1);
-    expect(logged('cell has called self.save() without self.onSave()')).toBe(1);
+    expect(refusal).toContain('Call self.onSave() before self.save()');
   });
 });
 
-it('the log says once that save() has saved nothing because onSave() returned nothing', async () => {
+it('save() is refused if onSave() returns nothing, and an alarm is not', async () => {
   const Forgetful = entity(
     'forgetful',
     (self: EntitySelf) => {
@@ -264,9 +278,7 @@ it('the log says once that save() has saved nothing because onSave() returned no
   );
   const a = await cluster.start(A, { entities: [Forgetful] });
   await cluster.run(a.call(Forgetful('0'), 'later'));
-  expect(logged('forgetful has saved')).toBe(0);
-  for (const key of ['1', '2']) await cluster.run(a.call(Forgetful(key), 'save'));
-  expect(logged('forgetful has saved undefined')).toBe(1);
+  await expect(cluster.run(a.call(Forgetful('1'), 'save'))).rejects.toThrow('has returned undefined');
 });
 
 it.each(['without a storage', 'with a storage'])(

@@ -129,7 +129,6 @@ describe('a body in a strict simulation', () => {
     ['uses crypto.randomUUID', 'randomUUID()', () => randomUUID()],
     ['makes a request to send()', 'mail.send()', () => void mail.send()],
     ['makes an HTTP request', 'fetch(', () => void fetch('http://a.sim/').catch(nothing)],
-    ['gives "due" the timestamp', "sleep('due'", (c) => c.sleep('due', c.update('now', Date.now))],
     ['has never awaited "b"', "sleep('b'", (c) => [c.until('a', () => false), c.sleep('b', 5)]],
     ['begins "unlock" after a cancellation', "step('unlock'", cleansUp],
     ['begins "unlock" after a', "step('unlock'", inScope(cleansUp)],
@@ -214,11 +213,9 @@ describe('a strict node', () => {
   });
 
   async function shop() {
-    const shared = { count: 0 };
-    const outside = { change: nothing, cart: { count: 0 } };
+    const outside = { cart: { count: 0 } };
     const Shop = entity('shop', { state: { cart: { count: 0 } } }, (self) => {
       const job = self.task('job', async ({ step }) => step('add', () => (self.state.cart.count += 3)));
-      outside.change = () => (self.state.cart.count += 2);
       return {
         async pay() {
           const receipt = await job.run();
@@ -227,8 +224,6 @@ describe('a strict node', () => {
         },
         run: async () => job.run(),
         keep: () => (outside.cart = self.state.cart),
-        share: () => (self.state.cart = shared),
-        add: () => (self.state.cart.count += 1),
         read: () => self.state.cart.count,
       };
     });
@@ -242,20 +237,13 @@ describe('a strict node', () => {
     expect(await a.read()).toBe(0);
   });
 
-  it('a change outside of handlers fails only the next handler of its key', async () => {
+  it('a change through a kept reference is undone, and fails only the next handler of its key', async () => {
     const { a, b, outside } = await shop();
-    await a.read();
-    outside.change();
-    expect(await b.read()).toBe(0);
-    expect(codeAt(await errorOf(a.add()))).toContain('+= 2');
-    expect(await a.read()).toBe(2);
-  });
-
-  it('a change through a kept reference fails the next handler', async () => {
-    const { a, outside } = await shop();
     await a.keep();
     outside.cart.count = 5;
+    expect(await b.read()).toBe(0);
     expect(codeAt(await errorOf(a.read()))).toContain('keep:');
+    expect(await a.read()).toBe(0);
   });
 
   it('a change outside of handlers fails the next alarm, which is then repeated', async () => {
@@ -279,41 +267,12 @@ describe('a strict node', () => {
     expect(codeAt(await errorOf((await shop()).a.run()))).toContain('+= 3');
   });
 
-  it('a change of a shared object fails the next handler', async () => {
-    const { a, b } = await shop();
-    await Promise.all([a.share(), b.share()]);
-    await a.add();
-    expect(codeAt(await errorOf(a.read()))).toContain('+= 1');
-  });
-
-  it('an upgrade that loses values fails the load, and the values stay', async () => {
-    const storage = memory();
-    const add = async (
-      version: number,
-      state: Record<string, number>,
-      upgrade = (old: unknown) => old as typeof state,
-    ) => {
-      const Sum = entity('sum', { state, version, upgrade }, (self) => ({ add: () => (self.state.a! += 1) }));
-      const node = await realNode({ entities: [Sum], storage });
-      return node
-        .client(Sum('1'))
-        .add()
-        .finally(() => node.stop());
-    };
-    await add(1, { a: 0 });
-    for (const state of [{ a: 0 }, { renamed: 0 }])
-      expect(codeAt(await errorOf(add(2, state, () => ({}))))).toContain("entity('sum'");
-    expect(await add(2, { a: 0 })).toBe(2);
-  });
-
   type Fields = Record<string, unknown>;
   const place = { at: { city: 'Rome', zip: '1' } };
 
   it.each<
     [end: string, stored: Fields, state: Fields, upgrade: (old: typeof place & { euros: number }) => Fields]
   >([
-    ['keeps credit', { credit: 7 }, { balance: 0 }, (old) => ({ ...old })],
-    ['keeps credit', { credit: 7 }, { balance: 0 }, (old) => old],
     ['values of at.zip', place, { at: { town: '', zip: '' } }, (old) => ({ at: { town: old.at.city } })],
     ['no error', { euros: 7 }, { cents: 0, points: 0 }, (old) => ({ ...old, cents: old.euros * 100 })],
     [

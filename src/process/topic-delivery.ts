@@ -8,7 +8,7 @@
  */
 import { queueMicrotask } from '../platform/microtasks.ts';
 import { Atom, atom } from '../term/atom.ts';
-import { copyOf } from '../term/copy.ts';
+import { copyOf, copyToSend } from '../term/copy.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { At } from './destination.ts';
@@ -93,11 +93,15 @@ export class TopicDelivery {
   publish(from: Caller, topic: string, value: unknown): void {
     const { node, sink, registry, messages } = this.#system;
     const local: Pid[] = [];
+    const remote: Pid[] = [];
+    for (const member of registry.groups.members(topic)) (member.node === node ? local : remote).push(member);
+    // A value that one member cannot get reaches none.
+    const copy = local.length > 0 ? messages.copy(value) : undefined;
+    if (remote.length > 1) this.#checkFor(remote, value, remote[0]!.node);
     const reached: string[] = [];
-    for (const member of registry.groups.members(topic)) {
-      if (member.node === node) local.push(member);
-      else if (reached.includes(member.node)) continue;
-      else if (sink.isNearlyFull?.(member.node) === true) {
+    for (const member of remote) {
+      if (reached.includes(member.node)) continue;
+      if (sink.isNearlyFull?.(member.node) === true) {
         reached.push(member.node);
         this.#shed(member.node, topic);
       } else if (sink.hasTopics?.(member.node) === true) {
@@ -105,7 +109,33 @@ export class TopicDelivery {
         sink.sendTraced!(from.pid, new At(member.node, PUBLISHED), value, topic);
       } else sink.send(from.pid, member, value);
     }
-    if (local.length > 0) this.#deliver(from.pid, local, messages.copy(value));
+    if (local.length > 0) this.#deliver(from.pid, local, copy);
+  }
+
+  /** Copies a value that is published later. @throws EncodeError if a member could not get it */
+  copyFor(topic: string, value: unknown): unknown {
+    const { node, registry, encodeLocal } = this.#system;
+    let accepts: string | undefined = node;
+    const copy = copyToSend(value, (odd) => {
+      encodeLocal?.(odd);
+      accepts = undefined;
+    });
+    this.#checkFor(registry.groups.members(topic), copy, accepts);
+    return copy;
+  }
+
+  /**
+   * Nodes with `TOPICS` refuse only what all nodes refuse, so the check of any node covers them.
+   * @param accepts - a node that needs no check, because it takes the value, or gets it first
+   */
+  #checkFor(members: readonly Pid[], value: unknown, accepts: string | undefined): void {
+    const { sink, node: own } = this.#system;
+    let last = accepts;
+    for (const { node } of members) {
+      if (node === own || node === last || (last !== undefined && sink.hasTopics?.(node) === true)) continue;
+      sink.check?.(node, value);
+      last = node;
+    }
   }
 
   /** Another node has published a value. */

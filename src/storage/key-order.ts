@@ -10,6 +10,8 @@
  * | 7 | a string | UTF-8, in which 0 is `1 1` and 1 is `1 2`, and then 0 |
  * | 8 | an array | its elements, and then 0 |
  *
+ * Only an index has bigints of 32 KB. Their length is 0 or 0xffff, and the real one follows as a number.
+ *
  * No encoded key is the start of another. Databases have these bytes, so they never change.
  */
 import { show, wrongOption } from '../checks.ts';
@@ -41,6 +43,7 @@ const EXPECTED = 'null, a boolean, number, bigint, Date or string, or an array o
 const [NULL, FALSE, TRUE, NUMBER, BIGINT, DATE, STRING, ARRAY] = [1, 2, 3, 4, 5, 6, 7, 8];
 const END = '00';
 const ZERO_LENGTH = 0x8000;
+const LONG_BIGINT = 0x7fff;
 
 /** Returns a number that is the same for all encoded keys of one type. */
 export function typeIn(key: Ordered): number {
@@ -66,8 +69,12 @@ function encodeBigint(value: bigint): Ordered {
   const digits = (value < 0n ? -value : value).toString(16);
   const bytes = Buffer.from(digits.length % 2 === 0 ? digits : `0${digits}`, 'hex');
   if (value < 0n) flip(bytes, 0);
-  const length = ZERO_LENGTH + (value < 0n ? -bytes.length : bytes.length);
-  return `0${BIGINT}${length.toString(16)}${bytes.toString('hex')}`;
+  const length = value < 0n ? -bytes.length : bytes.length;
+  const head =
+    bytes.length < LONG_BIGINT
+      ? (ZERO_LENGTH + length).toString(16).padStart(4, '0')
+      : (value < 0n ? '0000' : 'ffff') + encodeFloat(NUMBER, length);
+  return `0${BIGINT}${head}${bytes.toString('hex')}`;
 }
 
 /** Removes U+0000 from a string, and keeps the order. */
@@ -82,8 +89,41 @@ export function encodePart(value: unknown): Ordered | undefined {
   if (typeof value === 'number') return Number.isNaN(value) ? undefined : encodeFloat(NUMBER, value);
   if (typeof value === 'bigint') return encodeBigint(value);
   if (isDate(value)) return Number.isNaN(value.getTime()) ? undefined : encodeFloat(DATE, value.getTime());
-  if (typeof value !== 'string' || !value.isWellFormed()) return undefined;
-  return Buffer.from(`\x07${escaped(value)}\0`).toString('hex');
+  return typeof value === 'string' ? bytesOfKey(`\x07${escaped(value)}\0`) : undefined;
+}
+
+/** UTF-8, which sorts by code point. Half of a surrogate pair keeps its number. */
+export function bytesOfKey(key: string): Ordered {
+  if (key.isWellFormed()) return Buffer.from(key).toString('hex');
+  const ofHalf = (unit: number): Ordered =>
+    Buffer.from([0xed, 0x80 | ((unit >> 6) & 0x3f), 0x80 | (unit & 0x3f)]).toString('hex');
+  return Array.from(key, (one) => (one.isWellFormed() ? bytesOfKey(one) : ofHalf(one.charCodeAt(0)))).join(
+    '',
+  );
+}
+
+/** The reverse of `bytesOfKey`. */
+function textIn(bytes: Buffer, start: number, end: number): string {
+  const whole = bytes.toString('utf8', start, end);
+  if (!whole.includes('\ufffd')) return whole;
+  let [text, from] = ['', start];
+  for (let at = start; at < end; at += 1) {
+    if (bytes[at] !== 0xed || bytes[at + 1]! < 0xa0) continue;
+    const half = 0xd000 | ((bytes[at + 1]! & 0x3f) << 6) | (bytes[at + 2]! & 0x3f);
+    text += bytes.toString('utf8', from, at) + String.fromCharCode(half);
+    from = at + 3;
+  }
+  return text + bytes.toString('utf8', from, end);
+}
+
+/**
+ * Encodes the value of an indexed field, which may have any length. Returns undefined for a value that has no
+ * place in the order.
+ */
+export function encodeValue(value: unknown): Ordered | undefined {
+  if (!Array.isArray(value)) return encodePart(value ?? null);
+  const parts = Array.from(value, encodePart);
+  return parts.includes(undefined) ? undefined : `0${ARRAY}${parts.join('')}${END}`;
 }
 
 /** The size that counts for the limit: that of a string is its length in UTF-8. */
@@ -99,8 +139,7 @@ export function encodeKey(option: string, key: unknown, table?: string): Ordered
   for (const part of isArray ? key : [key]) {
     const one = encodePart(part);
     if (one === undefined) {
-      const flaw = typeof part === 'string' ? ', which has half of a surrogate pair' : '';
-      const got = isDate(part) ? 'an invalid Date' : show(part) + flaw;
+      const got = isDate(part) ? 'an invalid Date' : show(part);
       throw wrongOption(option, EXPECTED, (isArray ? `an array with ${got}` : got) + where);
     }
     encoded.push(one);
@@ -121,15 +160,17 @@ function decodePart(bytes: Buffer, at: number): readonly [KeyPart, number] {
   if (tag <= TRUE) return [tag === NULL ? null : tag === TRUE, at + 1];
   if (tag === STRING) {
     const end = bytes.indexOf(0, at);
-    const text = bytes.toString('utf8', at + 1, end);
+    const text = textIn(bytes, at + 1, end);
     // biome-ignore lint/suspicious/noControlCharactersInRegex: the escapes
     return [text.replace(/\x01[\x01\x02]/g, (pair) => (pair[1] === '\x01' ? '\0' : '\x01')), end + 1];
   }
   if (tag === BIGINT) {
-    const length = bytes.readUInt16BE(at + 1) - ZERO_LENGTH;
-    const own = bytes.subarray(at + 3, at + 3 + Math.abs(length));
+    const short = bytes.readUInt16BE(at + 1) - ZERO_LENGTH;
+    const [length, start] =
+      Math.abs(short) < LONG_BIGINT ? [short, at + 3] : (decodePart(bytes, at + 3) as [number, number]);
+    const own = bytes.subarray(start, start + Math.abs(length));
     if (length < 0) flip(own, 0);
-    return [BigInt(Math.sign(length)) * BigInt(`0x${own.toString('hex')}`), at + 3 + own.length];
+    return [BigInt(Math.sign(length)) * BigInt(`0x${own.toString('hex')}`), start + own.length];
   }
   const own = bytes.subarray(at + 1, at + 9);
   if (own[0]! < 0x80) flip(own, 0);
@@ -171,3 +212,24 @@ export const narrowed = (bounds: Bounds, { from = '', to = LAST }: Partial<Bound
 /** What is left of the bounds after a page that has ended with this key. */
 export const beyond = (bounds: Bounds, key: Ordered, reverse: boolean): Bounds =>
   narrowed(bounds, reverse ? { to: key } : { from: justAfter(key) });
+
+// ---- Values that are too long for an index ----
+
+/** In hexadecimal digits: a string of `MAX_KEY_BYTES`, with its first and last byte. */
+const STEM_LENGTH = 2 * (MAX_KEY_BYTES + 2);
+
+/** What an index keeps of a value. It sorts values that have the same stem by what follows, their keys. */
+export const stemOf = (value: Ordered): Ordered => value.slice(0, STEM_LENGTH);
+
+/** The bounds in which an index has all values of these bounds, and perhaps others with their stems. */
+export const widened = ({ from, to }: Bounds): Bounds => ({
+  from: stemOf(from),
+  to: to.length > STEM_LENGTH ? stemOf(to) + LAST : to,
+});
+
+/**
+ * Up to which value an index has listed all rows, when it has listed those up to this place. Among the rows
+ * of one stem, any value may still come. The result is only for `<`, where `g` is above each digit.
+ */
+export const reachedAt = (place: Ordered, reverse: boolean): Ordered =>
+  place.length < STEM_LENGTH ? place : stemOf(place) + (reverse ? 'g' : '');

@@ -1,5 +1,4 @@
 /** Ordinary code that loses data or work, and the log line that says so. */
-import { inspect } from 'node:util';
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { entity, memory, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
@@ -44,33 +43,37 @@ it.each<[string, (self: Self) => unknown, string[]]>([
 });
 
 it.each<[string, (self: Self) => unknown, string?]>([
-  ['a new value is logged', (self) => self.state.list.push(1), 'self.state.list'],
-  ['a new state is logged', (self) => (self.state = { balance: 7 }), 'self.state.balance'],
-  ['a row is logged', (self) => ['a', 'b'].map((key) => self.table('t').set(key, 2)), 'the table "t"'],
-  ['an event is logged', (self) => self.feed('f').push(2), 'the feed "f"'],
-  ['a read is not logged', (self) => self.state.balance],
-  ['the default state is not logged', (self) => (self.state = { balance: 100, list: [] })],
-  ['a deletion is not logged', (self) => [self.table('t').delete('a'), self.table('t').clear()]],
-  ['a change before a second removal is not logged', (self) => [self.state.balance++, self.remove()]],
-])('after self.remove(), %s, and the key is gone', async (_, use, lost) => {
+  ['a new value is refused', (self) => self.state.list.push(1), 'self.state.list'],
+  ['a new state is refused', (self) => (self.state = { balance: 7 }), 'self.state.balance'],
+  ['a row is refused', (self) => ['a', 'b'].map((key) => self.table('t').set(key, 2)), 'the table "t"'],
+  ['an event is refused', (self) => self.feed('f').push(2), 'the feed "f"'],
+  ['a read is allowed', (self) => self.state.balance],
+  ['the default state is allowed', (self) => (self.state = { balance: 100, list: [] })],
+  ['a deletion is allowed', (self) => [self.table('t').delete('a'), self.table('t').clear()]],
+  ['a change before a second removal is allowed', (self) => [self.state.balance++, self.remove()]],
+])('after self.remove(), %s', async (_, use, lost) => {
   using lab = await start(undefined, { state: { list: [] } });
   const change = (self: Self) => [self.state.balance++, self.table('t').set('a', 1), self.feed('f').push(1)];
   await lab.run(change);
-  await lab.run(async (self) => void [change(self), await self.remove(), use(self)]);
-  expect(lab.log).toEqual(lost ? [expect.stringContaining(`has changed ${lost} after self.remove()`)] : []);
-  expect(await lab.keys()).toEqual([]);
+  const error = await lab.run(async (self) => void [change(self), await self.remove(), use(self)]);
+  expect(error).toEqual(lost && expect.stringContaining(`has changed ${lost} after self.remove()`));
+  expect(await lab.keys()).toEqual(lost ? ['ada'] : []);
 });
 
-it("a task's update after its removal of the key is logged, unless the update is undone", async () => {
+it("a task's update after its removal of the key makes the run stuck", async () => {
   let task: Any;
   using lab = await start((self) => {
     task = self.task('job', async ({ update }) => {
       update('forget', () => void self.remove());
       update('late', (state) => state.balance++);
-      update('undone', () => [self.table('t').set('a', 1), refuse()]);
+      try {
+        update('undone', () => [self.table('t').set('a', 1), refuse()]);
+      } catch {}
     });
   });
-  await lab.run(() => task.run());
+  await lab.run(() => task.start());
+  await lab.cluster.advance(100);
+  expect(await lab.run(() => task.status)).toBe('stuck');
   expect(lab.log).toContainEqual(expect.stringContaining('has changed self.state.balance after'));
 });
 
@@ -104,20 +107,6 @@ it("a step's feed.state() lacks the events of a running handler", async () => {
   expect(seen).toEqual([1]);
 });
 
-it.each([
-  ['is logged if a handler that awaits undoes it', () => sleep(300).then(refuse), 1],
-  ['is not logged if that handler commits it', () => sleep(300), 0],
-])("a listener's change through a reference of the setup %s", async (_, handler, lines) => {
-  let items: number[] = [];
-  using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
-  await lab.run(() => {});
-  lab.cluster.clock.setTimeout(() => items.push(1), 100);
-  await lab.run(handler);
-  expect(lab.log).toEqual(
-    Array(lines).fill(expect.stringMatching(/self.state.items through a kept.*undone/)),
-  );
-});
-
 it("a handler's own change through a reference of the setup is undone without a word", async () => {
   let items: number[] = [];
   using lab = await start((self) => ({ items } = self.state), { state: { items: [] } });
@@ -125,22 +114,10 @@ it("a handler's own change through a reference of the setup is undone without a 
   expect([await lab.run((self) => self.state.items), lab.log]).toEqual([[], []]);
 });
 
-it.each<[string, (self: Self) => unknown]>([
-  ['does not use the state', () => {}],
-  ['uses the state afterwards', (self) => self.state.balance],
-])("a failed handler's += that lands while a later one awaits and %s is logged", async (_, use) => {
-  using lab = await start();
-  const add = async (self: Self) => (self.state.balance += await sleep(200).then(() => 5));
-  await lab.run((self) => Promise.all([add(self), sleep(10).then(refuse)]));
-  await lab.run((self) => sleep(500).then(() => use(self)));
-  await lab.run(async (self) => [await sleep(10), await add(self)]);
-  expect(lab.log).toEqual([expect.stringMatching(/self.state.balance through a kept.*allSettled/)]);
-});
-
-it('a task that is started before a removal is logged', async () => {
+it('a removal after the start of a task is refused', async () => {
   using lab = await start(withJob);
-  await lab.run((self) => job(self).start() && self.remove());
-  expect(lab.log).toEqual([expect.stringContaining('"job" that it has just started never runs')]);
+  const error = await lab.run((self) => job(self).start() && self.remove());
+  expect(error).toContain('"job" that it has just started would never run');
 });
 
 let cluster: SimCluster;
@@ -154,49 +131,46 @@ async function ordersWith(options: object, stored: object[], version = 1) {
   for (const [at, state] of stored.entries()) await states(storage).put(`order/${at}`, state, { version });
   const state = { city: '', cents: 0, at: new Date(0) };
   const Order = entity('order', { state, index: ['at'], ...options }, (self) => ({ read: () => self.state }));
-  return { Order, node: await cluster.start('a@a.sim', { entities: [Order], storage }) };
+  return { Order, storage, node: await cluster.start('a@a.sim', { entities: [Order], storage }) };
 }
 const warnings = () => String(cluster.timeline).match(/log warn process.*/g) ?? [];
 
-it('an upgrade that leaves out a field with a value is logged', async () => {
-  const upgrade = ({ town }) => ({ city: town });
-  const { node, Order } = await ordersWith({ version: 2, upgrade }, [
-    { town: 'Ulm', cents: 5, at: new Date(0) },
-  ]);
-  await cluster.run(node.client(Order('0')).read());
-  expect(warnings()).toEqual([expect.stringContaining('order/0 has lost the values of cents, because')]);
-});
+it.each<[string, (saved: Any) => object]>([
+  ['returns only the new field', ({ town }) => ({ city: town })],
+  ['deletes it from its argument', (saved) => (delete saved.cents ? { ...saved, city: saved.town } : {})],
+])(
+  'a key refuses to load, and queries leave it out, if it has a value and upgrade %s',
+  async (_, upgrade) => {
+    const stored = [5, 0].map((cents) => ({ town: 'Ulm', cents, at: new Date(0) }));
+    const { node, Order, storage } = await ordersWith({ version: 2, upgrade, index: ['cents'] }, stored);
+    await expect(cluster.run(node.client(Order('0')).read())).rejects.toThrow(
+      'has omitted cents for order/0',
+    );
+    expect(await cluster.run(node.client(Order('1')).read())).toMatchObject({ city: 'Ulm', cents: 0 });
+    expect(await cluster.run(node.entityKeys(Order, { where: { cents: 0 } }))).toEqual(['1']);
+    expect(await states(storage).show('order/0')).toMatchObject({ version: 1, state: stored[0] });
+  },
+);
 
 it.each<[string, (saved: Any) => object, boolean]>([
   ['forgets it', ({ cents }) => ({ cents }), true],
   ['misspells it', (saved) => ({ cents: saved.cents, city: saved.twon }), true],
+  ['drops it by name', ({ town: _, ...rest }) => rest, true],
+  ['only spreads the old state', (saved) => ({ ...saved, at: new Date(0) }), true],
   ['converts it', ({ town, cents }) => ({ cents, city: town.toUpperCase() }), false],
-  ['drops it by name', ({ town: _, ...rest }) => rest, false],
-  ['deletes it', (saved) => (delete saved.town ? saved : {}), false],
-  ['changes a clone', (saved) => ({ ...structuredClone(saved), town: undefined }), false],
+  ['uses it for another field', ({ town, cents }) => ({ cents: cents + 0 * town.length }), false],
   ['gives all new fields', ({ cents }) => ({ cents, city: '', at: new Date(0) }), false],
-])('a renamed field is logged only if it is lost, with an upgrade that %s', async (_, upgrade, isLost) => {
-  const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ town: 'Ulm', cents: 5 }]);
-  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
-  const line = expect.stringMatching(/order\/0 has lost the values of town, .* none for city/);
-  expect(warnings()).toEqual(isLost ? [line] : []);
-});
-
-it('console.log shows the values that upgrade gets', async () => {
-  const shown = [];
-  const upgrade = (saved) => shown.push(inspect(Object.assign(saved, { cents: 6, city: 'Ulm' }))) && saved;
-  const { node, Order } = await ordersWith({ version: 2, upgrade }, [{ cents: 5 }]);
-  expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 6 });
-  expect(shown).toContain("{ cents: 6, city: 'Ulm' }");
-  expect(shown.join()).not.toContain('Getter');
-});
-
-it('an upgrade that moves a list to another field is not logged', async () => {
-  const options = { state: { tags: [], old: [], at: 0 }, version: 2, upgrade: ({ tags }) => ({ old: tags }) };
-  const { node, Order } = await ordersWith(options, [{ tags: ['tea'] }]);
-  await cluster.run(node.client(Order('0')).read());
-  expect(warnings()).toEqual([]);
-});
+])(
+  'a renamed field fails the start only if it is lost, with an upgrade that %s',
+  async (_, upgrade, isLost) => {
+    const started = ordersWith({ version: 2, upgrade }, [{ town: 'Ulm', cents: 5 }]);
+    if (isLost)
+      return await expect(started).rejects.toThrow('town and gained city, for which upgrade returns no');
+    const { node, Order } = await started;
+    expect(await cluster.run(node.client(Order('0')).read())).toMatchObject({ cents: 5 });
+    expect(warnings()).toEqual([]);
+  },
+);
 
 it('an upgrade without a version is logged', async () => {
   await ordersWith({ upgrade: (saved) => saved }, []);
@@ -233,8 +207,6 @@ it.each([
   ],
   ['one time beside a schedule', (self) => [self.alarm(CRON), self.alarm({ in: 9e6 }, 'other')]],
   ['one time after a schedule', (self) => [CRON, undefined, { in: 9e6 }].map((at) => self.alarm(at))],
-  ['seconds since 1970', (self) => self.alarm(1_798_596_372), 'multiply it by 1000'],
-  ['a time as the delay', (self) => self.alarm({ in: Date.now() + 100 }), 'takes a delay'],
   ['1,001 times', (self) => many(self, 1_001), 'more than 1000 alarms'],
 ])('alarms with %s', async (_, use, line) => {
   using lab = await start();

@@ -51,14 +51,18 @@ describe('a timestamp as a duration', () => {
   it.each<[string, Program]>([
     ['sleep', (context) => context.sleep('wait', timeOf(context))],
     ['until', (context) => context.until('wait', () => false, { timeout: timeOf(context) })],
-  ])('is logged: %s', async (kind, program) => {
+    ['scope', (context) => context.scope('wait', async () => {}, { timeout: timeOf(context) })],
+  ])('makes the run stuck until a deploy corrects it: %s', async (kind, program) => {
     using w = await world(program, LOGGED);
     await w.call('set', 'now', w.cluster.clock.wallMs());
     await w.call('start');
     await w.advance(SECOND);
-    expect(w.lines).toEqual([
-      line(RegExp(`\\d\\d years at "wait": ${kind}\\(\\) takes a duration.*subtract`)),
-    ]);
+    expect((await w.look()).status).toBe('stuck');
+    expect(w.lines).toEqual([line(RegExp(`${kind}\\(\\) takes a duration, and "wait".*Subtract`))]);
+    await w.deploy(({ sleep }) => sleep('wait', SECOND));
+    await w.look();
+    await w.advance(MINUTE);
+    expect((await w.look()).status).toBe('done');
   });
 
   it('differs from a long wait', async () => {
@@ -170,57 +174,6 @@ describe('a child that the end of its parent cancels', () => {
       await Promise.any(['bad', 'quick', 'good'].map((id) => child(context, id)));
     };
     expect(await logOf(program)).toEqual(['done']);
-  });
-});
-
-describe('an object that an update has stored, and that a variable keeps after the run', () => {
-  const LOST = line(/job\/1 has changed an object \{ id, isPaid \}.*not stored.*self\.state/);
-
-  async function stored(count: number) {
-    const items = Array.from({ length: count }, (_, id) => ({ id, isPaid: false }));
-    const program: Program = ({ update }) => update('add', (state: Any) => state.items.push(...items));
-    const w = await world(program, { ...LOGGED, state: { items: [] } });
-    await w.call('start');
-    await w.advance(SECOND);
-    return { w, items, [Symbol.dispose]: w[Symbol.dispose] };
-  }
-
-  it('is logged when a method changes it', async () => {
-    using lab = await stored(3);
-    await lab.w.run(() => (lab.items[1]!.isPaid = true));
-    expect(lab.w.lines).toEqual([LOST]);
-  });
-
-  it.each(['calls', 'a stop'])('is found among many, by %s', async (how) => {
-    using lab = await stored(500);
-    await lab.w.run(() => (lab.items[250]!.isPaid = true));
-    expect(lab.w.lines).toEqual([]);
-    if (how === 'calls') for (let calls = 0; calls < 25; calls += 1) await lab.w.call('set', 'n', calls);
-    else await lab.w.deploy(undefined, 'stop');
-    expect(lab.w.lines).toEqual([LOST]);
-  });
-
-  it('does no harm if it was transferred', async () => {
-    const bytes = new Uint8Array([1, 2]);
-    using w = await world(
-      ({ update }) => update('add', (state: Any) => void Object.assign(state, { bytes })),
-      LOGGED,
-    );
-    await w.call('start');
-    await w.advance(SECOND);
-    await w.run(() => void structuredClone(bytes, { transfer: [bytes.buffer] }));
-    expect([[...(await w.look()).state.bytes], w.lines]).toEqual([[1, 2], []]);
-  });
-
-  it('is no mistake if the state has lost the copy, has the original, or changes itself', async () => {
-    using lab = await stored(3);
-    await lab.w.run(({ state }) => {
-      state.items[0].isPaid = true;
-      state.items.pop();
-      lab.items[2]!.isPaid = true;
-      state.last = Object.assign(lab.items[1]!, { isPaid: true });
-    });
-    expect(lab.w.lines).toEqual([]);
   });
 });
 

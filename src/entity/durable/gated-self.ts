@@ -8,7 +8,9 @@
  * Each member checks and copies its arguments at once, because the state may change before the message
  * leaves. A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call
  * (`#call`) waits only for earlier commit points. So that it overtakes no message, it takes the handler's
- * waiting messages along. `spec/entity/state/members.spec.ts` lists the members that bypass the gate.
+ * waiting messages along, to any receiver: the called actor may wait for one of them, or have several
+ * addresses. A published value has no receiver, and stays. `spec/entity/state/members.spec.ts` lists the
+ * members that bypass the gate.
  *
  * `access` knows whether a handler, the body of a task or other code is running, and so for which commit
  * point an output must wait. An output leaves in the async context (`scope`) of the code that has made it.
@@ -64,8 +66,11 @@ export class GatedSelf extends StateSelf {
   #check(to: AnyDestination | Ref, content: unknown): void {
     this.#checkAlive();
     if (to instanceof Ref) return;
-    const target = this.#process.system.messages.resolve(to);
-    if (target !== undefined && !(target instanceof Process)) codec.encode(content);
+    const { messages, sink } = this.#process.system;
+    const target = messages.resolve(to);
+    if (target === undefined || target instanceof Process) return;
+    if ('node' in target && sink.check !== undefined) sink.check(target.node, content);
+    else codec.encode(content);
   }
 
   /**
@@ -92,13 +97,13 @@ export class GatedSelf extends StateSelf {
   /**
    * An outgoing call does not wait for the commit point of its own handler, which may need its answer. The
    * promise is `iterable`, so that `for await` can read an answer that is a stream.
-   * @param to - the receiver, if it exists yet. Only for the warning that a call has overtaken a message
+   * @param to - the receiver, if it exists yet. It decides whether the answer is a copy already
    */
   #call(to: unknown, begin: () => Promise<unknown>): Promise<never> {
     const { gate, access } = this.#entity;
     // `calls` releases the waiting messages. It refuses the body of a task, and makes that run stuck. The
     // body must not go on then, so its call never ends.
-    if (!access.calls(to)) return iterable(new Promise(() => {})) as Promise<never>;
+    if (!access.calls()) return iterable(new Promise(() => {})) as Promise<never>;
     const scope = currentScope();
     const answer = new Promise<unknown>((resolve, reject) => {
       const failed = (error: unknown): void => {
@@ -160,8 +165,8 @@ export class GatedSelf extends StateSelf {
   override publish(topic: never, value: unknown): void {
     const name = nameOfTopic(topic);
     this.#checkAlive();
-    const copy = copyOf(value);
-    this.#message(`topic ${name}`, () => super.publish(topic, copy));
+    const copy = this.#process.system.topics.copyFor(name, value);
+    this.#message(undefined, () => super.publish(topic, copy));
   }
 
   override exit(...args: [unknown] | [unknown, unknown]): never {

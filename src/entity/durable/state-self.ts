@@ -37,8 +37,9 @@ export interface SelfParts extends LimiterParts, SelfOwner {
  * durable, and is dropped if the handler throws. That holds for replies, stream items, feed events, messages,
  * casts, publishes and exit signals, which leave in order.
  *
- * An outgoing call waits only for earlier commit points, and also sends the messages that its handler has
- * queued. Each key has one write in flight, and the next write carries all commit points so far.
+ * An outgoing call waits only for earlier commit points, and takes along the messages, casts and exit signals
+ * that its handler has queued. Published values wait for the commit. Each key has one write in flight, and
+ * the next write carries all commit points so far.
  */
 export class StateSelf<State extends object = object> extends EntitySelf<State> {
   readonly #entity: SelfParts;
@@ -57,7 +58,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
   /**
    * The state of this key: plain data, which handlers change or replace. The end of a handler stores its
    * changes, and an error undoes them. Code outside of handlers may read it, and changes it with `commit()`.
-   * A change without `commit()` fails a simulation.
+   * Without `commit()`, such a change throws a `TypeError`.
    */
   get state(): State {
     // While the `select` of `latest()` runs, it sees the snapshot that it selects from.
@@ -66,7 +67,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
 
   set state(state: State) {
     if (!isPlain(state)) throw wrongOption('state', 'a plain object', show(state));
-    this.#entity.access.change('has replaced self.state', () => {
+    this.#entity.access.change('replace self.state', () => {
       this.#entity.transaction.value = state;
     });
   }

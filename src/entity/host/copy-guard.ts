@@ -12,7 +12,7 @@ import { entityOf } from '../../storage/reader.ts';
 import { Claim } from '../operations/states/claim.ts';
 
 /** A node also starts while its storage is down. */
-const START_MS = 2_000;
+export const START_MS = 2_000;
 
 export class CopyGuard {
   readonly #storage: Storage;
@@ -63,12 +63,17 @@ export class CopyGuard {
     if (entity !== undefined) throw unfinishedCopy(entity, this.#storage.place);
   }
 
+  /** @throws OptionsError if the entity has a mark in a built-in storage */
+  async checkCopied(entity: string): Promise<void> {
+    if (unwrappedOf(this.#storage) !== undefined && (await this.#marked()).includes(entity))
+      throw unfinishedCopy(entity, this.#storage.place);
+  }
+
   /** Returns undefined if this full key may be opened at once. Rejects if its entity has a mark. */
   checkOpen(key: string): Promise<void> | undefined {
     const entity = entityOf(key);
     if (this.#unmarked.has(entity)) return undefined;
-    return this.#marked().then((marked) => {
-      if (marked.includes(entity)) throw unfinishedCopy(entity, this.#storage.place);
+    return this.checkCopied(entity).then(() => {
       this.#unmarked.add(entity);
     });
   }

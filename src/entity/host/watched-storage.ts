@@ -1,6 +1,7 @@
 /**
  * The one wrapper between the keys of a host and their storage. Each call has a time limit, and counts for
- * the meter and the pacer. The copy guard, the sweep and the lease each have their step in it.
+ * the meter and the pacer. The copy guard, the check of fields, the sweep and the lease each have their
+ * step in it.
  *
  * With a lease, a token is bound to the run of the host that has opened the key. A handler follows each read,
  * so reads return only while the lease holds. Otherwise a late `open` could take the token from the next
@@ -12,6 +13,7 @@ import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
 import { limited, type Method, RunningCalls, type Watcher } from '../../storage/limited.ts';
 import type { Pacer } from '../key/pacer.ts';
 import type { CopyGuard } from './copy-guard.ts';
+import type { FieldCheck } from './field-check.ts';
 import type { Leases } from './leases.ts';
 import { operationOf, type StorageMeter } from './storage-meter.ts';
 import type { Sweep } from './sweep.ts';
@@ -24,10 +26,13 @@ export interface Watchers {
   readonly meter: StorageMeter;
   readonly pacer: Pacer;
   readonly guard: CopyGuard | undefined;
+  readonly fields: FieldCheck;
   readonly sweep: Sweep | undefined;
   readonly leases: Leases | undefined;
   /** Gets the full name of a key whose call has ended after a long time. */
   onStall(key: string): void;
+  /** Called when a save or a removal has ended. */
+  onWrite(): void;
 }
 
 const fenced = (key: string): FencedError =>
@@ -38,12 +43,13 @@ export function watchedStorage(
   clock: Clock,
   watchers: Watchers,
 ): AppendingStorage {
-  const { hasLimit, meter, pacer, guard, sweep, leases, onStall } = watchers;
+  const { hasLimit, meter, pacer, guard, fields, sweep, leases, onStall, onWrite } = watchers;
   const watcher: Watcher = ({ method, subject }) => {
     const operation = operationOf(method);
     const paced = operation === 'read' ? undefined : pacer.callBegan();
     return (tookMs, hasFailed, error) => {
       if (paced !== undefined) pacer.callEnded(paced);
+      if (method === 'save' || method === 'remove') onWrite();
       if (hasFailed) leases?.noteRejection(error);
       // A refusal of a stale writer is the backend at work.
       if (hasFailed && !(error instanceof FencedError)) meter.failed(operation, tookMs, error);
@@ -95,8 +101,9 @@ export function watchedStorage(
       const [key, toAppend] = args;
       const run = leases?.machine.run;
       const open = () => storage.open(...args);
+      const guarded = () => guard?.checkOpen(key)?.then(open) ?? open();
       return calls
-        .run('open', key, () => guard?.checkOpen(key)?.then(open) ?? open())
+        .run('open', key, fields.hasPassed ? guarded : () => fields.open(key, guarded))
         .then((opened) => {
           sweep?.opened(key, opened);
           const { state, token, keepsApart, findReceipt: find } = opened;

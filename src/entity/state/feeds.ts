@@ -13,7 +13,7 @@
  * that is kept      in memory       not durable    not committed      to be pushed
  * ```
  */
-import { checkText, isPlain, show, wrongOption } from '../../checks.ts';
+import { checkName, isPlain, show, wrongOption } from '../../checks.ts';
 import type { FeedPosition } from '../../inbox.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
 import { decodeKey, encodePart } from '../../storage/key-order.ts';
@@ -23,7 +23,7 @@ import { copyOf } from '../../term/copy.ts';
 import { EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
 import type { FeedEntry, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { Due } from '../key/own-messages.ts';
-import type { AccessOwner } from './access/rules.ts';
+import type { AccessOwner } from './access/owner.ts';
 import { type PagedFeed, PagingReader, readPaged } from './feed-pages.ts';
 import type { Gate } from './gate.ts';
 import { RESERVED, type Rows } from './rows.ts';
@@ -45,7 +45,7 @@ export const tableOfFeed = (feed: string): string => `${RESERVED}feed/${feed}`;
 /** See `access/`. */
 export interface FeedAccess {
   readonly owner: Pick<AccessOwner, 'views' | 'life' | 'handlers' | 'transaction'>;
-  /** Runs `change` as a part of the running handler, or else as a handler of its own. */
+  /** Runs `change` as a part of the running handler. Throws in other code. */
   change(what: string, change: () => void): void;
   /** Returns whether the running code sees events that are not committed. */
   reads(): boolean;
@@ -100,7 +100,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
 
   override push(event: T): void {
     const copy = storable(event, 'event');
-    this.#access.change(`has pushed to its feed "${this.name}"`, () => {
+    this.#access.change(`push to its feed "${this.name}"`, () => {
       this.add(copy);
       this.#access.owner.transaction.addsTo('feed', this.name);
     });
@@ -341,7 +341,7 @@ export class Feeds implements Part {
     options: FeedOptions = {},
     takeOver?: () => FeedState<unknown> | undefined,
   ): EventFeed<T> {
-    storable(checkText('name', name, 'the name of the feed, as in self.feed("messages")'), 'name');
+    checkName(name, 'the name of the feed, as in self.feed("messages")');
     if (isTaskFeed(name)) throw wrongOption('name', 'a name that Beamish does not use for tasks', show(name));
     const keep = keepIn(options);
     const rows = options.paged ? this.#rowsFor(PAGED) : undefined;

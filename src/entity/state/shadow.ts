@@ -12,6 +12,7 @@
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
+import { flawOf, hasNames } from '../../term/arrays.ts';
 import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../term/copy.ts';
 import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
@@ -51,7 +52,7 @@ const is = (one: unknown, other: unknown): boolean =>
   one === other ? one !== 0 || Object.is(one, other) : Object.is(one, other);
 
 /** Atoms, pids and the like cannot change. */
-const canChange = (term: object): boolean =>
+export const canChange = (term: object): boolean =>
   term instanceof Tuple ||
   term instanceof AtomMap ||
   term instanceof ImproperList ||
@@ -90,10 +91,17 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
     }
   } else if (kind === 'array') {
     const array = object as readonly unknown[];
-    for (; at < array.length; at += 1) if (!is(array[at], values[at])) return false;
+    // Only for an empty array is it cheap to look for named properties. `capture` looks at the others.
+    if (array.length === 0 && hasNames(array)) return false;
+    for (; at < array.length; at += 1) {
+      const one = array[at];
+      if (!is(one, values[at]) || (one === undefined && !(at in array))) return false;
+    }
   } else return holdsSameOther(object, kind, values);
   return at === values.length;
 }
+
+const hasGotNames = ({ object, kind }: Shadow): boolean => kind === 'array' && hasNames(object as unknown[]);
 
 function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]): boolean {
   let at = 0;
@@ -141,9 +149,8 @@ const FAULT = Symbol('fault');
 
 /** Returns about the length of the encoding. */
 function checkPrimitive(value: unknown): number {
-  if (typeof value === 'string') {
-    if (value.isWellFormed()) return value.length + 1;
-  } else if (typeof value !== 'function' && typeof value !== 'symbol') return 3;
+  if (typeof value === 'string') return value.length + 1;
+  if (typeof value !== 'function' && typeof value !== 'symbol') return 3;
   throw FAULT;
 }
 
@@ -158,7 +165,7 @@ class Capture {
       this.hasMoved = true;
       return this.#read(object, undefined, depth);
     }
-    if (!holdsSame(before)) return this.#read(object, before, depth);
+    if (!holdsSame(before) || hasGotNames(before)) return this.#read(object, before, depth);
     let inner: (Shadow | undefined)[] | undefined;
     let { bytes, weight } = before;
     for (let at = 0; at < (before.inner?.length ?? 0); at += 1) {
@@ -179,6 +186,7 @@ class Capture {
     const prototype: object | null = Object.getPrototypeOf(object);
     const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
     const values = valuesOf(object, kind);
+    if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
     if (isLeaf(kind)) {
       if (values[0] === undefined) throw FAULT;
       const bytes = (values[0] as Buffer).length ?? 9;
@@ -220,13 +228,14 @@ function checkOnce({ object, kind, inner }: Shadow, seen: Set<object>): void {
 /**
  * Returns the shadow of an object as it is now.
  * @param path - the name of the object in errors
+ * @param isAudited - whether `audit` follows, which finds an object in two places with less work
  * @throws EncodeError if it cannot be stored, or has one object in two places
  */
-export function capture(object: object, before: Shadow | undefined, path: string): Shadow {
+export function capture(object: object, before: Shadow | undefined, path: string, isAudited = false): Shadow {
   try {
     const run = new Capture();
     const shadow = run.shadowOf(object, before, 0);
-    if (run.hasMoved) checkOnce(shadow, new Set());
+    if (run.hasMoved && !isAudited) checkOnce(shadow, new Set());
     return shadow;
   } catch (error) {
     if (error === FAULT) explain(object, path, new Map(), 0);
@@ -252,8 +261,6 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
     throw new EncodeError(`${what} cannot be stored. ${advice}`, path);
   };
   if (typeof value === 'function' || typeof value === 'symbol') refuse(`a ${typeof value}`, 'Use plain data');
-  if (typeof value === 'string' && !value.isWellFormed())
-    refuse('a string with half of a surrogate pair', 'Use toWellFormed()');
   if (!isObject(value)) return;
   if (depth > MAX_DEPTH)
     throw new EncodeError('a value contains itself, or is nested too deeply', path.slice(0, 80));
@@ -271,18 +278,24 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
     );
   seen?.set(value, path);
   if (isLeaf(kind)) return;
+  const flaw = kind === 'array' ? flawOf(value as unknown[]) : undefined;
+  if (flaw !== undefined) refuse(...flaw);
   const keys = Object.keys(value);
-  for (const [at, one] of valuesOf(value, kind).entries()) {
-    if (kind === 'array' && !(at in value)) refuse('an array with holes', 'Fill them, or use splice()');
-    if (kind === 'record') explain(keys[at], path, seen, depth);
+  for (const [at, one] of valuesOf(value, kind).entries())
     explain(one, path + stepTo(kind, at, keys[at]), seen, depth + 1);
-  }
 }
 
-function stepTo(kind: Kind, at: number, key = ''): string {
+export function stepTo(kind: Kind, at: number, key = ''): string {
   if (kind === 'record') return /^[a-z_$][\w$]*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
   if (kind === 'map') return `.${at % 2 === 0 ? 'key' : 'value'}(${at >> 1})`;
   return kind === 'set' ? `.member(${at})` : `[${at}]`;
+}
+
+/** Returns the object of a shadow, and all objects in that. */
+export function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
+  found.add(object);
+  if (inner !== undefined) for (const one of inner) if (one !== undefined) objectsIn(one, found);
+  return found;
 }
 
 /** Whether two shadows would be stored alike, although they may be of different objects. */
@@ -330,12 +343,12 @@ export function restore(shadow: Shadow): unknown {
   const { object, kind, inner } = shadow;
   const values = shadow.values.map((value, at) => (inner?.[at] === undefined ? value : restore(inner[at])));
   try {
-    if (holdsSame({ ...shadow, values })) return object;
+    if (holdsSame({ ...shadow, values }) && !hasGotNames(shadow)) return object;
     if (kind === 'other') return copyFrom(shadow);
     if (kind === 'date') (object as Date).setTime(values[0] as number);
     else if (kind === 'bytes') bytesIn(object as Bytes).set(values[0] as Buffer);
     else fill(emptied(shadow), shadow, values);
-    if (holdsSame({ ...shadow, values })) return object;
+    if (holdsSame({ ...shadow, values }) && !hasGotNames(shadow)) return object;
   } catch {
     // The copy takes its place.
   }
@@ -349,7 +362,9 @@ function emptied({ object, kind, prototype, keys }: Shadow): object {
     const present = Object.keys(object);
     if (present.length !== keys.length || present.some((key, at) => key !== keys[at]))
       for (const key of present) delete object[key as keyof object];
-  } else if (kind === 'array') (object as unknown[]).length = 0;
-  else (object as Set<unknown>).clear();
+  } else if (kind === 'array') {
+    (object as unknown[]).length = 0;
+    for (const name of Object.keys(object)) delete object[name as keyof object];
+  } else (object as Set<unknown>).clear();
   return object;
 }

@@ -3,8 +3,8 @@ import {
   checkBoolean,
   checkInteger,
   checkKeys,
+  checkName,
   checkPlain,
-  checkText,
   show,
   wrongOption,
 } from '../../checks.ts';
@@ -61,8 +61,8 @@ export interface ListOptions<Key extends TableKey = string> {
  * may read rows that its task does not change, and an `update` may set a row whose old value does not matter.
  *
  * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
- * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, for
- * half of a surrogate pair, and for more than 1 KB.
+ * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, and
+ * for more than 1 KB.
  *
  * Keys are never converted from one type to another. So validate a cursor that comes from a client, and use
  * numbers instead of dates in keys that pass through JSON.
@@ -118,10 +118,10 @@ function listingOf(options: ListOptions<TableKey>): Listing {
 
 export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unknown, TableKey> {
   const { access } = owner;
-  storable(checkText('name', name, "the name of the table, as in self.table('scores')"), 'name');
+  checkName(name, "the name of the table, as in self.table('scores')");
   if (name.startsWith(RESERVED))
     throw wrongOption('name', `a name that does not begin with "${RESERVED}"`, show(name));
-  const change = (apply: () => void): void => access.change(`has changed its table "${name}"`, apply);
+  const change = (apply: () => void): void => access.change(`change its table "${name}"`, apply);
   const read = <T>(listing: Listing, result: (found: Row[]) => T): Promise<T> =>
     access.read(`the table "${name}"`, (isLive) => {
       const found = rows.read(name, listing, isLive);

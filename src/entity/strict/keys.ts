@@ -32,31 +32,23 @@ function nearestLine(life: Life): string {
     : `The entity is at ${lineOfEntity(life)}`;
 }
 
-const refusedUpgrade = (life: Life, text: string): TypeError =>
-  new TypeError(
-    `strict: the upgrade of the entity at ${lineOfEntity(life)} is refused, and the stored state stays as it is. After that upgrade, ${text}`,
-  );
-
 export const KEY_CHECKS: Omit<StrictChecks, 'watchBody'> = {
   beforeWarning(life, code, text, hasLine) {
     switch (code) {
-      case 'UPGRADE_DROPS_FIELDS':
-      case 'UPGRADE_RESETS_FIELDS':
-        throw refusedUpgrade(life, text);
       case 'TASK_RUN_AWAITED':
         forThisHandler.set(life.process, text);
         break;
       case 'CHANGE_OUTSIDE_HANDLER':
-      case 'CHANGE_AFTER_ROLLBACK':
-      case 'CHANGE_IN_STEP_OR_STREAM':
-      case 'STATE_OBJECT_SHARED':
         if (!forNextHandler.has(life.process))
           forNextHandler.set(life.process, hasLine ? text : `${text}. ${nearestLine(life)}`);
     }
   },
   afterUpgrade(life, upgrade) {
     const text = mistakeOf(upgrade, life.definition.options.state as Record<string, unknown>);
-    if (text !== undefined) throw refusedUpgrade(life, `${life.fullKey} ${text}`);
+    if (text !== undefined)
+      throw new TypeError(
+        `strict: the upgrade of the entity at ${lineOfEntity(life)} is refused, and the stored state stays as it is. After that upgrade, ${life.fullKey} ${text}`,
+      );
   },
   usesState: (process) => void lastUses.set(process, here()),
   takeMistake: (process) => take(forNextHandler, process),
