@@ -210,7 +210,7 @@ describe('above the budget', () => {
     const node = await start('a@a.sim', [Counter]);
     for (const method of ['alarm', 'sleep']) await crawl(node, Counter, 1, method, method);
     await clock.advance(1);
-    await crawl(node, Counter, 250);
+    await crawl(node, Counter, 320);
     await clock.advance(100);
     expect(live.has('alarm 0') || live.has('sleep 0')).toBe(false);
     await clock.advance(12_000);

@@ -325,3 +325,16 @@ describe('for Erlang terms', () => {
     );
   });
 });
+
+it('records of one shape share the names of their fields, also if they are nested or come later', () => {
+  const lineOf = (at: number) => ({ sku: at, size: { width: at }, price: { cents: at } });
+  const lines: object[] = [lineOf(0), lineOf(1)];
+  const before = capture(lines, undefined, PATH);
+  lines.push(lineOf(2), { sku: 3, price: {}, size: {} });
+  const [first, second, later, reordered] = capture(lines, before, PATH).inner!;
+  for (const line of [second!, later!]) {
+    expect(line.keys).toBe(first!.keys);
+    expect(line.inner![2]!.keys).toBe(first!.inner![2]!.keys);
+  }
+  expect(reordered!.keys).toEqual(['sku', 'price', 'size']);
+});

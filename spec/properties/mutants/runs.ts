@@ -140,8 +140,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'the history ignores the option keep',
     API,
-    'const { overlap, keep } = task.code!;',
-    'const { overlap } = task.code!, keep = 1;',
+    'const { name, keep } = this.#code;',
+    'const { name } = this.#code, keep = 1;',
     'the history has the last runs, and a failed run is logged',
   ),
   mutant(

@@ -38,7 +38,7 @@ export function commandTask(
 
 export function rerunTask(parts: OwnParts, name: string, rerun: Rerun): Promise<RerunOutcome | undefined> {
   return runCommand(parts, () => {
-    const outcome = parts.tasks?.rerun(name, rerun) ?? { outcome: 'no task' };
+    const outcome = parts.useTasks().rerun(name, rerun);
     return () => outcome;
   });
 }

@@ -24,13 +24,14 @@ import type { Life } from '../key/life.ts';
 import { asHandlerWait } from '../key/origins.ts';
 import { WAKE } from '../key/own-messages.ts';
 import type { RowsOwner } from '../state/rows.ts';
-import { ALARMS_BYTES, KEY_BYTES, weightOf } from '../state/weight.ts';
+import { ALARMS_BYTES, KEY_BYTES, TASK_CODE_BYTES, weightOf } from '../state/weight.ts';
 import { Writer, type Written } from '../state/writer.ts';
-import type { Tasks } from '../tasks/index.ts';
+import type { TaskCode, Tasks } from '../tasks/index.ts';
 import { envelopeOf, type StoredParts } from './envelopes.ts';
 
 /** The key. `durable-key.ts` implements this. */
 interface StoreOwner extends StoredParts {
+  readonly taskCodes: readonly TaskCode[];
   readonly tasks: Tasks | undefined;
   /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
   readonly hasSetup: boolean;
@@ -151,6 +152,7 @@ export class KeyStore implements Written, RowsOwner {
   /** Tells the host an estimate of the key's heap, by which it evicts keys. */
   weigh(): void {
     let parts = this.#key.alarms.exist ? ALARMS_BYTES : 0;
+    parts += TASK_CODE_BYTES * this.#key.taskCodes.length;
     for (const { weight } of this.#key.working) parts += weight;
     const lists =
       (this.#key.usedFeeds?.weight ?? 0) +

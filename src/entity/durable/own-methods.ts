@@ -16,6 +16,7 @@ import type { TaskParts } from '../tasks/owner.ts';
 export interface OwnParts extends TaskParts {
   /** Undefined unless the code or the storage has a task. */
   readonly tasks: Tasks | undefined;
+  useTasks(): Tasks;
 }
 
 /** The outbox's rules for these messages, by the name of the method. */

@@ -87,7 +87,7 @@ export interface KeyState {
   readonly keepsState: boolean;
   /** Whether the end of the process would cancel work. */
   readonly isWorking: boolean;
-  /** Undefined unless the key has tasks. */
+  /** Undefined unless the key has a run, or has used a task. */
   readonly tasks?: { readonly waiter: Waiter; readonly delaysDrain: boolean; wake(): void } | undefined;
   /** For senders that wait. See `../outbox/backpressure.ts`. */
   readonly progress?: Progress | undefined;

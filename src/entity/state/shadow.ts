@@ -154,18 +154,27 @@ function checkPrimitive(value: unknown): number {
   throw FAULT;
 }
 
+/** Returns the names of a record's fields. Records of one shape share that array, which saves a third. */
+function keysOf(record: object, like: Shadow | undefined): readonly string[] {
+  const keys = Object.keys(record);
+  return keys.length === like?.keys.length && keys.every((key, at) => key === like.keys[at])
+    ? like.keys
+    : keys;
+}
+
 /** One run of `capture`. */
 class Capture {
   /** Whether an object is in a place where it was not before. */
   hasMoved = false;
 
-  shadowOf(object: object, before: Shadow | undefined, depth: number): Shadow {
+  /** @param like - a shadow that may have the same shape, such as that of the previous element */
+  shadowOf(object: object, before: Shadow | undefined, depth: number, like = before): Shadow {
     if (depth > MAX_DEPTH) throw FAULT;
     if (before?.object !== object) {
       this.hasMoved = true;
-      return this.#read(object, undefined, depth);
+      return this.#read(object, undefined, depth, like);
     }
-    if (!holdsSame(before) || hasGotNames(before)) return this.#read(object, before, depth);
+    if (!holdsSame(before) || hasGotNames(before)) return this.#read(object, before, depth, before);
     let inner: (Shadow | undefined)[] | undefined;
     let { bytes, weight } = before;
     for (let at = 0; at < (before.inner?.length ?? 0); at += 1) {
@@ -181,10 +190,10 @@ class Capture {
     return inner === undefined ? before : { object, kind, prototype, keys, values, inner, bytes, weight };
   }
 
-  #read(object: object, before: Shadow | undefined, depth: number): Shadow {
+  #read(object: object, before: Shadow | undefined, depth: number, like: Shadow | undefined): Shadow {
     const kind = kindOf(object);
     const prototype: object | null = Object.getPrototypeOf(object);
-    const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
+    const keys = kind === 'record' ? keysOf(object, like) : NO_KEYS;
     const values = valuesOf(object, kind);
     if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
     if (isLeaf(kind)) {
@@ -202,6 +211,7 @@ class Capture {
       };
     }
     let inner: (Shadow | undefined)[] | undefined;
+    let previous: Shadow | undefined;
     let bytes = 1;
     let weight = OBJECT_WEIGHT + VALUE_WEIGHT * values.length;
     for (const key of keys) bytes += checkPrimitive(key);
@@ -209,7 +219,8 @@ class Capture {
       const value = values[at];
       if (isObject(value)) {
         inner ??= new Array(values.length).fill(undefined);
-        inner[at] = this.shadowOf(value, before?.inner?.[at], depth + 1);
+        previous = this.shadowOf(value, before?.inner?.[at], depth + 1, like?.inner?.[at] ?? previous);
+        inner[at] = previous;
         bytes += inner[at]!.bytes;
         weight += inner[at]!.weight - inner[at]!.bytes;
       } else if (value === undefined && kind === 'array' && !(at in object)) throw FAULT;

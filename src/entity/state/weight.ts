@@ -3,10 +3,12 @@ import { isPlain } from '../../checks.ts';
 import { isMap, isSet } from '../../term/built-ins.ts';
 
 /**
- * Measured on Node.js 24, in bytes: an idle counter, and what alarms, tasks, a run and an outbox add to it.
+ * Measured on Node.js 24, in bytes: an idle counter, and what is added by alarms, each `self.task()`, the
+ * first use of a task, a run and an outbox.
  */
 export const KEY_BYTES = 3_000;
 export const ALARMS_BYTES = 1_500;
+export const TASK_CODE_BYTES = 600;
 export const TASKS_BYTES = 1_500;
 export const RUN_BYTES = 9_000;
 export const OUTBOX_BYTES = 2_000;

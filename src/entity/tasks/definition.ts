@@ -26,6 +26,7 @@ const DEFAULT_RETRY: Retry = { ...DEFAULT_POLICY, timeout: Number.POSITIVE_INFIN
 
 /** The arguments of `self.task()`. A stored run can outlive these, because a deploy may remove the task. */
 export interface TaskCode {
+  readonly name: string;
   readonly body: (context: TaskContext<object>, ...args: unknown[]) => unknown;
   readonly retry: Retry;
   /** The option `context`. */
@@ -66,6 +67,7 @@ export interface StepPlan {
 
 /** @throws OptionsError */
 export function retryOf(options: RetryOptions, defaults: Retry): Retry {
+  if (RETRY_OPTIONS.every((name) => options[name] === undefined)) return defaults;
   const { retries = defaults.retries, backoff = defaults.backoff, timeout = defaults.timeout } = options;
   const { maxBackoff = Math.max(defaults.maxBackoff, options.backoff ?? 0) } = options;
   if (retries !== Number.POSITIVE_INFINITY) checkInteger('retries', retries, 0, Number.MAX_SAFE_INTEGER);
@@ -79,7 +81,7 @@ export function retryOf(options: RetryOptions, defaults: Retry): Retry {
 }
 
 /** @throws OptionsError */
-export function codeOf(body: TaskCode['body'], options: TaskOptions): TaskCode {
+export function codeOf(name: string, body: TaskCode['body'], options: TaskOptions): TaskCode {
   checkOptions('', options, [...RETRY_OPTIONS, 'context', 'overlap', 'keep', 'keepInput', 'perNode']);
   const keepInput = checkBoolean('keepInput', options.keepInput ?? false);
   if (keepInput && options.keep === 0)
@@ -87,6 +89,7 @@ export function codeOf(body: TaskCode['body'], options: TaskOptions): TaskCode {
   const { perNode = Number.POSITIVE_INFINITY } = options;
   const hasLimit = perNode !== Number.POSITIVE_INFINITY;
   return {
+    name,
     retry: retryOf(options, DEFAULT_RETRY),
     overlap: checkOneOf('overlap', options.overlap ?? 'skip', ['skip', 'queue', 'replace']),
     keep: checkInteger('keep', options.keep ?? DEFAULT_KEEP, 0, MAX_KEEP),

@@ -45,4 +45,6 @@
  * each other start of a node, because that node may have new code. But a step that keeps ending its OS
  * process (`../key/deaths/`) waits for the operator.
  */
+export type { TaskCode } from './definition.ts';
+export { declareTask } from './task-api.ts';
 export { Tasks } from './tasks.ts';

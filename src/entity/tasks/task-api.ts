@@ -11,7 +11,8 @@
  *
  * `task.code` is always set here. Only a stored task that the program no longer defines lacks it.
  */
-import { ExitError, LimitError } from '../../errors.ts';
+import { checkName, show, wrongOption } from '../../checks.ts';
+import { ExitError, LimitError, OptionsError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
 import { type ProcessSystem, QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
 import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
@@ -21,8 +22,10 @@ import { storable } from '../state/shadow.ts';
 import { busyError, isCall, type MethodCall, type StartedRun } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
 import { shortRunId } from './children.ts';
+import { codeOf, type TaskCode } from './definition.ts';
 import { pastRuns } from './history.ts';
-import type { Task as TaskApi } from './interface.ts';
+import type { Task as TaskApi, TaskOptions } from './interface.ts';
+import type { TaskParts } from './owner.ts';
 import { TWO_METHODS, warnIfBlocked, warnIfLost, warnOfAwaitedRun } from './start-warnings.ts';
 import { isStepOf } from './step-keys.ts';
 import type { Task } from './task.ts';
@@ -37,50 +40,125 @@ type Input = Pick<QueuedRun, 'args' | 'trace' | 'context'>;
 
 const IDLE: Status = { status: 'idle', error: undefined };
 
-export function apiOf(task: Task, changes: TaskChanges): TaskApi<unknown[]> {
-  const { access } = task.owner.parts;
-  const { overlap, keep } = task.code!;
-  /** Makes a change if it is possible, and returns whether it is. Otherwise it calls `skip`. */
-  const request = (
-    what: string,
-    isPossible: () => boolean,
-    change: () => void,
-    skip?: () => void,
-  ): boolean => {
-    const result = isPossible();
-    access.change(`${what} the task "${task.name}"`, () => (result ? change() : skip?.()));
-    return result;
+/** The key. `../durable/durable-key.ts` implements this. */
+export interface DeclaringKey extends TaskParts {
+  /** What the setup has declared. */
+  taskCodes: readonly TaskCode[];
+  /** Undefined until `useTasks` makes them. */
+  readonly tasks: UsedTasks | undefined;
+  useTasks(): UsedTasks;
+}
+
+/** `tasks.ts` implements this. */
+interface UsedTasks {
+  readonly changes: TaskChanges;
+  define(code: TaskCode): void;
+  named(name: string): Task | undefined;
+}
+
+/** For `self.task()`. It only notes the code, because many processes never start their tasks. */
+export function declareTask(
+  key: DeclaringKey,
+  name: string,
+  body: TaskCode['body'],
+  options: TaskOptions = {},
+): TaskApi<unknown[]> {
+  checkName(name, "the name of the task, as in self.task('ship', …)");
+  const code = codeOf(name, body, options);
+  if (code.overlap !== 'skip') key.refuseMerge(`a task with overlap: '${code.overlap}'`);
+  if (key.handlers.running?.kind !== 'setup')
+    throw new OptionsError(
+      'name',
+      `self.task("${name}") must be called in the setup of ${key.owner.definition.name}, so that the next process finds it. Methods only call its start()`,
+    );
+  if (key.taskCodes.some((other) => other.name === name))
+    throw wrongOption('name', 'a name that no other task has', show(name));
+  // A spread would reserve space for 16 more.
+  key.taskCodes = key.taskCodes.concat(code);
+  key.tasks?.define(code);
+  if (code.perNode !== undefined) {
+    const slots = key.owner.slotsOf(name);
+    slots.limit = code.perNode;
+    // The host may have started this process for a slot, which a key without a run does not need.
+    if (key.tasks === undefined) slots.leave(key.key);
+  }
+  return new TaskHandle(key, code);
+}
+
+/** All members are own properties, and the functions need no `this`, so that code can spread them. */
+class TaskHandle implements TaskApi<unknown[]> {
+  /** All handles share these. With getters of its own, V8 would make each handle a hash table. */
+  static readonly #GETTERS: PropertyDescriptorMap = {
+    status: {
+      enumerable: true,
+      get(this: TaskHandle) {
+        return readStatus(this.#key, this.#code.name).status;
+      },
+    },
+    error: {
+      enumerable: true,
+      get(this: TaskHandle) {
+        return readStatus(this.#key, this.#code.name).error;
+      },
+    },
   };
-  return {
-    start: (...args) => {
-      const input = inputOf(task, args);
-      if (wouldOutliveCancellation(task)) return false;
-      return request(
-        'start',
-        () => overlap !== 'skip' || !changes.isOpen(task),
-        () => addStart(task, changes, input),
-        // At most one warning: `warnIfBlocked` returns whether it has warned.
-        () => warnIfBlocked(task, changes) || warnIfLost(task, changes, input.args),
-      );
-    },
-    run: (...args) => runForCaller(task, changes, inputOf(task, args)) as never,
-    runs: () =>
-      access.read(`the runs of the task "${task.name}"`, async () =>
-        pastRuns(task.owner.parts.feeds, task.name, keep),
-      ),
-    cancel: () =>
-      request(
-        'cancel',
-        () => changes.canCancel(task),
-        () => changes.addCancel(task),
-      ),
-    get status() {
-      return readStatus(task, changes).status;
-    },
-    get error() {
-      return readStatus(task, changes).error;
-    },
+  declare readonly status: Status['status'];
+  declare readonly error: Status['error'];
+  readonly #key: DeclaringKey;
+  readonly #code: TaskCode;
+
+  constructor(key: DeclaringKey, code: TaskCode) {
+    this.#key = key;
+    this.#code = code;
+    Object.defineProperties(this, TaskHandle.#GETTERS);
+  }
+
+  #use(): { readonly task: Task; readonly changes: TaskChanges } {
+    const tasks = this.#key.useTasks();
+    return { task: tasks.named(this.#code.name)!, changes: tasks.changes };
+  }
+
+  readonly start = (...args: unknown[]): boolean => {
+    const { task, changes } = this.#use();
+    const input = inputOf(task, args);
+    if (wouldOutliveCancellation(task)) return false;
+    return request(
+      task,
+      'start',
+      this.#code.overlap !== 'skip' || !changes.isOpen(task),
+      () => addStart(task, changes, input),
+      // At most one warning: `warnIfBlocked` returns whether it has warned.
+      () => warnIfBlocked(task, changes) || warnIfLost(task, changes, input.args),
+    );
   };
+
+  readonly run = (...args: unknown[]): never => {
+    const { task, changes } = this.#use();
+    return runForCaller(task, changes, inputOf(task, args)) as never;
+  };
+
+  readonly runs: TaskApi['runs'] = () => {
+    const { name, keep } = this.#code;
+    const key = this.#key;
+    return key.access.read(`the runs of the task "${name}"`, async () => pastRuns(key.feeds, name, keep));
+  };
+
+  readonly cancel = (): boolean => {
+    const { task, changes } = this.#use();
+    return request(task, 'cancel', changes.canCancel(task), () => changes.addCancel(task));
+  };
+}
+
+/** Makes a change if it is possible, and returns whether it is. Otherwise it calls `skip`. */
+function request(
+  task: Task,
+  what: string,
+  isPossible: boolean,
+  change: () => void,
+  skip?: () => void,
+): boolean {
+  task.owner.parts.access.change(`${what} the task "${task.name}"`, () => (isPossible ? change() : skip?.()));
+  return isPossible;
 }
 
 /**
@@ -97,12 +175,15 @@ function wouldOutliveCancellation(task: Task): boolean {
   return isOwnCode && (run!.cancelPhase === 'requested' || (code!.overlap === 'replace' && queued > 0));
 }
 
-function readStatus(task: Task, changes: TaskChanges): Status {
-  const [{ name, run }, { views, access, life }] = [task, task.owner.parts];
+function readStatus({ views, access, life, tasks }: DeclaringKey, name: string): Status {
   // The function of `self.latest()` sees only what is durable.
   if (views?.selecting !== undefined) return views.tasks?.get(name) ?? IDLE;
   // If a task's body reads this, `refuses` makes that body's run stuck.
   const isRefused = access.refuses(`reads the status of the task "${name}"`);
+  if (tasks === undefined) return IDLE;
+  const { changes } = tasks;
+  const task = tasks.named(name)!;
+  const { run } = task;
   // What other code sends after it has seen an uncommitted change must wait for that change.
   if (!isRefused && changes.has(task)) access.reads();
   // A handler that polls this status would wait for ever, because the task cannot go on meanwhile.
