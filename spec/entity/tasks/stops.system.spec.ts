@@ -85,6 +85,7 @@ it.each(Object.entries(ENDS))(
         let [starts, writes, touches] = [0, 0, 0];
         let touch = () => {};
         const save = async (...args: unknown[]) => {
+          if (args[0] !== 'job/1') return await inner.save(...args);
           const fails = ++writes === failing;
           if (touches-- > 0) touch();
           await sleep(50);
