@@ -245,3 +245,33 @@ describe('a node that starts while the database is down', () => {
     expect(database.calls).not.toContain('open wallet/ada');
   });
 });
+
+describe.each([
+  ['memory()', memory],
+  ['a custom backend', jsonStorage],
+])('with %s, an upgrade that forgets a renamed field', (_, make) => {
+  const forgets = { version: 2, upgrade: (old: Fields) => old };
+
+  it.each([
+    [100, 0],
+    [true, false],
+    ['free', ''],
+  ])('is refused if %j would replace %j', async (usual, stored) => {
+    const storage = make();
+    await states(storage).put('wallet/ada', { credit: stored });
+    await expect(deploy(storage, { balance: usual }, {}, forgets)).rejects.toThrow(REFUSAL);
+  });
+
+  it.each([[0], [false], [''], [[]]])(
+    'is refused although the first key has the default %j',
+    async (usual) => {
+      const storage = make();
+      await deploy(storage, { credit: usual }, { paid: true });
+      await expect(deploy(storage, { balance: usual }, {}, forgets)).rejects.toThrow(REFUSAL);
+      const upgrade = ({ credit }: Fields) => (String(credit) === String(usual) ? {} : { balance: credit });
+      expect(await deploy(storage, { balance: usual }, {}, { version: 2, upgrade })).toEqual({
+        balance: usual,
+      });
+    },
+  );
+});

@@ -30,6 +30,8 @@ export interface Suspect {
   readonly come: string;
   /** The version that had the field `gone`. */
   readonly version: number;
+  /** Whether only stored states show `gone`, so that no code may ever have declared it. */
+  readonly isInferred: boolean;
 }
 
 const NULL = 'Null';
@@ -90,20 +92,41 @@ export function suspectsOf(record: readonly FieldSet[], next: FieldSet): Suspect
     lackedBy(next, old).flatMap(([gone, goneType]) =>
       lackedBy(old, next)
         .filter(([, type]) => type === goneType || (old.isInferred && type === NULL))
-        .map(([come]) => ({ gone, come, version: old.version })),
+        .map(([come]) => ({ gone, come, version: old.version, isInferred: old.isInferred === true })),
     ),
   );
 }
 
+/** Returns a value that a key could have in place of this default. Undefined if the type suggests none. */
+function otherThan(usual: unknown): unknown {
+  if (typeof usual === 'number') return usual + 1;
+  if (typeof usual === 'string') return `${usual}x`;
+  if (typeof usual === 'boolean') return !usual;
+  return Array.isArray(usual) ? [...usual, {}] : undefined;
+}
+
+/**
+ * Returns the value of the old field with which `upgrade` is tried, or undefined. A key that has nothing to
+ * lose gets another value, because it also stands for the keys that the check does not read.
+ */
+function valueAtStake(suspect: Suspect, stored: Envelope, usual: unknown): unknown {
+  const value = (stored.state as Fields)[suspect.gone] ?? usual;
+  if (!isDeepStrictEqual(value, usual)) return value;
+  return suspect.isInferred || stored.version !== suspect.version ? undefined : otherThan(usual);
+}
+
 /** Whether `upgrade` returns nothing for the new field, and no declared field depends on the old one. */
-export function isForgotten({ gone, come }: Suspect, stored: Envelope, { options }: Definition): boolean {
+export function isForgotten(suspect: Suspect, stored: Envelope, { options }: Definition): boolean {
+  const { gone, come } = suspect;
   const { version = 1, upgrade = (state) => state } = options;
   const defaults = options.state as Fields;
-  const { [gone]: value, ...others } = stored.state as Fields;
-  if (stored.version >= version || !value || isDeepStrictEqual(value, defaults[come])) return false;
+  const value = valueAtStake(suspect, stored, defaults[come]);
+  if (stored.version >= version || value === undefined) return false;
+  const { [gone]: _, ...others } = stored.state as Fields;
+  const states = [{ ...others, [gone]: value }, others];
   const declaredOf = (result: Fields): unknown[] => Object.keys(defaults).map((name) => result[name]);
   try {
-    const [whole, without] = [stored.state, others].map((state) => upgrade(copyOf(state), stored.version));
+    const [whole, without] = states.map((state) => upgrade(copyOf(state), stored.version));
     if (!isPlain(whole) || (whole as Fields)[come] !== undefined) return false;
     return isDeepStrictEqual(declaredOf(whole as Fields), declaredOf(without as Fields));
   } catch {
