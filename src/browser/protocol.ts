@@ -171,7 +171,9 @@ export function checkObject(value: object, depth: number): void {
   // name `Date` as their `constructor`.
   const base: object | null = Object.getPrototypeOf(builtIn ? value.constructor.prototype : value);
   if (base && Object.getPrototypeOf(base) && !(builtIn && value.constructor === builtIn))
-    throw new TypeError(`an object of the class ${value.constructor?.name} cannot be sent. Use plain data`);
+    throw new TypeError(
+      `an object of the class ${value.constructor?.name} cannot be sent. Use ${isArray ? '[...array]' : 'plain data'}`,
+    );
   if (
     isArray &&
     (Object.values(value).length > value.length ||

@@ -8,7 +8,7 @@
  */
 import { queueMicrotask } from '../platform/microtasks.ts';
 import { Atom, atom } from '../term/atom.ts';
-import { copyOf, copyToSend } from '../term/copy.ts';
+import { copyAgain, copyToSend } from '../term/copy.ts';
 import { Pid } from '../term/identifiers.ts';
 import { Tuple, tuple } from '../term/tuple.ts';
 import { At } from './destination.ts';
@@ -155,7 +155,7 @@ export class TopicDelivery {
     for (const member of members) {
       const intake = system.lookup(member)?.extras?.intake;
       if (intake === undefined) {
-        const own = members.length === 1 ? value : copyOf(value);
+        const own = members.length === 1 ? value : copyAgain(value);
         system.messages.deliver(member, own, from);
       } else {
         waiting ??= new Waiting(value);

@@ -2,7 +2,7 @@
 import { checkInteger, checkOptions, checkSignal, checkText, show, wrongOption } from '../checks.ts';
 import type { Clock } from '../platform/clock.ts';
 import { atom } from '../term/atom.ts';
-import { copyOf } from '../term/copy.ts';
+import { copyAgain } from '../term/copy.ts';
 import { Mailbox } from './mailbox.ts';
 import type { Caller } from './pending-calls.ts';
 import { Process } from './process.ts';
@@ -223,7 +223,7 @@ export class Subscriber<T> extends Selectable<T> implements Subscription<T>, Bac
       if (this.#released > 0) {
         this.#released -= 1;
         const { value, holders } = this.#shift();
-        return { value: (holders === 0 ? value : copyOf(value)) as T };
+        return { value: (holders === 0 ? value : copyAgain(value)) as T };
       }
       this.#askForTurn();
       return undefined;

@@ -3,7 +3,7 @@ import { inspect } from 'node:util';
 import { EncodeError } from '../errors.ts';
 
 /** From this length on, `inspect` is faster than `Object.values`, because it can skip the elements. */
-const LONG_ARRAY = 512;
+const LONG_ARRAY = 256;
 const NAMES_ONLY = { maxArrayLength: 0, depth: 0, customInspect: false, colors: false, showHidden: false };
 
 /** The answer holds only for an array without holes, so look for those too. */
@@ -15,6 +15,12 @@ export function hasNames(array: readonly unknown[]): boolean {
   }
   if (length >= LONG_ARRAY && inspect(array, NAMES_ONLY) === `[ ... ${length} more items ]`) return false;
   return Object.values(array).length > length;
+}
+
+/** A cheap look for the names that a wrong index gives, as in `list[list.indexOf(x)] = y`. */
+export function hasWrongIndex(array: readonly unknown[]): boolean {
+  const named = array as { readonly undefined?: unknown; readonly NaN?: unknown; readonly '-1'?: unknown };
+  return named['-1'] !== undefined || named.undefined !== undefined || named.NaN !== undefined;
 }
 
 /** Says what an array has that cannot arrive, and what to do. Returns undefined if it has only elements. */

@@ -19,7 +19,7 @@ import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
 import { decodeKey, encodePart } from '../../storage/key-order.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import { isTaskFeed } from '../../storage/stored-tasks.ts';
-import { copyOf } from '../../term/copy.ts';
+import { copyAgain } from '../../term/copy.ts';
 import { EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
 import type { FeedEntry, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { Due } from '../key/own-messages.ts';
@@ -117,7 +117,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   }
 
   override eventAt(number: number): T {
-    return copyOf(super.eventAt(number));
+    return copyAgain(super.eventAt(number));
   }
 
   /** Returns the last event that the running code sees. A view gets only the durable ones. */
@@ -140,7 +140,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
       );
     const last = this.#seen();
     const { first, events, writers } = super.state();
-    return copyOf({
+    return copyAgain({
       first,
       events: events.slice(0, Math.max(0, last - first + 1)),
       writers: writers.filter(([, from]) => from <= last),
@@ -235,7 +235,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
       );
     return rows.map(({ key, value }) => {
       const [event, writer] = value as [T, string];
-      return { event: copyOf(event), position: `${decodeKey(key)}@${writer}` };
+      return { event: copyAgain(event), position: `${decodeKey(key)}@${writer}` };
     });
   }
 

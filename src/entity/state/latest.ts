@@ -21,7 +21,7 @@ import { isPromise } from '../../platform/listeners.ts';
 import { describeThrown, Follower, type Process, RESUMES, type Resumable } from '../../process/index.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
 import type { RunStatus } from '../../storage/stored-tasks.ts';
-import { copyOf } from '../../term/copy.ts';
+import { copyAgain } from '../../term/copy.ts';
 import type { Life } from '../key/life.ts';
 import type { Gate } from './gate.ts';
 import { capture, copyFrom, isSame, type Shadow, storable } from './shadow.ts';
@@ -308,7 +308,7 @@ class View extends Follower<unknown> implements Resumable {
       }
       if (outcome.position !== this.position) {
         this.position = outcome.position;
-        return { done: false, value: copyOf(outcome.value) };
+        return { done: false, value: copyAgain(outcome.value) };
       }
     }
     if (views.durable === undefined || views.durable === this.#seen) return undefined;

@@ -12,7 +12,7 @@
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
-import { flawOf, hasNames } from '../../term/arrays.ts';
+import { flawOf, hasNames, hasWrongIndex } from '../../term/arrays.ts';
 import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../term/copy.ts';
 import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
@@ -91,8 +91,8 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
     }
   } else if (kind === 'array') {
     const array = object as readonly unknown[];
-    // Only for an empty array is it cheap to look for named properties. `capture` looks at the others.
-    if (array.length === 0 && hasNames(array)) return false;
+    // The search for all names would slow each handler. `capture` and `hasNamesIn` make it.
+    if (array.length === 0 ? hasNames(array) : hasWrongIndex(array)) return false;
     for (; at < array.length; at += 1) {
       const one = array[at];
       if (!is(one, values[at]) || (one === undefined && !(at in array))) return false;
@@ -102,6 +102,10 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
 }
 
 const hasGotNames = ({ object, kind }: Shadow): boolean => kind === 'array' && hasNames(object as unknown[]);
+
+/** Whether any array has got a named property, which `isSame` may overlook. */
+export const hasNamesIn = (shadow: Shadow | undefined): boolean =>
+  shadow !== undefined && (hasGotNames(shadow) || shadow.inner?.some(hasNamesIn) === true);
 
 function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]): boolean {
   let at = 0;
@@ -266,8 +270,9 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
     throw new EncodeError('a value contains itself, or is nested too deeply', path.slice(0, 80));
   const kind = kindOf(value);
   if (kind === 'other') {
+    const advice = Array.isArray(value) ? 'Use [...array] for its elements' : 'Use plain data';
     if (encodingOf(value) === undefined)
-      refuse(`an instance of ${value.constructor?.name ?? 'a class'}`, 'Use plain data');
+      refuse(`an instance of ${value.constructor?.name ?? 'a class'}`, advice);
     return;
   }
   const other = seen?.get(value);

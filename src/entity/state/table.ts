@@ -20,7 +20,7 @@ import {
   type TableKey,
   withPrefix,
 } from '../../storage/key-order.ts';
-import { copyOf } from '../../term/copy.ts';
+import { copyAgain } from '../../term/copy.ts';
 import { isBelowByNull, NULL_CURE } from '../key/null-bounds.ts';
 import { here, warn } from '../key/warnings.ts';
 import type { Access } from './access/index.ts';
@@ -132,7 +132,7 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
   return {
     get: (key) => {
       const from = keyOf(key);
-      return read({ from, to: justAfter(from), reverse: false, limit: 1 }, ([row]) => copyOf(row?.value));
+      return read({ from, to: justAfter(from), reverse: false, limit: 1 }, ([row]) => copyAgain(row?.value));
     },
     set: (key, value) => {
       const [encoded, copy] = [keyOf(key), storable(value, 'value')];
@@ -167,7 +167,7 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
       }
       const { prefix, from = prefix, to } = options;
       return read(listing, (found) => {
-        const page = found.map(({ key, value }) => ({ key: decodeKey(key), value: copyOf(value) }));
+        const page = found.map(({ key, value }) => ({ key: decodeKey(key), value: copyAgain(value) }));
         const lowest = page.at(listing.reverse ? -1 : 0);
         if (lowest !== undefined && isBelowByNull(lowest.key, from, to)) {
           const { life } = access.owner;

@@ -36,7 +36,7 @@ import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
 import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
-import { copyOf } from '../../term/copy.ts';
+import { copyAgain } from '../../term/copy.ts';
 import { currentOrigin } from '../key/origins.ts';
 import { type BodyChecks, strictChecksOf } from '../key/strict-hooks.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
@@ -227,7 +227,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       call: this.#call,
       scope: this.#scope,
     };
-    const args = copyOf(this.#run.head.args);
+    const args = copyAgain(this.#run.head.args);
     const end = (how: Omit<End, 'given'>): void => {
       // Outside of a turn, only a foreign promise can have let the function go on.
       if (!this.isInTurn) this.#fail(FOREIGN_AWAIT);
@@ -315,12 +315,12 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Returns or throws what the body gets for a step that was not cancelled. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
     if (step.kind === 'unstored') return this.#standInFor(labelOf(step), value as Unstored);
-    if (outcome === 'value') return copyOf(value);
+    if (outcome === 'value') return copyAgain(value);
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.#noteError(step);
     // The step has used up its attempts, or has thrown a `ReplyError`.
-    throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
+    throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyAgain(value as ReplyParts));
   }
 
   /** Returns a proxy in place of a result that could not be stored. Any use of it makes the run stuck. */

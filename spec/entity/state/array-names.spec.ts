@@ -1,0 +1,64 @@
+/** No format keeps the named properties of an array, so the handler that adds or returns one fails. */
+import { createRequire } from 'node:module';
+import { dirname, join } from 'node:path';
+import { expect, it, onTestFinished } from 'vitest';
+import { encode } from '../../../src/browser/protocol.ts';
+import { entity, memory } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+
+// postgres.js does not export the class of its lists of rows.
+const folder = dirname(createRequire(import.meta.url).resolve('postgres'));
+const { default: Result } = await import(join(folder, 'result.js'));
+const rows = (): unknown[] => Object.assign(new Result(), [{ id: 1 }]);
+const match = (): unknown => /b/.exec('abc');
+
+let make: () => unknown;
+
+const Cart = entity('cart', { state: { items: ['tea'], count: 0 } }, (self) => {
+  const task = self.task('task', async ({ step }) => [...((await step('make', make)) as unknown[])]);
+  return {
+    set: (at: unknown, fails = false) => {
+      self.state.items[at as number] = 'cup';
+      if (fails) throw new Error('no cups');
+    },
+    count: () => ++self.state.count,
+    give: () => make(),
+    run: () => task.run(),
+  };
+});
+
+async function start(strict: boolean) {
+  const cluster = new SimCluster({ seed: 1 });
+  onTestFinished(() => cluster.dispose());
+  const host = await cluster.start('host@host.sim', { entities: [Cart], storage: memory(), strict });
+  const node = await cluster.start('web@web.sim', { strict });
+  await cluster.run(node.connect(host.name));
+  return (method: string, ...args: unknown[]) => cluster.run(node.call(Cart('ada'), method, ...args));
+}
+
+it.each([
+  [-1, false],
+  [undefined, false],
+  [Number.NaN, false],
+  ['total', true],
+])(
+  'a handler whose only change is items[%s] fails, and the next does not (strict: %s)',
+  async (at, strict) => {
+    const call = await start(strict);
+    await expect(call('set', at)).rejects.toThrow(`the named property "${at}"`);
+    expect(await call('count')).toBe(1);
+    await expect(call('set', at, true)).rejects.toThrow('no cups');
+    expect(await call('count')).toBe(2);
+  },
+);
+
+it.each([
+  ['a match', match],
+  ['the rows of postgres.js', rows],
+])('the refusal of %s says what to do', async (_, given) => {
+  const call = await start(false);
+  make = given;
+  await expect(call('give')).rejects.toThrow(/\[\.\.\.array\]|copy it to an Array/);
+  await expect(call('run')).rejects.toThrow('[...array]');
+  expect(() => encode(['result', 1, given()] as never)).toThrow('[...array]');
+});
