@@ -1,4 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { readOnly } from '../../src/entity/state/access/read-only.ts';
 import {
   actor,
   CallTimeoutError,
@@ -28,6 +29,14 @@ describe.each(['thread', 'process'] as const)('a pool with isolation %s', (isola
     expect(await pool.client().add(5)).toBe(15);
     expect(await pool.client().add(5)).toBe(20);
     expect((await pool.client().osPid()) === process.pid).toBe(isolation === 'thread');
+  });
+
+  it("takes an entity's state as a step reads it", async () => {
+    const state = { list: [{ id: 1 }], tags: new Set(['a']), image: Buffer.from('x'), at: new Date(5) };
+    const view = readOnly(state);
+    for (const field of ['list', 'tags', 'image', 'at'] as const)
+      expect(await pool.client().echo(view[field])).toEqual(state[field]);
+    expect(await pool.client().echo({ view })).toEqual({ view: state });
   });
 
   it('copies arguments and results, as between two nodes', async () => {

@@ -3,6 +3,7 @@
  * `structuredClone`. That algorithm does not know Erlang terms, such as pids, and loses properties of errors.
  * Values that contain either are encoded as between two nodes.
  */
+import { types } from 'node:util';
 import { isPlain } from '../checks.ts';
 import { EncodeError, isError, messageOf } from '../errors.ts';
 import { activeContext, contextIn, inContext, toHeader } from '../platform/call-context.ts';
@@ -250,7 +251,8 @@ function isCloneable(value: unknown, buffers: Uint8Array[], seen: Set<object>): 
   if (typeof value !== 'object' || value === null)
     return typeof value !== 'function' && typeof value !== 'symbol';
   if (seen.has(value)) return true;
-  if (PRINT in value || isError(value)) return false;
+  // Outside of handlers, an entity's state is a proxy.
+  if (PRINT in value || isError(value) || types.isProxy(value)) return false;
   if (Buffer.isBuffer(value)) buffers.push(value);
   if (ArrayBuffer.isView(value))
     return (
