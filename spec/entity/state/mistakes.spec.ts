@@ -12,34 +12,24 @@ it.each<[string, (self: Self) => unknown]>([
   ['a save', (self) => self.save()],
   ['an alarm', (self) => self.alarm({ in: 9e6 })],
   ['a start', (self) => job(self).start()],
-])('%s that takes a removal back is logged, unless the state begins anew', async (_, use) => {
+  ['a commit', (self) => self.commit(() => {})],
+])('%s after self.remove() fails its method', async (_, use) => {
   using lab = await start(withJob);
   await lab.run((self) => self.state.balance++);
-  await lab.run(async (self) => [
-    await self.remove(),
-    Object.assign(self.state, { balance: 0 }),
-    await use(self),
-  ]);
-  expect(lab.log).toEqual([]);
-  await lab.run(async (self) => [await self.remove(), await use(self)]);
-  expect(lab.log).toEqual([expect.stringMatching(/is not removed and keeps its state.*, at .+:\d+/)]);
+  const error = await lab.run(async (self) => [self.state.balance++, await self.remove(), await use(self)]);
+  expect(error).toMatch(/account\/ada cannot .+ after self.remove\(\)/);
+  expect(await lab.stored()).toEqual({ balance: 101 });
 });
 
-it.each<[string, (self: Self) => unknown, string[]]>([
-  ['names the tables and feeds that stay', () => {}, ['keeps the feed "f", the table "t", because']],
-  ['names no table that is cleared', (self) => self.table('t').clear(), ['keeps the feed "f", because']],
-])('a removal that is taken back with a new state %s', async (_, use, lines) => {
+it.each<[string, (self: Self) => unknown]>([
+  ['the end of an alarm', (self) => self.alarm(undefined)],
+  ['a refusal that the method catches', (self) => (async () => await self.save())().catch(() => {})],
+  ["a listener's commit", (self) => void self.commit(() => self.state.balance++)],
+])('a removal stays after %s', async (_, use) => {
   using lab = await start();
-  await lab.run((self) => [self.table('t').set('a', 1), self.feed('f').push(1)]);
-  await lab.run(async (self) => {
-    await self.remove();
-    self.state = { balance: 0 };
-    use(self);
-    self.table('t').set('b', 2);
-    self.table('new').set('b', 2);
-    await self.save();
-  });
-  expect(lab.log).toEqual(lines.map((line) => expect.stringContaining(line)));
+  await lab.run((self) => self.state.balance++);
+  await lab.run(async (self) => [await self.remove(), await use(self), await sleep(10)]);
+  expect([await lab.keys(), lab.log]).toEqual([[], []]);
 });
 
 it.each<[string, (self: Self) => unknown, string?]>([
@@ -58,6 +48,20 @@ it.each<[string, (self: Self) => unknown, string?]>([
   const error = await lab.run(async (self) => void [change(self), await self.remove(), use(self)]);
   expect(error).toEqual(lost && expect.stringContaining(`has changed ${lost} after self.remove()`));
   expect(await lab.keys()).toEqual(lost ? ['ada'] : []);
+});
+
+it("a task's alarm after its removal of the key makes the run stuck", async () => {
+  let task: Any;
+  using lab = await start((self) => {
+    task = self.task('job', ({ update }) => {
+      update('forget', () => void self.remove());
+      update('remind', () => void self.alarm({ in: 9e6 }));
+    });
+  });
+  await lab.run(() => task.start());
+  await lab.cluster.advance(100);
+  expect(await lab.run(() => task.status)).toBe('stuck');
+  expect(lab.log).toContainEqual(expect.stringContaining('cannot set an alarm after self.remove()'));
 });
 
 it("a task's update after its removal of the key makes the run stuck", async () => {

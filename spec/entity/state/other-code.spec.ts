@@ -274,6 +274,14 @@ describe('a timer, while a method awaits and then throws,', () => {
     await lab.run((self) => lab.mail(self, 'paid') && failSlowly(self));
     expect(lab.mails).toEqual([]);
   });
+
+  it('takes only its own message along with its call', async () => {
+    const report = (self: Self) =>
+      lab.mail(self, Object.keys(self.state)) && self.call(lab.Account('bob'), 'none').catch(() => {});
+    using lab = await start(inTimer((self) => self.key === 'ada' && report(self)));
+    await lab.run((self) => lab.mail(self, 'paid') && failSlowly(self));
+    expect(lab.mails).toEqual([['balance']]);
+  });
 });
 
 describe('a timer, while a method awaits and then returns,', () => {

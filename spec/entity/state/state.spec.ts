@@ -397,9 +397,9 @@ describe('removal', () => {
     const removed = run(async (self, add) => {
       await self.remove();
       await after(self, add);
-    });
+    }).catch(String);
     expect((await get()).balance).toBe(balance);
-    await removed;
+    expect(await removed).toEqual(balance === 0 ? undefined : expect.stringContaining('after self.remove()'));
     expect(await node.entityKeys(Account)).toEqual(balance === 0 ? [] : ['ada']);
   });
 });

@@ -116,33 +116,28 @@ it('a body that recognizes its cancellation may return, also after a replay', as
 });
 
 it.each([
-  ['has not reached its body', 0, false],
-  ['was caught', DAY, false],
-  ['was caught, and the removal is taken back', DAY, true],
-])(
-  'a run that removes its key after a race gives its result, if its cancellation %s',
-  async (_, ms, keeps) => {
-    const program: Program = async ({ call, sleep, step, update, effect, self }) => {
-      await sleep('first', ms).catch((error: unknown) => error instanceof TaskCancelledError);
-      const winner = await Promise.race([
-        call('slow', Child('1')).work(),
-        step('fast', effect('fast', 2 * SECOND)),
-      ]);
-      update('remove', () => void self.remove());
-      if (keeps) update('keep', () => void self.alarm({ in: DAY }));
-      return winner;
-    };
-    using w = await world(program, { more: [Child] });
-    await w.look();
-    const result = w.send('result').catch(String);
-    await w.advance(SECOND);
-    await w.call('cancel');
-    expect(await w.cluster.run(result)).toBe('fast');
-    await w.advance(2 * MINUTE);
-    expect(await w.cluster.run(w.node.client(Child('1')).status())).toBe('failed');
-    expect(await w.look()).toMatchObject({ status: 'idle' });
-  },
-);
+  ['has not reached its body', 0],
+  ['was caught', DAY],
+])('a run that removes its key after a race gives its result, if its cancellation %s', async (_, ms) => {
+  const program: Program = async ({ call, sleep, step, update, effect, self }) => {
+    await sleep('first', ms).catch((error: unknown) => error instanceof TaskCancelledError);
+    const winner = await Promise.race([
+      call('slow', Child('1')).work(),
+      step('fast', effect('fast', 2 * SECOND)),
+    ]);
+    update('remove', () => void self.remove());
+    return winner;
+  };
+  using w = await world(program, { more: [Child] });
+  await w.look();
+  const result = w.send('result').catch(String);
+  await w.advance(SECOND);
+  await w.call('cancel');
+  expect(await w.cluster.run(result)).toBe('fast');
+  await w.advance(2 * MINUTE);
+  expect(await w.cluster.run(w.node.client(Child('1')).status())).toBe('failed');
+  expect(await w.look()).toMatchObject({ status: 'idle' });
+});
 
 describe('a cancellation that hits the cleanup after an error', () => {
   const saga =

@@ -380,11 +380,6 @@ export class Feeds implements Part {
     this.#all.find((feed) => feed.name === name)?.clear();
   }
 
-  unremoved(): string[] {
-    const kept = this.#all.filter(({ name, committed }) => committed > 0 && !isTaskFeed(name));
-    return kept.map(({ name }) => `the feed "${name}"`);
-  }
-
   /** Returns a function that takes back the later events. */
   savepoint(): () => void {
     const numbers = this.#all.map(({ last }) => last);

@@ -83,12 +83,13 @@ export class Gate {
     return this.#held?.length ?? 0;
   }
 
-  /** Passes the messages, so that the handler's next call cannot overtake them. */
-  passMessages(): void {
+  /** Passes the held messages, or those among some outputs, so that a call cannot overtake them. */
+  passMessages(among?: ReadonlySet<Output>): void {
     const held = this.#held;
     if (held === undefined) return;
-    this.#held = held.filter(({ to }) => to === undefined);
-    for (const output of held) if (output.to !== undefined) this.pass(output);
+    const leaves = (output: Output): boolean => output.to !== undefined && (among?.has(output) ?? true);
+    this.#held = held.filter((output) => !leaves(output));
+    for (const output of held) if (leaves(output)) this.pass(output);
   }
 
   /** Called at a commit point, after `addCommit` if it has changed something. */

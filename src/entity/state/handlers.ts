@@ -194,10 +194,10 @@ export class Handlers {
     this.#transaction.undo();
   }
 
-  /** A commit point in its middle, which takes back its `self.remove()`. @throws EncodeError */
+  /** A commit point in its middle. @throws EncodeError, or a TypeError after its `self.remove()` */
   commitSoFar(): void {
     assert(this.#handler !== undefined && this.#handler.kind !== 'turn', 'a turn commits only at its end');
-    this.#transaction.takeBackRemoval();
+    this.#transaction.refuseIfRemoving('save or commit');
     this.#transaction.commit(this.#handler.begun);
   }
 

@@ -84,8 +84,6 @@ export class Rows implements Part {
   readonly #bytes = { live: 0, committed: 0 };
   /** What the write in flight has. */
   #taken: Tables;
-  /** What the last `self.remove()` was to drop. */
-  #atRemoval: Tables;
 
   constructor(owner: RowsOwner, { tables = [], rows }: Pick<Lists, 'tables' | 'rows'> = {}) {
     this.#owner = owner;
@@ -182,16 +180,6 @@ export class Rows implements Part {
     return this.#live !== this.#committed;
   }
 
-  remove(): void {
-    this.#atRemoval = this.#live;
-  }
-
-  unremoved(): string[] {
-    return [...entriesIn(this.#atRemoval)]
-      .filter(({ key, value }) => !key.startsWith(RESERVED) && valueAt(this.#live, key)?.id === value.id)
-      .map(({ key }) => `the table "${key}"`);
-  }
-
   savepoint(): () => void {
     const [live, hadChanges, bytes] = [this.#live, this.hasChanges, this.#bytes.live];
     return () => {
@@ -202,13 +190,11 @@ export class Rows implements Part {
 
   undo(): void {
     this.#live = this.#committed;
-    this.#atRemoval = undefined;
     this.#bytes.live = 0;
     this.#changesKey = false;
   }
 
   commit(): boolean {
-    this.#atRemoval = undefined;
     if (!this.hasChanges) return false;
     const { fullKey, process } = this.#owner.life;
     const bytes = this.#bytes;

@@ -132,7 +132,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Whether the turn must end, to record `begun`. No turn follows `self.remove()`, so scopes leave first. */
   get mustCommit(): boolean {
-    const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.endsTasks;
+    const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.isRemoving;
     return (this.#replay.hasNewSteps && !isLastChance) || this.mustClose;
   }
 
@@ -161,8 +161,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Whether the function has ended, and the run may end too, which aborts its open steps. */
   get isOver(): boolean {
     if (this.end === undefined) return false;
-    // After `self.remove()` (`endsTasks`), the open scopes end anyway.
-    if (this.scopes === undefined || this.#owner.parts.transaction.endsTasks) return this.#areStepsOver;
+    // After `self.remove()`, the open scopes end anyway.
+    if (this.scopes === undefined || this.#owner.parts.transaction.isRemoving) return this.#areStepsOver;
     if (this.#run.head.isClosing) return this.waits.size === 0 && !this.canGoOn;
     return this.scopes.open.size === 0 && this.#areStepsOver;
   }
@@ -187,9 +187,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   get #areStepsOver(): boolean {
     const [{ end }, { children }] = [this, this.#run];
     if (end === undefined) return false;
-    // After `self.remove()` (`endsTasks`), the open steps end anyway. The run then ends as an uncancelled
+    // After `self.remove()`, the open steps end anyway. The run then ends as an uncancelled
     // one, so that its caller gets the outcome.
-    const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
+    const cancelPhase = this.#owner.parts.transaction.isRemoving ? 'none' : this.#run.cancelPhase;
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;

@@ -151,6 +151,7 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
  */
 function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodCall): StartedRun | undefined {
   const { system, parts } = task.owner;
+  parts.transaction.refuseIfRemoving(`start the task "${task.name}"`);
   const queued = queuedAfterStart(task, changes);
   const run = newRunId(system);
   const [caller, started] = call?.startsRun(task.name, run) ?? [];
@@ -164,8 +165,6 @@ function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodC
   // wait only if that run is already cancelled, and is stuck in its cleanup.
   if (task.run?.head.status === 'stuck' && (queued > 0 || task.run.cancelPhase !== 'none'))
     warnIfBlocked(task, changes);
-  // A start takes back an earlier `self.remove()` of this handler.
-  parts.transaction.takeBackRemoval();
   const apply = (): void => task.start({ run, ...input, ...(caller && { caller }) });
   changes.addStart({ task, apply, args: input.args, queued, started }, parts.handlers.origin);
   return started;

@@ -93,12 +93,6 @@ export const KEY_WARNINGS = {
   // ---- Removal of a key ----
 
   /**
-   * After `self.remove()`, the same handler has saved, set an alarm or started a task. That takes the removal
-   * back, so the key keeps its old data. Call `self.remove()` last. To begin with an empty key, use the next
-   * call.
-   */
-  REMOVAL_TAKEN_BACK: ['warn', 'process', 'hour'],
-  /**
    * Code has tried to save while a running handler had removed the key, so nothing was saved. If that code is
    * the handler's own callback, wrap it in `AsyncResource.bind()` in the handler, after `self.remove()`.
    */

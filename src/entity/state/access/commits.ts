@@ -57,7 +57,7 @@ class Commit {
         handlers.commitSoFar();
       } catch (error) {
         // The handler goes on, and needs its changes.
-        return this.#reject(error);
+        return transaction.isRemoving ? this.refuse(error as Error) : this.#reject(error);
       }
       try {
         this.#returned(handlers.inside(() => this.#work()));
@@ -68,7 +68,7 @@ class Commit {
     });
   }
 
-  /** The end of a process or of an attempt is no fault of the code that has not awaited this. */
+  /** The end of a key, a process or an attempt is no fault of the code that has not awaited this. */
   refuse(error: Error): void {
     this.promise.catch(() => {});
     this.#reject(error);

@@ -40,8 +40,8 @@ export class Access implements HandlerWatcher {
   readonly owner: AccessOwner;
   /** Most keys never need this. */
   #commits: Commits | undefined;
-  /** The other code that has read the running handler's data, and whether an output of it is held. */
-  #readers: Map<Origin | undefined, boolean> | undefined;
+  /** The other code that has read the running handler's data, and its outputs that were held since. */
+  #readers: Map<Origin | undefined, Set<Output>> | undefined;
   /** Whether the last handler has got the state, and whether it has then failed. */
   #stateUse: 'none' | 'got' | 'failed' = 'none';
 
@@ -112,7 +112,7 @@ export class Access implements HandlerWatcher {
     // A turn of a task awaits no callback of the user.
     if (running === undefined || running.kind === 'turn' || this.#step() !== undefined) return false;
     this.#readers ??= new Map();
-    if (!this.#readers.has(currentOrigin())) this.#readers.set(currentOrigin(), false);
+    if (!this.#readers.has(currentOrigin())) this.#readers.set(currentOrigin(), new Set());
     return true;
   }
 
@@ -157,7 +157,7 @@ export class Access implements HandlerWatcher {
     if (!this.#isInOpenHandler) return this.commit(() => void this.alarm(name, at));
     const { transaction, handlers, alarmChanges } = this.owner;
     this.#checkNotRemoved();
-    if (at !== undefined) transaction.takeBackRemoval();
+    if (at !== undefined) transaction.refuseIfRemoving('set an alarm');
     alarmChanges.set(name, at, handlers.running!.kind === 'setup');
     return Promise.resolve();
   }
@@ -175,6 +175,8 @@ export class Access implements HandlerWatcher {
   save(): Promise<void> {
     if (this.#refusesAtOnce('calls self.save()')) return never();
     if (!this.#isInOpenHandler) return this.commit(() => {});
+    // This throws, because a handler that does not await its save must fail too.
+    this.owner.transaction.refuseIfRemoving('save');
     try {
       this.#checkNotRemoved();
       this.owner.handlers.commitSoFar();
@@ -212,22 +214,26 @@ export class Access implements HandlerWatcher {
       'message',
       () => gate.held > 0 && warn(life, { code: 'MESSAGE_BLOCKED', what, site, cure }),
     );
-    this.#readers!.set(currentOrigin(), true);
     const drop = (reason: unknown): void => {
       const what = 'has dropped a message, because its sender had read changes that were then undone';
       if (reason === undefined) warn(life, { code: 'MESSAGE_DROPPED', what, site, cure });
       output.drop?.(reason);
     };
-    gate.hold({ ...output, drop });
+    const held = { ...output, drop };
+    this.#readers!.get(currentOrigin())!.add(held);
+    gate.hold(held);
   }
 
   /**
    * Returns false if a call must not be made. A call does not wait for the commit point, which may need its
-   * answer. It takes the held messages along, so that it overtakes none of its sender's.
+   * answer. It takes the held messages along, so that it overtakes none of its sender's. A call of other
+   * code leaves those of the handler, which may still fail.
    */
   calls(): boolean {
     if (this.#refusesAtOnce('makes a call')) return false;
-    if (this.isHandler || this.#readers?.get(currentOrigin())) this.owner.gate.passMessages();
+    const own = this.#readers?.get(currentOrigin());
+    if (this.isHandler) this.owner.gate.passMessages();
+    else if (own !== undefined) this.owner.gate.passMessages(own);
     return true;
   }
 

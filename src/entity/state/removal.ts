@@ -1,10 +1,9 @@
 /** Checks a handler that goes on using its key after `self.remove()`. */
 import { isDeepStrictEqual } from 'node:util';
 import type { Life } from '../key/life.ts';
-import { type Site, warn } from '../key/warnings.ts';
 import { copyFrom, isEqual, type Shadow } from './shadow.ts';
 
-/** A key can have 1,000 tables, but a log line names only this many. */
+/** A key can have 1,000 tables, but an error names only this many. */
 const MAX_NAMED = 5;
 
 type Fields = Readonly<Record<string, unknown>>;
@@ -19,14 +18,6 @@ export interface SinceRemoval {
 
 const listed = (names: readonly string[]): string =>
   names.slice(0, MAX_NAMED).join(', ') + (names.length > MAX_NAMED ? ' and more' : '');
-
-/** Warns that a handler has taken back its own `self.remove()`. @param kept - names what stays */
-export function warnOfKept(life: Life, site: Site, kept: readonly string[]): void {
-  const what = `is not removed and keeps ${listed(kept)}, because after self.remove() its handler has saved, set an alarm or started a task`;
-  const cure =
-    'Let self.remove() be the last of these: the end of the handler stores it. To begin anew, use the next call';
-  warn(life, { code: 'REMOVAL_TAKEN_BACK', what, site, cure });
-}
 
 /** Throws if a removal would delete data that is newer than itself. @param last - the state at the commit */
 export function refuseDiscarded(life: Life, { shadow, added }: SinceRemoval, last: Shadow): void {
