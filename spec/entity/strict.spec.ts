@@ -264,7 +264,7 @@ describe('a strict node', () => {
   });
 
   it('a change in a step makes its task stuck', async () => {
-    expect(codeAt(await errorOf((await shop()).a.run()))).toContain('+= 3');
+    expect(await errorOf((await shop()).a.run())).toMatch(/stuck.*only a handler may change it/);
   });
 
   type Fields = Record<string, unknown>;

@@ -489,6 +489,7 @@ describe('a step', () => {
     await lab.run(() => task.start());
     await lab.cluster.advance(60_000);
     expect([await lab.run(() => task.status), mails]).toEqual(['stuck', 1]);
+    expect(lab.log.join()).toMatch(/only a handler may change it.*other-code\.spec\.ts:\d+/s);
   });
 
   it('sees the committed state', async () => {
