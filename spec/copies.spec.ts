@@ -180,15 +180,11 @@ describe.each([
     head: (term) => term.elements[0],
     tail: (term) => term.tail.at(0),
     bits: (term) => term.bytes,
-    subclass: (term) => term.list,
   };
 
   function open() {
     const { entity, memory, ReplyError, startNode } = { first, second }[host];
-    const { AtomMap, atoms, BitString, ImproperList, tuple } = { first, second }[maker];
-    class Struct extends AtomMap {
-      list = [0];
-    }
+    const { atoms, BitString, ImproperList, tuple } = { first, second }[maker];
     const state = {
       map: atoms({ constructor: [0] }),
       pair: tuple([0]),
@@ -198,7 +194,6 @@ describe.each([
     };
     const Counts = entity('counts', { state }, (self) => ({
       add(field, amount, fails = false) {
-        self.state[field] ??= new Struct();
         const list = places[field](self.state[field]);
         list[0] += amount;
         if (fails) throw new ReplyError('refused');
@@ -226,14 +221,16 @@ describe.each([
     expect(await node.call(Counts('a'), 'add', field, 0)).toBe(2);
   });
 
-  it('passes instances of their subclasses on as they are', async () => {
+  it('passes instances of their subclasses on as they are, and refuses to store them', async () => {
     const { AtomMap, Tuple } = { first, second }[maker];
     class Pair extends Tuple {}
     class Struct extends AtomMap {}
     const { Counts, start } = open();
     await using node = await start();
-    for (const value of [new Pair([1, 2]), new Struct()])
+    for (const value of [new Pair([1, 2]), new Struct()]) {
       expect(await node.call(Counts('a'), 'say', value)).toBe(value);
+      await expect(node.call(Counts('a'), 'keep', value)).rejects.toThrow('cannot be stored');
+    }
   });
 
   it('takes an exit reason as a plain tuple, without its error', async () => {

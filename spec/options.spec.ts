@@ -1,7 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
-import * as checks from '../src/checks.ts';
 import {
   actor,
   DEFAULT_OPTIONS,
@@ -13,6 +12,7 @@ import {
   type Topology,
 } from '../src/index.ts';
 import { isLongName } from '../src/node-name.ts';
+import * as address from '../src/platform/address.ts';
 import type { Env, Log } from '../src/platform/index.ts';
 import { platformEnv } from '../src/platform/node/index.ts';
 import { defaultHost, resolveAddress, resolveEnv, resolveOptions } from '../src/resolve-options.ts';
@@ -421,7 +421,7 @@ describe('the option `exports`', () => {
 it('an option may be an object without a prototype, a module, or an instance of a class if only its methods are used', () => {
   const cookies = Object.assign(Object.create(null), { 'b@h': 'x' }) as Record<string, string>;
   expect([...resolve({ cookies }).cookies]).toEqual([['b@h', 'x']]);
-  expect(resolve({ exports: { checks } }).exports.checks).toBe(checks);
+  expect(resolve({ exports: { address } }).exports.address).toBe(address);
   expect(resolve(runInNewContext('({ limits: { termDepth: 5 } })')).limits.termDepth).toBe(5);
 
   class Found {

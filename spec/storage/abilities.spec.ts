@@ -17,7 +17,7 @@ import { SimCluster } from '../../src/testing/index.ts';
 
 /** None of them touches the disk or the network before its first use. */
 const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
-  memory: [memory, []],
+  memory: [memory, ['isVolatile']],
   copies: [copies, ['onNode']],
   files: [() => files('unused'), ['realName', 'health', 'onDisk']],
   local: [() => local('unused'), ['realName', 'prepare', 'takeWarning', 'health', 'onDisk']],

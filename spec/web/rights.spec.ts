@@ -151,7 +151,7 @@ describe('authorize', () => {
     play({ authorize: (_request, credentials) => credentials ?? 'guest' }, async () => {
       const client = await raw('', { protocols: offer({ id: 'Zoë' }).reverse() });
       expect([client.socket.protocol, await client.ask('1', 'who')]).toEqual(['beamish', { id: 'Zoë' }]);
-      expect(await (await raw('😀'.slice(0, 1))).ask('1', 'who')).toBe('\ufffd');
+      expect(await (await raw('😀'.slice(0, 1))).ask('1', 'who')).toBe('\ud83d');
       expect(await (await raw('', { protocols: [] })).ask('1', 'who')).toBe('guest');
       expect((await raw('', { protocols: ['own'] })).socket.protocol).toBe('own');
       expect((await raw('', { protocols: offer('ada').slice(1) })).end).toBe('Server sent no subprotocol');

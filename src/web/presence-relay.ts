@@ -3,6 +3,7 @@
  * its last message.
  */
 
+import type { FeedProgress } from '../inbox.ts';
 import type { TimerHandle } from '../platform/clock.ts';
 import type { Link, UsersChange } from '../process/index.ts';
 import type { Frame } from './frame.ts';
@@ -16,7 +17,8 @@ const WINDOW = 64;
 const MESSAGES_PER_MS = 20;
 const BYTES_PER_MS = 50_000;
 const LONGEST_PAUSE_MS = 1_000;
-const PROGRESS = { position: undefined, missed: 0 };
+/** A list of users has no position, and an undefined field would travel in each frame. */
+const PROGRESS = { missed: 0 } as FeedProgress;
 
 interface Entry {
   readonly user: unknown;
