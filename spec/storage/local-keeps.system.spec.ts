@@ -17,6 +17,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, files, local, type Storage, sqlite, states } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
+import { writeBackup } from '../../src/storage/backup/index.ts';
 import { load, recognizerOf } from '../../src/storage/sqlite/file.ts';
 import { WriteAheadLog } from '../../src/storage/sqlite/write-ahead-log.ts';
 import { BLANK_MS } from '../../src/storage/sweeper.ts';
@@ -32,6 +33,8 @@ const Customer = entity('customer', { state: { address: '' }, index: ['address']
     set: (address: string) => (self.state.address = address),
     get: () => self.state.address,
     note: (text: string) => void notes.set('first', text),
+    clearNotes: () => notes.clear(),
+    erase: () => self.remove(),
     readNote: () => notes.get('first'),
     visit: (text: string) => void visits.push(text),
     echo: (text: string) => {
@@ -143,6 +146,19 @@ describe.each([
     expect([...filesWith(root, 'old note'), ...filesWith(root, 'old address')]).toEqual([]);
     const again = await start(storageAt(root));
     expect([await again.ada.get(), await again.ada.readNote()]).toEqual(['new address', 'new note']);
+  });
+
+  it.each(['erase', 'clearNotes'])('has no rows after %s() and a stop, nor has a backup', async (method) => {
+    const [root, backup] = [newRoot(), newRoot()];
+    const storage = storageAt(root);
+    const { node, ada, ben } = await start(storage);
+    await Promise.all([ada.note('note of Ada'), ben.note('note of Ben')]);
+    await ada[method]();
+    await writeBackup(abilitiesOf(storage).onDisk, backup);
+    await node.stop();
+    expect([...filesWith(root, 'note of Ada'), ...filesWith(join(backup, '..'), 'note of Ada')]).toEqual([]);
+    expect(filesWith(root, 'note of Ben')).toHaveLength(1);
+    expect(filesWith(join(backup, '..'), 'note of Ben')).toHaveLength(1);
   });
 
   it('has no rows of a key that states() has removed', async () => {

@@ -59,6 +59,10 @@ function query(file: string, sql: string, ...values: readonly string[]): Promise
 const OF_REWRITE = `SELECT type, name FROM sqlite_master
   WHERE name IN ('${[COPY, TRASH, ...MIRRORS].join("', '")}') ORDER BY type DESC`;
 
+/** The rows of removed keys and cleared tables, which the sweep has not reached. */
+const DELETE_DROPPED_ROWS =
+  'DELETE FROM entity_rows WHERE number IN (SELECT number FROM entity_tables WHERE key IS NULL)';
+
 /**
  * Writes one commit of a database to a new file, which the caller syncs.
  *
@@ -79,6 +83,8 @@ export async function copyDatabase(file: string, to: string): Promise<boolean> {
   try {
     const { hasStates } = checkTables(copy, file);
     for (const { type, name } of copy.prepare(OF_REWRITE).all()) await query(to, `DROP ${type} ${name}`);
+    if (copy.prepare("SELECT 1 FROM sqlite_master WHERE name = 'entity_rows'").get())
+      await query(to, DELETE_DROPPED_ROWS);
     if (hasStates) await checkValues(copy, file);
     return hasStates;
   } finally {
