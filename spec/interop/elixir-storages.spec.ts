@@ -50,6 +50,19 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await callAll(':where')).toBe('["production@127.0.0.1"]');
   });
 
+  it('does not take a refused host for another entity, even if it has been connected longer', async () => {
+    await start('one', 'production');
+    await callAll('{:deposit, 1}');
+    await start('laptop', 'other');
+    await lastError();
+    await cluster.stop('one', 'SIGTERM');
+    await start('two', 'production');
+    expect(await callAll('{:deposit, 1}')).toBe('[2]');
+    expect(await cluster.run('Beamish.Entity.call({"room", "lobby"}, :where, timeout: 60_000)')).toBe(
+      '"two@127.0.0.1"',
+    );
+  });
+
   it('refuses an earlier copy while no other host runs, and goes on with the moved storage', async () => {
     await start('one', 'production');
     await callAll('{:deposit, 1}');

@@ -332,6 +332,22 @@ describe.each(['fails', 'hangs'] as const)('while a storage %s', (how) => {
     await cluster.advance(30_000);
     expect(await addAll(web)).toEqual(new Set([2]));
   });
+
+  it('a node without entities does not call a copy when that is back', async () => {
+    const old = await mixed('a', at('/data'), []);
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.run(old.stop());
+    const broken = brokenDisk(at('/data'));
+    const laptop = await mixed('b', broken.storage, ['web']);
+    await cluster.advance(5_000);
+    await roomsOf(web);
+    const calls = KEYS.map((key) => outcome(web.client(Stock(key), { timeout: 60_000 }).add()));
+    repair(broken);
+    await cluster.advance(70_000);
+    expect(await addAll(laptop)).toEqual(new Set([1]));
+    expect(calls.filter(({ error }) => error === undefined)).toEqual([]);
+  });
 });
 
 describe('a node without entities, after all hosts have ended,', () => {
@@ -384,6 +400,34 @@ describe('a node without entities, after all hosts have ended,', () => {
     await start('b', await copy('db2.example:5432'), ['web']);
     expect(await addAll(web)).toEqual(new Set([2]));
     expect(logged('STORAGE_MISMATCH')).toEqual([]);
+  });
+
+  it('goes on if two objects stand for one storage', async () => {
+    const storage = jsonStorage();
+    const entities = [Stock.with({ storage: watched(storage).storage }), Cart];
+    const old = await start('a', storage, [], { entities });
+    const web = await start('web', undefined, ['a']);
+    await cluster.run(Promise.all([Stock, Cart].map((Counter) => web.client(Counter('k')).add())));
+    await cluster.run(old.stop());
+    await start('b', storage, ['web'], { entities });
+    expect(await cluster.run(web.client(Cart('k')).add())).toBe(2);
+  });
+
+  it('goes on if the hosts of other entities have restarted 100 times beside an idle host', async () => {
+    const storage = jsonStorage();
+    const old = await start('a', storage);
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.advance(2_000);
+    const stamps = Array.from({ length: 100 }, (_, creation) => `1 worker@worker.sim ${creation} 0`);
+    const key = 'beamish.place.beamish.stamps';
+    await storage.save(key, stamps.join('\n'), (await storage.open(key)).token, {
+      shard: 0,
+      alarm: undefined,
+    });
+    await cluster.run(old.stop());
+    await start('b', storage, ['web']);
+    expect(await addAll(web)).toEqual(new Set([2]));
   });
 
   it('goes on with the new memory() of a host that has restarted', async () => {
@@ -485,6 +529,17 @@ describe('hosts of one storage', () => {
     await addAll(host);
     await cluster.advance(30_000);
     expect([disk.writes, disk.marks.size]).toEqual([2, 1]);
+  });
+
+  it('write no stamp after they have closed a slow storage, which would open it again', async () => {
+    const disk = watched(jsonStorage());
+    const host = await start('a', disk.storage);
+    await addAll(await start('web', undefined, ['a']));
+    disk.delayMs = 10_000;
+    await cluster.run(host.stop());
+    const { writes } = disk;
+    await cluster.advance(60_000);
+    expect(disk.writes).toBe(writes);
   });
 
   it('have nothing to compare with copies()', async () => {

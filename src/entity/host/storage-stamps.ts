@@ -3,9 +3,9 @@
  * (`storage-check.ts`). Such a node, in JavaScript or in Elixir, *follows* the hosts that it counts.
  *
  * A *stamp* names one start of a host, and a number. While a host has followers, it stores a stamp with a
- * higher number within a second after each write, for each new follower, and at its end. Then it sends the
- * stamp to the followers. So a storage has their last stamp wherever it is moved, and an earlier copy never
- * gets it, because only that start of the host writes these stamps.
+ * higher number for each new follower, and after each write: within a second, or at its end. Then it sends
+ * the stamp to the followers. So a storage has their last stamp wherever it is moved, and an earlier copy
+ * never gets it, because only that start of the host writes these stamps.
  */
 
 import { FencedError } from '../../errors.ts';
@@ -38,29 +38,25 @@ const ATTEMPTS = 3;
 const linesOf = (state: unknown): string[] => (typeof state === 'string' ? state.split('\n') : []);
 const writerOf = (stamp: string): string => stamp.slice(stamp.indexOf(' ') + 1);
 
-export async function hasStamp(storage: Storage, stamp: string): Promise<boolean> {
-  const { state } = await storage.open(KEY);
+/** A stamp stands for all lower ones of its writer. */
+function contains(state: unknown, stamp: string): boolean {
   const found = linesOf(state).find((one) => writerOf(one) === writerOf(stamp));
   return found !== undefined && Number.parseInt(found, 10) >= Number.parseInt(stamp, 10);
 }
 
-async function store(storage: Storage, stamp: string, attempts = ATTEMPTS): Promise<void> {
-  const { state, token } = await storage.open(KEY);
-  const stamps = [stamp, ...linesOf(state).filter((one) => writerOf(one) !== writerOf(stamp))];
-  try {
-    await storage.save(KEY, stamps.slice(0, MAX_STAMPS).join('\n'), token, { shard: 0, alarm: undefined });
-  } catch (error) {
-    if (!(error instanceof FencedError) || attempts === 1) throw error;
-    await store(storage, stamp, attempts - 1);
-  }
+export async function hasStamp(storage: Storage, stamp: string): Promise<boolean> {
+  return contains((await storage.open(KEY)).state, stamp);
 }
 
 export class StorageStamps {
   readonly #core: Core;
   readonly #writer: string;
   #count = 0;
+  #isClosed = false;
   /** By node. */
   readonly #followers = new Map<string, Pid>();
+  /** The last stamp that this host has made for each storage. */
+  readonly #made = new Map<Storage, string>();
   /** The renewals that are under way. */
   readonly #renewals = new Map<Storage, Promise<void>>();
   /** The hosts that this node follows. */
@@ -107,8 +103,11 @@ export class StorageStamps {
     this.renew();
   }
 
-  /** Called once a second. */
-  renew(): void {
+  /**
+   * Called once a second.
+   * @param isLast - also stores an unchanged stamp again, if the stamps of other hosts have pushed it out
+   */
+  renew(isLast = false): void {
     const { hosted, storageCheck, storageHold } = this.#core;
     // A host that may have the wrong storage must not bind its followers to that storage.
     const isSettled = !storageHold.isStarting || [...hosted.values()].some(({ hasRunKey }) => hasRunKey);
@@ -118,39 +117,55 @@ export class StorageStamps {
       const storage = stored[0]!.definition.options.storage!;
       // Each restart of a host replaces a volatile storage, and its followers must go on then.
       if (abilitiesOf(storage).isVolatile || storageHold.waits(entities[0]!)) continue;
-      if (this.#renewals.has(storage) || !stored.some(({ isUnstamped }) => isUnstamped)) continue;
+      if (this.#renewals.has(storage)) continue;
+      if (stored.some(({ isUnstamped }) => isUnstamped))
+        this.#made.set(storage, `${++this.#count} ${this.#writer}`);
+      else if (!isLast) continue;
       for (const one of stored) one.isUnstamped = false;
-      const renewal = this.#stamp(storage, entities).catch(() => {
-        stored[0]!.isUnstamped = true;
-      });
-      this.#renewals.set(
-        storage,
-        renewal.then(() => void this.#renewals.delete(storage)),
-      );
+      const renewal = this.#stamp(storage, entities)
+        .catch(() => {
+          stored[0]!.isUnstamped = true;
+        })
+        .finally(() => this.#renewals.delete(storage));
+      this.#renewals.set(storage, renewal);
     }
   }
 
   /** Call this after the last write of the host. Returns undefined if there is nothing to wait for. */
   renewLast(): Promise<unknown> | undefined {
-    const renewed = (): Promise<unknown> | undefined => {
+    this.renew(true);
+    if (this.#renewals.size === 0) return undefined;
+    return Promise.all(this.#renewals.values()).then(() => {
+      // A renewal that was under way may be older than the last write.
       this.renew();
-      return this.#renewals.size === 0 ? undefined : Promise.all(this.#renewals.values());
-    };
-    // A renewal that is under way may be older than the last write.
-    return renewed()?.then(renewed);
+      return Promise.all(this.#renewals.values());
+    });
   }
 
   /** Call this before the storages close, because a later renewal would open them again. */
   close(): void {
+    this.#isClosed = true;
     this.#followers.clear();
   }
 
   async #stamp(storage: Storage, entities: readonly string[]): Promise<void> {
     const { system } = this.#core;
-    this.#count += 1;
-    const stamp = `${this.#count} ${this.#writer}`;
-    await store(limited(storage, system.clock), stamp);
+    const stamp = this.#made.get(storage)!;
+    await this.#store(limited(storage, system.clock), stamp);
     for (const follower of this.#followers.values())
       system.tell(system.outside, follower, 'stamped', [system.node, entities, stamp]);
+  }
+
+  async #store(storage: Storage, stamp: string, attempts = ATTEMPTS): Promise<void> {
+    const { state, token } = await storage.open(KEY);
+    // Two objects can stand for one storage, and the other may have stored a higher stamp.
+    if (contains(state, stamp) || this.#isClosed) return;
+    const stamps = [stamp, ...linesOf(state).filter((one) => writerOf(one) !== writerOf(stamp))];
+    try {
+      await storage.save(KEY, stamps.slice(0, MAX_STAMPS).join('\n'), token, { shard: 0, alarm: undefined });
+    } catch (error) {
+      if (!(error instanceof FencedError) || attempts === 1 || this.#isClosed) throw error;
+      await this.#store(storage, stamp, attempts - 1);
+    }
   }
 }

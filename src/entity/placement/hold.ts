@@ -1,0 +1,62 @@
+/**
+ * Sets `Holdings.isHeldBack` for the entities of one host, while it may have the wrong storage.
+ * `../host/storage-hold.ts` decides when.
+ */
+import type { Holdings } from './holdings.ts';
+import type { Reply } from './reports.ts';
+
+type Phase =
+  | 'free'
+  | 'held back'
+  /** Stays held back only until it knows which of its shards other hosts run too. */
+  | 'resuming';
+
+export class Hold {
+  phase: Phase = 'free';
+  private readonly entities: ReadonlyMap<string, Holdings>;
+  /** The entities that stay held back when the host is free. */
+  private unreleased: readonly string[] = [];
+
+  constructor(entities: ReadonlyMap<string, Holdings>) {
+    this.entities = entities;
+  }
+
+  holdAll(): void {
+    this.phase = 'held back';
+    for (const holdings of this.entities.values()) holdings.isHeldBack = true;
+  }
+
+  /** Holds the entity back, and gives up its shards. */
+  suspend(entity: string): void {
+    this.unreleased = [...this.unreleased, entity];
+    const holdings = this.entities.get(entity)!;
+    holdings.isHeldBack = true;
+    holdings.owned.clear();
+    holdings.seat?.held.clear();
+  }
+
+  /** The release takes effect with `resume`. */
+  release(except: readonly string[]): void {
+    this.phase = 'resuming';
+    this.unreleased = except;
+  }
+
+  /**
+   * Frees a resuming host and returns true, unless it has taken shards alone that may be in conflict.
+   * @param reply - an answer of the coordinator that may settle the conflicts
+   * @param others - how many other hosts it hears or awaits
+   */
+  resume(reply: Reply | undefined, others: number): boolean {
+    const all = [...this.entities.values()];
+    const hasShards = all.some(({ owned, giving }) => owned.size + giving.size > 0);
+    const isAgreed =
+      reply !== undefined &&
+      reply.partSize > others &&
+      !reply.give.some(({ isConflict }) => isConflict) &&
+      all.every(({ losing }) => losing.size === 0);
+    if (hasShards && others > 0 && !isAgreed) return false;
+    this.phase = 'free';
+    for (const [entity, holdings] of this.entities) holdings.isHeldBack = this.unreleased.includes(entity);
+    return true;
+  }
+}
