@@ -551,7 +551,7 @@ describe('hosts of one storage', () => {
 });
 
 describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
-  it.each(seedsFor(80, [7_113, 7_184, 7_150]))('seed %i', async (seed) => {
+  it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645]))('seed %i', async (seed) => {
     await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
     // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
     const lasting = (): Storage => ({

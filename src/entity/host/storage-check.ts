@@ -196,21 +196,34 @@ export class StorageCheck {
   review(proof: Proof): void {
     const core = this.#core;
     const beat = proof.beat!;
-    const { from: node, port, coordinator } = beat;
+    const { from: node, port } = beat;
     this.#advance(proof);
-    // Clusters of two storages can meet in hosts that had nothing to compare when they counted each other.
-    const isRefused = proof.verdict === 'refused' || this.verdict(coordinator) === 'refused';
+    const isRefused = proof.verdict === 'refused' || this.#followsStranger(beat);
     if (proof.verdict === 'counted') core.stamps.follow(node, ownOf(proof));
     if (proof.verdict === 'counted' && !isRefused) core.step({ type: 'beat', beat });
     else core.step({ type: 'uncounted', node, port, isRefused });
     core.storageHold.judge();
   }
 
+  /**
+   * Clusters of two storages can meet in hosts that had nothing to compare when they counted each other. And
+   * a host still names its coordinator for some seconds after it has ceased to count that one.
+   */
+  #followsStranger({ coordinator, storages }: WholeBeat): boolean {
+    if (coordinator === this.#core.system.node) return false;
+    if (this.#proofs.has(coordinator)) return this.verdict(coordinator) === 'refused';
+    return (storages?.verdicts ?? []).some(
+      ([node, , , verdict]) => node === coordinator && verdict !== 'counted',
+    );
+  }
+
   /** Call this when this node has suspended a storage, or uses it again. */
   nextRound(): void {
     this.#round += 1;
+    // The first host becomes the witness of a suspended storage, so this node stays on its side.
+    const hosts = [...this.hosts('counted'), ...this.hosts('open'), ...this.hosts('refused')];
     for (const proof of this.#proofs.values()) Object.assign(proof, OPEN);
-    for (const proof of this.hosts()) this.review(proof);
+    for (const proof of hosts) this.review(proof);
     this.#core.storageHold.judge();
   }
 
