@@ -350,6 +350,28 @@ describe.each(['fails', 'hangs'] as const)('while a storage %s', (how) => {
   });
 });
 
+it('a host that was with a copy during its outage does not lead production there', async () => {
+  const apart = { registry: false };
+  const disk = watched(at('/srv/one'));
+  const production = await start('p', disk.storage, [], apart);
+  const web = await start('web', undefined, ['p'], { ...apart, entities: [Room] });
+  await addAll(web);
+  await addAll(await start('a', at('/srv/two'), [], apart));
+  const broken = Object.assign(watched(disk.storage), { isDown: true });
+  const entities = [Stock.with({ storage: broken.storage }), Room];
+  const late = await start('q', undefined, ['a'], { ...apart, entities });
+  await cluster.advance(8_000);
+  await cluster.run(Promise.all([late.connect(production.name), late.connect(web.name)]));
+  await cluster.advance(2_000);
+  broken.isDown = false;
+  for (let count = 2; count < 40; count += 1) {
+    expect(await addAll(web)).toEqual(new Set([count]));
+    expect(await hostsOf(web)).not.toContain('a');
+    await cluster.advance(250);
+  }
+  expect(logged('a@a.sim now decides').filter((line) => /(p|web)\.sim +log/.test(line))).toEqual([]);
+});
+
 describe('a node without entities, after all hosts have ended,', () => {
   /** Returns a backend, and a function that copies it, with its stamps. */
   function copyable() {
