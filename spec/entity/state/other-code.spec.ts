@@ -274,6 +274,14 @@ describe('a timer, while a method awaits and then throws,', () => {
     await lab.run((self) => lab.mail(self, 'paid') && failSlowly(self));
     expect(lab.mails).toEqual([]);
   });
+
+  it('takes only its own message along with its call', async () => {
+    const report = (self: Self) =>
+      lab.mail(self, Object.keys(self.state)) && self.call(lab.Account('bob'), 'none').catch(() => {});
+    using lab = await start(inTimer((self) => self.key === 'ada' && report(self)));
+    await lab.run((self) => lab.mail(self, 'paid') && failSlowly(self));
+    expect(lab.mails).toEqual([['balance']]);
+  });
 });
 
 describe('a timer, while a method awaits and then returns,', () => {
@@ -481,6 +489,7 @@ describe('a step', () => {
     await lab.run(() => task.start());
     await lab.cluster.advance(60_000);
     expect([await lab.run(() => task.status), mails]).toEqual(['stuck', 1]);
+    expect(lab.log.join()).toMatch(/only a handler may change it.*other-code\.spec\.ts:\d+/s);
   });
 
   it('sees the committed state', async () => {

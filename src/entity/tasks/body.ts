@@ -36,7 +36,7 @@ import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
 import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
-import { copyOf } from '../../term/copy.ts';
+import { copyAgain } from '../../term/copy.ts';
 import { currentOrigin } from '../key/origins.ts';
 import { type BodyChecks, strictChecksOf } from '../key/strict-hooks.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
@@ -132,7 +132,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Whether the turn must end, to record `begun`. No turn follows `self.remove()`, so scopes leave first. */
   get mustCommit(): boolean {
-    const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.endsTasks;
+    const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.isRemoving;
     return (this.#replay.hasNewSteps && !isLastChance) || this.mustClose;
   }
 
@@ -161,8 +161,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Whether the function has ended, and the run may end too, which aborts its open steps. */
   get isOver(): boolean {
     if (this.end === undefined) return false;
-    // After `self.remove()` (`endsTasks`), the open scopes end anyway.
-    if (this.scopes === undefined || this.#owner.parts.transaction.endsTasks) return this.#areStepsOver;
+    // After `self.remove()`, the open scopes end anyway.
+    if (this.scopes === undefined || this.#owner.parts.transaction.isRemoving) return this.#areStepsOver;
     if (this.#run.head.isClosing) return this.waits.size === 0 && !this.canGoOn;
     return this.scopes.open.size === 0 && this.#areStepsOver;
   }
@@ -187,9 +187,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   get #areStepsOver(): boolean {
     const [{ end }, { children }] = [this, this.#run];
     if (end === undefined) return false;
-    // After `self.remove()` (`endsTasks`), the open steps end anyway. The run then ends as an uncancelled
+    // After `self.remove()`, the open steps end anyway. The run then ends as an uncancelled
     // one, so that its caller gets the outcome.
-    const cancelPhase = this.#owner.parts.transaction.endsTasks ? 'none' : this.#run.cancelPhase;
+    const cancelPhase = this.#owner.parts.transaction.isRemoving ? 'none' : this.#run.cancelPhase;
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;
@@ -227,7 +227,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       call: this.#call,
       scope: this.#scope,
     };
-    const args = copyOf(this.#run.head.args);
+    const args = copyAgain(this.#run.head.args);
     const end = (how: Omit<End, 'given'>): void => {
       // Outside of a turn, only a foreign promise can have let the function go on.
       if (!this.isInTurn) this.#fail(FOREIGN_AWAIT);
@@ -315,12 +315,12 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Returns or throws what the body gets for a step that was not cancelled. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
     if (step.kind === 'unstored') return this.#standInFor(labelOf(step), value as Unstored);
-    if (outcome === 'value') return copyOf(value);
+    if (outcome === 'value') return copyAgain(value);
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.#noteError(step);
     // The step has used up its attempts, or has thrown a `ReplyError`.
-    throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyOf(value as ReplyParts));
+    throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyAgain(value as ReplyParts));
   }
 
   /** Returns a proxy in place of a result that could not be stored. Any use of it makes the run stuck. */
