@@ -39,6 +39,11 @@ export interface Behaviour {
   handle(message: unknown): unknown;
   /** Whether a message is not for the user's code, so that `receive` must leave it to `handle`. */
   hides?(message: unknown): boolean;
+  /**
+   * Whether the next message completes the work of the last one, and so must not wait for other processes.
+   * This must be true only a few times in the life of a process, or the others would starve.
+   */
+  readonly isUrgent?: boolean;
   readonly hasTerminate: boolean;
   /** Runs before the end of the process is announced, unless the process is killed. */
   terminate(reason: unknown): unknown;
@@ -503,6 +508,11 @@ export class Process implements Runnable, Caller, RejectionOwner {
     if (this.mailbox.length > 0) this.system.scheduler.enqueue(this);
   }
 
+  #handled(): void {
+    this.#ready();
+    if (this.state === READY && this.behaviour!.isUrgent) this.run();
+  }
+
   #handleBatch(): void {
     const mailbox = this.mailbox;
     if (mailbox === undefined) return;
@@ -516,7 +526,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
         if (isPromise(result)) {
           mailbox.handling = message;
           mailbox.finished = result.then(
-            () => this.#ready(),
+            () => this.#handled(),
             (error) => this.system.fail(this, error),
           );
           if (this.system.draining) markHandler(mailbox.finished);
@@ -532,7 +542,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
       this.current = undefined;
       this.state = READY;
       left -= 1;
-      if (scheduler.spend() || left === 0) {
+      if ((scheduler.spend() || left <= 0) && !behaviour.isUrgent) {
         if (mailbox.length > 0) scheduler.enqueue(this);
         return;
       }

@@ -362,6 +362,10 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       : result;
   }
 
+  get isUrgent(): boolean {
+    return this.state.tasks?.isFirstTurnUrgent === true && this.order === undefined;
+  }
+
   hides(message: unknown): boolean {
     return isOwn(message);
   }

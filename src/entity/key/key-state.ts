@@ -88,7 +88,14 @@ export interface KeyState {
   /** Whether the end of the process would cancel work. */
   readonly isWorking: boolean;
   /** Undefined unless the key has a run, or has used a task. */
-  readonly tasks?: { readonly waiter: Waiter; readonly delaysDrain: boolean; wake(): void } | undefined;
+  readonly tasks?:
+    | {
+        readonly waiter: Waiter;
+        readonly delaysDrain: boolean;
+        readonly isFirstTurnUrgent: boolean;
+        wake(): void;
+      }
+    | undefined;
   /** For senders that wait. See `../outbox/backpressure.ts`. */
   readonly progress?: Progress | undefined;
   /** Whether answers wait for a write. `flush` sends them. */

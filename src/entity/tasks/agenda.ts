@@ -29,19 +29,24 @@ export class Agenda {
 
   /** Returns the steps that are new, have changed, are due or have a condition, and forgets them. */
   take(nowMs: number): StepRecord[] {
-    const indexes = new Set([...this.#run.touched, ...this.#conditions]);
-    this.#run.touched.clear();
-    this.#conditions.clear();
+    const { touched, open, openScopes, steps } = this.#run;
+    for (const index of this.#conditions) touched.add(index);
+    if (this.#conditions.size > 0) this.#conditions.clear();
+    if (this.#timers !== undefined) this.#touchDue(nowMs);
+    const taken: StepRecord[] = [];
+    // A turn that was undone leaves the indexes of steps that have no record.
+    for (const index of touched) if (open.has(index) || openScopes.has(index)) taken.push(steps[index]!);
+    // Each `clear` allocates a new table.
+    if (touched.size > 0) touched.clear();
+    return taken;
+  }
+
+  #touchDue(nowMs: number): void {
     for (const { key, value } of entriesIn(this.#timers)) {
       if (timeOf(value)! > nowMs) break;
-      indexes.add(value.index);
+      this.#run.touched.add(value.index);
       this.#timers = without(this.#timers, key);
     }
-    // A turn that was undone leaves the indexes of steps that have no record.
-    const { open, openScopes, steps } = this.#run;
-    return [...indexes]
-      .filter((index) => open.has(index) || openScopes.has(index))
-      .map((index) => steps[index]!);
   }
 
   /** Drops the timer of a step that no longer waits for its time. */
@@ -57,6 +62,7 @@ export class Agenda {
 
   /** The earliest time of a kept step. Reading it drops the stale entries before that. */
   get dueMs(): number | undefined {
+    if (this.#timers === undefined) return undefined;
     for (const { key, value } of entriesIn(this.#timers)) {
       if (this.#run.steps[value.index] === value) return timeOf(value);
       this.#timers = without(this.#timers, key);

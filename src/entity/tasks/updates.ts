@@ -27,14 +27,14 @@ export class Updates {
   /** The label of the update whose function is on the stack. */
   running: string | undefined;
   readonly #owner: TaskOwner;
-  readonly #copies: UpdateCopies;
+  /** Undefined until the first update. */
+  #copies: UpdateCopies | undefined;
   readonly #fail: Fail;
   /** The entity's data after the last update, or else at the start of the turn. Undefined between turns. */
   #savepoint: Savepoint | undefined;
 
   constructor(owner: TaskOwner, fail: Fail) {
     this.#owner = owner;
-    this.#copies = new UpdateCopies(owner.parts.transaction.originals);
     this.#fail = fail;
   }
 
@@ -52,12 +52,12 @@ export class Updates {
     // A turn that has run no code of the body has no savepoint.
     if (this.#savepoint === undefined) return;
     this.#checkStateUntouched();
-    if (this.#copies.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
+    if (this.#copies?.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
     this.#savepoint = undefined;
   }
 
   close(): void {
-    this.#copies.close();
+    this.#copies?.close();
     this.#savepoint = undefined;
   }
 
@@ -68,6 +68,7 @@ export class Updates {
   /** Call this only in a turn. */
   run(label: string, change: (state: object) => unknown): Result {
     this.#checkStateUntouched();
+    this.#copies ??= new UpdateCopies(this.#owner.parts.transaction.originals);
     this.#copies.beforeUpdate();
     this.running = label;
     try {
@@ -96,7 +97,7 @@ export class Updates {
       // `returned` and `refused` copy their argument. That must come first, because it may be a part of the
       // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
       const result = returned(value);
-      transaction.value = this.#copies.detach(transaction.value, this.#savepoint!.shadow);
+      transaction.value = this.#copies!.detach(transaction.value, this.#savepoint!.shadow);
       return result;
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;

@@ -7,6 +7,7 @@
  * The fields by which 0.3.0 refuses a key keep their names.
  */
 import { type Head, isAppended, type Receipt } from '../appended.ts';
+import type { StoredTask } from '../stored-tasks.ts';
 
 type Names = ReadonlyMap<string, string>;
 
@@ -47,10 +48,15 @@ function renamed<T extends object>(record: T, names: Names): T {
 }
 
 export function withShortNames(head: Head): object {
-  const tasks = head.tasks?.map((task) =>
-    renamed({ ...task, steps: task.steps.map((step) => renamed(step, STEP.short)) }, RUN.short),
-  );
-  return renamed(tasks ? { ...head, tasks } : head, HEAD.short);
+  const short = renamed<object>(head, HEAD.short) as Record<string, unknown>;
+  if (head.tasks) short[HEAD.short.get('tasks')!] = head.tasks.map(shortRun);
+  return short;
+}
+
+function shortRun(run: StoredTask): object {
+  const short = renamed<object>(run, RUN.short) as Record<string, unknown>;
+  short[RUN.short.get('steps')!] = run.steps.map((step) => renamed(step, STEP.short));
+  return short;
 }
 
 /** @param stored - the decoded column `bytes`, which may be a bare state */
