@@ -253,6 +253,30 @@ describe('inline lists in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     expect((await stored(storage, KEY)).receipts).toEqual([held]);
   });
 
+  it('the expired rows of an earlier key with the same name do not end a finished key', async () => {
+    const { schema, storage, token, count } = await newKey();
+    const finish = (receipts: Receipt[], given: unknown) => {
+      const value = { ...written({ isAbsent: true, receipts }), ...AS_FINISHED };
+      return storage.save(KEY, value, given, { ...APPEND, alarm: LATE });
+    };
+    const old = upTo(5).map((at) => receipt(`${at}`, at));
+    await finish(old, token);
+    // A sweep ends the key before it has deleted all its rows, as when they fall into two batches.
+    const commit = await holding(running.server, `SELECT FROM ${schema}.receipts WHERE until = 5 FOR UPDATE`);
+    await sweep(storage, hostAt(10));
+    await commit();
+    expect([await count('absent WHERE bytes IS NULL'), await count('receipts')]).toEqual([1, 1]);
+
+    await finish([receipt('paid', 30)], (await storage.open(KEY, true)).token);
+    await sweep(storage, hostAt(10));
+    expect(await count('receipts')).toBe(0);
+    expect(await stored(storage, KEY)).toMatchObject({ receipts: [receipt('paid', 30)] });
+    // The sweep of 0.3.0 would also end a key with this mark.
+    expect(await count("absent WHERE opened_at = 'infinity'")).toBe(0);
+    await sweep(storage, hostAt(30));
+    expect(await stored(storage, KEY)).toBeUndefined();
+  });
+
   it('the sweep does not undo a write that commits after the sweep has read the head', async () => {
     const { storage, append } = await newKey();
     await append({ state: 'old', receipts: [receipt('old', 10)] });

@@ -2,11 +2,15 @@
  * Deletes the expired receipts that are in heads (`inline.ts`). The server cannot decode a head, so a host
  * reads those whose `expiry` has passed, and stores them again without these receipts. That changes no token
  * and no `number`, and it skips a key that was opened or written in between.
+ *
+ * A finished key (`../sweeper.ts`) goes with its last receipt. Only its head says that it is finished. With
+ * `FINISHED` in its row, the sweep of the table `receipts` would end it for the expired rows that an earlier
+ * key with the same name has left.
  */
-import { isAppended } from '../appended.ts';
+import { isAbsent, isAppended } from '../appended.ts';
 import { StateCodec } from '../state-codec.ts';
+import { isFinished } from '../sweeper.ts';
 import type { Database } from './database.ts';
-import { FINISHED } from './functions/write.ts';
 import { expiryOf, listsIn, withInline } from './inline.ts';
 import { withLongNames, withShortNames } from './short-names.ts';
 import { binaryArray, idArray } from './statement.ts';
@@ -33,13 +37,20 @@ export const hasExpiredInline = (schema: string): string =>
     .map((table) => `EXISTS (SELECT FROM ${schema}.${table} WHERE expiry <= $1)`)
     .join(' OR ');
 
-function swept(codec: StateCodec, base64: string, untilMs: number) {
-  const bytes = Buffer.from(base64, 'base64');
+/** Without `bytes`, the row becomes blank. */
+function swept(
+  codec: StateCodec,
+  row: Expired,
+  untilMs: number,
+): { bytes?: Buffer; expiry?: number | undefined } {
+  const bytes = Buffer.from(row.head, 'base64');
   try {
     const head = withLongNames(codec.decode(bytes));
     if (isAppended(head)) {
       const { events, receipts } = listsIn(codec, head);
       const left = { events, receipts: receipts?.filter((one) => one[1] > untilMs) };
+      const wasOpenedAgain = row.number === 0;
+      if (isAbsent(head) && isFinished(head) && !wasOpenedAgain && left.receipts?.length === 0) return {};
       return { bytes: codec.encode(withShortNames(withInline(head, left))), expiry: expiryOf(left) };
     }
   } catch {
@@ -55,20 +66,18 @@ export async function* sweepInline(database: Database, untilMs: number): AsyncGe
     const table = `${database.schema}.${name}`;
     const read = `SELECT encode(id, 'base64') AS id, token, number, encode(bytes, 'base64') AS head FROM ${table}
       WHERE expiry <= $1 ORDER BY expiry LIMIT ${BATCH}`;
-    // A finished key goes with its last receipt.
-    const isOver = name === 'absent' ? `opened_at = ${FINISHED} AND u.next IS NULL` : 'false';
     const write = `WITH locked AS MATERIALIZED (
         SELECT head, next, r.* FROM unnest($1::bytea[], $2::uuid[], $3::bigint[], $4::bytea[], $5::double precision[])
           u (id, token, number, head, next), LATERAL (
-          SELECT ctid AS place, ${isOver} AS is_over FROM ${table}
+          SELECT ctid AS place FROM ${table}
           WHERE id = u.id AND token = u.token AND number = u.number AND bytes IS NOT NULL FOR UPDATE SKIP LOCKED) r),
-      kept AS (UPDATE ${table} SET bytes = head, expiry = next FROM locked WHERE ctid = place AND NOT is_over)
-      ${name === 'absent' ? `, over AS (UPDATE ${table} SET ${AS_BLANK} FROM locked WHERE ctid = place AND is_over)` : ''}
+      kept AS (UPDATE ${table} SET bytes = head, expiry = next FROM locked WHERE ctid = place AND head IS NOT NULL)
+      ${name === 'absent' ? `, over AS (UPDATE ${table} SET ${AS_BLANK} FROM locked WHERE ctid = place AND head IS NULL)` : ''}
       SELECT count(*) AS count FROM locked`;
     for (let goesOn = true; goesOn; ) {
       const rows = await database.byIndex<Expired>(read, [untilMs]);
       if (rows.length === 0) break;
-      const heads = rows.map(({ head }) => swept(codec, head, untilMs));
+      const heads = rows.map((row) => swept(codec, row, untilMs));
       const [written] = await database.byIndex(write, [
         idArray(rows.map(({ id }) => id)),
         rows.map(({ token }) => token),
