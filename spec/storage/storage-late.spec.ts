@@ -69,3 +69,33 @@ it('a save that does not end blocks its key only until the next process has open
   await cluster.run(note.crash().catch(() => {}));
   expect(await cluster.run(note.read())).toEqual(['tea', 'jam']);
 });
+
+it('a load whose time is up during the checks before it does not begin, because it would fence the key', async () => {
+  const real = memory();
+  const opened: string[] = [];
+  // The check of fields makes several calls, and each of them is within the limit.
+  const slow = () => new Promise<void>((resolve) => void cluster.clock.setTimeout(resolve, 20_000));
+  const storage: Storage = {
+    remove: real.remove,
+    due: real.due,
+    keys: real.keys,
+    open: async (key) => {
+      if (key.startsWith('cart/')) opened.push(key);
+      else await slow();
+      return await real.open(key);
+    },
+    save: async (key, ...rest) => {
+      if (!key.startsWith('cart/')) await slow();
+      await real.save(key, ...rest);
+    },
+  };
+  const Cart = entity('cart', { state: { items: 0 }, storage }, (self) => ({
+    add: () => ++self.state.items,
+  }));
+  const node = await cluster.start('a@a.sim', { entities: [Cart], log: 'silent' });
+  const cart = node.client(Cart('ada'), { timeout: 600_000 });
+  await expect(cluster.run(cart.add())).rejects.toThrow('has not answered within 30 s');
+  await cluster.advance(60_000);
+  expect(opened).toEqual([]);
+  expect(await cluster.run(cart.add())).toBe(1);
+});

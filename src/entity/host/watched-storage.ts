@@ -101,10 +101,12 @@ export function watchedStorage(
       const [key, toAppend] = args;
       const run = leases?.machine.run;
       const open = () => storage.open(...args);
-      const guarded = () => guard?.checkOpen(key)?.then(open) ?? open();
-      return calls
-        .run('open', key, fields.hasPassed ? guarded : () => fields.open(key, guarded))
-        .then((opened) => {
+      // The checks may outlast the time limit. An `open` after that would fence the next process of the key.
+      let failure: { readonly error: unknown } | undefined;
+      const inTime = () => (failure === undefined ? open() : Promise.reject(failure.error));
+      const guarded = () => guard?.checkOpen(key)?.then(inTime) ?? inTime();
+      return calls.run('open', key, fields.hasPassed ? guarded : () => fields.open(key, guarded)).then(
+        (opened) => {
           sweep?.opened(key, opened);
           const { state, token, keepsApart, findReceipt: find } = opened;
           return whenLeased(run, key, {
@@ -113,7 +115,12 @@ export function watchedStorage(
             keepsApart,
             findReceipt: toAppend ? find && findIn.bind(undefined, run, key, find) : undefined,
           });
-        });
+        },
+        (error: unknown) => {
+          failure = { error };
+          throw error;
+        },
+      );
     },
     save: (key, state, given, details) =>
       write('save', key, given, (token) => storage.save(key, state, token, details)),
