@@ -66,6 +66,7 @@ export class ElixirCluster {
     const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
     for (const file of ['reply_error.ex', 'stream.ex', ...parts, 'entity.ex'])
       await cluster.run(await readFile(join(library, file), 'utf8'));
+    if (commit === undefined) await cluster.run(await readFile(join(library, 'application.ex'), 'utf8'));
     await cluster.run(HELPERS);
     return cluster;
   }

@@ -50,6 +50,21 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await callAll(':where')).toBe('["production@127.0.0.1"]');
   });
 
+  it('knows its storage before its first call, if its application runs', async () => {
+    await cluster.run('{:ok, app} = Beamish.Application.start(:normal, []); Process.unlink(app)');
+    await start('one', 'production');
+    // Only a host that has run a key sends stamps.
+    await cluster.run('GenServer.call({:account, :"one@127.0.0.1"}, {"k1", {:deposit, 0}}, 60_000)');
+    await cluster.run('until.(fn -> :sys.get_state(Beamish.Entity.Directory).stamps["account"] end)');
+    await start('laptop', 'other');
+    await cluster.stop('one', 'SIGTERM');
+    expect(await cluster.run('Beamish.Entity.call({"account", "k1"}, :where, timeout: 2_000)')).toBe(
+      '{:exit, {:no_host, "account"}}',
+    );
+    await start('two', 'production');
+    expect(await callAll(':where')).toBe('["two@127.0.0.1"]');
+  });
+
   it('does not take a refused host for another entity, even if it has been connected longer', async () => {
     await start('one', 'production');
     await callAll('{:deposit, 1}');

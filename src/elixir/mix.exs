@@ -14,7 +14,7 @@ defmodule Beamish.MixProject do
     ]
   end
 
-  def application, do: [extra_applications: [:logger, :crypto]]
+  def application, do: [mod: {Beamish.Application, []}, extra_applications: [:logger, :crypto]]
 
   # The version of the npm package that this project is a part of.
   defp version do

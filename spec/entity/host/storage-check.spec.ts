@@ -1,6 +1,6 @@
 /** Hosts count each other only once they have proven that they share the storage. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { copies, entity, hosts, memory, type Node, type Storage } from '../../../src/index.ts';
+import { copies, entity, hosts, memory, type Node, type Storage, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
 import { seedsFor } from '../../support/seeds.ts';
@@ -79,6 +79,9 @@ describe('a starting node', () => {
       'a@a.sim stops, because stock has two different storages: /srv/two on a@a.sim, and /srv/one on b@b.sim. Give all nodes one storage';
     expect(`${call.error}`).toContain(text);
     expect(`${call.error}`).toContain('the same memory() object');
+    expect(`${call.error}`).toContain(
+      'If a@a.sim has the right storage, stop b@b.sim, and start a@a.sim again',
+    );
     expect(logged(text).filter((line) => line.includes('STORAGE_MISMATCH'))).toHaveLength(1);
     expect(logged('a@a.sim is refused as a host, because stock has two')).toHaveLength(1);
     expect(await addAll(old)).toEqual(new Set([2]));
@@ -405,7 +408,9 @@ describe('a node without entities, after all hosts have ended,', () => {
     const restored = await start('b', backup, ['web']);
     await addAll(restored);
     await cluster.advance(20_000);
-    await expect(addAll(web)).rejects.toThrow();
+    await expect(addAll(web)).rejects.toThrow(
+      'this node has refused the host b@b.sim, because /data on b@b.sim lacks the last writes of a@a.sim',
+    );
     expect(logged('STORAGE_MISMATCH')).toEqual([
       expect.stringContaining('If you have restored a backup or replaced the storage, restart web@web.sim'),
     ]);
@@ -422,6 +427,17 @@ describe('a node without entities, after all hosts have ended,', () => {
     await start('b', await copy('db2.example:5432'), ['web']);
     expect(await addAll(web)).toEqual(new Set([2]));
     expect(logged('STORAGE_MISMATCH')).toEqual([]);
+  });
+
+  it('goes on after states copy', async () => {
+    const [source, target] = [at('/data'), at('db.example:5432')];
+    const production = await start('a', source);
+    const web = await start('web', undefined, ['a']);
+    await addAll(web);
+    await cluster.run(production.stop());
+    await states(source).copy(target, { entities: ['stock'] });
+    await start('b', target, ['web']);
+    expect(await addAll(web)).toEqual(new Set([2]));
   });
 
   it('goes on if two objects stand for one storage', async () => {
@@ -573,7 +589,7 @@ describe('hosts of one storage', () => {
 });
 
 describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
-  it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645]))('seed %i', async (seed) => {
+  it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645, 517_746_686]))('seed %i', async (seed) => {
     await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
     // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
     const lasting = (): Storage => ({

@@ -123,6 +123,13 @@ export class StorageCheck {
     );
   }
 
+  /** Says, as a clause, why this node has refused a host of the entity, if it counts none. */
+  whyRefused(entity: string): string | undefined {
+    const isHost = (proof: Proof): boolean => ownOf(proof).some(({ entities }) => entities.includes(entity));
+    const proof = this.hosts('counted').some(isHost) ? undefined : this.hosts('refused').find(isHost);
+    return proof && `this node has refused the host ${proof.node}, because ${proof.obstacle}`;
+  }
+
   /** What another host says about this one. */
   verdictOf(judge: Proof): Verdict | undefined {
     const { node, creation } = this.#core.system;
@@ -229,10 +236,13 @@ export class StorageCheck {
 
   /** Counts or refuses the host, or begins to compare the next of its storages. */
   #advance(proof: Proof): void {
+    // A host that had nothing to compare when it was counted may have joined another storage since.
+    const refusesUs = this.verdictOf(proof) === 'refused';
+    if (refusesUs && proof.verdict === 'counted') proof.isFinal = false;
     if (proof.isFinal) return;
     const { system, upkeep } = this.#core;
     const witnesses = this.#witnesses(false);
-    const vouchers = this.hosts('counted').filter((one) => verdictOn(proof, one) === 'counted');
+    const vouchers = this.hosts('counted').filter((one) => !refusesUs && verdictOn(proof, one) === 'counted');
     const vouched = new Set(vouchers.flatMap(ownOf).flatMap(({ entities }) => entities));
     for (const theirs of keptBy(proof)) {
       if (theirs.node === system.node || this.verdict(theirs.node) === 'counted') continue;

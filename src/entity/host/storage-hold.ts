@@ -281,7 +281,9 @@ export class StorageHold {
       this.#reportHeldBack();
       return;
     }
-    const text = `${system.node} stops, because ${why}. ${ADVICE}`;
+    const rivals = this.#rivals().map(({ node }) => node);
+    const cure = `If ${system.node} has the right storage, stop ${rivals.join(' and ')}, and start ${system.node} again`;
+    const text = `${system.node} stops, because ${why}. ${ADVICE}. ${cure}`;
     system.logger.report('STORAGE_MISMATCH', text, { per: 'stop' });
     // The last heartbeat tells the other hosts that this one has refused them too.
     this.#core.step({ type: 'tick' });

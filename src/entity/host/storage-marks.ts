@@ -12,8 +12,8 @@ import type { ProcessSystem } from '../../process/index.ts';
 import type { Storage } from '../../storage/index.ts';
 import { limited, STORAGE_MS } from '../../storage/limited.ts';
 import { placeMarkOf } from '../../storage/shards.ts';
+import { hasStamp } from '../../storage/stamps.ts';
 import type { HostedEntity } from './hosted-entity.ts';
-import { hasStamp } from './storage-stamps.ts';
 
 export interface MarkCore {
   readonly system: ProcessSystem;

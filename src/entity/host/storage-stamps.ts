@@ -8,12 +8,11 @@
  * never gets it, because only that start of the host writes these stamps.
  */
 
-import { FencedError } from '../../errors.ts';
 import type { ProcessSystem } from '../../process/index.ts';
 import { abilitiesOf } from '../../storage/abilities.ts';
 import type { Storage } from '../../storage/index.ts';
 import { limited } from '../../storage/limited.ts';
-import { placeMarkOf } from '../../storage/shards.ts';
+import { addStamps } from '../../storage/stamps.ts';
 import type { Pid } from '../../term/identifiers.ts';
 import type { HostedEntity } from './hosted-entity.ts';
 import type { Peers } from './peers.ts';
@@ -26,26 +25,6 @@ interface Core {
   readonly peers: Peers;
   readonly storageCheck: { own(): readonly Kept[] };
   readonly storageHold: { readonly isStarting: boolean; waits(entity: string): boolean };
-}
-
-/** Its state has one stamp on each line, the latest first. */
-const KEY = placeMarkOf('beamish', 'stamps');
-/** The storage keeps the last stamps of so many starts of hosts. */
-const MAX_STAMPS = 100;
-/** All hosts write one key, so a write can lose against another one. */
-const ATTEMPTS = 3;
-
-const linesOf = (state: unknown): string[] => (typeof state === 'string' ? state.split('\n') : []);
-const writerOf = (stamp: string): string => stamp.slice(stamp.indexOf(' ') + 1);
-
-/** A stamp stands for all lower ones of its writer. */
-function contains(state: unknown, stamp: string): boolean {
-  const found = linesOf(state).find((one) => writerOf(one) === writerOf(stamp));
-  return found !== undefined && Number.parseInt(found, 10) >= Number.parseInt(stamp, 10);
-}
-
-export async function hasStamp(storage: Storage, stamp: string): Promise<boolean> {
-  return contains((await storage.open(KEY)).state, stamp);
 }
 
 export class StorageStamps {
@@ -151,21 +130,8 @@ export class StorageStamps {
   async #stamp(storage: Storage, entities: readonly string[]): Promise<void> {
     const { system } = this.#core;
     const stamp = this.#made.get(storage)!;
-    await this.#store(limited(storage, system.clock), stamp);
+    await addStamps(limited(storage, system.clock), [stamp], () => this.#isClosed);
     for (const follower of this.#followers.values())
       system.tell(system.outside, follower, 'stamped', [system.node, entities, stamp]);
-  }
-
-  async #store(storage: Storage, stamp: string, attempts = ATTEMPTS): Promise<void> {
-    const { state, token } = await storage.open(KEY);
-    // Two objects can stand for one storage, and the other may have stored a higher stamp.
-    if (contains(state, stamp) || this.#isClosed) return;
-    const stamps = [stamp, ...linesOf(state).filter((one) => writerOf(one) !== writerOf(stamp))];
-    try {
-      await storage.save(KEY, stamps.slice(0, MAX_STAMPS).join('\n'), token, { shard: 0, alarm: undefined });
-    } catch (error) {
-      if (!(error instanceof FencedError) || attempts === 1 || this.#isClosed) throw error;
-      await this.#store(storage, stamp, attempts - 1);
-    }
   }
 }

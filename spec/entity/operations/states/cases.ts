@@ -11,6 +11,7 @@ import {
   states,
   tuple,
 } from '../../../../src/index.ts';
+import { addStamps, hasStamp } from '../../../../src/storage/stamps.ts';
 import { Nodes } from '../../../support/nodes.ts';
 
 export const LONG_KEY = `Как приготовить борщ/${'x'.repeat(300)}\0\n`;
@@ -123,6 +124,23 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
       expect(await node.call(Cart(LONG_KEY), 'items')).toEqual(['beets']);
       expect(await node.call(Till(), 'add')).toBe(2);
     });
+  });
+
+  it('only a complete copy carries the stamps by which callers recognise the storage', async () => {
+    const [source, storage, stamp] = [memory(), make(), '7 a@host 1 1'];
+    await states(await shop()).copy(source);
+    await addStamps(source, [stamp]);
+    await states(source).copy(storage);
+    const carries = async (options: object, target = memory()): Promise<boolean> => {
+      await states(storage).copy(target, { entities, ...options });
+      return await hasStamp(target, stamp);
+    };
+    expect([await carries({}), await carries({ entities: ['cart', 'till'] })]).toEqual([true, true]);
+    expect(await carries({ entities: ['cart'], as: 'basket' })).toBe(false);
+    if (isBuiltIn) expect(await carries({ entities: ['cart'] })).toBe(false);
+    const differing = memory();
+    await states(differing).put('till', { sum: 9 });
+    expect(await carries({}, differing)).toBe(false);
   });
 
   it('nodes refuse the entities of an interrupted copy, also in a copy of it, until it is run again', async () => {

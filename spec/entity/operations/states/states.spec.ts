@@ -158,7 +158,7 @@ describe("a user's storage", () => {
     };
     expect(await states(wrapper).show('cart/unknown')).toBeUndefined();
     expect(await states(wrapper).copy(target, { entities: ['cart'] })).toEqual(done(3));
-    expect(opened).toEqual(['cart/ada', 'cart/gone', `cart/${LONG_KEY}`]);
+    expect(opened).toEqual(['beamish.place.beamish.stamps', 'cart/ada', 'cart/gone', `cart/${LONG_KEY}`]);
   });
 });
 

@@ -9,8 +9,9 @@ defmodule Beamish.Entity do
   other nodes. A cast waits until a host has been found, and is dropped if there is none. Casts keep their order,
   except while hosts come, go or do not answer.
 
-  All calls to an entity go to hosts of one storage: the one that this node has met first. A host of another storage, or of an
-  earlier copy, is refused with an error in the log. So restart this node after you have restored a backup.
+  All calls to an entity go to hosts of one storage: the one that this node has met first, even before its first call. A host
+  of another storage, or of an earlier copy, is refused with an error in the log. So restart this node after you have restored a
+  backup.
 
   `GenServer.whereis/1` returns a local process that ends after one call or five idle seconds. Do not keep or monitor it.
 

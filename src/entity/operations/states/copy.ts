@@ -61,6 +61,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
 
   await source.checkNoSends(entities);
   if (source.readsByOpening && entities !== undefined) await source.reserve(entities);
+  // They are read first, because a stamp promises all writes before it.
+  const stamps = as === undefined ? await source.stamps(entities) : [];
   const keys = new SortedKeys();
   const names = new Set<string>();
   let total = 0;
@@ -174,6 +176,7 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
     for (const { key } of failed) incomplete.add(as ?? entityOf(key));
     // Senders need no node, so they may have gone on during the copy.
     await source.checkNoSends(entities);
+    if (incomplete.size + conflicts.length === 0) await target.addStamps(stamps);
   });
   if (failed.length > 0)
     target.warn(`nodes refuse ${[...incomplete].sort().join(', ')} in ${target.place} until a copy succeeds`);
