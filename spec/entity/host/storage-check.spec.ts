@@ -589,29 +589,32 @@ describe('hosts of one storage', () => {
 });
 
 describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
-  it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645, 517_746_686]))('seed %i', async (seed) => {
-    await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
-    // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
-    const lasting = (): Storage => ({
-      ...(Object.fromEntries(Object.entries(create())) as Storage),
-      place: '/data',
-    });
-    const storage = lasting();
-    const world = {
-      start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
-      run: <T>(promise: Promise<T>) => sim.run(promise),
-      pause: (ms: number) => sim.advance(ms),
-      production: () => storage,
-      copy: async () => {
-        const copy = lasting();
-        const accounts = (await storage.keys('account')).map((one) => `account/${one}`);
-        for (const key of [...accounts, 'beamish.place.beamish.stamps']) {
-          const [{ state }, { token }] = [await storage.open(key), await copy.open(key)];
-          if (state !== undefined) await copy.save(key, state, token, { shard: 0, alarm: undefined });
-        }
-        return () => copy;
-      },
-    };
-    await expectApart(world, seed);
-  });
+  it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645, 517_746_712, 517_746_686]))(
+    'seed %i',
+    async (seed) => {
+      await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
+      // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
+      const lasting = (): Storage => ({
+        ...(Object.fromEntries(Object.entries(create())) as Storage),
+        place: '/data',
+      });
+      const storage = lasting();
+      const world = {
+        start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
+        run: <T>(promise: Promise<T>) => sim.run(promise),
+        pause: (ms: number) => sim.advance(ms),
+        production: () => storage,
+        copy: async () => {
+          const copy = lasting();
+          const accounts = (await storage.keys('account')).map((one) => `account/${one}`);
+          for (const key of [...accounts, 'beamish.place.beamish.stamps']) {
+            const [{ state }, { token }] = [await storage.open(key), await copy.open(key)];
+            if (state !== undefined) await copy.save(key, state, token, { shard: 0, alarm: undefined });
+          }
+          return () => copy;
+        },
+      };
+      await expectApart(world, seed);
+    },
+  );
 });

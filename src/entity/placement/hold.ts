@@ -21,6 +21,14 @@ export class Hold {
     this.entities = entities;
   }
 
+  /** Whether the host has only some of the shards of an entity that is held back. Alone, it takes all. */
+  get keepsRest(): boolean {
+    return [...this.entities.values()].some(
+      ({ isHeldBack, owned, giving, shards }) =>
+        isHeldBack && owned.size > 0 && owned.size + giving.size < shards,
+    );
+  }
+
   holdAll(): void {
     this.phase = 'held back';
     for (const holdings of this.entities.values()) holdings.isHeldBack = true;

@@ -388,10 +388,10 @@ export class Router implements AddressRouter {
     // A call that the start queue is about to refuse has left its queue.
     const { awaitsStart = true } = this.#queues.get(fullKey(to.entity, to.key)) ?? {};
     if (awaitsStart && here?.owns(to.key)) return here.whyNotStarted(to.key);
-    const owner = routes.ownerOf(to.entity, to.key);
-    if (owner !== undefined && this.#isSilent(owner)) return silentOwner(owner);
     const refusal = here ? undefined : this.#core.storageCheck.whyRefused(to.entity);
     if (refusal !== undefined) return refusal;
+    const owner = routes.ownerOf(to.entity, to.key);
+    if (owner !== undefined && this.#isSilent(owner)) return silentOwner(owner);
     const unsettled = options.whyUnsettled();
     if (unsettled !== undefined) return `this node knows no owner of the key, because ${unsettled}`;
     return this.lacksHost(to)
