@@ -160,8 +160,9 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   readonly merge?: (mine: NoInfer<State>, theirs: NoInfer<State>) => NoInfer<State>;
   /**
    * Migrates a state of an older `version`. If it omits a field of `state` whose stored value is not the
-   * default, the key refuses to load, and stays intact. Other omitted fields get their defaults. With
-   * `index`, run `beamish states reindex` after you have changed a function that it calls.
+   * default, the key refuses to load, and stays intact. Other omitted fields get their defaults. A field that
+   * it makes `undefined` counts as omitted, and one that it makes `NaN` is refused. With `index`, run
+   * `beamish states reindex` after you have changed a function that it calls.
    *
    * This function does not see the rows of tables. To migrate rows, store a version in each row, or let a
    * task move the rows to a new table.

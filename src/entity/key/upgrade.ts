@@ -4,8 +4,11 @@ import { isPlain } from '../../checks.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { deletedIn, type Envelope, unknownFormatOf } from '../../storage/envelope.ts';
 import { setOwn } from '../../term/atom-map.ts';
+import { isDate } from '../../term/built-ins.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Definition, EntityOptions } from './definition.ts';
+
+type Fields = Record<string, unknown>;
 
 /**
  * Adds the top-level fields of the option `state` that a stored state lacks, unless they were deleted. It may
@@ -39,30 +42,104 @@ export function upgraded(
   const tooNew = whyTooNew(saved, { version }, key);
   if (tooNew !== undefined) throw new NewerStateError(tooNew);
   if (saved.version < version && upgrade !== undefined) {
-    // `upgrade` may change its argument.
-    const valued = valuedFields(saved.state, defaults);
-    const state: unknown = upgrade(saved.state, saved.version);
-    const problem = saved.state === undefined ? undefined : noState(state);
+    const run = (old: unknown): unknown => upgrade(old, saved.version);
     const refusal = (what: string, cure: string): Error =>
       new Error(`the option upgrade ${what} for ${key}, so the saved state stays as it is. ${cure}`);
+    // `upgrade` may change its argument.
+    const before: Fields = isPlain(saved.state) ? { ...saved.state } : {};
+    const valued = valuedFields(before, defaults);
+    let state = run(saved.state);
+    const problem = saved.state === undefined ? undefined : noState(state);
     if (problem !== undefined) throw refusal(problem, 'Return the new state');
-    const omitted = isPlain(state) ? valued.filter((name) => !Object.hasOwn(state, name)) : [];
-    if (omitted.length > 0)
-      throw refusal(
-        `has omitted ${omitted.join(', ')}`,
-        'Return the unchanged fields too, as in { ...old, … }. To reset a field, return its default',
-      );
+    if (defaults !== undefined && isPlain(state))
+      state = checked(state as Fields, { before, valued, defaults: defaults as Fields, run, refusal });
     return { ...withoutDeleted(saved), version, state };
   }
   throw new Error(`${versionsText(saved, version, key)}: add the option \`upgrade\``);
 }
 
 /** Returns the fields of the option `state` whose stored values are not their defaults. */
-function valuedFields(stored: unknown, defaults: object = {}): string[] {
-  if (!isPlain(stored)) return [];
-  return Object.entries(defaults).flatMap(([name, usual]) =>
-    Object.hasOwn(stored, name) && !isDeepStrictEqual(Reflect.get(stored, name), usual) ? name : [],
+const valuedFields = (stored: Fields, defaults: object = {}): string[] =>
+  Object.entries(defaults).flatMap(([name, usual]) =>
+    Object.hasOwn(stored, name) && !isDeepStrictEqual(stored[name], usual) ? name : [],
   );
+
+/** One call of `upgrade`. */
+interface Upgrading {
+  /** The top-level fields of the stored state. */
+  readonly before: Fields;
+  readonly valued: readonly string[];
+  readonly defaults: Fields;
+  run(old: unknown): unknown;
+  refusal(what: string, cure: string): Error;
+}
+
+const isInvalid = (value: unknown): boolean => Number.isNaN(isDate(value) ? value.getTime() : value);
+
+/**
+ * Reading a field that the stored state lacks gives `undefined`, and computing with that gives `NaN`. Returns
+ * the result of `upgrade` without such undefined fields, which then get their defaults.
+ * @throws Error if a stored value would be lost
+ */
+function checked(result: Fields, upgrading: Upgrading): Fields {
+  const { before, valued, defaults, refusal } = upgrading;
+  const omitted = valued.filter((name) => !Object.hasOwn(result, name));
+  if (omitted.length > 0)
+    throw refusal(
+      `has omitted ${omitted.join(', ')}`,
+      'Return the unchanged fields too, as in { ...old, … }. To reset a field, return its default',
+    );
+  const returned = Object.keys(defaults).filter((name) => Object.hasOwn(result, name));
+  /** Whether neither the default nor the stored state has such a value in that field. */
+  const isNew = (name: string, is: (value: unknown) => boolean): boolean =>
+    is(result[name]) && !is(defaults[name]) && !(Object.hasOwn(before, name) && is(before[name]));
+  const blanks = returned.filter((name) => isNew(name, (value) => value === undefined));
+  const wrong =
+    returned.find((name) => isNew(name, isInvalid)) ?? blanks.find((name) => valued.includes(name));
+  if (wrong !== undefined)
+    throw refusal(
+      `has returned ${result[wrong]} as ${wrong}`,
+      `Check the names that it reads: the saved state has ${Object.keys(before).join(', ') || 'no fields'}`,
+    );
+  if (blanks.length === 0) return result;
+  const come = blanks.find((name) => !Object.hasOwn(before, name));
+  const gone = come && unusedField(result, upgrading);
+  if (gone !== undefined)
+    throw refusal(
+      `has returned undefined as ${come}, and has not used ${gone}`,
+      `If that field was renamed, check the name that upgrade reads. Otherwise, return the default of ${come}`,
+    );
+  return Object.fromEntries(Object.entries(result).filter(([name]) => !blanks.includes(name)));
+}
+
+/** Returns an undeclared field with a stored value, which `upgrade` ignores or only spreads. */
+function unusedField(result: Fields, { before, defaults, run }: Upgrading): string | undefined {
+  const gone = Object.keys(before).filter(
+    (name) => !Object.hasOwn(defaults, name) && (before[name] ?? null) !== null,
+  );
+  const spread = gone.find((name) => Object.hasOwn(result, name));
+  if (gone.length === 0 || spread !== undefined) return spread;
+  const unread = new Set(gone);
+  const watched = copyOf(before);
+  for (const name of gone) {
+    let value = watched[name];
+    Object.defineProperty(watched, name, {
+      get: () => {
+        unread.delete(name);
+        return value;
+      },
+      set: (next: unknown) => {
+        value = next;
+      },
+    });
+  }
+  try {
+    run(watched);
+  } catch {
+    // The first call has changed nested objects that this one needs, so nothing is known.
+    return undefined;
+  }
+  return [...unread][0];
 }
 
 /** Newer code has stored the key. */
