@@ -89,6 +89,26 @@ describe.each([
     expect(await deploy(storage, { place: {}, note: '' })).toMatchObject({ note: '' });
   });
 
+  it.each([
+    [null, ''],
+    [undefined, ''],
+    ['', null],
+    ['', undefined],
+  ])('a rename from the default %j to %j is refused', async (before, after) => {
+    const storage = make();
+    await deploy(storage, { credit: before }, { credit: 'much' });
+    await expect(start(storage, { balance: after })).rejects.toThrow(REFUSAL);
+    const forgets = { version: 2, upgrade: (old: Fields) => old };
+    await expect(deploy(storage, { balance: after }, {}, forgets)).rejects.toThrow(REFUSAL);
+  });
+
+  it('an upgrade may skip an empty value of a field whose new default is null', async () => {
+    const storage = make();
+    await deploy(storage, { credit: '' }, { paid: true });
+    const upgrade = ({ credit }: Fields) => (credit ? { balance: credit } : {});
+    expect(await deploy(storage, { balance: null }, {}, { version: 2, upgrade })).toEqual({ balance: null });
+  });
+
   it('a field of a deploy that was rolled back cannot be renamed either', async () => {
     const storage = make();
     await deploy(storage, {});
@@ -148,6 +168,18 @@ it('without a record, a field that was removed long ago is no rename', async () 
   await states(storage).put('wallet/ada', { credit: 100 });
   await states(storage).put('wallet/ben', { credit: 100, balance: 5 });
   expect(await deploy(storage, BALANCE)).toMatchObject(BALANCE);
+});
+
+it.each([
+  ['has another type', 'much', 1, true],
+  ['is null in each key', null, 3, true],
+  ['is null in each key that is read', null, 120, false],
+])('the stored states decide if a field with the default null %s', async (_, credit, count, passes) => {
+  const storage = memory();
+  await deploy(storage, { credit: null }, { credit, paid: true });
+  for (let key = 0; key < count; key += 1) await states(storage).put(`wallet/${key}`, { credit });
+  if (passes) expect(await deploy(storage, BALANCE)).toMatchObject(BALANCE);
+  else await expect(start(storage, BALANCE)).rejects.toThrow(REFUSAL);
 });
 
 it('the record is no key of a list, and a renamed entity gets it too', async () => {

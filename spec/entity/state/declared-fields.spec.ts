@@ -11,9 +11,17 @@ type Fields = Record<string, unknown>;
 /** For each type, a function from a number to a value. 0 gives the default. */
 const TYPES = [(n: number) => n, (n: number) => (n ? `v${n}` : ''), (n: number) => (n ? [n] : [])];
 
+interface Field {
+  readonly name: string;
+  /** A rename keeps the type and the identity. */
+  readonly type: number;
+  readonly id: string;
+  /** A default that says nothing about the type. */
+  readonly blank?: { readonly usual: null | undefined } | undefined;
+}
+
 interface Code {
-  /** Each field's name, type, and identity, which a rename keeps. */
-  readonly fields: readonly { readonly name: string; readonly type: number; readonly id: string }[];
+  readonly fields: readonly Field[];
   /** The upgrade from version 1 to 2 comes first. */
   readonly upgrades: readonly ((old: Fields) => Fields)[];
 }
@@ -22,25 +30,47 @@ const anEdit = fc.record({
   kind: fc.constantFrom('add', 'remove', 'rename'),
   at: fc.nat(5),
   type: fc.nat(TYPES.length - 1),
+  blank: fc.constantFrom(undefined, undefined, { usual: null }, { usual: undefined }),
 });
 const aStep = fc.record({
   /** Which earlier code comes back, in place of the edits. */
   rollback: fc.option(fc.nat(7), { freq: 2, nil: undefined }).chain((to) => fc.constantFrom(to, undefined)),
   edits: fc.array(anEdit, { minLength: 1, maxLength: 3 }),
-  upgrade: fc.constantFrom('none', 'none', 'none', 'right', 'forgets renames', 'omits the rest'),
+  upgrade: fc.constantFrom(
+    'none',
+    'none',
+    'none',
+    'right',
+    'forgets renames',
+    'omits the rest',
+    'names each field',
+    'misspells',
+  ),
   wakesBen: fc.boolean(),
 });
 type Step = typeof aStep extends fc.Arbitrary<infer Value> ? Value : never;
 
 function edited(code: Code, { edits, upgrade }: Step, newName: () => string): Code {
   let { fields } = code;
-  for (const { kind, at, type } of edits) {
+  for (const { kind, at, type, blank } of edits) {
     const [name, chosen] = [newName(), fields[at % fields.length]];
-    if (kind === 'add') fields = [...fields, { name, type, id: name }];
-    else fields = fields.flatMap((one) => (one !== chosen ? one : kind === 'rename' ? { ...one, name } : []));
+    if (kind === 'add') fields = [...fields, { name, type, id: name, blank }];
+    else
+      fields = fields.flatMap((one) =>
+        one !== chosen ? one : kind === 'rename' ? { ...one, name, blank } : [],
+      );
   }
   if (upgrade === 'none') return { ...code, fields };
   const convert = (old: Fields): Fields => {
+    if (upgrade === 'names each field' || upgrade === 'misspells')
+      return Object.fromEntries(
+        fields.flatMap(({ name, id, blank }, at) => {
+          const before = code.fields.find((one) => one.id === id)?.name;
+          // For a field whose default is undefined, a misspelling equals a reset on purpose.
+          const isMisspelled = upgrade === 'misspells' && at === 0 && (!blank || blank.usual === null);
+          return before === undefined ? [] : [[name, old[isMisspelled ? 'typo' : before]]];
+        }),
+      );
     const result = upgrade === 'omits the rest' ? {} : { ...old };
     for (const { name, id } of upgrade === 'forgets renames' ? [] : fields) {
       const before = code.fields.find((one) => one.id === id)?.name;
@@ -55,7 +85,9 @@ const entityOf = ({ fields, upgrades }: Code) =>
   entity(
     'box',
     {
-      state: Object.fromEntries(fields.map(({ name, type }) => [name, TYPES[type]!(0)])) as Fields,
+      state: Object.fromEntries(
+        fields.map(({ name, type, blank }) => [name, blank ? blank.usual : TYPES[type]!(0)]),
+      ) as Fields,
       version: upgrades.length + 1,
       ...(upgrades.length > 0 && {
         upgrade: (old: Fields, version: number) =>
@@ -82,8 +114,9 @@ async function deployAll(storage: Storage, steps: readonly Step[], hasRecord: bo
         const state = await cluster.run(node.client(Box(key)).read()).catch(refused);
         if (typeof state === 'string') return state;
         const values = written.get(key) ?? {};
-        for (const { name, id } of code.fields)
+        for (const { name, id, blank } of code.fields)
           if (id in values) expect(state[name], name).toEqual(values[id]);
+          else if (blank === undefined) expect(state[name], name).toBeDefined();
         const next = code.fields.map((field) => ({ ...field, value: TYPES[field.type]!(++count) }));
         await cluster.run(
           node.client(Box(key)).set(Object.fromEntries(next.map((one) => [one.name, one.value]))),
@@ -114,10 +147,10 @@ async function deployAll(storage: Storage, steps: readonly Step[], hasRecord: bo
     if (error === undefined) {
       running = next;
       earlier.push(next);
-    } else expect(error).toMatch(/has lost the field|has omitted|update this node/);
+    } else expect(error).toMatch(/has lost the field|the option upgrade has|update this node/);
     // After a refusal, this is the rollback. The dormant key may meet an old upgrade that omits its fields.
     expect(await deploy(running, ['ada'])).toBeUndefined();
-    if (step.wakesBen) expect((await deploy(running, ['ben'])) ?? 'has omitted').toContain('has omitted');
+    if (step.wakesBen) expect((await deploy(running, ['ben'])) ?? 'upgrade has').toContain('upgrade has');
     const ids = running.fields.map(({ id }) => id);
     for (const values of written.values()) for (const id in values) if (!ids.includes(id)) delete values[id];
   }

@@ -31,6 +31,7 @@ import {
   type FieldSet,
   fieldSetOf,
   inferredFrom,
+  isCleared,
   isForgotten,
   isSameSet,
   recordIn,
@@ -202,25 +203,34 @@ export class FieldCheck {
     if (record.length > 0 && suspects.length === 0) return { phase: 'passed' };
     const { name, isSingleton, options } = definition;
     let states = given.loaded;
+    let areAll = isSingleton;
     if (states === undefined) {
       const isReadable = given.running !== undefined || inspectionOf(options.storage!) !== undefined;
       const keys = isSingleton ? [''] : await this.#keysOf(name, options.storage!, isReadable);
       if (keys === undefined) return { phase: 'awaits a load' };
       if (keys.length === 0) return { phase: 'passed' };
-      const suspect = suspects.find(({ version }) => version === set.version);
+      const suspect = suspects.find(
+        ({ version, isLoose }) => version === set.version && !(isLoose && isReadable),
+      );
       if (suspect !== undefined && !isSingleton)
         return { phase: 'refused', error: refusalOf(definition, suspect) };
       if (!isReadable)
         return { phase: 'awaits a load', keys: new Set(keys.map((key) => fullKey(name, key))) };
       states = await this.#sample(definition, keys);
+      areAll = states.length === keys.length;
     }
-    const renamed = suspectsOf(record.length > 0 ? record : inferredFrom(states), set).find((one) =>
-      states.some((stored) => one.version === set.version || isForgotten(one, stored, definition)),
+    const renamed = suspectsOf(record.length > 0 ? record : inferredFrom(states), set).find(
+      (one) =>
+        !isCleared(one, set, states, areAll) &&
+        states.some((stored) => one.version === set.version || isForgotten(one, stored, definition)),
     );
     return renamed ? { phase: 'refused', error: refusalOf(definition, renamed) } : { phase: 'passed' };
   }
 
-  /** Returns the first keys. A custom backend returns all, or undefined, because its `keys` need not work. */
+  /**
+   * Returns all keys, or more than a sample needs. For a custom backend, it returns all, or undefined,
+   * because its `keys` need not work.
+   */
   async #keysOf(
     entity: string,
     storage: Storage,
@@ -237,8 +247,12 @@ export class FieldCheck {
       await atMost(clock, START_MS, list());
       return keys;
     }
-    for await (const page of storedKeys(storage, entity, all)) if (page.length > 0) return page;
-    return [];
+    const keys = new Set<string>();
+    for await (const page of storedKeys(storage, entity, all)) {
+      for (const key of page) if (keys.size <= SAMPLE) keys.add(key);
+      if (keys.size > SAMPLE) break;
+    }
+    return [...keys];
   }
 
   async #sample(definition: Definition, keys: readonly string[]): Promise<Envelope[]> {

@@ -6,6 +6,7 @@
  * always passes again, so a rollback does. A new set is compared with the *recent* sets: the one that a host
  * has started with last, and those after it, which were rolled back. A field that has gone and one of its
  * type that has come are a *suspect*. With a new `version`, a suspect counts only if `upgrade` forgets it.
+ * A default of null or undefined stands for any type. Its suspect is *loose*: stored values may clear it.
  */
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain } from '../../checks.ts';
@@ -21,7 +22,7 @@ export interface FieldSet {
   /** The type of each default, by the name of its field. */
   readonly fields: Readonly<Record<string, string>>;
   readonly isRecent?: boolean;
-  /** Set if stored states stand in for a record. Their values can have any type if the default was null. */
+  /** Set if stored states stand in for a record. */
   readonly isInferred?: true;
 }
 
@@ -32,6 +33,8 @@ export interface Suspect {
   readonly version: number;
   /** Whether only stored states show `gone`, so that no code may ever have declared it. */
   readonly isInferred: boolean;
+  /** Whether just one of the two defaults tells a type. */
+  readonly isLoose: boolean;
 }
 
 const NULL = 'Null';
@@ -91,14 +94,39 @@ export function suspectsOf(record: readonly FieldSet[], next: FieldSet): Suspect
   return (recent.length > 0 ? recent : readable.slice(-1)).flatMap((old) =>
     lackedBy(next, old).flatMap(([gone, goneType]) =>
       lackedBy(old, next)
-        .filter(([, type]) => type === goneType || (old.isInferred && type === NULL))
-        .map(([come]) => ({ gone, come, version: old.version, isInferred: old.isInferred === true })),
+        .filter(([, type]) => type === goneType || type === NULL || goneType === NULL)
+        .map(([come, type]) => ({
+          gone,
+          come,
+          version: old.version,
+          isInferred: old.isInferred === true,
+          isLoose: type !== goneType,
+        })),
     ),
   );
 }
 
+/**
+ * Whether the old field has only values of other types than the new one, or no key has a value to lose.
+ * @param areAll - whether these are the states of all keys
+ */
+export function isCleared(
+  suspect: Suspect,
+  next: FieldSet,
+  states: readonly Envelope[],
+  areAll: boolean,
+): boolean {
+  if (!suspect.isLoose) return false;
+  const types = states
+    .map(({ state }) => typeOf((state as Fields)[suspect.gone]))
+    .filter((one) => one !== NULL);
+  const type = next.fields[suspect.come]!;
+  return types.length === 0 ? areAll : type !== NULL && !types.includes(type);
+}
+
 /** Returns a value that a key could have in place of this default. Undefined if the type suggests none. */
 function otherThan(usual: unknown): unknown {
+  if (usual === null || usual === undefined) return 'x';
   if (typeof usual === 'number') return usual + 1;
   if (typeof usual === 'string') return `${usual}x`;
   if (typeof usual === 'boolean') return !usual;
@@ -111,8 +139,10 @@ function otherThan(usual: unknown): unknown {
  */
 function valueAtStake(suspect: Suspect, stored: Envelope, usual: unknown): unknown {
   const value = (stored.state as Fields)[suspect.gone] ?? usual;
-  if (!isDeepStrictEqual(value, usual)) return value;
-  return suspect.isInferred || stored.version !== suspect.version ? undefined : otherThan(usual);
+  const isUsual =
+    typeOf(usual) === NULL ? !value || isDeepStrictEqual(value, []) : isDeepStrictEqual(value, usual);
+  if (!isUsual) return value;
+  return suspect.isInferred || stored.version !== suspect.version ? undefined : otherThan(value);
 }
 
 /** Whether `upgrade` returns nothing for the new field, and no declared field depends on the old one. */
