@@ -13,7 +13,8 @@ const SRC = join(ROOT, 'src');
 /** Folders and files of `src/`, lowest layer first. Each may import itself and lower layers. */
 const LAYERS: readonly (readonly string[])[] = [
   ['copies.ts', 'inbox.ts', 'node-name.ts', 'plain-text.ts'],
-  ['errors.ts'],
+  // An entity checks by the protocol whether a browser can get an answer.
+  ['errors.ts', 'browser/protocol.ts'],
   ['checks.ts'],
   ['settings.ts'],
   ['platform'],
@@ -55,8 +56,9 @@ const LAYERS: readonly (readonly string[])[] = [
 /** Folders that may import only these folders and files, and not all lower layers. */
 const ONLY: Readonly<Record<string, readonly string[]>> = {
   // From `process`, only types.
-  browser: ['inbox.ts', 'process'],
-  react: ['browser'],
+  'browser/protocol.ts': ['inbox.ts'],
+  browser: ['browser/protocol.ts', 'inbox.ts', 'process'],
+  react: ['browser', 'browser/protocol.ts'],
   lint: [],
   'platform/node': ['copies.ts', 'plain-text.ts', 'errors.ts', 'checks.ts', 'settings.ts', 'platform'],
   'tools/cli': [

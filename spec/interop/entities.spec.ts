@@ -5,6 +5,7 @@ import {
   atoms,
   type EntitySelf,
   entity,
+  memory,
   type Node,
   ReplyError,
   singleton,
@@ -35,6 +36,17 @@ const Room = entity('room', (self: EntitySelf<string[]>, key: string, members: s
   };
 });
 
+const ANSWERS: Readonly<Record<string, unknown>> = { date: new Date(0), half: 'Well done \ud83d' };
+
+const tillOf = (name: string, options: { values?: 'json' }) =>
+  entity(name, { state: { changes: 0 }, ...options }, (self) => ({
+    give: (answer: string) => {
+      self.state.changes += 1;
+      return ANSWERS[answer];
+    },
+    changes: () => self.state.changes,
+  }));
+
 const Queue = singleton('queue', () => {
   const jobs: string[] = [];
   return { submit: (job: string) => jobs.push(job), jobs: () => jobs };
@@ -60,9 +72,10 @@ describeBeam('entities and Erlang nodes', () => {
 
   beforeAll(async () => {
     lab = await Lab.open();
-    const entities = [Room, Queue, Light];
+    const entities = [Room, Queue, Light, tillOf('till', {}), tillOf('json_till', { values: 'json' })];
+    const storage = memory();
     beam = await lab.beam('beam');
-    nodes = await Promise.all(['one', 'two'].map((name) => lab.node(name, { entities })));
+    nodes = await Promise.all(['one', 'two'].map((name) => lab.node(name, { entities, storage })));
     await nodes[0]!.connect(nodes[1]!.name);
     // Keys move until each node has half of the 1,024 shards.
     const share = (node: Node): number => node.inspect().entities.hosted.room!.shards;
@@ -133,6 +146,13 @@ describeBeam('entities and Erlang nodes', () => {
     for (const why of await reason('{Key, crash}')) expect(why).toContain('roof fell in');
     for (const why of await reason('{Key, odd}')) expect(why).toContain('encode_error');
     expect(await each('room', 'gen_server:call(To, {Key, members})')).toEqual(all('[]'));
+  });
+
+  it.each(['date', 'half'])('a method is undone if Erlang cannot take its answer (%s)', async (answer) => {
+    const call = `gen_server:call(To, {Key, {give, <<"${answer}">>}})`;
+    for (const why of await each('till', `catch ${call}`)) expect(why).toContain('encode_error');
+    expect(await each('till', 'gen_server:call(To, {Key, changes})')).toEqual(['0', '0', '0', '0']);
+    for (const json of await each('json_till', call)) expect(json).toMatch(/^<<"(1970|Well done)|^<<87,/);
   });
 
   it('Erlang sends events to a statechart, and gets its new states', async () => {

@@ -96,7 +96,7 @@ interface Backend {
   send?(key: string, value: unknown): Promise<unknown>;
 }
 
-/** A host, a node that hosts nothing, and a browser of the host. */
+/** A host, a node that hosts nothing, and a browser of each. */
 async function worldOf(backend: Backend) {
   const nodes = await Nodes.open();
   onTestFinished(() => nodes.close());
@@ -117,8 +117,11 @@ async function worldOf(backend: Backend) {
     close: () => nodes.close(),
   };
   await other.connect(world.host.name);
-  const { live } = await connected(nodes, world.host, { box: { actor: Box, methods: METHODS } });
-  return Object.assign(world, { browser: (key: string) => live.box(key, PATIENT) });
+  const browserOf = async (node: Node) => {
+    const { live } = await connected(nodes, node, { box: { actor: Box, methods: METHODS } });
+    return (key: string) => live.box(key, PATIENT);
+  };
+  return Object.assign(world, { browser: await browserOf(world.host), farBrowser: await browserOf(other) });
 }
 type World = Awaited<ReturnType<typeof worldOf>>;
 
@@ -130,8 +133,6 @@ interface Path {
   arrived?(key: string): unknown;
   /** Whether `arrived` is asked again after a restart, or only then. */
   readonly restart?: 'also' | 'only';
-  /** The values whose refusal comes after the commit, which its error then admits. */
-  readonly refusesLate?: Rule;
 }
 
 async function first(values: AsyncIterable<unknown>): Promise<unknown> {
@@ -178,10 +179,10 @@ async function pathsOf(world: World, backend: Backend): Promise<Record<string, P
     },
     'a local reply': { carries: 'only shared', send: (key) => local(key).give() },
     'a remote reply': { carries: 'not to browsers', send: (key) => remote(key).give() },
-    'a reply to a browser': {
+    'a reply to a browser': { carries: 'everywhere', send: (key) => browser(key).give() },
+    "a reply to another node's browser": {
       carries: 'everywhere',
-      send: (key) => browser(key).give(),
-      refusesLate: 'not to browsers',
+      send: (key) => world.farBrowser(key).give(),
     },
     'a stored reply': {
       ...lasting,
@@ -249,8 +250,7 @@ async function valuesArrive(seed: number, backend: Backend, restartsOverlap = fa
       const expected = name === "a step's result" ? /stuck/ : /EncodeError|cannot be (sent|stored)|undone/;
       const isExplained = expected.test(`${(error as { code?: string }).code} ${error}`);
       if (isCarried || !isExplained) faults.push(refusal);
-      if (path.refusesLate === sample.rule) expect(error).toMatchObject({ mayHaveRun: true });
-      else if ((await world.local(key).read()).changes > 0) faults.push(`${refusal}, after a change`);
+      if ((await world.local(key).read()).changes > 0) faults.push(`${refusal}, after a change`);
       return;
     }
     if (!isCarried) return void faults.push(`${name}: ${shown(sample.value)} is not refused`);

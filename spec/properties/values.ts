@@ -22,6 +22,17 @@ class Money {
 }
 class Rows extends Array {}
 
+const VIEWS = [
+  ...[Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array].map((type) =>
+    type.of(1, -2),
+  ),
+  Float32Array.of(-0, 1.5),
+  Float64Array.of(1, 2, 3).subarray(1),
+  BigInt64Array.of(-1n),
+  BigUint64Array.of(),
+  new DataView(Uint8Array.of(1, 2).buffer),
+];
+
 const LEAVES: Readonly<Record<Rule, fc.Arbitrary<unknown>>> = {
   everywhere: fc.oneof(
     text,
@@ -30,8 +41,9 @@ const LEAVES: Readonly<Record<Rule, fc.Arbitrary<unknown>>> = {
     fc.bigInt(),
     fc.date({ noInvalidDate: true }),
     fc.uint8Array({ maxLength: 4 }),
+    fc.constantFrom(...VIEWS).map((view) => structuredClone(view)),
   ),
-  'not to browsers': fc.constantFrom(Float32Array.of(-0, 1.5), atom('ok'), tuple('\ud83d', undefined)),
+  'not to browsers': fc.constantFrom(atom('ok'), tuple('\ud83d', undefined)),
   'only shared': fc.constantFrom(new Money(), Rows.of(1), () => 1, Symbol('one')),
   nowhere: fc.constantFrom(
     Array(2),
@@ -77,8 +89,10 @@ const KNOWN: readonly Sample[] = [
     [undefined],
     JSON.parse('{"__proto__":{"isAdmin":true}}'),
     Object.create(null),
+    VIEWS,
   ].map((value) => ({ value, rule: 'everywhere' as const })),
   ...[Array(1), /b/.exec('abc')].map((value) => ({ value, rule: 'nowhere' as const })),
+  { value: [atom('ok')], rule: 'not to browsers' },
   { value: { price: new Money() }, rule: 'only shared' },
 ];
 

@@ -162,6 +162,36 @@ const tagged = (kind: string, content?: unknown): object => ({ $: kind, v: conte
 
 const MAX_DEPTH = 64;
 
+/** A message names such a class by its index, so add new ones at the end. */
+const VIEWS: readonly (new (buffer: ArrayBuffer) => ArrayBufferView)[] = [
+  DataView,
+  Int8Array,
+  Uint8ClampedArray,
+  Int16Array,
+  Uint16Array,
+  Int32Array,
+  Uint32Array,
+  Float32Array,
+  Float64Array,
+  BigInt64Array,
+  BigUint64Array,
+];
+
+/** Returns the class of a `DataView` or a typed array other than bytes, and its bytes. */
+export function partsOfView(value: object): readonly [type: number, bytes: Uint8Array] | undefined {
+  const type = ArrayBuffer.isView(value) ? VIEWS.indexOf(value.constructor as never) : -1;
+  if (type < 0) return undefined;
+  const { buffer, byteOffset, byteLength } = value as ArrayBufferView;
+  return [type, new Uint8Array(buffer, byteOffset, byteLength)];
+}
+
+/** The opposite of `partsOfView`. It copies the bytes. */
+export function viewFrom([type, bytes]: readonly [type: number, bytes: Uint8Array]): ArrayBufferView {
+  // A number in place of the bytes would allocate that much memory.
+  if (!Number.isInteger(type) || !(bytes instanceof Uint8Array)) throw new TypeError('no view');
+  return new VIEWS[type]!(new Uint8Array(bytes).buffer);
+}
+
 /** @throws TypeError if the object is nested too deeply, or would arrive as something else */
 export function checkObject(value: object, depth: number): void {
   if (depth > MAX_DEPTH) throw new TypeError(`a value is nested more than ${MAX_DEPTH} levels deep`);
@@ -191,7 +221,7 @@ function base64(bytes: Uint8Array): string {
 }
 
 /** @param parts - gets the bytes in the value. Without it, they are written as text */
-function toJson(value: unknown, parts?: Uint8Array[], depth = 0): unknown {
+export function toJson(value: unknown, parts?: Uint8Array[], depth = 0): unknown {
   const inner = (one: unknown): unknown => toJson(one, parts, depth + 1);
   if (value === undefined) return tagged('undefined');
   if (typeof value === 'bigint') return tagged('bigint', String(value));
@@ -204,6 +234,8 @@ function toJson(value: unknown, parts?: Uint8Array[], depth = 0): unknown {
     parts?.push(value);
     return parts ? tagged('part', value.length) : tagged('bytes', base64(value));
   }
+  const view = partsOfView(value);
+  if (view) return tagged('view', inner(view));
   checkObject(value, depth);
   if (Array.isArray(value)) return value.map(inner);
   if (value instanceof Date) return tagged('date', inner(value.getTime()));
@@ -242,6 +274,8 @@ function fromJson(json: unknown, takePart?: (length: number) => Uint8Array, dept
       const text = atob(content);
       return new Uint8Array(text.length).map((_, at) => text.charCodeAt(at));
     }
+    case 'view':
+      return viewFrom(content);
     case 'part':
       return takePart!(content);
     case 'object':

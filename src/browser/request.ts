@@ -1,5 +1,5 @@
 /** What a call asks for: the copy of its arguments, and the reading of its blobs. */
-import { checkObject } from './protocol.ts';
+import { checkObject, partsOfView, viewFrom } from './protocol.ts';
 
 export type Request = readonly [actor: string, key: string, method: string, args: readonly unknown[]];
 
@@ -13,6 +13,8 @@ function swapped(value: unknown, swap: (blob: Blob) => unknown, depth = 0): unkn
   if (typeof value !== 'object' || value === null) return value;
   if (value instanceof Blob) return swap(value);
   if (value instanceof Uint8Array) return new Uint8Array(value);
+  const view = partsOfView(value);
+  if (view) return viewFrom(view);
   checkObject(value, depth);
   if (Array.isArray(value)) return value.map(inner);
   if (value instanceof Date) return new Date(value.getTime());

@@ -14,6 +14,7 @@ import {
 } from '../checks.ts';
 import { OptionsError } from '../errors.ts';
 import { Atom, atom } from '../term/atom.ts';
+import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { describeDestination, Global, isRouted, Mfa, refuseDefinition } from './destination.ts';
 import type { Once } from './once.ts';
@@ -79,7 +80,12 @@ export interface PlainCallOptions extends ClientOptions {
   readonly relays?: boolean;
   /** Whether it also gets the handle of a run (`runs.ts`), and not its result. @default false */
   readonly passesRuns?: boolean;
+  /** Who gets the answer in the end, if that is not a Beamish node that takes each value. */
+  readonly audience?: Audience | undefined;
 }
+
+/** A pid stands for a caller on a connected node, and `erlang` for one that has called another node. */
+export type Audience = 'browser' | 'erlang' | Pid;
 
 export const RELAYS: PlainCallOptions = { relays: true };
 

@@ -10,6 +10,18 @@ const CANCEL = 0xca12;
  * The counter never gets this far.
  */
 export const BY_NAME = FIRST_WORD * 2 ** 31;
+/**
+ * Added likewise if the caller passes the answer on to an *audience* that takes fewer values than a Beamish
+ * node. A node that does not know these numbers ignores them.
+ */
+export const FOR_BROWSER = BY_NAME / 2;
+export const FOR_ERLANG = BY_NAME / 4;
+
+/** Returns the audience that the reference of a call names. */
+export function audienceOf({ words }: Ref): 'browser' | 'erlang' | undefined {
+  if (words[1]! & (FOR_BROWSER / FIRST_WORD)) return 'browser';
+  return words[1]! & (FOR_ERLANG / FIRST_WORD) ? 'erlang' : undefined;
+}
 
 /** Whether a Beamish node, this one or another, made the reference for a call. */
 export function isOfCall(ref: unknown): ref is Ref {

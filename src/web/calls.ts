@@ -254,7 +254,9 @@ export class Calls {
     const { system } = this.#page.options;
     options.signal.throwIfAborted();
     const ask = (): Promise<unknown> =>
-      inContext(context, () => system.ask(this.#caller, to, method, args, { ...options, ...PASSES_RUNS }));
+      inContext(context, () =>
+        system.ask(this.#caller, to, method, args, { ...options, ...PASSES_RUNS, audience: 'browser' }),
+      );
     return await (trace === undefined ? ask() : system.tracing!.within(trace, ask));
   }
 

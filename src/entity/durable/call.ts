@@ -41,18 +41,16 @@ import {
   unsendableReason,
 } from '../../process/index.ts';
 import type { Receipt } from '../../storage/appended.ts';
-import { StateCodec } from '../../storage/state-codec.ts';
 import type { Parent, StoredCaller } from '../../storage/stored-sends.ts';
-import { copyOf, copyToSend, withCopiedData } from '../../term/copy.ts';
+import { copyOf, withCopiedData } from '../../term/copy.ts';
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
 import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/receipts.ts';
 import { type MethodCall, StartedRun } from '../tasks/callers.ts';
 import { STARTED } from '../tasks/children.ts';
+import { copyAnswer } from './answer-check.ts';
 import type { OwnParts } from './own-methods.ts';
-
-const codec = new StateCodec();
 
 export interface CallParts extends OwnParts {
   /** Stores a receipt as a commit point of its own. */
@@ -193,24 +191,10 @@ export class Call implements MethodCall {
     return undefined;
   }
 
-  /** Whether the answer is encoded as it is: for another node, a browser, or the option `encodeLocal`. */
-  get #isEncoded(): boolean {
-    const caller = this.#caller;
-    const { system, fromBeam } = this.#owner.parts.life.process;
-    // An Erlang node may get the JSON form of the answer.
-    if (caller === undefined || fromBeam !== undefined) return false;
-    if (system.encodeLocal !== undefined) return true;
-    return caller instanceof PendingCall
-      ? caller.options?.passesRuns === true
-      : caller.pid.node !== system.node;
-  }
-
   /** @throws EncodeError if the caller could not get the answer, so that the method commits nothing */
   #copyAnswer(result: unknown): unknown {
     try {
-      return copyToSend(result, (copy) => {
-        if (this.#isEncoded && !isStream(copy)) codec.encode(copy);
-      });
+      return copyAnswer(this.#owner.parts.life.process, this.#caller, result);
     } catch (error) {
       if (error instanceof EncodeError) this.#unsendable = error;
       throw error;

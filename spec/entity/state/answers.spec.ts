@@ -1,0 +1,25 @@
+/** An answer that the node of its caller cannot take. */
+import { expect, it } from 'vitest';
+import { entity, hosts, memory } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
+
+class Money {}
+
+it.each([
+  ['a date, for a node with the payload etf', new Date(0), { payload: 'etf' }, {}],
+  ["a class instance, with values: 'json'", new Money(), {}, { values: 'json' }],
+] as const)('a method is undone if its answer is %s', async (_, answer, ofCaller, ofEntity) => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const Till = entity('till', { state: { changes: 0 }, ...ofEntity }, (self) => ({
+    give: () => {
+      self.state.changes += 1;
+      return answer;
+    },
+    changes: () => self.state.changes,
+  }));
+  const host = await cluster.start('a@a.sim', { entities: [Till], storage: memory() });
+  const caller = await cluster.start('b@b.sim', { discovery: hosts([host.name]), ...ofCaller });
+  const till = caller.client(Till('1'));
+  await expect(cluster.run(till.give())).rejects.toThrow('encode_error');
+  expect(await cluster.run(till.changes())).toBe(0);
+});
