@@ -1,5 +1,5 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { readOnly } from '../../src/entity/state/access/read-only.ts';
+import { ReadOnlyViews } from '../../src/entity/state/access/read-only.ts';
 import {
   actor,
   CallTimeoutError,
@@ -33,7 +33,7 @@ describe.each(['thread', 'process'] as const)('a pool with isolation %s', (isola
 
   it("takes an entity's state as a step reads it", async () => {
     const state = { list: [{ id: 1 }], tags: new Set(['a']), image: Buffer.from('x'), at: new Date(5) };
-    const view = readOnly(state);
+    const view = new ReadOnlyViews({ mayChange: () => false, waysIn: () => '', bytesWritten() {} }).of(state);
     for (const field of ['list', 'tags', 'image', 'at'] as const)
       expect(await pool.client().echo(view[field])).toEqual(state[field]);
     expect(await pool.client().echo({ view })).toEqual({ view: state });

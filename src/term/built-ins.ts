@@ -27,12 +27,6 @@ export const isArrayBuffer = (value: unknown): value is ArrayBuffer =>
 export const isUint8Array = (value: unknown): value is Uint8Array =>
   value instanceof Uint8Array || types.isUint8Array(value);
 
-const TypedArray = Object.getPrototypeOf(Uint8Array);
-
-/** Whether a value is a typed array or a `DataView`. */
-export const isView = (value: unknown): value is ArrayBufferView =>
-  ArrayBuffer.isView(value) || value instanceof TypedArray || value instanceof DataView;
-
 /** Whether a value is a date, and not an instance of the user's own subclass. */
 export function isPlainDate(value: unknown): value is Date {
   if (!isDate(value)) return false;

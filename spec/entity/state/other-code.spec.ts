@@ -8,7 +8,7 @@ import { StateCodec } from '../../../src/storage/state-codec.ts';
 import { type Any, pool, refuse, type Self, sleep, start } from './lab.ts';
 
 const naming = (text: string) => expect.stringMatching(new RegExp(`${text}.*, at .+:\\d+:\\d+`));
-const REFUSED = /only a handler may.*self\.commit\(.*AsyncResource\.bind\(/;
+const REFUSED = /only a handler may.*self\.commit\(/;
 const errorOf = (code: () => unknown): string => {
   try {
     code();
@@ -64,9 +64,8 @@ const CHANGES = [
   'self.state.set.add(1)',
   'for (const one of self.state.set) one.n++',
   'self.state.at.setFullYear(2000)',
-  'self.state.floats[0] = 3',
   'self.state.floats.sort()',
-  'self.state.floats.subarray(1)[0] = 3',
+  'self.state.floats.subarray(1).fill(3)',
   'self.state.buffer.write("x")',
   'self.state.buffer.slice(1).fill(0)',
   'self.state.data.setUint8(0, 1)',
@@ -177,9 +176,9 @@ describe('outside of handlers, self.state', () => {
     expect(errorOf(() => lab.self.state.list[0].id++)).toMatch(REFUSED);
   });
 
-  it('does not let fetch() send the text of its bytes', async () => {
+  it('lets fetch() send its bytes', async () => {
     using lab = await view();
-    expect(() => new Response(lab.state.buffer)).toThrow('Buffer.from(bytes)');
+    expect(await new Response(lab.state.buffer).text()).toBe('ab');
   });
 
   it('refuses a change after the end of its process too', async () => {
@@ -509,7 +508,7 @@ describe('bytes of the state that are transferred, as to a worker, stay stored',
     expect(await lab.run((self) => self.state)).toMatchObject(OPTIONS.state);
   });
 
-  it('and a timer that does so gets an error', async () => {
+  it('and a timer that does so moves only a copy', async () => {
     let error = '';
     using lab = await start(
       inTimer((self) => (error = errorOf(() => transfer(self)))),
@@ -518,7 +517,7 @@ describe('bytes of the state that are transferred, as to a worker, stay stored',
     await lab.run(() => {});
     await lab.cluster.advance(1_000);
     expect(await lab.run((self) => self.state)).toMatchObject(OPTIONS.state);
-    expect(error).toContain('DataCloneError');
+    expect([error, lab.log]).toEqual(['no error', []]);
   });
 });
 

@@ -65,7 +65,8 @@ export const KEY_WARNINGS = {
    * The change is undone. Write `self.commit(() => …)`, and use `self.state` inside that function. If a
    * failed handler has started that code, let the handler wait for it, for example with
    * `Promise.allSettled()`. A strict node and a simulation look for such a change before each handler, and
-   * other nodes only after a handler has failed.
+   * other nodes only after a handler has failed. Each node also reports a write to bytes that code outside
+   * of handlers has read from `self.state`. They are a copy, so the write is not stored.
    */
   CHANGE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],
   /**

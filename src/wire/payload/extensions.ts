@@ -1,6 +1,7 @@
 /** Recognizes and rebuilds the values that MessagePack lacks, where that takes more than a constructor. */
+import { types } from 'node:util';
 import { DecodeError, isError } from '../../errors.ts';
-import { isArrayBuffer, isDate, isMap, isPlainDate, isSet, isView } from '../../term/built-ins.ts';
+import { isArrayBuffer, isDate, isMap, isPlainDate, isSet } from '../../term/built-ins.ts';
 import { Float } from '../../term/float.ts';
 import type { RicherFormat } from '../../term/index.ts';
 import { ImproperList } from '../../term/list.ts';
@@ -32,7 +33,7 @@ export function isExtended(value: object): boolean {
   if (isDate(value)) return !isPlainDate(value);
   let builtIn = 2;
   if (Buffer.isBuffer(value)) builtIn = 4;
-  else if (isView(value)) builtIn = Reflect.get(value, Symbol.toStringTag) === 'DataView' ? 2 : 3;
+  else if (ArrayBuffer.isView(value)) builtIn = types.isDataView(value) ? 2 : 3;
   else if (!Array.isArray(value) && !EXTENDABLE.some((is) => is(value))) return false;
   let count = 0;
   for (let at = Object.getPrototypeOf(value); at !== null; at = Object.getPrototypeOf(at)) count++;
@@ -54,7 +55,7 @@ export const PACKED_FORMAT: Omit<RicherFormat, 'takesHalves'> = {
 
 /** Returns -1 for other values. The name of a class is the same in each realm. */
 export function typedArrayKind(value: object): number {
-  if (!isView(value) && !isArrayBuffer(value)) return -1;
+  if (!ArrayBuffer.isView(value) && !isArrayBuffer(value)) return -1;
   return TYPED_ARRAYS.findIndex(({ name }) => name === Reflect.get(value, Symbol.toStringTag));
 }
 

@@ -20,16 +20,14 @@ import { here, warn } from '../../key/warnings.ts';
 import type { Output } from '../gate.ts';
 import { type HandlerWatcher, LONG_WAIT_MS } from '../handlers.ts';
 import { StepScope, TaskBodyScope } from '../scopes.ts';
-import { copyFrom, type Shadow } from '../shadow.ts';
 import { Commits } from './commits.ts';
 import { type AccessOwner, durable } from './owner.ts';
-import { ReadOnlyError, readOnly, WAYS_IN } from './read-only.ts';
+import { ReadOnlyError, ReadOnlyViews } from './read-only.ts';
 
 const USE_UPDATE = 'Write update(name, (state) => …)';
 const USE_STEP = 'Write await step(name, () => …)';
-
-/** The committed states that code has read while a handler ran. */
-const copies = new WeakMap<Shadow, object>();
+const USE_COMMIT = 'self.commit(() => …), and use self.state inside that function';
+const USE_BIND = `If the running handler awaits this code, as it awaits the callback of a pool, wrap the callback in AsyncResource.bind() in that handler. Otherwise write ${USE_COMMIT}`;
 
 /**
  * For a refused use whose result or effect the body would rely on. Its task is stuck, so it must not go on.
@@ -38,8 +36,9 @@ const never = (): Promise<never> => new Promise(() => {});
 
 export class Access implements HandlerWatcher {
   readonly owner: AccessOwner;
-  /** Most keys never need this. */
+  /** Most keys never need these two. */
   #commits: Commits | undefined;
+  #readOnly: ReadOnlyViews | undefined;
   /** The other code that has read the running handler's data, and its outputs that were held since. */
   #readers: Map<Origin | undefined, Set<Output>> | undefined;
   /** Whether the last handler has got the state, and whether it has then failed. */
@@ -97,12 +96,33 @@ export class Access implements HandlerWatcher {
     if (this.isHandler) {
       strictChecksOf(life.process.system)?.usesState(life.process);
       this.#stateUse = 'got';
+      this.#readOnly?.outdate();
       return transaction.value;
     }
-    if (handlers.running === undefined || this.reads()) return readOnly(transaction.value);
-    const { shadow } = transaction;
-    if (!copies.has(shadow)) copies.set(shadow, copyFrom(shadow) as object);
-    return readOnly(copies.get(shadow)!);
+    this.#readOnly ??= this.#makeReadOnly();
+    return handlers.running === undefined || this.reads()
+      ? this.#readOnly.of(transaction.value)
+      : this.#readOnly.ofCommitted(transaction.shadow);
+  }
+
+  #makeReadOnly(): ReadOnlyViews {
+    const { life, handlers } = this.owner;
+    return new ReadOnlyViews({
+      mayChange: () => handlers.running !== undefined && this.#stateUse !== 'none',
+      waysIn: () => this.#waysIn(),
+      bytesWritten: () =>
+        warn(life, {
+          code: 'CHANGE_OUTSIDE_HANDLER',
+          what: 'has written to bytes of self.state outside of a handler. They are a copy there, so that is not stored',
+          cure: this.#waysIn(),
+          isFault: true,
+        }),
+    });
+  }
+
+  /** A handler that awaits a commit of its pool's callback would wait for ever. */
+  #waysIn(): string {
+    return this.owner.handlers.phase === 'awaiting' ? USE_BIND : `Write ${USE_COMMIT}`;
   }
 
   /** Notes a read. Returns whether the code sees the changes that are not committed. */
@@ -143,13 +163,19 @@ export class Access implements HandlerWatcher {
     if (this.isHandler) {
       if (handlers.phase !== 'closed') change();
     } else if (!this.refuses(`tries to ${what}`))
-      throw new ReadOnlyError(`${life.fullKey} cannot ${what} here, because only a handler may. ${WAYS_IN}`);
+      throw new ReadOnlyError(
+        `${life.fullKey} cannot ${what} here, because only a handler may. ${this.#waysIn()}`,
+      );
   }
 
   commit<T>(change: () => T): Promise<T> {
     if (this.#refusesAtOnce('calls self.commit()')) return never();
     this.#commits ??= new Commits(this.owner);
-    return this.#commits.add(change, this.#step());
+    const work = (): T =>
+      this.#readOnly === undefined
+        ? change()
+        : this.#readOnly.inCommit(this.owner.transaction.shadow, change);
+    return this.#commits.add(work, this.#step());
   }
 
   alarm(name: string, at: AlarmTime | undefined): Promise<void> {
@@ -208,7 +234,7 @@ export class Access implements HandlerWatcher {
   /** The output may show a change of the running handler, so it shares the fate of that change. */
   #holdForReader(output: Output): void {
     const { life, gate, handlers } = this.owner;
-    const [site, cure] = [here(), WAYS_IN];
+    const [site, cure] = [here(), USE_BIND];
     const what = `has sent a message that has waited ${LONG_WAIT_MS / 1_000} s for a running handler`;
     handlers.ifItLasts(
       'message',
@@ -262,8 +288,8 @@ export class Access implements HandlerWatcher {
   }
 
   beforeCommit(): void {
-    const { life, transaction } = this.owner;
-    transaction.originals?.check(life.fullKey, () => transaction.savepoint().shadow);
+    const { transaction } = this.owner;
+    transaction.originals?.check(() => transaction.savepoint().shadow);
     if (transaction.isRemoved && transaction.hasUnstored()) this.#checkNotRemoved();
   }
 
@@ -274,6 +300,7 @@ export class Access implements HandlerWatcher {
 
   afterHandler(): void {
     this.#readers = undefined;
+    this.#readOnly?.outdate();
     this.#commits?.handlerEnded();
   }
 }

@@ -1,126 +1,200 @@
 /**
  * What code outside of handlers gets as `self.state`: a view that reads like the state, and throws at each
- * change. It is a proxy, because freezing stops neither sloppy code nor a `Map`, a `Set` or a typed array.
+ * change. Records and arrays are proxies, although `structuredClone()` refuses those. No other object can
+ * refuse a `delete` in sloppy mode, in which libraries such as lodash run.
  */
+import { queueMicrotask } from '../../../platform/microtasks.ts';
 import { setOwn } from '../../../term/atom-map.ts';
-import { isArrayBuffer } from '../../../term/built-ins.ts';
-import { kindOf } from '../../../term/copy.ts';
-import { canChange } from '../shadow.ts';
-
-type Method = (...args: unknown[]) => unknown;
-
-export const WAYS_IN =
-  'Write self.commit(() => …), and use self.state inside that function. If a handler awaits this code, as it awaits the callback of a pool, wrap the callback in AsyncResource.bind() in that handler';
+import { type Bytes, type Kind, kindOf } from '../../../term/copy.ts';
+import { canChange, copyFrom, type Shadow } from '../shadow.ts';
+import {
+  BytesView,
+  collectionView,
+  dateView,
+  refill,
+  shown,
+  sourceOf,
+  type Viewer,
+} from './built-in-views.ts';
+import { withLookups } from './lookups.ts';
 
 /** Code outside of handlers has tried a change. A step is not retried for this, as it would fail again. */
 export class ReadOnlyError extends TypeError {}
 
-const CHANGES_COLLECTION = /^(set|add|delete|clear|getOrInsert.*)$/;
-const CHANGES_BYTES = /^(set.*|write.*|.*Write|swap.*|fill|sort|reverse|copyWithin)$/;
-
-const views = new WeakMap<object, object>();
-const sources = new WeakMap<object, object>();
-
-const sourceOf = (value: unknown): unknown => sources.get(value as object) ?? value;
-
-function refuse(): never {
-  throw new ReadOnlyError(`self.state is read-only here, because only a handler may change it. ${WAYS_IN}`);
+export interface ViewsOwner {
+  /** Whether a running handler may change the state at any time. */
+  mayChange(): boolean;
+  /** The advice for the running code. */
+  waysIn(): string;
+  bytesWritten(): void;
 }
 
-/** `fetch()` would send the text of bytes that it does not recognize. */
-function refuseText(): never {
-  throw new TypeError('bytes of self.state are a read-only view here. Pass a copy, as in Buffer.from(bytes)');
-}
+/** Up to this size, a comparison of bytes is cheap enough for each read. */
+const FEW_BYTES = 4_096;
 
-const PLAIN: ProxyHandler<object> = {
-  get(source, key) {
-    const value: unknown = Reflect.get(source, key);
-    if (typeof value !== 'object') return value;
-    // A proxy must not replace a field that was frozen after its object had got this view.
-    const field = Reflect.getOwnPropertyDescriptor(source, key);
-    return field?.writable || field?.configurable ? readOnly(value) : value;
-  },
-  getOwnPropertyDescriptor(source, key) {
-    const field = Reflect.getOwnPropertyDescriptor(source, key);
-    return field?.configurable && 'value' in field ? { ...field, value: readOnly(field.value) } : field;
-  },
-  set: refuse,
-  defineProperty: refuse,
-  deleteProperty: refuse,
-  setPrototypeOf: refuse,
-  preventExtensions: refuse,
+const refuseOrder = (name: string) => (): never => {
+  throw new ReadOnlyError(
+    `self.state is read-only here, and ${name}() changes its array. Use a copy, as in [...list].${name}(), or store the new order in self.commit(() => …)`,
+  );
 };
+const REORDERS = new Map<unknown, unknown>([
+  [Array.prototype.sort, refuseOrder('sort')],
+  [Array.prototype.reverse, refuseOrder('reverse')],
+]);
 
-/** The methods of built-in classes refuse a proxy as `this`, so `methodOf` gives others in their place. */
-const withMethods = <T extends object>(
-  methodOf: (source: T, name: string, method: Method) => Method,
-): ProxyHandler<T> => ({
-  ...PLAIN,
-  get(source, key) {
-    if (key === Symbol.toPrimitive && ArrayBuffer.isView(source)) return refuseText;
-    const value: unknown = Reflect.get(source, key);
-    if (typeof value !== 'function' || key === 'constructor') return readOnly(value);
-    return methodOf(source, typeof key === 'string' ? key : value.name, value as Method);
-  },
-});
-
-function* viewsOf(items: Iterable<unknown>, arePairs: boolean): Generator<unknown> {
-  for (const item of items) yield arePairs ? (item as unknown[]).map(readOnly) : readOnly(item);
+interface Entry {
+  readonly kind: Kind;
+  readonly view: object;
+  readonly bytes?: BytesView;
+  /** When the content of a built-in view was last compared with its source. */
+  version: number;
 }
 
-const COLLECTION = withMethods<Map<unknown, unknown> | Set<unknown>>((source, name, method) => {
-  if (CHANGES_COLLECTION.test(name)) return refuse;
-  if (name === 'get' || name === 'has') return (key) => readOnly(method.call(source, sourceOf(key)));
-  if (name === 'keys' || name === 'values' || name === 'entries')
-    return () => viewsOf(source[name](), name === 'entries');
-  const view = readOnly(source) as Iterable<[unknown, unknown]>;
-  if (name === 'forEach')
-    return (visit, that) =>
-      source.forEach((value, key) => void (visit as Method).call(that, readOnly(value), readOnly(key), view));
-  return (...args) => method.apply(kindOf(source) === 'map' ? new Map(view) : new Set(view), args);
-});
+/** The views of one key. */
+export class ReadOnlyViews implements Viewer {
+  readonly #owner: ViewsOwner;
+  /** By source. */
+  readonly #entries = new WeakMap<object, Entry>();
+  /** The committed states that code has read while a handler ran. */
+  readonly #copies = new WeakMap<Shadow, object>();
+  /** The objects of the state, by their copies in those. */
+  readonly #originals = new WeakMap<object, object>();
+  /** The objects of the state that have a view, or whose copy has one. */
+  readonly #viewed = new WeakSet<object>();
+  /** The bytes that the current run of synchronous code has read, by source. */
+  readonly #lent = new Map<object, BytesView>();
+  /** Those that earlier code has read. It may still write to them, so the next handler looks once more. */
+  readonly #held = new Map<object, BytesView>();
+  /** Rises whenever the state may have changed. It keeps a loop of reads from comparing a map each time. */
+  #version = 0;
+  #isEndAwaited = false;
 
-const BYTES = withMethods<ArrayBufferView>((source, name, method) => {
-  if (CHANGES_BYTES.test(name)) return refuse;
-  return (...args) => {
-    // The first argument of `copy` is its target.
-    if (name === 'copy' && sources.has(args[0] as object)) refuse();
-    const result = method.apply(source, args.map(sourceOf));
-    return ArrayBuffer.isView(result) && result.buffer === source.buffer ? readOnly(result) : result;
+  readonly refuse = (): never => {
+    throw new ReadOnlyError(
+      `self.state is read-only here, because only a handler may change it. ${this.#owner.waysIn()}`,
+    );
   };
-});
 
-const DATE_SETTERS = Object.fromEntries(
-  Object.getOwnPropertyNames(Date.prototype)
-    .filter((name) => name.startsWith('set'))
-    .map((name) => [name, { value: refuse }]),
-);
+  readonly #traps: ProxyHandler<object> = {
+    get: (source, key) => {
+      const value: unknown = Reflect.get(source, key);
+      if (typeof value === 'function') return REORDERS.get(value) ?? value;
+      if (typeof value !== 'object') return value;
+      // A proxy must not replace a field that was frozen after its object had got this view.
+      const field = Reflect.getOwnPropertyDescriptor(source, key);
+      return field?.writable || field?.configurable ? this.of(value) : value;
+    },
+    getOwnPropertyDescriptor: (source, key) => {
+      const field = Reflect.getOwnPropertyDescriptor(source, key);
+      return field?.configurable && 'value' in field ? { ...field, value: this.of(field.value) } : field;
+    },
+    set: this.refuse,
+    defineProperty: this.refuse,
+    deleteProperty: this.refuse,
+    setPrototypeOf: this.refuse,
+    preventExtensions: this.refuse,
+  };
 
-function viewOf(source: object): object {
-  const kind = kindOf(source);
-  // A real date, because `new Date(proxy)` would lose the milliseconds.
-  if (kind === 'date') return Object.defineProperties(new Date(0), DATE_SETTERS);
-  if (kind === 'map' || kind === 'set') return new Proxy(source as Set<unknown>, COLLECTION);
-  if (kind === 'bytes') return new Proxy(source as ArrayBufferView, BYTES);
-  if (kind === 'other' && !canChange(source)) return source;
-  if (!Object.isFrozen(source)) return new Proxy(source, PLAIN);
-  // A proxy of a frozen object would have to return the objects in it as they are.
-  const thawed = Array.isArray(source) ? [] : Object.create(Object.getPrototypeOf(source));
-  for (const [key, value] of Object.entries(source)) setOwn(thawed, key, value);
-  return new Proxy(thawed, PLAIN);
-}
-
-/** Returns the view of a value. One object always has the same view, so `indexOf` and `===` work. */
-export function readOnly<T>(value: T): T {
-  if (typeof value !== 'object' || value === null || sources.has(value)) return value;
-  // Only a typed array can change it, and `new Uint8Array(proxy)` would be empty.
-  if (isArrayBuffer(value)) return value.slice(0) as T;
-  let view = views.get(value);
-  if (view === undefined) {
-    view = viewOf(value);
-    views.set(value, view);
-    if (view !== value) sources.set(view, value);
+  constructor(owner: ViewsOwner) {
+    this.#owner = owner;
   }
-  if (view instanceof Date) Date.prototype.setTime.call(view, (value as unknown as Date).getTime());
-  return view as T;
+
+  /** Call this when a handler gets the state, and when it ends. */
+  outdate(): void {
+    this.#version += 1;
+    if (this.#held.size > 0) this.#reportWrites(this.#held);
+  }
+
+  /** Returns the view of a value. One object always has the same view, so `indexOf` and `===` work. */
+  of<T>(value: T): T {
+    if (typeof value !== 'object' || value === null || shown.has(value)) return value;
+    let entry = this.#entries.get(value) ?? this.#add(value);
+    const { kind, view, bytes } = entry;
+    if (kind === 'date') Date.prototype.setTime.call(view, (value as unknown as Date).getTime());
+    else if (kind === 'map' || kind === 'set') {
+      if (this.#isDue(entry, value)) refill(view as Set<unknown>);
+    } else if (bytes !== undefined) {
+      const isDue = this.#isDue(entry, value) || bytes.view.byteLength <= FEW_BYTES;
+      if (isDue && !bytes.equals(value as unknown as Bytes)) entry = this.#add(value);
+      this.#lent.set(value, entry.bytes!);
+      this.#awaitEnd();
+    }
+    return entry.view as T;
+  }
+
+  ofCommitted(shadow: Shadow): object {
+    if (!this.#copies.has(shadow)) this.#copies.set(shadow, this.#copy(shadow));
+    return this.of(this.#copies.get(shadow)!);
+  }
+
+  /** Runs the function of a `self.commit()`, which may look for objects that its caller has read. */
+  inCommit<T>(state: Shadow, change: () => T): T {
+    const originalOf = (value: unknown): unknown => {
+      const source = sourceOf(value);
+      return this.#originals.get(source as object) ?? source;
+    };
+    return withLookups(state, this.#viewed, originalOf, change);
+  }
+
+  #copy(shadow: Shadow): object {
+    const { inner } = shadow;
+    const values = inner && shadow.values.map((one, at) => (inner[at] ? this.#copy(inner[at]) : one));
+    const copy = copyFrom(values ? { ...shadow, values, inner: undefined } : shadow) as object;
+    this.#originals.set(copy, shadow.object);
+    return copy;
+  }
+
+  #add(source: object): Entry {
+    const kind = kindOf(source);
+    const bytes = kind === 'bytes' ? new BytesView(source as Bytes) : undefined;
+    const view = bytes?.view ?? this.#viewOf(source, kind);
+    const entry = { kind, view, version: -1, ...(bytes && { bytes }) };
+    this.#entries.set(source, entry);
+    if (view === source) return entry;
+    shown.set(view, { source, viewer: this });
+    this.#viewed.add(this.#originals.get(source) ?? source);
+    return entry;
+  }
+
+  #viewOf(source: object, kind: Kind): object {
+    if (kind === 'date') return dateView();
+    if (kind === 'map' || kind === 'set') return collectionView(kind === 'map');
+    if (kind === 'other' && !canChange(source)) return source;
+    if (!Object.isFrozen(source)) return new Proxy(source, this.#traps);
+    // A proxy of a frozen object would have to return the objects in it as they are.
+    const thawed = Array.isArray(source) ? [] : Object.create(Object.getPrototypeOf(source));
+    for (const [key, value] of Object.entries(source)) setOwn(thawed, key, value);
+    return new Proxy(thawed, this.#traps);
+  }
+
+  /** Whether the source may have changed since this was last asked. */
+  #isDue(entry: Entry, source: object): boolean {
+    if (entry.version === this.#version || (entry.version >= 0 && this.#originals.has(source))) return false;
+    entry.version = this.#version;
+    if (this.#owner.mayChange()) this.#awaitEnd();
+    return true;
+  }
+
+  /** After the running synchronous code, an awaiting handler may go on, and written bytes are reported. */
+  #awaitEnd(): void {
+    if (this.#isEndAwaited) return;
+    this.#isEndAwaited = true;
+    queueMicrotask(() => {
+      this.#isEndAwaited = false;
+      if (this.#owner.mayChange()) this.#version += 1;
+      for (const [source, bytes] of this.#lent) this.#held.set(source, bytes);
+      this.#reportWrites(this.#lent);
+    });
+  }
+
+  /** Empties the map. The next read of written or transferred bytes gets a new copy. */
+  #reportWrites(copies: Map<object, BytesView>): void {
+    const changed = [...copies].filter(([, bytes]) => !bytes.equals(bytes.view));
+    copies.clear();
+    for (const [source] of changed) {
+      this.#entries.delete(source);
+      this.#held.delete(source);
+    }
+    if (changed.some(([, { view }]) => view.byteLength > 0)) this.#owner.bytesWritten();
+  }
 }
