@@ -101,7 +101,7 @@ export default defineConfig({
       ...Object.entries(DISGUISES).map(disguised),
     ],
     tags: [{ name: 'slow', description: '`npm test` and `.ci/run` without --all leave it out.' }],
-    experimental: TRANSFORMS ? { fsModuleCache: true, fsModuleCachePath: TRANSFORMS } : {},
+    ...(TRANSFORMS && { fsModuleCache: true, fsModuleCachePath: TRANSFORMS }),
     globalSetup: ['spec/support/compiled.ts'],
     setupFiles: ['spec/support/setup.ts'],
     env: {
@@ -114,8 +114,6 @@ export default defineConfig({
       // Erlang's schedulers would spin while they wait, and take the cores from the other tests.
       ERL_ZFLAGS: '+sbwt none +sbwtdcpu none +sbwtdio none',
     },
-    // `fetch` of Node.js 20 throws this from a timer, if the collector was first to free an old connection.
-    onUnhandledError: ({ message }) => !message?.includes("'socket' of 'parser.deref(...)'"),
     sequence: { sequencer: LongFirst },
     reporters: ['default', new Summary()],
     expect: { poll: { interval: 20, timeout: 60_000 } },
