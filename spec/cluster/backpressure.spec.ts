@@ -251,7 +251,7 @@ it('a node reads one chunk per turn of the event loop while its processes lag be
       self.onMessage((message) => {
         seen.push(message);
         // Every 16th message takes half a millisecond. So the messages of one chunk take longer than processes may run in one turn.
-        if (seen.length % 16 === 0) for (const until = performance.now() + 0.5; performance.now() < until; );
+        if (seen.length % 16 === 0) for (const until = performance.now() + 0.5; performance.now() < until;);
         if (seen.length === COUNT) resolve();
       });
       return {};

@@ -439,7 +439,7 @@ describe('ticks', () => {
       return bytes() - before;
     };
     // During the first checks, the node may also send the messages that each new peer gets.
-    for (let first = 0; first !== TICK_BYTES; ) first = await sentAtCheck();
+    for (let first = 0; first !== TICK_BYTES;) first = await sentAtCheck();
     expect([await sentAtCheck(), await sentAtCheck()]).toEqual([TICK_BYTES, TICK_BYTES]);
   });
 

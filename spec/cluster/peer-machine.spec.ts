@@ -15,16 +15,7 @@ type Name = (typeof NAMES)[number];
 const other = (name: Name): Name => (name === 'a' ? 'b' : 'a');
 
 type Message =
-  | 'name'
-  | 'ok'
-  | 'nok'
-  | 'alive'
-  | 'true'
-  | 'proof'
-  | 'ack'
-  | 'server finished'
-  | 'client finished'
-  | 'end';
+  'name' | 'ok' | 'nok' | 'alive' | 'true' | 'proof' | 'ack' | 'server finished' | 'client finished' | 'end';
 
 let encrypts = false;
 

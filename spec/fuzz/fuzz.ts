@@ -37,7 +37,7 @@ export async function fuzz(
   );
   const dice = targets.map((_, at) => new Dice(seed * 1_000 + at));
   const round = 1_000;
-  for (let done = 0; done < frames; ) {
+  for (let done = 0; done < frames;) {
     for (const [at, target] of targets.entries()) {
       const outcome = outcomes[at]!;
       for (let i = 0; i < round && done < frames; i++, done++) feedOne(target, dice[at]!, outcome, seed);

@@ -73,7 +73,7 @@ function link(headers: boolean): (bytes: Buffer, dice: Dice) => void {
   let now = open();
   return (bytes, dice) => {
     try {
-      for (let at = 0; at < bytes.length; ) {
+      for (let at = 0; at < bytes.length;) {
         const end = dice.roll(3) === 0 ? at + 1 + dice.roll(bytes.length - at) : bytes.length;
         now.framer.push(Buffer.from(bytes.subarray(at, end)));
         at = end;

@@ -217,7 +217,7 @@ export function normal(outcome: readonly string[], like: readonly string[]): str
       .filter((line) => line.startsWith(`${who} `))
       .map((line) => line.replace('hears*', 'hears'));
     const stars = like.filter((line) => line.startsWith(`${who} `)).map((line) => line.includes('hears*'));
-    for (let from = 0; from < mine.length; ) {
+    for (let from = 0; from < mine.length;) {
       let end = from + 1;
       if (stars[from]) while (end < mine.length && stars[end]) end += 1;
       lines.push(...mine.slice(from, end).sort());

@@ -125,7 +125,7 @@ export async function limitsHold(seed: number): Promise<void> {
     void client.spawn(async (self) => {
       unanswered += 1;
       const job = client.client(Job(key), { idempotencyKey: method, timeout: 10 * MINUTE });
-      for (let isDone = false; !isDone; ) {
+      for (let isDone = false; !isDone;) {
         isDone = await job[method](requests).then(
           () => true,
           () => false,

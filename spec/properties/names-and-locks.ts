@@ -300,7 +300,7 @@ class Trial {
 
   async #pass(ms: number): Promise<void> {
     const cluster = this.#cluster;
-    for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs; ) {
+    for (const endMs = cluster.nowMs + ms; cluster.nowMs < endMs;) {
       for (const [node, drain] of this.#drains)
         if (drain === 'over' && this.#runs(node)) this.#kill(node.name);
       this.#followPartition();

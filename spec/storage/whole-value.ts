@@ -10,7 +10,7 @@ export async function wholeValue(reader: Reader, key: string): Promise<unknown> 
     const whole = { ...(value as Appended), events: [], receipts: [] };
     for await (const page of lists.receipts()) whole.receipts.push(...page);
     for (const [feed, { first }] of whole.feeds.entries())
-      for (let from = first; ; ) {
+      for (let from = first; ;) {
         const page = await lists.events({
           feed,
           from,

@@ -33,7 +33,7 @@ it.each([
     const body = ({ step }, self) =>
       step('take', async ({ idempotencyKey }) => {
         const stock = self.client(Stock('1'), { idempotencyKey });
-        for (let answers = 0; answers < wanted; )
+        for (let answers = 0; answers < wanted;)
           await stock.take().then(
             () => answers++,
             () => lost++,

@@ -48,7 +48,7 @@ export async function waitForAddress(
     `the node waits up to ${ADDRESS_WAIT_MS} ms until interface "${name}" has an address for its name`,
     'NETWORK_ADDRESS_AWAITED',
   );
-  for (const endMs = clock.nowMs() + ADDRESS_WAIT_MS; clock.nowMs() < endMs; ) {
+  for (const endMs = clock.nowMs() + ADDRESS_WAIT_MS; clock.nowMs() < endMs;) {
     await new Promise<void>((resolve) => clock.setTimeout(resolve, ADDRESS_POLL_MS));
     if (lateInterface(strategies, host) === undefined) return;
   }

@@ -59,12 +59,7 @@ export type EpmdNote =
   | { readonly type: 'refused'; readonly cause: EpmdRefusal; readonly detail: string };
 
 export type EpmdRefusal =
-  | 'malformed'
-  | 'not_local'
-  | 'name_taken'
-  | 'bad_name'
-  | 'too_many_sockets'
-  | 'timeout';
+  'malformed' | 'not_local' | 'name_taken' | 'bad_name' | 'too_many_sockets' | 'timeout';
 
 export interface EpmdServerOptions {
   readonly randomU32: () => number;

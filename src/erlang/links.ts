@@ -44,7 +44,7 @@ export async function measureLinks(
 async function latestTimerMs(clock: Clock, signal: AbortSignal): Promise<number> {
   const endMs = clock.nowMs() + MEASURE_MS;
   let latestMs = 0;
-  for (let nowMs = clock.nowMs(); nowMs < endMs; ) {
+  for (let nowMs = clock.nowMs(); nowMs < endMs;) {
     await delay(clock, TIMER_MS, signal);
     latestMs = Math.max(latestMs, clock.nowMs() - nowMs - TIMER_MS);
     nowMs = clock.nowMs();

@@ -593,7 +593,7 @@ export class Pool<A extends AnyActor = AnyActor> implements AsyncDisposable {
     const holds = ({ ticket }: Task): boolean =>
       tasks.has(task) ? worker.tickets.holdsThread(ticket) : worker.tickets.mayHaveBegun(ticket);
     const isHeld = () => others().some(holds);
-    for (let waitedMs = 0; waitedMs < stopped.get(task)! || isHeld(); ) {
+    for (let waitedMs = 0; waitedMs < stopped.get(task)! || isHeld();) {
       const wasHeld = isHeld();
       // If the node was busy, timers run before the answers that have arrived meanwhile.
       await new Promise<void>((resolve) => clock.setTimeout(() => clock.setImmediate(resolve), stepMs));

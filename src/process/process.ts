@@ -391,7 +391,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
     const { pid, label, state, links, monitors, extras } = this;
     const isWaiting = state === READY || this.isReceiving;
     const monitoredBy: Pid[] = [];
-    for (let monitor = this.watchers; monitor !== undefined; ) {
+    for (let monitor = this.watchers; monitor !== undefined;) {
       const { watcher, next } = monitor;
       monitoredBy.push(watcher instanceof Pid ? watcher : watcher.pid);
       monitor = next === this.watchers ? undefined : next;
@@ -518,7 +518,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
     if (mailbox === undefined) return;
     const behaviour = this.behaviour!;
     const scheduler = this.system.scheduler;
-    for (let left = BATCH; mailbox.length > 0; ) {
+    for (let left = BATCH; mailbox.length > 0;) {
       this.state = BUSY;
       try {
         const message = this.isReceiving ? this.#takeDespiteReceive() : mailbox.shift();

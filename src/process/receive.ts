@@ -103,7 +103,7 @@ export class Receives {
     const pending = this.#pending;
     if (pending.length === 0 || mailbox === undefined) return;
     system.scheduler.spend();
-    for (let i = 0; i < pending.length; ) {
+    for (let i = 0; i < pending.length;) {
       const receive = pending[i]!;
       try {
         receive.checked = this.#find(mailbox, receive.guard, receive.checked);

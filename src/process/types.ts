@@ -148,8 +148,7 @@ export type ChildPid<A> = Pid<unknown extends MethodsOf<A> ? unknown : A>;
 
 /** The arguments of `call()`. The second part only infers `A`, the actor in the spec for `startChild`. */
 export type CallArgs<T, M, A> =
-  | MethodArgs<T, M>
-  | (M extends 'startChild' ? MethodArgs<T, M> & [{ readonly actor: A }] : never);
+  MethodArgs<T, M> | (M extends 'startChild' ? MethodArgs<T, M> & [{ readonly actor: A }] : never);
 
 export type CallResult<T, M, A> = [A] extends [never]
   ? MethodResult<T, M>

@@ -80,7 +80,7 @@ export class Pipe {
     }
     const lock = this.#lock;
     while (Atomics.compareExchange(lock, 0, 0, 1) !== 0) Atomics.wait(lock, 0, 2);
-    for (let written = 0; written < length; ) written += this.#writePart(bytes, written, length);
+    for (let written = 0; written < length;) written += this.#writePart(bytes, written, length);
     Atomics.store(lock, 0, 0);
   }
 

@@ -10,9 +10,7 @@ import type { SeededRandom } from './seeded-random.ts';
  *   hundred takes longer than `p99`.
  */
 export type Latency =
-  | number
-  | readonly [min: number, max: number]
-  | { readonly median: number; readonly p99: number };
+  number | readonly [min: number, max: number] | { readonly median: number; readonly p99: number };
 
 /** How the network behaves in one direction between two nodes. */
 export interface LinkSettings {

@@ -66,7 +66,7 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
     reverse = false,
   ): number[] => {
     const page: number[] = [];
-    for (let size = 0; page.length < Math.min(limit, to - from) && size <= PAGE_BYTES; ) {
+    for (let size = 0; page.length < Math.min(limit, to - from) && size <= PAGE_BYTES;) {
       const at = all[reverse ? to - 1 - page.length : from + page.length]!;
       page.push(at);
       size += endOf(bytes, at) - at;
@@ -106,7 +106,7 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
       countEvents: async (feed, from) => eventIndex(feed, Number.POSITIVE_INFINITY) - eventIndex(feed, from),
       async *receipts() {
         const all = latestReceipts();
-        for (let from = 0; from < all.length; ) {
+        for (let from = 0; from < all.length;) {
           const page = pageOf(all, from, all.length, ENTRIES_PER_PAGE);
           from += page.length;
           yield page.map((at) => contentAt<Receipt>(codec, bytes, at));

@@ -182,7 +182,7 @@ export function decodeKey(key: Ordered): TableKey {
   const bytes = Buffer.from(key, 'hex');
   if (bytes[0] !== ARRAY) return decodePart(bytes, 0)[0];
   const parts: KeyPart[] = [];
-  for (let at = 1; at < bytes.length - 1; ) {
+  for (let at = 1; at < bytes.length - 1;) {
     const [part, next] = decodePart(bytes, at);
     parts.push(part);
     at = next;

@@ -21,8 +21,7 @@ export const STAGED = 'beamish.staged/';
 
 /** Only a write that appends has deletions, which lack the value. */
 export type StoredRow =
-  | readonly [table: string, key: Ordered, value: unknown]
-  | readonly [table: string, key: Ordered];
+  readonly [table: string, key: Ordered, value: unknown] | readonly [table: string, key: Ordered];
 
 export const isDeletion = (row: StoredRow): boolean => row.length === 2;
 
@@ -48,7 +47,7 @@ export async function* allRowsOf(
   table: string,
   read: (range: RowRange) => Promise<RowPage>,
 ): AsyncGenerator<RowPage['rows']> {
-  for (let left: Bounds | undefined = ALL; left !== undefined; ) {
+  for (let left: Bounds | undefined = ALL; left !== undefined;) {
     const page: RowPage = await read({ ...left, table, reverse: false, limit: ROWS_PER_PAGE });
     yield page.rows;
     left = page.isLast ? undefined : beyond(left, page.rows.at(-1)!.key, false);

@@ -69,7 +69,7 @@ export function without<V>(map: SortedMap<V>, key: string): SortedMap<V> {
 
 export function* entriesIn<V>(map: SortedMap<V>, { from, to, reverse }: Range = {}): Generator<Entry<V>> {
   const path: Node<V>[] = [];
-  for (let node = map; node !== undefined || path.length > 0; ) {
+  for (let node = map; node !== undefined || path.length > 0;) {
     if (node === undefined) {
       const next = path.pop()!;
       yield next;

@@ -42,10 +42,7 @@ export async function silentAlarms(programs: Programs, errands: readonly Errand[
     const rung = new Set(programs.log.flatMap(({ text }) => text.split(RANG).slice(1)));
     return errands.filter((errand) => mustRing(errand) && !rung.has(errand.remind.key));
   };
-  for (
-    const untilMs = performance.now() + RING_LIMIT_MS;
-    silent().length > 0 && performance.now() < untilMs;
-  )
+  for (const untilMs = performance.now() + RING_LIMIT_MS; silent().length > 0 && performance.now() < untilMs;)
     await sleep(500);
   return silent().map(({ remind }) => ({ text: 'its alarm has not rung', calls: [remind] }));
 }

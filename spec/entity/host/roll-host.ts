@@ -7,9 +7,7 @@ import type { postgres } from '../../../src/storage/postgres/index.ts';
 export type Age = 'old' | 'new';
 export type Release = typeof Beamish & { postgres: typeof postgres };
 export type Place =
-  | readonly ['postgres', url: string]
-  | readonly ['local', folder: string]
-  | readonly ['copies'];
+  readonly ['postgres', url: string] | readonly ['local', folder: string] | readonly ['copies'];
 
 export interface Plan {
   readonly age: Age;

@@ -95,7 +95,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
     using lab = await startFeed({ paged, keep: Infinity });
     await lab.push(1, 200);
     let [all, last] = [[] as Any[], 200];
-    for (let page = await lab.entries({ limit: 50 }); page.length > 0; ) {
+    for (let page = await lab.entries({ limit: 50 }); page.length > 0;) {
       all = [...page, ...all];
       await lab.push(last + 1, last + 30);
       last += 30;

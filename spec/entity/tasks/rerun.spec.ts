@@ -71,7 +71,7 @@ describe('node.tasks()', () => {
     for (const [key, task] of all)
       await w.run(w.web.client(w.Order(key)).start(task, key === 'a#b' ? 'broken' : 'waits'));
     const seen: unknown[] = [];
-    for (let page = await w.list({ limit }); page.length > 0; ) {
+    for (let page = await w.list({ limit }); page.length > 0;) {
       expect(page.length).toBe(Math.min(limit, all.length - seen.length));
       seen.push(...page.map(({ key, task }) => [key, task]));
       page = await w.list({ limit, after: page.at(-1)!.cursor });

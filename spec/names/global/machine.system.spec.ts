@@ -125,7 +125,7 @@ describe('two name servers that connect', () => {
     for (const [one, other] of ['ac', 'bd', 'ae']) world.connect(`${one}@h`, `${other}@h`);
     const startMs = world.nowMs;
     // Each time that a node has asked for a lock, all members register a name.
-    for (let count = 0; world.step(); )
+    for (let count = 0; world.step();)
       if (count < 50 && world.delivered.at(-1)?.includes('call {set_lock'))
         for (const { name } of all) world.register(name, `${name} ${count++}`);
     settle(world);

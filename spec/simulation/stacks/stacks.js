@@ -62,7 +62,7 @@ async function chat(server) {
         await Promise.all(sockets.map((socket) => next(socket, 'connect')));
         sockets[0].emit('say', name);
         // A word of an earlier call may come late.
-        for (let said; said !== name; ) [said] = await next(sockets[1], 'said');
+        for (let said; said !== name;) [said] = await next(sockets[1], 'said');
       } finally {
         for (const socket of sockets) socket.close();
       }

@@ -30,7 +30,7 @@ async function start(storage: object = memory()) {
 
 async function allEntries(node: Node, key: string, kind: string, name = '') {
   const all = [];
-  for (let after: string | undefined = ''; after !== undefined; ) {
+  for (let after: string | undefined = ''; after !== undefined;) {
     const page: EntryPage = await ask(node, 'entries', { key, kind, name, after });
     expect(page.entries.length).toBeLessThanOrEqual(20);
     all.push(...page.entries);

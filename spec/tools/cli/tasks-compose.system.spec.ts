@@ -157,7 +157,7 @@ it('the stuck sends of removed keys are on one page each after a move, and --all
     [host, other].map((node) => node.inspect().entities.hosted.till!.removedKeysWithStuckSends ?? 0);
   await expect.poll(() => known()[1]! > 0 && known()[0]! + known()[1]! === 19, SOON).toBe(true);
   const seen: string[] = [];
-  for (let after: string[] | undefined = []; after !== undefined; ) {
+  for (let after: string[] | undefined = []; after !== undefined;) {
     const page = await list('--limit', '6', ...after);
     seen.push(...page.tasks.map(({ key }) => key));
     after = page.next === undefined ? undefined : [`--after=${page.next}`];

@@ -84,7 +84,7 @@ export class Wire {
   }
 
   read(bytes: Buffer): void {
-    for (let at = 0; at < bytes.length; ) {
+    for (let at = 0; at < bytes.length;) {
       const length = bytes.readUInt32BE(at);
       this.frames.push(length);
       this.#decoder.frame(bytes, at + 4, at + 4 + length);

@@ -545,7 +545,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     const { clock } = process.system;
     const startMs = clock.nowMs();
     this.#ending = 'replying';
-    for (let workedMs = startMs; process.alive && this.#waitsForReply && !state.isRemoved; ) {
+    for (let workedMs = startMs; process.alive && this.#waitsForReply && !state.isRemoved;) {
       const nowMs = clock.nowMs();
       const { isOutOfTime } = this.#owner;
       if (state.isWorking && !isOutOfTime) workedMs = nowMs;

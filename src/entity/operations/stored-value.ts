@@ -40,7 +40,7 @@ export async function* eventsOf(
     const events = envelope.lists!.events.filter(([at, number]) => at === feed && number < to);
     return yield (reverse ? events.reverse() : events).slice(0, limit);
   }
-  for (let from = envelope.lists!.feeds[feed]!.first; limit > 0; ) {
+  for (let from = envelope.lists!.feeds[feed]!.first; limit > 0;) {
     const page = await lists.events({ feed, from, to, reverse, limit: Math.min(limit, ENTRIES_PER_PAGE) });
     if (page.length === 0) return;
     yield page;

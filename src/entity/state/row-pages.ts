@@ -70,7 +70,7 @@ export async function rowsIn(
   const [first] = entriesIn(changes, listing);
   if (first?.key === listing.from && listing.to === justAfter(first.key) && limit > 0)
     return [...merged([], [first].values())];
-  for (let left: Bounds = listing; found.length < limit && left.from < left.to; ) {
+  for (let left: Bounds = listing; found.length < limit && left.from < left.to;) {
     const wanted = { from: left.from, to: left.to, reverse, limit: limit - found.length };
     const { rows, isLast } = await readPage({ ...wanted, limit: sizeOfPage(changes, wanted) });
     const last = isLast ? undefined : rows.at(-1)!.key;

@@ -82,7 +82,7 @@ export class CopyRepair {
     let missed: readonly Entry[] = [];
     const bytesOf = ([key, { bytes }]: Entry): number =>
       COPY_BYTES + Buffer.byteLength(key) + Buffer.byteLength(bytes!);
-    for (let start = 0; start < entries.length; ) {
+    for (let start = 0; start < entries.length;) {
       let end = start;
       for (let bytes = 0; end < entries.length; end += 1) {
         bytes += bytesOf(entries[end]!);

@@ -66,7 +66,7 @@ async function savedFolder(outer: string, key: string): Promise<Inner | undefine
 /** Returns the encoded state without changing the folder. Undefined if it has none, or no longer has it. */
 export async function readState(root: string, key: string): Promise<Buffer | undefined> {
   const outer = pathOf(join(root, 'keys'), key);
-  for (let missing: string | undefined; ; ) {
+  for (let missing: string | undefined; ;) {
     const inner = await savedFolder(outer, key);
     if (inner === undefined) return undefined;
     const file = join(inner.path, inner.state);

@@ -74,7 +74,7 @@ export async function* sweepInline(database: Database, untilMs: number): AsyncGe
       kept AS (UPDATE ${table} SET bytes = head, expiry = next FROM locked WHERE ctid = place AND head IS NOT NULL)
       ${name === 'absent' ? `, over AS (UPDATE ${table} SET ${AS_BLANK} FROM locked WHERE ctid = place AND head IS NULL)` : ''}
       SELECT count(*) AS count FROM locked`;
-    for (let goesOn = true; goesOn; ) {
+    for (let goesOn = true; goesOn;) {
       const rows = await database.byIndex<Expired>(read, [untilMs]);
       if (rows.length === 0) break;
       const heads = rows.map((row) => swept(codec, row, untilMs));

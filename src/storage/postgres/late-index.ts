@@ -37,7 +37,7 @@ async function finishIndex(target: Target, index: LateIndex, run: Run): Promise<
     SELECT FROM pg_locks JOIN pg_database d ON d.oid = database
     WHERE datname = current_database() AND mode = 'ShareUpdateExclusiveLock'
       AND relation = ${literal(`${quoted(schemaName)}.${index.table}`)}::regclass) AS busy`;
-  for (let failures = 0; !target.isClosed; ) {
+  for (let failures = 0; !target.isClosed;) {
     try {
       const { lacks, built, busy } = (await run(look))[0]!;
       if (!lacks) return;

@@ -35,7 +35,7 @@ export function listReads(
   /** @param sql - gets the id, the `last` of the previous page, and `value` */
   const count = async (sql: string, before: unknown, value: number): Promise<number> => {
     let total = 0;
-    for (let after = before; after !== null; ) {
+    for (let after = before; after !== null;) {
       const [page] = await query<{ count: number; last: unknown }>(sql, [id, after, value]);
       [total, after] = [total + page!.count, page!.last];
     }
@@ -67,7 +67,7 @@ export function listReads(
     async *receipts() {
       if (receipts !== undefined) return yield receipts;
       const sql = `SELECT * FROM ${schema}.read_lists($1, $2::text::jsonb, true, ${PAGE_BYTES})`;
-      for (let start: string | null = '{"receipt":""}'; start !== null; ) {
+      for (let start: string | null = '{"receipt":""}'; start !== null;) {
         const page: Page = (await query<Page>(sql, [id, start]))[0]!;
         yield (page.receipt_list ?? [])
           .map((one) => receiptIn(decode(one)))

@@ -67,7 +67,7 @@ export class Preparation {
   async #prepare(send: Send): Promise<void> {
     const exists = await this.#checkServer(send);
     let state = exists ? await this.#stateOf(send) : 'old';
-    for (const endMs = performance.now() + PATIENCE_MS; state === 'old'; ) {
+    for (const endMs = performance.now() + PATIENCE_MS; state === 'old';) {
       const setback = this.#setback;
       if (setback !== undefined) {
         if (setback.retryMs > endMs) throw setback.failure;

@@ -31,7 +31,7 @@ export function searchIn(database: Database): Required<Pick<Storage, 'due' | 'du
     dueShards: async (until) => (await database.query<{ n: number }>(dueShards, [until])).map(({ n }) => n),
     keys: async (name) => {
       const keys: string[] = [];
-      for (let after = ''; ; ) {
+      for (let after = ''; ;) {
         const values = [toText(name), Buffer.from(after, 'hex')];
         const rows = await database.byIndex<{ key: string | null; last: string }>(page, values);
         for (const { key } of rows) if (key !== null) keys.push(fromText(key));

@@ -132,7 +132,7 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
     };
     const first = await step(startOf(0), startOf(SLICES));
     if (first === undefined) return;
-    for (const slices = [...Array(SLICES).keys()]; slices.length > 0; ) {
+    for (const slices = [...Array(SLICES).keys()]; slices.length > 0;) {
       const slice = slices.splice(Math.floor(Math.random() * slices.length), 1)[0]!;
       let after: Buffer | undefined = [first, startOf(slice)].sort(Buffer.compare)[1];
       while (after !== undefined) after = await step(after, startOf(slice + 1));
@@ -157,7 +157,7 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
   const invalidate: TermIndex['invalidate'] = async (entity) => {
     let count = 0;
     for (const signature of (await signatures(entity)).filter(hasFields))
-      for (let after: string | undefined = ''; after !== undefined; ) {
+      for (let after: string | undefined = ''; after !== undefined;) {
         const values: unknown[] = [toText(entity), signature, bytesOf(after)];
         const rows = await database.byIndex<{ id64: string }>(emptying, values);
         count += rows.length;

@@ -50,7 +50,7 @@ function split(sql: Statements, branch: string): Branch[] {
   const differsAt = first.findIndex((character, at) => character !== last[at]);
   const shared = (differsAt < 0 ? first : first.slice(0, differsAt)).join('');
   const branches = differsAt < 0 ? [some.shift()!] : [];
-  for (let key: string | undefined = some[0]!.start; key !== undefined; ) {
+  for (let key: string | undefined = some[0]!.start; key !== undefined;) {
     const child: string = shared + String.fromCodePoint(key.codePointAt(shared.length)!);
     // In UTF-16, the keys with half of a surrogate pair lie around those with the whole one.
     if (!child.isWellFormed()) return keysUpTo(-1);

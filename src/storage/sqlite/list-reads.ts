@@ -57,7 +57,7 @@ export function listReads(
     async *receipts() {
       // The plus keeps SQLite from the index of `until`, with which each page would sort all receipts.
       const sql = 'FROM entity_receipts WHERE key = ? AND id > ? AND +until > ? ORDER BY id';
-      for (let after: unknown = ''; ; ) {
+      for (let after: unknown = ''; ;) {
         const rows = await page('receipt', 'id', sql, [key, after, savedMs], ENTRIES_PER_PAGE);
         if (rows.length === 0) return;
         yield rows.map(decode<Receipt>);

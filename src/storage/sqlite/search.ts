@@ -18,7 +18,7 @@ export function sqliteIndex(ask: Ask<IndexRequests>, codec: StateCodec, file: st
   return {
     signatures: (entity) => ask('signatures', [entity, true]),
     rebuild: async (entity, signature, entryOf, rest) => {
-      for (let after: string | undefined = toText(`${entity}/`); after !== undefined; ) {
+      for (let after: string | undefined = toText(`${entity}/`); after !== undefined;) {
         const { rows, next }: Entries = await ask('entries', [entity, signature, after]);
         const entries: NewEntry[] = [];
         let failure: unknown;
@@ -39,7 +39,7 @@ export function sqliteIndex(ask: Ask<IndexRequests>, codec: StateCodec, file: st
     invalidate: async (entity) => {
       let total = 0;
       for (const signature of (await ask('signatures', [entity, false])).filter(hasFields))
-        for (let after: string | undefined = toText(`${entity}/`); after !== undefined; ) {
+        for (let after: string | undefined = toText(`${entity}/`); after !== undefined;) {
           const page: Invalidated = await ask('invalidate', [entity, signature, after]);
           total += page.count;
           after = page.next;

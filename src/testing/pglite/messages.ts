@@ -45,7 +45,7 @@ export function fieldOf(error: Buffer, field: string): string | undefined {
 export function valuesOf(message: Buffer, at = HEADER_BYTES): (string | null)[] {
   const values: (string | null)[] = [];
   const count = at + 2 <= message.length ? message.readUInt16BE(at) : 0;
-  for (at += 2; values.length < count && at + 4 <= message.length; ) {
+  for (at += 2; values.length < count && at + 4 <= message.length;) {
     const length = message.readInt32BE(at);
     at += 4;
     values.push(length < 0 ? null : message.toString('utf8', at, at + length));

@@ -50,7 +50,7 @@ export function statementsOf(sql: string): string[] {
 function endOfComment(sql: string, from: number): number {
   const mark = /\/\*|\*\//g;
   mark.lastIndex = from;
-  for (let depth = 1; depth > 0; ) {
+  for (let depth = 1; depth > 0;) {
     const found = mark.exec(sql);
     if (found === null) return sql.length;
     depth += found[0] === '/*' ? 1 : -1;

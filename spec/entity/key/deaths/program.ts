@@ -43,7 +43,7 @@ const DEATHS = {
   exit: () => process.exit(3),
   kill: () => process.kill(process.pid, 'SIGKILL') && never,
   memory: () => {
-    for (const all = []; ; ) all.push(new Array(1e6).fill(0));
+    for (const all = []; ;) all.push(new Array(1e6).fill(0));
   },
   shutdown: (): unknown => {
     process.once('uncaughtException', () => void node.stop().then(() => process.exit(4)));

@@ -173,7 +173,7 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
         for (const [key, state] of writes) state ? model.set(key, state) : model.delete(key);
         for (const query of queries) {
           const all = expected(model, query);
-          for (let after: string | undefined, isFull = true; isFull; ) {
+          for (let after: string | undefined, isFull = true; isFull;) {
             const page = await node.entityStates(Item, { ...query, after } as never);
             expect(page.map(({ key, state }) => ({ key, state }))).toEqual(all.splice(0, query.limit));
             [after, isFull] = [page.at(-1)?.cursor, page.length === query.limit];

@@ -18,8 +18,7 @@ import { FATAL_DEATHS } from './rules.ts';
 
 /** `step` is the label of the step, and only for texts. */
 export type Work =
-  | { readonly task: string; readonly index: number; readonly step: string }
-  | { readonly alarm: string };
+  { readonly task: string; readonly index: number; readonly step: string } | { readonly alarm: string };
 
 /**
  * Returns the id of work. An alarm's name is written as JSON, because it may have half of a surrogate pair.

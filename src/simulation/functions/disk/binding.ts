@@ -47,7 +47,7 @@ function read({ kernel, native }: SystemCall, fd: number, position: unknown): nu
 }
 
 function writeAll(kernel: Kernel, fd: number, bytes: Buffer): void {
-  for (let at = 0; at < bytes.length; ) at += kernel.write(fd, bytes.subarray(at));
+  for (let at = 0; at < bytes.length;) at += kernel.write(fd, bytes.subarray(at));
 }
 
 /** Where the array of a `stat` has these fields. Each time takes two: seconds and nanoseconds. */
