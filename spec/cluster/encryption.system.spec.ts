@@ -1,7 +1,7 @@
 /** Two nodes without the option `tls`, which switch to TLS after they have proven the cookie. */
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { at, type Node, type NodeOptions } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';

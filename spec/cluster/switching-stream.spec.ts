@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { SwitchingStream } from '../../src/cluster/switching-stream.ts';
 import type { Stream, StreamHandlers } from '../../src/platform/streams.ts';

@@ -1,5 +1,5 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { dns } from '../../src/discovery/dns.ts';
 import { epmd } from '../../src/discovery/epmd.ts';

@@ -3,7 +3,7 @@
  * The entity tells the model what it does, and the model checks each state that it loads and each alarm that
  * rings.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';

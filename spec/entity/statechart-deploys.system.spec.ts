@@ -1,5 +1,5 @@
 // biome-ignore-all lint/suspicious/noExplicitAny: the machines and saved states of three versions of XState
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import * as latest from 'xstate';
 import * as oldest from 'xstate-5.1';

@@ -1,5 +1,5 @@
 /** Terms that no service expects, and ways to put them into a well-formed message. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import {
   atom,
   atoms,

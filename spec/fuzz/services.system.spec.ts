@@ -1,5 +1,5 @@
 /** No message of another node ends a built-in process. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { inspectStart } from '../../src/term/print.ts';
 import { runs } from '../support/seeds.ts';

@@ -7,7 +7,7 @@
  * - `BEAMISH_SPLITS_CONTROL=1`: all four nodes are Erlang nodes. This shows how OTP behaves without Beamish.
  */
 import { spawn } from 'node:child_process';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { type Beam, describeBeam, startBeam } from '../support/beam.ts';
 import { within } from '../support/netns/ip.ts';

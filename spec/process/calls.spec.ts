@@ -3,7 +3,7 @@
  * and the end of the monitor. Callers must see no difference. So this test runs the same random steps with and without CALL and
  * REPLY, and compares the outcomes of the calls.
  */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { actor } from '../../src/actor/actor.ts';
 import type { ActorSelf } from '../../src/actor/actor-self.ts';

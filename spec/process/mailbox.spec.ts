@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Mailbox } from '../../src/process/mailbox.ts';
 import { runs } from '../support/seeds.ts';

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { copies, entity, files, memory, type Node, type Storage, sqlite, topic } from '../../src/index.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';

@@ -1,6 +1,6 @@
 /** Generated values for `values.system.spec.ts`, each with what the manual's table says of it. */
 import { inspect, isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { atom, tuple } from '../../src/index.ts';
 
 /** The rows of the table, from the most widely accepted. A value has the last row of any of its parts. */

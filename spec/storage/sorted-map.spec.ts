@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../src/storage/sorted-map.ts';
 import { runs } from '../support/seeds.ts';

@@ -1,5 +1,5 @@
 /** Runs before each spec file: seeds fast-check, and gives the report what a failed test has printed. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, beforeEach, expect } from 'vitest';
 import { takeOutput, watchOutput } from './output.ts';
 import { SEED } from './seeds.ts';

@@ -1,5 +1,5 @@
 /** Deploys random changes of a state's fields, and rolls them back. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { entity, memory, type Storage, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';

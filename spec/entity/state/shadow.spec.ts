@@ -1,6 +1,6 @@
 /** Compares the change detection and the undo of `self.state` with `structuredClone`, under random changes. */
 import { isDeepStrictEqual } from 'node:util';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { capture, copyFrom, isEqual, isSame, restore } from '../../../src/entity/state/shadow.ts';
 import { EncodeError } from '../../../src/errors.ts';

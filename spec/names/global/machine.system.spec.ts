@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
 import { MALFORMED as MALFORMED_CALL } from '../../../src/names/global/machine.ts';
 import { lostConnection } from '../../../src/names/global/messages.ts';

@@ -1,7 +1,7 @@
 /** A backup of files notices each change, even if the file system reuses inodes and its clock stands still. */
 import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
 import { files, states } from '../../../src/index.ts';
 import { copyFiles } from '../../../src/storage/backup/files.ts';

@@ -1,6 +1,6 @@
 /** The arbiter and the discovery of `postgres()`, with a real server. `spec/entity/placement/arbiter.system.spec.ts` has the rules of hosts. */
 
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { entity, type Node, type NodeOptions } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';

@@ -1,5 +1,5 @@
 /** The SQL functions that take and delete sends, without a node. `sends.system.spec.ts` has the rest. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { schemaScript } from '../../../src/storage/postgres/schema.ts';
 import { needs } from '../../support/needs.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 import { LimitError } from '../../../src/errors.ts';
 import { LengthFramer } from '../../../src/term/bytes/framer.ts';

@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { FRESH_WINDOW_MS, Freshness, MAX_SENDERS } from '../../../src/wire/gossip/freshness.ts';
 import type { SealedHeartbeat } from '../../../src/wire/gossip/sealed.ts';

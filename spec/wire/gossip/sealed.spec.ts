@@ -1,6 +1,6 @@
 import { scryptSync } from 'node:crypto';
 import { decode, encode } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import nacl from 'tweetnacl';
 import { describe, expect, it } from 'vitest';
 import { MAX_DATAGRAM_BYTES, plainFormat } from '../../../src/wire/gossip/datagram.ts';

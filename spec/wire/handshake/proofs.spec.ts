@@ -1,5 +1,5 @@
 import { createHash, createHmac } from 'node:crypto';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { Acceptor, type AcceptorAction } from '../../../src/wire/handshake/acceptor.ts';
 import { genDigest, isOurs, ourChallenge } from '../../../src/wire/handshake/digest.ts';

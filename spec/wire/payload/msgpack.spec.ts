@@ -1,6 +1,6 @@
 import { runInNewContext } from 'node:vm';
 import { Decoder, decode, Encoder, ExtData } from '@msgpack/msgpack';
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { EncodeError } from '../../../src/errors.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';

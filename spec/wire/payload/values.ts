@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { ConnectionError, EncodeError, ExitError } from '../../../src/errors.ts';
 import { ErrorReason } from '../../../src/term/error-reason.ts';
 import {

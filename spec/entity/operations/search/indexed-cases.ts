@@ -1,5 +1,5 @@
 /** What `sqlite()` and `postgres()` must do beyond `ordered-cases.ts`: read little, and keep their index. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it, vi } from 'vitest';
 import type { Storage } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';

@@ -1,5 +1,5 @@
 /** What `entityStates()` and a page of `entityKeys()` must return with every storage backend. */
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { entity, type Node, type Storage } from '../../../../src/index.ts';
 import { runs } from '../../../support/seeds.ts';

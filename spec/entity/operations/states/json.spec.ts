@@ -1,4 +1,4 @@
-import fc from 'fast-check';
+import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
 import { fromJson, toJson } from '../../../../src/entity/operations/states/json.ts';
 import { atom, atoms, float, ImproperList, tuple } from '../../../../src/index.ts';
