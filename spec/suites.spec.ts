@@ -48,10 +48,3 @@ it('`npm run check` checks the types of each spec file that tests types', () => 
   const checked = read('tsconfig.check.json');
   expect(specFiles().filter((file) => testsTypes(file) && !checked.includes(`"${file}"`))).toEqual([]);
 });
-
-it('`npm run test:node24` runs each spec file that Node.js 20 skips for lack of SQLite', () => {
-  const command: string = JSON.parse(read('package.json')).scripts['test:node24'];
-  const filters = command.replace(/.*--project \w+ /, '').split(' ');
-  const skipped = specFiles().filter((file) => /^import .*\bneedsSqlite\b/m.test(read(file)));
-  expect(skipped.filter((file) => !filters.some((part) => file.includes(part)))).toEqual([]);
-});

@@ -20,7 +20,7 @@ jobs:
           fetch-depth: 0 # Some tests run earlier releases.
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - run: .ci/run --all
 
   # The two commands of README.md.
@@ -36,7 +36,7 @@ jobs:
       - uses: actions/checkout@v7
       - uses: actions/setup-node@v7
         with:
-          node-version: 22
+          node-version: 26
       - run: npm ci
       # After its last step, the demo reads commands.
       - run: echo /quit | npm ${{ matrix.command }}

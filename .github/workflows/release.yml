@@ -19,7 +19,7 @@ jobs:
           fetch-depth: 0 # Some tests run earlier releases.
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - name: Compare the tag with the version
         run: test "$GITHUB_REF_NAME" = "v$(npm pkg get version | tr -d '"')"
       - run: npm run prepublishOnly
@@ -34,10 +34,9 @@ jobs:
       id-token: write
     steps:
       - uses: actions/checkout@v7
-      # Trusted publishing needs Node.js 22.14 and npm 11.5.1.
       - uses: actions/setup-node@v7
         with:
-          node-version: 24
+          node-version: 26
           registry-url: https://registry.npmjs.org
           package-manager-cache: false
       - run: npm ci

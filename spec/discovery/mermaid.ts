@@ -2,7 +2,7 @@
  * Draws the gossip machine as Mermaid text. Run as a program, it updates the drawing in docs/operations/gossip.md. A
  * test checks that the drawing agrees with the machine.
  *
- *   node --import tsx spec/discovery/mermaid.ts
+ *   node spec/discovery/mermaid.ts
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';

@@ -1,4 +1,4 @@
-/** The cluster tutorial and the project of `beamish new --cluster`, from the packed package. `npm run test:node24` runs them too. */
+/** The cluster tutorial and the project of `beamish new --cluster`, from the packed package. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';

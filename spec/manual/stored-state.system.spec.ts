@@ -5,7 +5,7 @@ import { expect, it, onTestFinished } from 'vitest';
 import { entity, local, states } from '../../src/index.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import { newShell } from '../storage/backup/manual.ts';
-import { needs, needsSqlite } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
 import { blocksOf } from './operations-blocks.ts';
@@ -63,29 +63,25 @@ it(
   },
 );
 
-it(
-  'after `reindex`, a running node sees the edit of a function that `upgrade` calls',
-  needsSqlite,
-  async () => {
-    const { cwd, run } = await newShell();
-    const storage = local(join(cwd, 'data'));
-    await states(storage).put('order/42', {});
-    let statusOf = () => 'open';
-    const Order = entity(
-      'order',
-      { state: { status: 'new' }, version: 2, upgrade: () => ({ status: statusOf() }), index: ['status'] },
-      () => ({}),
-    );
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
-    const node = await nodes.start({ entities: [Order], storage });
-    const keysWith = (status: string) => node.entityKeys(Order, { where: { status } });
-    expect(await keysWith('open')).toEqual(['42']);
-    statusOf = () => 'paid';
-    expect(await keysWith('paid')).toEqual([]);
+it('after `reindex`, a running node sees the edit of a function that `upgrade` calls', async () => {
+  const { cwd, run } = await newShell();
+  const storage = local(join(cwd, 'data'));
+  await states(storage).put('order/42', {});
+  let statusOf = () => 'open';
+  const Order = entity(
+    'order',
+    { state: { status: 'new' }, version: 2, upgrade: () => ({ status: statusOf() }), index: ['status'] },
+    () => ({}),
+  );
+  const nodes = await Nodes.open();
+  onTestFinished(() => nodes.close());
+  const node = await nodes.start({ entities: [Order], storage });
+  const keysWith = (status: string) => node.entityKeys(Order, { where: { status } });
+  expect(await keysWith('open')).toEqual(['42']);
+  statusOf = () => 'paid';
+  expect(await keysWith('paid')).toEqual([]);
 
-    await run(REINDEX!);
+  await run(REINDEX!);
 
-    expect(await keysWith('paid')).toEqual(['42']);
-  },
-);
+  expect(await keysWith('paid')).toEqual(['42']);
+});

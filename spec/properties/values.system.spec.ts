@@ -10,7 +10,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { copies, entity, files, memory, type Node, type Storage, sqlite, topic } from '../../src/index.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import { newSchema, useServer } from '../storage/postgres/server.ts';
-import { needs, needsSqlite } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { connected } from '../web/connected.ts';
@@ -314,7 +314,6 @@ describe('a value arrives equal or is refused, by one table on each path', {
   );
   it(
     'with sqlite()',
-    needsSqlite,
     on(() => at(join(folder(), 'states.db'), sqlite)),
   );
   it(

@@ -2,9 +2,8 @@ import crypto from 'node:crypto';
 import { expect, it } from 'vitest';
 import { sqlite } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-import { needsSqlite } from '../support/needs.ts';
 
-it('a second simulation with sqlite() gets the same random bytes as the first', needsSqlite, async () => {
+it('a second simulation with sqlite() gets the same random bytes as the first', async () => {
   const simulate = async () => {
     await using cluster = new SimCluster({ seed: 1 });
     return await cluster.as('app', async () => {

@@ -3,7 +3,6 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { sqlite } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { project, run } from './loader/project.ts';
 import { enterProject } from './real-folder.ts';
 import { filesAfter, realNotes, sqliteCases } from './sqlite-cases.ts';
@@ -13,7 +12,7 @@ const driver = {
   type: () => process.getBuiltinModule('node:sqlite').DatabaseSync,
 };
 
-describe('node:sqlite in a simulation', needsSqlite, () => {
+describe('node:sqlite in a simulation', () => {
   describe('after the test has imported it', () => {
     const uses = [
       "new DatabaseSync('notes.db').exec('create table t (a)')",

@@ -22,7 +22,7 @@ import { HostList } from '../../src/storage/hosts/list.ts';
 import { StateCodec } from '../../src/storage/state-codec.ts';
 import { stepsOf, tasksIn } from '../../src/storage/stored-tasks.ts';
 import type { Any } from '../entity/state/lab.ts';
-import { needs, needsSqlite } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { expectGoldenNamed, expectGoldenTrips, fillTrips, SOON } from './golden-trip.ts';
 import { storageAt, useServer } from './postgres/server.ts';
@@ -132,7 +132,7 @@ it('copies() takes the messages of format 7, and their work goes on', async () =
   await expectGoldenTrips(withAbilities(keeper.storage(2, undefined), { appends: true, inspection }));
 });
 
-describe('sqlite()', needsSqlite, () => {
+describe('sqlite()', () => {
   it('opens a database of format 7, and its work goes on', () => expectGoldenTrips(sqlite(goldenDatabase())));
 
   it('restores a backup of 0.3.0, and its run goes on', async () => {

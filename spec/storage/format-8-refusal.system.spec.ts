@@ -7,7 +7,7 @@ import * as current from '../../src/index.ts';
 import { MARK } from '../../src/storage/appended.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import type { Any } from '../entity/state/lab.ts';
-import { needs, needsSqlite } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../support/releases/earlier.ts';
@@ -129,9 +129,8 @@ describe('0.3.0', needsCommit(LAST_RELEASE), () => {
   it('refuses keys of format 8 in files(), and leaves them whole', () =>
     expectRefusal(({ files }, folder) => files(folder)));
 
-  it('refuses keys of format 8 in sqlite(), and leaves them whole', needsSqlite, () =>
-    expectRefusal(({ sqlite }, folder) => sqlite(join(folder, 'states.db'))),
-  );
+  it('refuses keys of format 8 in sqlite(), and leaves them whole', () =>
+    expectRefusal(({ sqlite }, folder) => sqlite(join(folder, 'states.db'))));
 
   it('refuses keys of format 8 in postgres(), and leaves them whole', needs('PostgreSQL'), async () => {
     const server = await PostgresServer.create();

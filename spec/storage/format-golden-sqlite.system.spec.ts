@@ -4,7 +4,6 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { it, onTestFinished } from 'vitest';
 import { sqlite } from '../../src/index.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { expectGoldenShelf } from './golden-shelf.ts';
 import { expectGoldenShops } from './golden-shop.ts';
 
@@ -15,10 +14,7 @@ function golden(name: string) {
   return sqlite(join(folder, 'states.db'));
 }
 
-it('sqlite() opens a database of format 5 whole', needsSqlite, () =>
-  expectGoldenShelf(golden('sqlite-format-5.db')),
-);
+it('sqlite() opens a database of format 5 whole', () => expectGoldenShelf(golden('sqlite-format-5.db')));
 
-it('sqlite() opens a database of format 6, and its work goes on', needsSqlite, () =>
-  expectGoldenShops(golden('sqlite-format-6.db')),
-);
+it('sqlite() opens a database of format 6, and its work goes on', () =>
+  expectGoldenShops(golden('sqlite-format-6.db')));

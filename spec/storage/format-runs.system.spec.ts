@@ -19,7 +19,7 @@ import { runtimeOf } from '../../src/node.ts';
 import { MARK } from '../../src/storage/appended.ts';
 import { postgres } from '../../src/storage/postgres/index.ts';
 import { type Any, warnings } from '../entity/tasks/world.ts';
-import { needs, needsSqlite } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
 
@@ -54,7 +54,7 @@ async function inPostgres(): Promise<StorageOf> {
 
 const BACKENDS: [string, object, () => StorageOf | Promise<StorageOf>][] = [
   ['files()', {}, () => inFiles],
-  ['sqlite()', needsSqlite, () => () => sqlite(join(folder, 'states.db'))],
+  ['sqlite()', {}, () => () => sqlite(join(folder, 'states.db'))],
   ['postgres()', needs('PostgreSQL'), inPostgres],
 ];
 

@@ -1,4 +1,4 @@
-/** A storage on disk keeps what was written, and nothing else. `npm run test:node24` runs it with SQLite. */
+/** A storage on disk keeps what was written, and nothing else. */
 import {
   existsSync,
   mkdirSync,
@@ -21,7 +21,6 @@ import { writeBackup } from '../../src/storage/backup/index.ts';
 import { load, recognizerOf } from '../../src/storage/sqlite/file.ts';
 import { WriteAheadLog } from '../../src/storage/sqlite/write-ahead-log.ts';
 import { BLANK_MS } from '../../src/storage/sweeper.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const SHARD = { shard: 1, alarm: undefined };
@@ -210,7 +209,7 @@ it('the compaction of files() after a stop leaves a key alone that another proce
   expect((await files(root).open('customer/ada')).state).toBe('of the next process');
 });
 
-describe('an empty database', needsSqlite, () => {
+describe('an empty database', () => {
   it('fails the start with local(), and a restore repairs it', async () => {
     const root = newRoot();
     await states(local(root)).put('customer/ada', { address: 'Baker Street' });
@@ -253,7 +252,7 @@ describe('an empty database', needsSqlite, () => {
   });
 });
 
-describe('a flipped bit in SQLite', needsSqlite, () => {
+describe('a flipped bit in SQLite', () => {
   async function damaged(text: string) {
     const root = newRoot();
     const { node, ada, ben } = await start(local(root));
@@ -367,7 +366,7 @@ describe('a flipped bit in SQLite', needsSqlite, () => {
   });
 });
 
-describe('SQLite keeps no overwritten value', needsSqlite, () => {
+describe('SQLite keeps no overwritten value', () => {
   it('in the unused parts of its pages, when the node has stopped', async () => {
     const root = newRoot();
     const storage = local(root);
@@ -416,7 +415,7 @@ describe('SQLite keeps no overwritten value', needsSqlite, () => {
   });
 });
 
-it("a database that gets the app's own tables and id stays the same database", needsSqlite, () => {
+it("a database that gets the app's own tables and id stays the same database", () => {
   const file = newRoot();
   const database = new (load().DatabaseSync)(file);
   onTestFinished(() => database.close());

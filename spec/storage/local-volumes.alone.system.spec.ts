@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { afterAll, afterEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { local, states } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
-import { needsSqlite } from '../support/needs.ts';
 
 /** The types of mount points, as statfs(2) returns them. */
 const mounts = vi.hoisted(() => new Map<string, bigint | Error>());
@@ -40,7 +39,7 @@ function pretend(object: object, name: string, value: unknown): void {
 const choiceAt = (folder: string) => abilitiesOf(local(folder)).prepare!();
 const [EXT4, NFS, FUSE] = [0xef53n, 0x6969n, 0x65735546n];
 
-describe('local()', needsSqlite, () => {
+describe('local()', () => {
   it.each([
     ['a home folder on NFS', NFS, 'NFS'],
     ['Azure Files', 0xfe534d42n, 'SMB'],

@@ -1,4 +1,4 @@
-/** `local()` with the kind that this runtime chooses. `npm run test:node24` runs it with SQLite. */
+/** `local()` with the kind that this runtime chooses. */
 import {
   existsSync,
   mkdirSync,

@@ -17,7 +17,6 @@ import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { files, local, states } from '../../src/index.ts';
 import { storageCases } from '../../src/testing/index.ts';
 import { compiled } from '../support/compiled.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 import { sweepCases } from './sweep-cases.ts';
 
@@ -65,7 +64,7 @@ describe('the sweep of local()', () => {
   });
 });
 
-describe('local() with SQLite', needsSqlite, () => {
+describe('local() with SQLite', () => {
   it('runtimes that race for a new folder agree on its kind, and the folder has each save', async () => {
     const programs = await Promise.all([program(), program(), program(NO_SQLITE)]);
     for (let round = 0; round < 40; round += 1) {

@@ -7,7 +7,6 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, files, local, type Storage, sqlite, states } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
 import { load } from '../../src/storage/sqlite/file.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { SOON } from '../tools/task-cases.ts';
 
@@ -44,7 +43,7 @@ function checkOf(storage: Storage): () => Promise<void> {
 /** Writes in another OS process, so that this one keeps its locks. */
 const overwrite = (file: string, input: Buffer): unknown => execFileSync('tee', [file], { input });
 
-describe('with SQLite,', needsSqlite, () => {
+describe('with SQLite,', () => {
   it('a node that starts on garbage is not ready until the database is back', async () => {
     const { folder, keys, sound } = await filled();
     writeFileSync(keys, 'garbage '.repeat(1_000));

@@ -21,7 +21,6 @@ import { Connection } from '../../src/storage/sqlite/connection.ts';
 import { load } from '../../src/storage/sqlite/file.ts';
 import { openLockWatch } from '../../src/storage/sqlite/locks.ts';
 import { Transactions } from '../../src/storage/sqlite/transactions.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { wholeValue } from './whole-value.ts';
 
 const onLinux = { skip: process.platform !== 'linux' };
@@ -78,7 +77,7 @@ function transactionsOn(file: string): Transactions {
   return new Transactions(file, connection, { began: () => {}, rolledBack: () => {} });
 }
 
-describe('the log of sqlite()', needsSqlite, () => {
+describe('the log of sqlite()', () => {
   beforeEach(() => void vi.useFakeTimers({ toFake: ['setInterval', 'clearInterval'] }));
   afterEach(() => void vi.useRealTimers());
 

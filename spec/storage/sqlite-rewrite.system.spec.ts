@@ -1,4 +1,4 @@
-/** The rewrite of SQLite's tables erases stray copies, and changes nothing else. It needs Node.js 24. */
+/** The rewrite of SQLite's tables erases stray copies, and changes nothing else. */
 import fs, { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
@@ -10,7 +10,6 @@ import { writeBackup } from '../../src/storage/backup/index.ts';
 import type { Database } from '../../src/storage/sqlite/appends.ts';
 import { DATA_TABLES, load } from '../../src/storage/sqlite/file.ts';
 import { COPY, TRASH } from '../../src/storage/sqlite/rewrite-names.ts';
-import { needsSqlite } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const DAY_MS = 86_400_000;
@@ -54,7 +53,7 @@ async function sweep(storage: Storage, days: number, between?: () => unknown): P
   for await (const _ of abilitiesOf(storage).sweeper!.sweep(host)) if ((await between?.()) === true) return;
 }
 
-describe('the rewrite of tables in SQLite', needsSqlite, () => {
+describe('the rewrite of tables in SQLite', () => {
   it.each([
     ['while the node runs', (storage: Storage) => sweep(storage, 1)],
     ['at a stop', (storage: Storage) => abilitiesOf(storage).sweeper!.finish!()],

@@ -21,7 +21,7 @@ import { whereCases } from '../entity/operations/search/where-cases.ts';
 import { pagedRowCases } from '../entity/operations/states/row-cases.ts';
 import { bundleInto } from '../support/bundle.ts';
 import { compiled } from '../support/compiled.ts';
-import { needs, needsSqlite } from '../support/needs.ts';
+import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { wholeValue } from './whole-value.ts';
 
@@ -348,7 +348,7 @@ describe('searches and paged reads on the thread of SQLite', { ...needsLocalSqli
     cases(() => closing(onThread(newDatabase())));
 });
 
-describe('sqlite() beside a connection of the app', needsSqlite, () => {
+describe('sqlite() beside a connection of the app', () => {
   it.each(['before', 'after'])(
     "never lets the app's statements find the database locked, if the app creates its table %s the first save",
     async (when) => {

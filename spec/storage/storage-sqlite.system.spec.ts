@@ -15,7 +15,6 @@ import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type EntitySelf, entity, FencedError, type Storage, sqlite, startNode } from '../../src/index.ts';
 import { losesCommits, Sharing } from '../../src/storage/sqlite/sharing.ts';
 import { storageCases } from '../../src/testing/index.ts';
-import { needsSqlite } from '../support/needs.ts';
 import {
   appendingCases,
   entityCases,
@@ -52,7 +51,7 @@ const change = (file: string, ...commands: readonly string[]): void => {
 const save = async (storage: Storage, key: string, state: unknown): Promise<void> =>
   storage.save(key, state, (await storage.open(key)).token, { shard: 1, alarm: undefined });
 
-describe('sqlite()', needsSqlite, () => {
+describe('sqlite()', () => {
   for (const { name, run } of storageCases(() => sqlite(join(folder, 'cases.db')), 20)) it(name, run);
 
   it('loses no acknowledged save of several programs that are killed', () =>
@@ -222,7 +221,7 @@ describe('sqlite()', needsSqlite, () => {
 const envelope = (state: unknown, alarms = {}) => ({ 'beamish.envelope': 1, state, version: 2, alarms });
 const LATE = 4_102_444_800_000;
 
-it('sqlite() opens a database of format 1 whole, and can save in it', needsSqlite, async () => {
+it('sqlite() opens a database of format 1 whole, and can save in it', async () => {
   const file = newFile();
   copyFileSync(join(import.meta.dirname, '../golden/sqlite-format-1.db'), file);
   const storage = sqlite(file);
@@ -250,7 +249,7 @@ it('sqlite() opens a database of format 1 whole, and can save in it', needsSqlit
   }
 });
 
-describe('sqlite() with feeds and idempotency keys', needsSqlite, () => {
+describe('sqlite() with feeds and idempotency keys', () => {
   const newPlace = () => {
     const file = newFile();
     return () => sqlite(file);

@@ -9,7 +9,7 @@ export async function bundleInto(outfile: string, entry: string, plugins: Plugin
     bundle: true,
     packages: 'external',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     format: 'esm',
     logLevel: 'silent',
     define: withSqliteThread(),

@@ -17,7 +17,7 @@ async function minify(_code: string, file: string) {
     minify: true,
     packages: 'external',
     platform: 'node',
-    target: 'node20',
+    target: 'node26',
     format: 'esm',
     write: false,
   });

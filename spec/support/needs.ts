@@ -83,9 +83,3 @@ export function postgresFolder(): string | undefined {
   const folders = [...(process.env.PATH ?? '').split(':'), ...debian];
   return folders.find(hasPostgres);
 }
-
-/** Options for tests of `sqlite()`. `.ci/run` runs them on Node.js 24. */
-export const needsSqlite: TestOptions =
-  process.getBuiltinModule?.('node:sqlite') === undefined
-    ? { skip: true, meta: { skippedBecause: 'this Node.js has no node:sqlite (npm run test:node24)' } }
-    : {};

@@ -2,7 +2,6 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
-import { needsSqlite } from '../../support/needs.ts';
 import { LAST_RELEASE, needsCommit } from '../../support/releases/earlier.ts';
 import { expectRoll } from './roll.ts';
 
@@ -10,7 +9,7 @@ describe('a rolling upgrade fails no call and repeats no effect', {
   ...needsCommit(LAST_RELEASE),
   timeout: 300_000,
 }, () => {
-  it('in the database of local()', needsSqlite, async () => {
+  it('in the database of local()', async () => {
     let data = '';
     await expectRoll({
       leader: 'old',

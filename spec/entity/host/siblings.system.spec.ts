@@ -1,4 +1,4 @@
-/** Hosts that share a folder. `local()` has files on Node.js 20, and SQLite on Node.js 24. */
+/** Hosts that share a folder. */
 import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
@@ -22,7 +22,6 @@ import { actor, entity, files, local, memory, type Node, singleton, sqlite } fro
 import { livingHosts } from '../../../src/storage/hosts/index.ts';
 import { compiled } from '../../support/compiled.ts';
 import { needsNamespaces, UNSHARE } from '../../support/namespaces.ts';
-import { needsSqlite } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { Program } from '../../support/program.ts';
 
@@ -82,13 +81,13 @@ async function startProcess(options = {}, wrapper: readonly string[] = []) {
 }
 
 const BACKENDS = [
-  { name: 'local()', make: (options?: object) => local(data, options), needs: {} },
-  { name: 'files()', make: (options?: object) => files(data, options), needs: {} },
-  { name: 'sqlite()', make: (options?: object) => sqlite(data, options), needs: needsSqlite },
+  { name: 'local()', make: (options?: object) => local(data, options) },
+  { name: 'files()', make: (options?: object) => files(data, options) },
+  { name: 'sqlite()', make: (options?: object) => sqlite(data, options) },
 ];
 
-for (const { name, make, needs } of BACKENDS)
-  describe(`hosts of one ${name}`, needs, () => {
+for (const { name, make } of BACKENDS)
+  describe(`hosts of one ${name}`, () => {
     it("see each other's writes, and leave no list behind", async () => {
       const first = await start({ storage: make() });
       await till(first).add();
@@ -348,7 +347,7 @@ it('a step whose result arrives while its leaving host is busy is not repeated',
   expect(steps).toBe(1);
 });
 
-it('with SQLite, a host in a container with its own boot id counts as living', needsSqlite, async () => {
+it('with SQLite, a host in a container with its own boot id counts as living', async () => {
   const first = await startProcess();
   const [{ id }] = await livingHosts(join(data, 'keys'));
   const file = join(data, '.keys-hosts', id);

@@ -10,7 +10,7 @@ import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { entity, files, local, type Node, type Storage, sqlite } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { needs, needsSqlite } from '../../support/needs.ts';
+import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { seedsFor } from '../../support/seeds.ts';
@@ -123,7 +123,7 @@ it.each(['stopOnSignals', 'beamish start'])(
 describe.each(seedsFor(3))('production stays apart from a copy, with seed %i', { tags: 'slow' }, (seed) => {
   it('in files()', () => expectApart(onDisk(files), seed));
   it('in local()', () => expectApart(onDisk(local), seed + 1_000));
-  it('in sqlite()', needsSqlite, () => expectApart(onDisk(sqlite), seed + 2_000));
+  it('in sqlite()', () => expectApart(onDisk(sqlite), seed + 2_000));
 
   it('in postgres()', needs('PostgreSQL'), async () => {
     const server = await newServer();

@@ -7,7 +7,6 @@ import { local, sqlite, states } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { load } from '../../../src/storage/sqlite/file.ts';
 import { compiled } from '../../support/compiled.ts';
-import { needsSqlite } from '../../support/needs.ts';
 import { expectReplyRepair, largeKeyCases } from './large-key-cases.ts';
 import { onNode } from './states/boards.ts';
 
@@ -33,7 +32,7 @@ async function withKeys(count: number, suffix = ''): Promise<string> {
   return file;
 }
 
-describe('large keys and storages in SQLite', needsSqlite, () => {
+describe('large keys and storages in SQLite', () => {
   largeKeyCases(() => local(newPath()));
 
   it('a damaged reply fails a copy, and a repair finds it', () => {

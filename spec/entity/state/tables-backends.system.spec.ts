@@ -10,7 +10,7 @@ import { TableWorkload, withDelays } from '../../properties/workloads/tables.ts'
 import { compareKeys, normalized, randomKeys } from '../../storage/keys.ts';
 import { newSchema, storageAt, useServer } from '../../storage/postgres/server.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
-import { needs, needsSqlite } from '../../support/needs.ts';
+import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';
 import type { Any, Self } from './lab.ts';
@@ -148,7 +148,7 @@ describe('a table in files()', () => {
   for (const cases of [orderCases, modelCases]) cases(onDisk(files));
 });
 
-describe('a table in sqlite()', needsSqlite, () => {
+describe('a table in sqlite()', () => {
   for (const cases of [orderCases, modelCases, apartCases]) cases(onDisk(sqlite));
 
   it.each([[['old']], [['new']], [['old', 'new']]])(

@@ -4,11 +4,10 @@ import { dirname, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { files, local, sqlite, states } from '../../../src/index.ts';
 import { load } from '../../../src/storage/sqlite/file.ts';
-import { needsSqlite } from '../../support/needs.ts';
 import { runs } from '../../support/seeds.ts';
 import { backupCases, Cart, contentOf, OLD, PRESENT, prepared, startHost } from './cases.ts';
 
-describe('with SQLite', needsSqlite, () => {
+describe('with SQLite', () => {
   backupCases('SQLite', runs(20, 1));
 
   it('the backup of sqlite() is one file, which local() restores too', async () => {

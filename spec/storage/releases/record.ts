@@ -1,7 +1,7 @@
 /**
- * Records releases into `spec/golden/releases/`. It needs Node.js 24, PostgreSQL and the history of Git.
+ * Records releases into `spec/golden/releases/`. It needs PostgreSQL and the history of Git.
  *
- *     node --import tsx spec/storage/releases/record.ts 0.3.0 0.3.0-named
+ *     node spec/storage/releases/record.ts 0.3.0 0.3.0-named
  */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';

@@ -6,7 +6,6 @@ import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { files, type Storage, sqlite, states } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';
 import type { Database } from '../../../../src/storage/sqlite/appends.ts';
-import { needsSqlite } from '../../../support/needs.ts';
 import { indexedCases, putAll } from './indexed-cases.ts';
 import { Item, itemWith, openAt, orderedCases, setItems } from './ordered-cases.ts';
 import { log, Order, orderWith, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
@@ -33,7 +32,7 @@ describe('a search in files()', () => {
   });
 });
 
-describe('a search in sqlite()', needsSqlite, () => {
+describe('a search in sqlite()', () => {
   whereCases(() => sqlite(newPath()));
   orderedCases(() => sqlite(newPath()));
   indexedCases(() => sqlite(newPath()));

@@ -5,7 +5,6 @@ import { join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { local, memory, sqlite, states } from '../../../../src/index.ts';
 import type { Database } from '../../../../src/storage/sqlite/appends.ts';
-import { needsSqlite } from '../../../support/needs.ts';
 import { Board, boards, expectBoards, LARGE, MANY, onNode, withBoards } from './boards.ts';
 import { done } from './cases.ts';
 import { keptCases } from './kept-cases.ts';
@@ -25,9 +24,9 @@ function query(file: string, sql: string) {
   }
 }
 
-describe('rows in local()', needsSqlite, () => rowCases(() => local(newPath())));
+describe('rows in local()', () => rowCases(() => local(newPath())));
 
-describe('rows in sqlite()', needsSqlite, () => {
+describe('rows in sqlite()', () => {
   pagedRowCases(() => sqlite(newPath()));
   keptCases(() => sqlite(newPath()));
 

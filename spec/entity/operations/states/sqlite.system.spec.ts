@@ -3,7 +3,6 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, describe, expect, it } from 'vitest';
 import { memory, sqlite, states } from '../../../../src/index.ts';
-import { needsSqlite } from '../../../support/needs.ts';
 import { ADA, expectRepair, shop, statesCases } from './cases.ts';
 
 const top = mkdtempSync(join(tmpdir(), 'beamish-states-'));
@@ -15,7 +14,7 @@ function connect(file: string): { exec(sql: string): void; close(): void } {
   return new (DatabaseSync as new (file: string) => never)(file);
 }
 
-describe('sqlite()', needsSqlite, () => {
+describe('sqlite()', () => {
   statesCases(() => sqlite(newFile()));
 
   it('a damaged row is reported, and can be replaced or removed', () => {
