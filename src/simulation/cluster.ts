@@ -205,10 +205,10 @@ export class SimCluster {
    * console.log(answer, cluster.nowMs);
    * ```
    *
-   * Beamish's tests run small programs really and simulated on each supported Node.js, and compare their
-   * output. They also run these stacks through `explore` on Node.js 24: NestJS, Express with Sequelize,
-   * dotenv and bcrypt, Fastify with autoload, Next.js standalone, Drizzle with migrations, Prisma, Apollo,
-   * grpc-js, socket.io with two servers, and aedes with mqtt.js. Other packages are untested.
+   * Beamish's tests run small programs really and simulated, and compare their output. They also run these
+   * stacks through `explore`: NestJS, Express with Sequelize, dotenv and bcrypt, Fastify with autoload,
+   * Next.js standalone, Drizzle with migrations, Prisma, Apollo, grpc-js, socket.io with two servers, and
+   * aedes with mqtt.js. Other packages are untested.
    *
    * These limits are not in the guide:
    *
@@ -216,8 +216,8 @@ export class SimCluster {
    *
    * - `vm` contexts have the real clock and `Math.random`. `process.cpuUsage()` and `memoryUsage()` are
    *   constant.
-   * - RSA keys, Diffie-Hellman, ECDSA and PSS signatures and, from Node.js 24 on, `FormData` boundaries do
-   *   not follow the seed. If a service logs them, `explore` reports that two runs differ.
+   * - RSA keys, Diffie-Hellman, ECDSA and PSS signatures and `FormData` boundaries do not follow the
+   *   seed. If a service logs them, `explore` reports that two runs differ.
    * - Test code right after an `advance()` that it does not await counts as simulated.
    * - Import `beamish/testing` before you enable fake timers.
    *
@@ -259,8 +259,6 @@ export class SimCluster {
    * **Modules and toolchains**
    *
    * - Imports without a file extension work, also where Node.js refuses them.
-   * - Before Node.js 22.15, the simulator links ES modules itself. Those that `eval` or a shared package
-   *   imports load once.
    * - Standard decorators need tsx or esbuild. Decorator metadata (NestJS) needs Vite 8, or TypeScript 6 or
    *   older.
    * - socket.io's PostgreSQL adapter passes only with `keepAlive` and an error listener on its connections.

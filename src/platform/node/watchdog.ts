@@ -85,7 +85,7 @@ class SharedWatch {
       env: {},
       workerData: { cells: this.#cells, names: this.#names.buffer, slotBytes: SLOT_BYTES },
     });
-    this.#worker.on('error', (error) => {
+    this.#worker.on('error', (error: Error) => {
       // The next node starts a new thread.
       forget(this);
       failed(error);

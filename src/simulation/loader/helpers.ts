@@ -14,7 +14,7 @@ export const isOwn = (start: Start, specifier: string, from: string, url: string
   url.startsWith('file:') && !start.shares(specifier, from, fileURLToPath(url));
 
 /** Imports a shared module that `importShared` cannot load. Virtual time waits for it. */
-export const importInRealTime = (start: Start, url: string, options?: unknown): Promise<Namespace> =>
+const importInRealTime = (start: Start, url: string, options?: unknown): Promise<Namespace> =>
   untilDone(
     start.guest,
     `the import of ${url}`,

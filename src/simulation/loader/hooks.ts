@@ -1,28 +1,15 @@
 /**
- * ES modules through Node.js's own loader, which has synchronous hooks from 22.15 on. It keeps one instance
- * for each URL, so the URLs of a start end with its number. With these hooks, loading waits for no other
- * thread, and so ends within one callback of the virtual clock.
+ * ES modules through Node.js's own loader. It keeps one instance for each URL, so the URLs of a start end
+ * with its number. The hooks are synchronous: loading waits for no other thread, and so ends within one
+ * callback of the virtual clock.
  */
-import Module from 'node:module';
+import Module, { type LoadHookSync, type ResolveFnOutput, type ResolveHookSync } from 'node:module';
 import { fileURLToPath } from 'node:url';
 import { helpersOf, isOwn } from './helpers.ts';
 import { importLater, importNow, importShared, nextNumber } from './native.ts';
 import { resolveImport } from './resolve.ts';
 import { HELPERS, sourceOf } from './sources.ts';
 import { currentStart, type EsModules, isFileOfProgram, type Start } from './start.ts';
-
-interface Context {
-  readonly parentURL?: string | undefined;
-  readonly conditions?: Iterable<string>;
-}
-
-type Hook = (
-  name: string,
-  context: Context,
-  next: (name: string, context: Context) => { url: string },
-) => object;
-
-const { registerHooks } = Module as { registerHooks?(hooks: { resolve: Hook; load: Hook }): void };
 
 /** Node.js never frees an ES module, so these stay, too. */
 const instances = new Map<string, { readonly start: Start; readonly url: string; helpers?: unknown[] }>();
@@ -34,9 +21,14 @@ function instanceUrl(start: Start, url: string): string {
   return marked;
 }
 
-const found = (url: string): object => ({ url, format: 'module', importAttributes: {}, shortCircuit: true });
+const found = (url: string): ResolveFnOutput => ({
+  url,
+  format: 'module',
+  importAttributes: {},
+  shortCircuit: true,
+});
 
-const resolve: Hook = (specifier, context, next) => {
+const resolve: ResolveHookSync = (specifier, context, next) => {
   if (instances.has(specifier)) return found(specifier);
   const { parentURL = '', conditions = [] } = context;
   const parent = instances.get(parentURL);
@@ -63,7 +55,7 @@ const HELPERS_AS_CODE = HELPERS.map(
     `function ${name}(...args) { return $mportModule[Symbol.for('${key}')](import.meta.url)[${at}](...args); }`,
 ).join('');
 
-const load: Hook = (url, context, next) => {
+const load: LoadHookSync = (url, context, next) => {
   const instance = instances.get(url);
   if (instance === undefined) return next(url, context);
   const code = sourceOf(fileURLToPath(url)).module;
@@ -76,9 +68,7 @@ const load: Hook = (url, context, next) => {
   };
 };
 
-/** Returns undefined if this Node.js has no such hooks. */
-export function installHooks(): EsModules | undefined {
-  if (registerHooks === undefined) return undefined;
+export function installHooks(): EsModules {
   Object.defineProperty(Module, Symbol.for(key), {
     value(url: string): unknown[] {
       const instance = instances.get(url)!;
@@ -86,7 +76,7 @@ export function installHooks(): EsModules | undefined {
       return instance.helpers;
     },
   });
-  registerHooks({ resolve, load });
+  Module.registerHooks({ resolve, load });
   return {
     import: (start, url) => importLater(instanceUrl(start, url)),
     require: (start, url) => importNow(instanceUrl(start, url)),

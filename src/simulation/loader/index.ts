@@ -9,7 +9,7 @@
  * | from a specifier to a file | `resolve.ts`, `project.ts` |
  * | from a file to code, once for all starts | `sources.ts`, `transpilers.ts`, `syntax.ts` |
  * | CommonJS | `commonjs.ts` |
- * | ES modules | `hooks.ts`; before Node.js 22.15, `linker.ts` |
+ * | ES modules | `hooks.ts` |
  * | `import()` and `import.meta` | `helpers.ts` |
  */
 import { realpathSync } from 'node:fs';
@@ -18,7 +18,6 @@ import { OptionsError } from '../../errors.ts';
 import { type Guest, outside } from '../functions/index.ts';
 import { giveMembers, requireMain, separateMembers } from './commonjs.ts';
 import { installHooks } from './hooks.ts';
-import { LINKER } from './linker.ts';
 import { loadForAll, useUpWarnings } from './native.ts';
 import { forgetProjects, statFile } from './project.ts';
 import { sourceOf } from './sources.ts';
@@ -34,7 +33,7 @@ function install(): EsModules {
   installed ??= loadForAll(() => {
     useUpWarnings();
     separateMembers();
-    return installHooks() ?? LINKER;
+    return installHooks();
   });
   return installed;
 }

@@ -2,7 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { SourceMap } from 'node:module';
 import { dirname, extname } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { parse as findExports, initSync } from 'cjs-module-lexer';
 import { isInPackage } from '../functions/callers.ts';
 import { outside } from '../functions/index.ts';
@@ -52,7 +52,6 @@ export class Source {
   readonly format: 'module' | 'script' | 'converted' | 'data';
   #script: Compiled | undefined;
   #converted: Runnable | undefined;
-  #linkable: Runnable | undefined;
   #module: string | undefined;
   #names: readonly string[] | undefined;
 
@@ -124,14 +123,8 @@ export class Source {
     return this.#module;
   }
 
-  /** For `linker.ts`. */
-  get linkable(): Runnable {
-    this.#linkable ??= convert(this.#asModule(), this.file, false);
-    return this.#linkable;
-  }
-
   get converted(): Runnable {
-    this.#converted ??= convert(this.code, this.file, true);
+    this.#converted ??= convert(this.code, this.file);
     return this.#converted;
   }
 
@@ -149,7 +142,7 @@ export class Source {
     if (this.format === 'script') ({ exports: own, reexports: others } = lex(this.code));
     else {
       const { exports, reexports, stars, requests } =
-        this.format === 'module' ? this.linkable : this.converted;
+        this.format === 'module' ? toFunction(parseModule(this.code, this.file)) : this.converted;
       own = [...exports, ...reexports.map(({ as }) => as)];
       others = stars.map((at) => requests[at]!);
     }
@@ -178,11 +171,12 @@ function canCompile(code: string): boolean {
   }
 }
 
-function convert(code: string, file: string, isScript: boolean): Runnable {
+function convert(code: string, file: string): Runnable {
   const converted = toFunction(parseModule(code, file));
-  const parameters = [...HELPERS, ...OF_CONVERTED, ...(isScript ? OF_SCRIPTS : [])];
-  const name = isScript ? file : pathToFileURL(file).href;
-  return { ...converted, run: compile(converted.code, parameters, name, -1) };
+  return {
+    ...converted,
+    run: compile(converted.code, [...HELPERS, ...OF_CONVERTED, ...OF_SCRIPTS], file, -1),
+  };
 }
 
 interface Entry {

@@ -8,7 +8,7 @@ import { findAlias, isPath } from './resolve.ts';
 /** Nodes of a program must find the simulation, and they exchange objects of XState with the program. */
 const ALWAYS_SHARED = ['beamish', 'xstate'];
 
-/** How ES modules are loaded: by `hooks.ts`, or by `linker.ts`. The URLs are those of files. */
+/** How `hooks.ts` loads ES modules, which the files that it imports need too. The URLs are those of files. */
 export interface EsModules {
   import(start: Start, url: string): Promise<Namespace>;
   require(start: Start, url: string): Namespace;

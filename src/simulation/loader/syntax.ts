@@ -41,7 +41,6 @@ export interface Converted {
    * the top.
    */
   readonly code: string;
-  readonly isAsync: boolean;
   /** The specifiers of its static imports, in their order. */
   readonly requests: readonly string[];
   readonly imports: readonly Binding[];
@@ -201,7 +200,6 @@ export function toFunction({ code, tree, edits: given, hasTopLevelAwait }: Parse
   const head = `${imports.length > 0 ? 'with($mportScope)' : ''}return ${hasTopLevelAwait ? 'async ' : ''}function*(){`;
   return {
     code: `${head}'use strict';${naming}$mportDefine([${getters}]);yield;\n${applyEdits(code, edits)}\n}`,
-    isAsync: hasTopLevelAwait,
     requests,
     imports,
     exports: [...locals.keys()],

@@ -1,5 +1,5 @@
 /** The page `/metrics`, in the OpenMetrics format. `METRICS` lists each metric with its description. */
-import { type IntervalHistogram, monitorEventLoopDelay } from 'node:perf_hooks';
+import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Connection } from '../../cluster/connection.ts';
 import { OPERATIONS, type Operation } from '../../entity/host/storage-meter.ts';
 import { type LimiterLoad, limiterLoads } from '../../entity/limiters/limiter.ts';
@@ -370,7 +370,7 @@ function longestMailboxes({ processes }: Runtime): readonly Sample[] {
 /** Measures calls and the event loop from its creation on, and writes the page. */
 export class Metrics {
   readonly #runtime: Runtime;
-  readonly #loopDelay: IntervalHistogram = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
+  readonly #loopDelay = monitorEventLoopDelay({ resolution: RESOLUTION_MS });
   readonly callDurations = new Histogram();
   readonly storageDurations = new Map<Operation, Histogram>();
   /** By entity and method. */

@@ -7,7 +7,7 @@
  * The key is SHA-256 of the secret, without salt. An empty secret is allowed. This format does not
  * authenticate: an attacker can change or replay a datagram. `sealed.ts` prevents both.
  */
-import { createCipheriv, createDecipheriv, createHash, type Decipher } from 'node:crypto';
+import { createCipheriv, createDecipheriv, createHash, type Decipheriv } from 'node:crypto';
 import {
   type Decoded,
   decodeHeartbeat,
@@ -54,7 +54,7 @@ export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): G
  * Returns undefined if the datagram was not encrypted with this key. This function does the CBC step itself,
  * because creating a CBC decipher for each datagram takes ten times as long as the decryption.
  */
-function decrypt(datagram: Uint8Array, block: Decipher): Decoded | undefined {
+function decrypt(datagram: Uint8Array, block: Decipheriv): Decoded | undefined {
   // Like libcluster, ignore an incomplete block at the end.
   const cipherBytes = datagram.length - IV_BYTES - ((datagram.length - IV_BYTES) % BLOCK_BYTES);
   if (cipherBytes < BLOCK_BYTES) return undefined;

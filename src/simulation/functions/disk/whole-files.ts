@@ -32,7 +32,7 @@ export function takeOverReading(guest: Guest, context: unknown): void {
         const aborted = new Error('The operation was aborted', { cause: signal.reason });
         throw Object.assign(aborted, { name: 'AbortError', code: 'ABORT_ERR' });
       }
-      reading.close(null, real.readFileSync(fd, options ?? encoding));
+      reading.close(null, real.readFileSync(fd, options ?? { encoding }));
     } catch (error) {
       reading.close(error);
     }
