@@ -2,7 +2,7 @@
  * Checks rules about the source code: which folders a folder may import, which folders may use sockets,
  * clocks and files, and which names the package exports.
  */
-import { existsSync, readdirSync, readFileSync } from 'node:fs';
+import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
 import { dirname, join, normalize, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
@@ -433,6 +433,18 @@ it('the documents for contributors name existing files', () => {
       .map((path) => `${document}: ${path}`),
   );
   expect(missing).toEqual([]);
+});
+
+it('tests and examples await each run of fast-check, which would otherwise assert nothing', () => {
+  const unawaited = globSync(['{spec,bench,src,examples,docs}/**/*.{ts,mts,tsx,js,md}', 'README.md'], {
+    cwd: ROOT,
+    exclude: ['**/node_modules'],
+  }).filter((path) =>
+    /(?<!await (?:expect\(\s*)?)\bfc\s*\.(?:assert|sample)\((?!\))/.test(
+      readFileSync(join(ROOT, path), 'utf8'),
+    ),
+  );
+  expect(unawaited).toEqual([]);
 });
 
 describe('the public names', () => {

@@ -24,7 +24,7 @@ async function visit(node: Node): Promise<string> {
 async function check(): Promise<void> {
   const fc = await import('fast-check');
   const { checkConvergence, converged, faultPlan, namesAgree } = await import('beamish/testing');
-  const recovers = fc.asyncProperty(faultPlan({ nodes: 3, steps: [1, 8] }), (plan) =>
+  const recovers = fc.property(faultPlan({ nodes: 3, steps: [1, 8] }), (plan) =>
     checkConvergence(plan, {
       node: options,
       // During the faults, a visit may fail.

@@ -18,7 +18,7 @@ export function moneyIsKept(account: Account, report?: string) {
     restMs: 20_000,
     weather: false,
   });
-  return fc.asyncProperty(plans, async (plan) => {
+  return fc.property(plans, async (plan) => {
     const [bank, shop] = plan.nodes as [string, string];
     await checkConvergence(plan, {
       report,

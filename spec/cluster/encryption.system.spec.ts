@@ -222,7 +222,7 @@ describe('an attacker between two nodes', () => {
     const targets = ['acceptor 0', 'acceptor 2', 'initiator 0', 'initiator 2', 'initiator 3'];
     const attack = fc.constantFrom(...Object.keys(attacks));
     await fc.assert(
-      fc.asyncProperty(attack, fc.constantFrom(...targets), fc.nat(), async (name, target, where) => {
+      fc.property(attack, fc.constantFrom(...targets), fc.nat(), async (name, target, where) => {
         ofA.length = 0;
         ofB.length = 0;
         forwarder.pass = (unit, to) =>

@@ -152,8 +152,8 @@ function play(plan: readonly (readonly [string, number, number])[]) {
 
 const RUNS = { numRuns: runs(6_000) };
 
-it('all bytes arrive in order through any number of switches, and only the last socket stays open', () => {
-  fc.assert(
+it('all bytes arrive in order through any number of switches, and only the last socket stays open', async () => {
+  await fc.assert(
     fc.property(steps(), (plan) => {
       const { sides, ends } = play(plan);
       const [a, b] = sides;
@@ -164,8 +164,8 @@ it('all bytes arrive in order through any number of switches, and only the last 
   );
 });
 
-it('a side that ends during a switch has its last bytes read, and all sockets close', () => {
-  fc.assert(
+it('a side that ends during a switch has its last bytes read, and all sockets close', async () => {
+  await fc.assert(
     fc.property(steps('end'), (plan) => {
       const { sides, ends, isOver } = play(plan);
       if (!isOver) return;
@@ -178,8 +178,8 @@ it('a side that ends during a switch has its last bytes read, and all sockets cl
   );
 });
 
-it('if the new socket breaks, both sides notice it, and no bytes are skipped', () => {
-  fc.assert(
+it('if the new socket breaks, both sides notice it, and no bytes are skipped', async () => {
+  await fc.assert(
     fc.property(steps('break'), (plan) => {
       const { sides, isOver } = play(plan);
       const [a, b] = sides;

@@ -230,14 +230,14 @@ describe('the connect queue', () => {
     expect(queue.take(0)).toEqual(['a2@x', 'b@x', 'a3@x', 'a1@x']);
   });
 
-  it('never tries a name twice at a time, too many names at a time, or a name before its backoff is over', () => {
+  it('never tries a name twice at a time, too many names at a time, or a name before its backoff is over', async () => {
     const event = fc.oneof(
       { weight: 4, arbitrary: fc.record({ kind: fc.constant('offer' as const), name: fc.nat(12) }) },
       { weight: 2, arbitrary: fc.record({ kind: fc.constant('take' as const), name: fc.nat(12) }) },
       { weight: 2, arbitrary: fc.record({ kind: fc.constantFrom('ok', 'bad', 'drop'), name: fc.nat(12) }) },
       { weight: 1, arbitrary: fc.record({ kind: fc.constant('down' as const), name: fc.nat(12) }) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(event, fc.nat(3_000)), { maxLength: 200 }), fc.nat(), (events, seed) => {
         const queue = queueOf({ connectQueueNames: 8, connectAttempts: 3 }, seeded(seed).between);
         const trying = new Map<string, number>();

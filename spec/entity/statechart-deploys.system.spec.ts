@@ -648,22 +648,24 @@ describe('with random tables of after', () => {
     return { fired: seen.slice(count), value: (await snapshot()).value };
   }
 
-  it('a plain timeout always leaves its state, and nothing fires twice after the deploy', () =>
-    fc.assert(
-      fc.asyncProperty(table, table, fc.boolean(), async (before, after, isOld) => {
+  it('a plain timeout always leaves its state, and nothing fires twice after the deploy', async () => {
+    await fc.assert(
+      fc.property(table, table, fc.boolean(), async (before, after, isOld) => {
         const { fired, value } = await run(before, after, isOld);
         if (Object.values(after).includes('plain')) expect(value).toBe('end');
         expect(fired).toEqual([...new Set(fired)]);
       }),
       { numRuns: runs(60), examples: [[{ 5000: 'targetless' }, { 5000: 'plain' }, false]] },
-    ));
+    );
+  });
 
-  it('nothing fires twice in a machine that has not changed', () =>
-    fc.assert(
-      fc.asyncProperty(table, async (after) => {
+  it('nothing fires twice in a machine that has not changed', async () => {
+    await fc.assert(
+      fc.property(table, async (after) => {
         await run(after, after, false);
         expect(seen).toEqual([...new Set(seen)]);
       }),
       { numRuns: runs(20) },
-    ));
+    );
+  });
 });

@@ -82,8 +82,8 @@ describe('a request to the port mapper', () => {
     expect(() => decodeRequest(fromHex('00016e00'))).toThrow(DecodeError);
   });
 
-  it('of random bytes never causes another error than a BeamishError', () => {
-    fc.assert(
+  it('of random bytes never causes another error than a BeamishError', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.boolean(), (noise, isFramed) => {
         const bytes = isFramed ? Buffer.concat([Buffer.of(0, noise.length), noise]) : noise;
         try {
@@ -157,8 +157,8 @@ describe('a response of the port mapper', () => {
     expect(() => decodeNamesResponse(Buffer.from('ab'))).toThrow(DecodeError);
   });
 
-  it('of random bytes never causes another error than a BeamishError', () => {
-    fc.assert(
+  it('of random bytes never causes another error than a BeamishError', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), fc.constantFrom(118, 119, 121, 0), (noise, code) => {
         const bytes = Buffer.concat([Buffer.of(code), noise]);
         for (const decode of [decodeAlive2Response, decodePort2Response, decodeNamesResponse]) {

@@ -24,9 +24,14 @@ const index = () => fc.noBias(fc.nat());
 const withoutShrinking = <T>(numRuns: number): fc.Parameters<T> => ({
   numRuns,
   endOnFailure: true,
-  reporter: ({ failed, errorInstance }) => {
-    if (failed) throw errorInstance;
-  },
+  noDefaultPlugins: true,
+  plugins: [
+    () => ({
+      onAllRunsComplete: ({ failed, errorInstance }) => {
+        if (failed) throw errorInstance;
+      },
+    }),
+  ],
 });
 
 describe('the built-in processes', () => {
@@ -62,7 +67,7 @@ describe('the built-in processes', () => {
       odd: oddTerm(),
     });
     await fc.assert(
-      fc.asyncProperty(fc.array(change, { minLength: 100, maxLength: 100 }), async (changes) => {
+      fc.property(fc.array(change, { minLength: 100, maxLength: 100 }), async (changes) => {
         for (const { sender, list, message, place, odd } of changes) {
           const chosen = pick(world[list], message);
           const term = pick(placesIn(chosen.term), place)(odd);
@@ -83,7 +88,7 @@ describe('the built-in processes', () => {
   it('keep running and answering after any term inside an answer', { timeout: LIMIT_MS }, async () => {
     const change = fc.option(fc.record({ place: index(), odd: oddTerm() }), { freq: 2 });
     await fc.assert(
-      fc.asyncProperty(fc.array(change, { minLength: 200, maxLength: 200 }), async (changes) => {
+      fc.property(fc.array(change, { minLength: 200, maxLength: 200 }), async (changes) => {
         const waiting = [...changes];
         await world.changeAnswers((answer) => {
           const next = waiting.pop();

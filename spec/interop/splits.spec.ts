@@ -279,7 +279,9 @@ describeBeam('a cluster of Beamish and Erlang nodes', () => {
       // A random moment, before or after the nodes notice the failure.
       const moment = fc.integer({ min: 0, max: 2 * silenceMs });
       await joined();
-      const plans = fc.sample(fc.tuple(moment, fc.tuple(moment, moment, moment, moment)), SPLITS);
+      const plans = await fc.sample(fc.tuple(moment, fc.tuple(moment, moment, moment, moment)), {
+        numRuns: SPLITS,
+      });
       for (const [round, [healMs, registerMs]] of plans.entries()) {
         const name = `round${round}`;
         const plan = `${name}: network recovered after ${healMs} ms, names registered after ${registerMs.join(', ')} ms`;

@@ -154,7 +154,7 @@ describeBeam('terms', () => {
       ),
     }));
     await fc.assert(
-      fc.asyncProperty(fc.array(term, { minLength: 1, maxLength: 10 }), async (values) => {
+      fc.property(fc.array(term, { minLength: 1, maxLength: 10 }), async (values) => {
         // The only change is that a float without a fraction comes back as an integer.
         const sent = decodeTerm(encodeTerm(values));
         expect(equalTerms(await echo(values), sent)).toBe(true);

@@ -216,7 +216,7 @@ describe('a call to another node', () => {
     tags: 'slow',
   }, async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(step, { minLength: 1, maxLength: 20 }), async (program) => {
+      fc.property(fc.array(step, { minLength: 1, maxLength: 20 }), async (program) => {
         const combined = await play(program, true);
         const apart = await play(program, false);
         const left = [await combined.left(), await apart.left()];

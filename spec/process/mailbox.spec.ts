@@ -24,13 +24,13 @@ describe('a mailbox', () => {
 
   it('keeps its messages in order, and apart from those of other mailboxes, however many arrive at once', {
     tags: 'slow',
-  }, () => {
+  }, async () => {
     const step = fc.record({
       box: fc.nat(2),
       burst: fc.constantFrom(1, 3, 200, 300, 1_100, 2_100, 5_000),
       taken: fc.double({ min: 0, max: 1, noNaN: true }),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 12 }), (steps) => {
         const boxes = Array.from({ length: 3 }, () => new Mailbox<number>());
         const wanted: number[][] = boxes.map(() => []);

@@ -224,9 +224,9 @@ async function pathsOf(world: World, backend: Backend): Promise<Record<string, P
 }
 
 /** The keys differ only in characters that UTF-8 or a database would confuse. */
-const keysFor = (seed: number): string[] => [
+const keysFor = async (seed: number): Promise<string[]> => [
   ...new Set(
-    ['\ud83d', '\ude00', '\ufffd', ...fc.sample(text, { seed, numRuns: 5 })].map((one) => `k${one}`),
+    ['\ud83d', '\ude00', '\ufffd', ...(await fc.sample(text, { seed, numRuns: 5 }))].map((one) => `k${one}`),
   ),
 ];
 
@@ -259,12 +259,12 @@ async function valuesArrive(seed: number, backend: Backend, restartsOverlap = fa
       afterRestart.push(async () => compare(`${name}, after a restart`, sample, await path.arrived!(key)));
   }
 
-  for (const [at, sample] of samples(seed, 15).entries())
+  for (const [at, sample] of (await samples(seed, 15)).entries())
     for (const [name, path] of paths) await send(name, path, `${at} ${name}`, sample);
   expect(faults).toEqual([]);
 
   // A key is a value too: of an entity, of a receiver of the outbox, of a call, and of a row.
-  const keys = keysFor(seed);
+  const keys = await keysFor(seed);
   const once = (key: string) => world.other.client(Box('once'), { ...PATIENT, idempotencyKey: key });
   for (const key of keys) {
     await world.browser(key).store(key);

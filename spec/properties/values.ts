@@ -96,9 +96,9 @@ const KNOWN: readonly Sample[] = [
   { value: { price: new Money() }, rule: 'only shared' },
 ];
 
-export function samples(seed: number, count: number): Sample[] {
+export async function samples(seed: number, count: number): Promise<Sample[]> {
   const any = fc.oneof({ weight: 4, arbitrary: samplesOf('everywhere') }, ...RULES.slice(1).map(samplesOf));
-  return [...KNOWN, ...fc.sample(any, { seed, numRuns: count })];
+  return [...KNOWN, ...(await fc.sample(any, { seed, numRuns: count }))];
 }
 
 export const shown = (value: unknown): string => inspect(value, { depth: null, maxArrayLength: null });

@@ -181,12 +181,9 @@ describe('the report of a simulation', needs('Chromium'), () => {
 
   if (isDeep)
     it('shows the run of the shortest plan of faults that fails', async () => {
-      const { failed, errorInstance } = await fc.check(moneyIsKept(SimpleAccount, file), {
-        seed: 4,
-        numRuns: 100,
-      });
-      expect(failed).toBe(true);
-      expect(String(errorInstance)).toContain(`report: ${file}`);
+      await expect(
+        fc.assert(moneyIsKept(SimpleAccount, file), { seed: 4, numRuns: 100 }),
+      ).rejects.toHaveProperty('cause.message', expect.stringContaining(`report: ${file}`));
       const page = await open();
       await page.getByText('The test has failed').waitFor();
       const partition = page.getByRole('button', { name: 'network partition a@one.sim -x-> b@one.sim' });

@@ -15,7 +15,7 @@ function checkBalance(map: SortedMap<unknown>): number {
   return map.height;
 }
 
-it('each version of a map keeps its entries in order, and is balanced', () => {
+it('each version of a map keeps its entries in order, and is balanced', async () => {
   const changes = fc.array(fc.tuple(key, fc.option(fc.nat(), { freq: 3 })), { size: 'medium' });
   const property = fc.property(changes, bound, bound, fc.boolean(), (all, from, to, reverse) => {
     let map: SortedMap<number>;
@@ -36,7 +36,7 @@ it('each version of a map keeps its entries in order, and is balanced', () => {
       expect(valueAt(version, from ?? '')).toBe(entries.get(from ?? ''));
     }
   });
-  fc.assert(property, { numRuns: runs(600) });
+  await fc.assert(property, { numRuns: runs(600) });
 });
 
 it('a map stays flat when keys come and go in order, as in a queue', () => {

@@ -7,13 +7,13 @@ const pids = [1, 2].map((id) => internPid('a@h', id, 0, 1));
 const things = ['x', 'y', 'z'].map((name) => ({ name }));
 
 describe('ByPid, a table with a list for each process', () => {
-  it('contains the same as an ordinary list for each process, after any changes', () => {
+  it('contains the same as an ordinary list for each process, after any changes', async () => {
     const command = fc.record({
       pid: fc.constantFrom(...pids),
       thing: fc.constantFrom(...things),
       does: fc.constantFrom('add', 'add', 'remove', 'delete'),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(command), (commands) => {
         const table = new ByPid<{ name: string }>();
         const model = new Map(pids.map((pid) => [pid, [] as { name: string }[]]));

@@ -108,9 +108,9 @@ describe('TermMap', () => {
     }
   });
 
-  it('finds the same entries as a search with equalTerms', () => {
+  it('finds the same entries as a search with equalTerms', async () => {
     const term = fc.constantFrom(...TERMS, ...TWINS.flat());
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(fc.tuple(fc.boolean(), term, fc.nat())), (steps) => {
         const map = new TermMap<number>();
         let list: [unknown, number][] = [];

@@ -74,9 +74,9 @@ it.each([
 ] as const)(
   'linearizable agrees with a search through all orders of %s',
   { tags: 'slow' },
-  (_, arbitrary, model) => {
+  async (_, arbitrary, model) => {
     const verdicts = [0, 0];
-    fc.assert(
+    await fc.assert(
       fc.property(arbitrary, (history) => {
         let error: unknown;
         try {

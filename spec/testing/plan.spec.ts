@@ -17,6 +17,7 @@ import {
   shrinkPlan,
 } from '../../src/testing/index.ts';
 import { isDeep } from '../support/seeds.ts';
+import { shrunk } from '../support/shrunk.ts';
 
 const neverPaused: Predicate = (cluster) => {
   const paused = cluster.names().find((name) => cluster.isPaused(name));
@@ -24,19 +25,16 @@ const neverPaused: Predicate = (cluster) => {
 };
 
 describe('a fault plan', () => {
-  it('has the requested number of nodes and steps', () => {
-    fc.assert(
+  it('has the requested number of nodes and steps', async () => {
+    await fc.assert(
       fc.property(faultPlan({ nodes: 5, steps: 20 }), (plan) => {
         expect(plan.nodes).toHaveLength(5);
         expect(plan.steps).toHaveLength(20);
       }),
       { numRuns: 20 },
     );
-    const sizes = new Set(
-      fc
-        .sample(faultPlan({ nodes: [2, 4], steps: [1, 3] }), { numRuns: 200, seed: 1 })
-        .map(({ nodes, steps }) => `${nodes.length} ${steps.length}`),
-    );
+    const plans = await fc.sample(faultPlan({ nodes: [2, 4], steps: [1, 3] }), { numRuns: 200, seed: 1 });
+    const sizes = new Set(plans.map(({ nodes, steps }) => `${nodes.length} ${steps.length}`));
     expect([...sizes].sort()).toEqual(['2 1', '2 2', '2 3', '3 1', '3 2', '3 3', '4 1', '4 2', '4 3']);
   });
 
@@ -69,14 +67,12 @@ describe('a fault plan', () => {
 
   if (isDeep)
     it('with twenty faults shrinks to a single pause if only pauses make the test fail', async () => {
-      const failure = await fc.check(
-        fc.asyncProperty(faultPlan({ nodes: 3, steps: 20 }), (plan) =>
+      const [plan] = await shrunk(
+        fc.property(faultPlan({ nodes: 3, steps: 20 }), (plan) =>
           checkConvergence(plan, { always: neverPaused }),
         ),
         { seed: 1, numRuns: 20 },
       );
-      expect(failure.failed).toBe(true);
-      const [plan] = failure.counterexample!;
       expect(plan.nodes).toHaveLength(2);
       expect(plan.link).toEqual({});
       expect(plan.steps).toEqual([{ fault: 'pause', node: expect.any(String), thenMs: 0 }]);
@@ -94,7 +90,7 @@ describe('a fault plan', () => {
 describe('checkConvergence', () => {
   it('passes for nodes with gossip and any plan', { tags: 'slow' }, async () => {
     await fc.assert(
-      fc.asyncProperty(faultPlan({ nodes: 3, steps: 8 }), (plan) => checkConvergence(plan)),
+      fc.property(faultPlan({ nodes: 3, steps: 8 }), (plan) => checkConvergence(plan)),
       { numRuns: 5 },
     );
   });
@@ -216,7 +212,7 @@ describe('cluster commands', () => {
   it('change the model in the same way as the cluster', async () => {
     const nodes = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
     await fc.assert(
-      fc.asyncProperty(fc.commands(clusterCommands({ nodes }), { maxCommands: 12 }), async (commands) => {
+      fc.property(fc.commands(clusterCommands({ nodes }), { maxCommands: 12 }), async (commands) => {
         const cluster = new SimCluster({ seed: 6 });
         const model = clusterModel(nodes);
         await fc.asyncModelRun(async () => {

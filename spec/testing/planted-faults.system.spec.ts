@@ -6,19 +6,17 @@ import { APPS } from './planted-faults.ts';
 
 describe.each(Object.entries(APPS))('an app with %s', (_name, app) => {
   const property = (isCorrect: boolean) =>
-    fc.asyncProperty(faultPlan(), (plan) => checkConvergence(plan, app(plan, isCorrect)));
+    fc.property(faultPlan(), (plan) => checkConvergence(plan, app(plan, isCorrect)));
 
   it('works without faults, and fails within 30 default plans', async () => {
     const calm: FaultPlan = { seed: 1, nodes: ['a@a.sim', 'b@b.sim'], link: {}, steps: [] };
     await checkConvergence(calm, app(calm, false));
-    const { errorInstance } = await fc.check(property(false), {
-      seed: SEED,
-      numRuns: 30,
-      endOnFailure: true,
-    });
-    expect(String(errorInstance)).toMatch(/a node (knows no|has missed)/);
+    await expect(
+      fc.assert(property(false), { seed: SEED, numRuns: 30, endOnFailure: true }),
+    ).rejects.toHaveProperty('cause.message', expect.stringMatching(/a node (knows no|has missed)/));
   });
 
-  it('passes default plans once it is cured', () =>
-    fc.assert(property(true), { seed: SEED, numRuns: runs(300, 2), endOnFailure: true }));
+  it('passes default plans once it is cured', async () => {
+    await fc.assert(property(true), { seed: SEED, numRuns: runs(300, 2), endOnFailure: true });
+  });
 });

@@ -99,7 +99,7 @@ const ARRIVAL_MS = 1_000;
  * import { checkConvergence, faultPlan } from 'beamish/testing';
  *
  * await fc.assert(
- *   fc.asyncProperty(faultPlan({ nodes: 3, steps: 5 }), (plan) => checkConvergence(plan)),
+ *   fc.property(faultPlan({ nodes: 3, steps: 5 }), (plan) => checkConvergence(plan)),
  * );
  * ```
  *

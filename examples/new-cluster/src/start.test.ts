@@ -7,7 +7,7 @@ const hasTickets: Predicate = (cluster) =>
   cluster.nodes().every((node) => node.global.whereis('tickets')) || 'nobody hands out tickets';
 
 test('some node hands out tickets after any faults', async () => {
-  const recovers = fc.asyncProperty(faultPlan({ nodes: 3 }), (plan) =>
+  const recovers = fc.property(faultPlan({ nodes: 3 }), (plan) =>
     checkConvergence(plan, { started: start, eventually: [converged, namesAgree, hasTickets] }),
   );
   // Without a seed, each run tries other plans.

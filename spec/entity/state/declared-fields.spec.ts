@@ -159,11 +159,11 @@ async function deployAll(storage: Storage, steps: readonly Step[], hasRecord: bo
 it.each([
   ['memory()', memory],
   ['a custom backend', jsonStorage],
-])('no deploy on %s resets a field silently, and each rollback within a version passes', (_, make) =>
-  fc.assert(
-    fc.asyncProperty(fc.array(aStep, { minLength: 1, maxLength: 8 }), fc.boolean(), (steps, hasRecord) =>
+])('no deploy on %s resets a field silently, and each rollback within a version passes', async (_, make) => {
+  await fc.assert(
+    fc.property(fc.array(aStep, { minLength: 1, maxLength: 8 }), fc.boolean(), (steps, hasRecord) =>
       deployAll(make(), steps, hasRecord),
     ),
     { seed: SEED, numRuns: runs(600, 20) },
-  ),
-);
+  );
+});

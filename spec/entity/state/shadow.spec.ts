@@ -172,8 +172,8 @@ function apply(state: object, { how, target, place, key, make }: Change, parts =
 describe('for plain data', () => {
   const anyHandlers = fc.array(fc.tuple(anyChanges(anyValue), fc.boolean()), { minLength: 1, maxLength: 5 });
 
-  it('a change is found exactly if structuredClone shows one, and an undo brings back the same objects', () => {
-    fc.assert(
+  it('a change is found exactly if structuredClone shows one, and an undo brings back the same objects', async () => {
+    await fc.assert(
       fc.property(anyState, anyHandlers, (make, handlers) => {
         const state = make() as object;
         let shadow = capture(state, undefined, PATH);
@@ -209,7 +209,7 @@ describe('for plain data', () => {
     );
   });
 
-  it('an undo gives the old values also if the handler has frozen an object or set its prototype', () => {
+  it('an undo gives the old values also if the handler has frozen an object or set its prototype', async () => {
     const anyDamage = fc.constantFrom<(object: object) => unknown>(
       Object.freeze,
       Object.seal,
@@ -218,7 +218,7 @@ describe('for plain data', () => {
       (object) => Object.setPrototypeOf(object, { inherited: 1 }),
       (object) => Object.freeze(Object.setPrototypeOf(object, {})),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(anyState, anyChanges(anyValue), anyDamage, fc.nat(), (make, changes, damage, target) => {
         const state = make() as object;
         const [shadow, before] = [capture(state, undefined, PATH), cloneOf(state)];
@@ -267,8 +267,8 @@ describe('for plain data', () => {
     expect(isDeepStrictEqual(state, { list, count: 0 })).toBe(true);
   });
 
-  it('one object in two places is refused, wherever a handler has put it', () => {
-    fc.assert(
+  it('one object in two places is refused, wherever a handler has put it', async () => {
+    await fc.assert(
       fc.property(anyState, fc.nat(), (make, target) => {
         const state = make() as Fields;
         const shadow = capture(state, undefined, PATH);
@@ -297,8 +297,8 @@ describe('for Erlang terms', () => {
         codec.decode(codec.encode(term)),
   );
 
-  it('a change is found exactly if the encoding shows one, and an undo takes it back', () => {
-    fc.assert(
+  it('a change is found exactly if the encoding shows one, and an undo takes it back', async () => {
+    await fc.assert(
       fc.property(fc.array(anyTerms, { maxLength: 3 }), anyChanges(anyTerms), (terms, changes) => {
         const state = { terms: terms.map((make) => make()) };
         const [shadow, before] = [capture(state, undefined, PATH), encoded(state)];

@@ -525,8 +525,8 @@ describe('a malformed message', () => {
     expect(b!.table.size).toBe(0);
   });
 
-  it('does not stop a join', () => {
-    fc.assert(
+  it('does not stop a join', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.array(fc.tuple(fc.nat(30), fc.constantFrom(...MALFORMED))), (seed, noise) => {
         const world = new World(seed);
         const [a] = world.start('a@h', 'b@h', 'c@h');
@@ -660,8 +660,8 @@ describe('a cluster after any sequence of events', () => {
     ],
   ];
 
-  it('has equal tables of names, live processes for them, and no lock', () => {
-    fc.assert(
+  it('has equal tables of names, live processes for them, and no lock', async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.array(command, { maxLength: 40 }), (seed, commands) => {
         const world = new World(seed, { attemptsHang: seed % 2 === 0 });
         world.start(...nodes);

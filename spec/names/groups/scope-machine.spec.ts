@@ -451,8 +451,8 @@ describe('scopes of Beamish and of OTP 25, after any sequence of events', () => 
     ['four of Beamish', [ours, ours, ours, ours]],
     ['two of Beamish and two of OTP', [ours, otp, ours, otp]],
     ['one of Beamish and three of OTP', [ours, otp, otp, otp]],
-  ] as const)('have the same members, and none crashes: %s', (_, kinds) => {
-    fc.assert(
+  ] as const)('have the same members, and none crashes: %s', async (_, kinds) => {
+    await fc.assert(
       fc.property(fc.array(command, { minLength: 5, maxLength: 60 }), (commands) => {
         const cluster = new Cluster();
         for (const [i, node] of NODES.entries()) cluster.start(node, kinds[i]!);

@@ -43,7 +43,7 @@ it('the copy is one of the moments of the storage, wherever saves and new keys f
   vi.useFakeTimers({ toFake: ['performance'] });
   const bursts = fc.array(fc.array(fc.nat(29), { maxLength: 2 }), { minLength: 30, maxLength: 100 });
   await fc.assert(
-    fc.asyncProperty(bursts, async ([...left]) => {
+    fc.property(bursts, async ([...left]) => {
       const [root, copy] = [newFolder(), newFolder()];
       const moments: Record<string, number>[] = [];
       const change = (key: number): void => {

@@ -97,9 +97,11 @@ describe('with a server', needs('PostgreSQL'), () => {
             answer.claimed.map(([name, list]) => [name, [...list].sort()]),
           ];
     const session = sessionOf('node');
-    for (const [at, renewals] of fc
-      .sample(fc.array(renewal, { minLength: 30, maxLength: 30 }), { numRuns: 12, seed: 1 })
-      .entries()) {
+    const lists = await fc.sample(fc.array(renewal, { minLength: 30, maxLength: 30 }), {
+      numRuns: 12,
+      seed: 1,
+    });
+    for (const [at, renewals] of lists.entries()) {
       const model = new ArbiterTable();
       if (at > 0) await server.query(`DELETE FROM ${schema}.hosts`);
       for (const one of renewals as Renewal[]) {

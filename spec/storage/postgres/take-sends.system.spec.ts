@@ -70,7 +70,7 @@ describe('with a server', needs('PostgreSQL'), () => {
         revives: fc.boolean(),
       }),
     });
-    const property = fc.asyncProperty(fc.array(step, { minLength: 12, maxLength: 12 }), async (steps) => {
+    const property = fc.property(fc.array(step, { minLength: 12, maxLength: 12 }), async (steps) => {
       const histories: unknown[][] = [];
       for (const { query, take } of both) {
         await query(`TRUNCATE entity_sends RESTART IDENTITY;

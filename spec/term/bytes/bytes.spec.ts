@@ -6,10 +6,10 @@ import { ByteWriter } from '../../../src/term/bytes/writer.ts';
 import { anyCharacter } from '../../../src/testing/arbitrary/library.ts';
 
 describe('ByteReader and ByteWriter', () => {
-  test('read the written values, whatever the initial size of the writer is', () => {
+  test('read the written values, whatever the initial size of the writer is', async () => {
     const u = (bits: number) => fc.integer({ min: 0, max: 2 ** bits - 1 });
     const any = fc.string({ unit: anyCharacter(fc) }).filter((value) => value.isWellFormed());
-    fc.assert(
+    await fc.assert(
       fc.property(
         u(8),
         u(16),

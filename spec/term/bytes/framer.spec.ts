@@ -15,8 +15,8 @@ const drain = (framer: LengthFramer): string[] => {
 };
 
 describe('LengthFramer', () => {
-  test('finds the same frames wherever the stream is cut', () => {
-    fc.assert(
+  test('finds the same frames wherever the stream is cut', async () => {
+    await fc.assert(
       fc.property(
         fc.array(fc.uint8Array({ maxLength: 30 }), { maxLength: 8 }),
         fc.array(fc.integer({ min: 1, max: 20 }), { minLength: 1 }),

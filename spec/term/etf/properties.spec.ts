@@ -35,8 +35,8 @@ const simpleOutcome = (bytes: Uint8Array): unknown => {
 };
 
 describe('any term', () => {
-  test('is equal to itself after encoding and decoding', () => {
-    fc.assert(
+  test('is equal to itself after encoding and decoding', async () => {
+    await fc.assert(
       fc.property(term, (value) => {
         expect(equalTerms(decodeExactly(encodeTerm(value)), value)).toBe(true);
       }),
@@ -44,9 +44,9 @@ describe('any term', () => {
     );
   });
 
-  test('is decoded to the same value by the simple decoder of the tests, even after our decoder has decoded other terms', () => {
+  test('is decoded to the same value by the simple decoder of the tests, even after our decoder has decoded other terms', async () => {
     const shared = new TermDecoder();
-    fc.assert(
+    await fc.assert(
       fc.property(term, (value) => {
         const bytes = Buffer.from(encodeTerm(value));
         const expected = tag(simpleDecode(bytes));
@@ -58,8 +58,8 @@ describe('any term', () => {
     );
   });
 
-  test('does not change when it is encoded and decoded a second time', () => {
-    fc.assert(
+  test('does not change when it is encoded and decoded a second time', async () => {
+    await fc.assert(
       fc.property(term, (value) => {
         const first = decodeTerm(encodeTerm(value));
         expect(tag(decodeTerm(encodeTerm(first)))).toEqual(tag(first));
@@ -68,8 +68,8 @@ describe('any term', () => {
     );
   });
 
-  test('is the same after compression', () => {
-    fc.assert(
+  test('is the same after compression', async () => {
+    await fc.assert(
       fc.property(term, fc.integer({ min: 0, max: 9 }), (value, compressed) => {
         expect(tag(decodeTerm(encodeTerm(value, { compressed })))).toEqual(
           tag(decodeTerm(encodeTerm(value))),
@@ -79,8 +79,8 @@ describe('any term', () => {
     );
   });
 
-  test('causes a DecodeError if its end is missing', () => {
-    fc.assert(
+  test('causes a DecodeError if its end is missing', async () => {
+    await fc.assert(
       fc.property(term, (value) => {
         const bytes = encodeTerm(value);
         for (let cut = 0; cut < bytes.length; cut += 1 + (bytes.length >> 7))
@@ -90,12 +90,12 @@ describe('any term', () => {
     );
   });
 
-  test('can be printed', () => {
-    fc.assert(fc.property(term, (value) => inspectTerm(value).length > 0));
+  test('can be printed', async () => {
+    await fc.assert(fc.property(term, (value) => inspectTerm(value).length > 0));
   });
 
-  test('can be appended to a writer of any size', () => {
-    fc.assert(
+  test('can be appended to a writer of any size', async () => {
+    await fc.assert(
       fc.property(term, fc.integer({ min: 0, max: 40 }), (value, before) => {
         const writer = new ByteWriter(before + 1);
         writer.bytes(new Uint8Array(before));
@@ -110,8 +110,8 @@ describe('any term', () => {
 });
 
 describe('compareTerms', () => {
-  test('defines a total order', () => {
-    fc.assert(
+  test('defines a total order', async () => {
+    await fc.assert(
       fc.property(term, term, term, (a, b, c) => {
         expect(Math.sign(compareTerms(a, b))).toBe(-Math.sign(compareTerms(b, a)) + 0);
         expect(compareTerms(a, a)).toBe(0);
@@ -130,10 +130,10 @@ describe('compareTerms', () => {
 });
 
 describe('decodeTerm', () => {
-  test('decodes or refuses random bytes like the simple decoder of the tests', () => {
+  test('decodes or refuses random bytes like the simple decoder of the tests', async () => {
     const tags = [70, 77, 88, 90, 97, 98, 100, 104, 106, 107, 108, 109, 110, 113, 115, 116, 119, 120];
     const byte = fc.oneof(fc.constantFrom(0, 1, 2, 3, ...tags), fc.integer({ min: 0, max: 255 }));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(byte, { maxLength: 60 }), (rest) => {
         const bytes = Uint8Array.from([131, ...rest]);
         expect(outcome(() => decodeTerm(bytes))).toEqual(rest[0] === 80 ? 'refused' : simpleOutcome(bytes));
@@ -142,9 +142,9 @@ describe('decodeTerm', () => {
     );
   });
 
-  test('decodes or refuses terms with changed bytes like the simple decoder of the tests', () => {
+  test('decodes or refuses terms with changed bytes like the simple decoder of the tests', async () => {
     const change = fc.tuple(fc.nat(), fc.integer({ min: 0, max: 255 }));
-    fc.assert(
+    await fc.assert(
       fc.property(term, fc.array(change, { minLength: 1, maxLength: 4 }), (value, changes) => {
         const bytes = encodeTerm(value);
         for (const [at, byte] of changes) bytes[1 + (at % (bytes.length - 1))] = byte;
@@ -155,8 +155,8 @@ describe('decodeTerm', () => {
     );
   });
 
-  test('returns no huge result for a short input', () => {
-    fc.assert(
+  test('returns no huge result for a short input', async () => {
+    await fc.assert(
       fc.property(
         fc.uint8Array({ minLength: 1, maxLength: 300 }),
         fc.constantFrom(104, 105, 108, 109, 111, 116, 119),

@@ -45,13 +45,13 @@ describe('a long value', () => {
     expect(layOut('{}', 1)).toBe('{}');
   });
 
-  it('gets other line breaks and spaces, but no other changes, also if its end is missing', () => {
+  it('gets other line breaks and spaces, but no other changes, also if its end is missing', async () => {
     const value = fc.oneof(
       fc.jsonValue().map((json) => JSON.stringify(json)),
       fc.jsonValue().map(inspectTerm),
       fc.jsonValue().map((json) => valueText(json, 1_000)),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(value, fc.nat(), fc.nat(80), (text, end, width) => {
         const cut = text.slice(0, end);
         expect(layOut(cut, width).replaceAll(/\s/g, '')).toBe(cut.replaceAll(/\s/g, ''));

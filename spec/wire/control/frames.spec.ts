@@ -305,9 +305,9 @@ describe('a malformed frame', () => {
     expect(refused(frame([22, us])).offset).toBe(6);
   });
 
-  it('never causes another error than a DecodeError', () => {
+  it('never causes another error than a DecodeError', async () => {
     const valid = golden.connections[0]!.frames.filter((f) => f.hex!.length < 1000);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(valid.length - 1),
         fc.nat(),

@@ -108,7 +108,7 @@ describe('frames with a header', () => {
     expect(wire.all()[1]).toEqual(['send', us, them, [fresh]]);
   });
 
-  it('carry any values, whatever the cache contains', () => {
+  it('carry any values, whatever the cache contains', async () => {
     const wire = new Wire();
     const term = fc.letrec((tie) => ({
       term: fc.oneof(
@@ -121,7 +121,7 @@ describe('frames with a header', () => {
       ),
     })).term;
     const shown = new TermDecoder();
-    fc.assert(
+    await fc.assert(
       fc.property(term, (message) => {
         const plain = new ByteWriter();
         new DistEncoder({ features: ALL, frameBytes: 1 << 20 }).sendSender(plain, us, them, message);

@@ -84,14 +84,14 @@ describe('messages above 64 KiB', () => {
     expect(wire.frames).toHaveLength(1);
   });
 
-  it('arrive complete, and in order for each sender', () => {
+  it('arrive complete, and in order for each sender', async () => {
     const senders = [us, other, internPid('a@h', 3, 0, 3)];
     const step = fc.record({
       sender: fc.nat(2),
       size: fc.oneof(fc.integer({ min: 0, max: 100 }), fc.integer({ min: 60_000, max: 300_000 })),
       moves: fc.nat(4),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 25 }), fc.boolean(), (steps, cache) => {
         const wire = new Wire({ cache });
         const sent = new Map<Pid, unknown[]>(senders.map((pid) => [pid, []]));
@@ -191,14 +191,16 @@ describe('messages above 256 KiB between Beamish nodes', () => {
     expect(bulk.longBytes).toBeLessThan(writer.position);
   });
 
-  it('arrive complete and in order for each sender, whatever their lengths are', { tags: 'slow' }, () => {
+  it('arrive complete and in order for each sender, whatever their lengths are', {
+    tags: 'slow',
+  }, async () => {
     const senders = [us, other];
     const step = fc.record({
       sender: fc.nat(1),
       size: fc.oneof(fc.nat(100), fc.integer({ min: 250_000, max: 1_200_000 })),
       moves: fc.nat(3),
     });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 8 }), (steps) => {
         const wire = new Wire({ packed });
         const sent = new Map<Pid, number[]>(senders.map((pid) => [pid, []]));

@@ -58,7 +58,7 @@ describe('a malformed header or fragment', () => {
     expect(() => wire.read(first(3, 2, 'aa'))).toThrow('limits.fragmentedMessages');
   });
 
-  it('never causes another error than a DecodeError or a LimitError', () => {
+  it('never causes another error than a DecodeError or a LimitError', async () => {
     const source = new Wire();
     const { encoder, writer } = source;
     for (let i = 0; i < 4; i++) {
@@ -71,7 +71,7 @@ describe('a malformed header or fragment', () => {
     const stream = Buffer.concat(parts);
     const starts: number[] = [];
     for (let at = 0; at < stream.length; at += 4 + stream.readUInt32BE(at)) starts.push(at);
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(starts.length - 1),
         fc.nat(60),

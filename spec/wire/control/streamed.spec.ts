@@ -116,7 +116,7 @@ describe('binaries in a chunk whose memory is never reused', () => {
 });
 
 describe('a stream in chunks of any size', () => {
-  it('delivers each message unchanged, also if the chunks are overwritten at once', () => {
+  it('delivers each message unchanged, also if the chunks are overwritten at once', async () => {
     const message = fc.record({
       sender: fc.integer({ min: 1, max: 3 }),
       size: fc.oneof(
@@ -126,7 +126,7 @@ describe('a stream in chunks of any size', () => {
       ),
     });
     const cut = fc.oneof(fc.integer({ min: 1, max: 200 }), fc.integer({ min: 1000, max: 100_000 }));
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(message, { minLength: 1, maxLength: 6 }),
         fc.array(cut, { minLength: 1, maxLength: 30 }),

@@ -15,8 +15,8 @@ const secret = fc.oneof(fc.string(), fc.uint8Array());
 const heartbeat = (term: unknown): Buffer => Buffer.concat([Buffer.from('heartbeat::'), encodeTerm(term)]);
 
 describe('gossip datagrams', () => {
-  it('can carry every node name, plain or encrypted with any secret', () => {
-    fc.assert(
+  it('can carry every node name, plain or encrypted with any secret', async () => {
+    await fc.assert(
       fc.property(nodeName, secret, iv, (node, key, entropy) => {
         expect(plainFormat.decode(plainFormat.encode(node, new Uint8Array()))).toEqual({ node });
         const format = encryptedFormat(key);
@@ -29,9 +29,9 @@ describe('gossip datagrams', () => {
     );
   });
 
-  it('of random bytes are ignored', () => {
+  it('of random bytes are ignored', async () => {
     const format = encryptedFormat('secret');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 1_600 }), (bytes) => {
         expect(plainFormat.decode(bytes)).toHaveProperty('ignored');
         expect(format.decode(bytes)).toHaveProperty('ignored');
@@ -42,9 +42,9 @@ describe('gossip datagrams', () => {
     );
   });
 
-  it('with a few changed bytes have a valid name or are ignored', () => {
+  it('with a few changed bytes have a valid name or are ignored', async () => {
     const change = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 4 });
-    fc.assert(
+    await fc.assert(
       fc.property(nodeName, iv, change, (node, entropy, changes) => {
         for (const format of [plainFormat, encryptedFormat('secret')]) {
           const bytes = Buffer.from(format.encode(node, entropy));

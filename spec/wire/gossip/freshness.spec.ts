@@ -32,8 +32,8 @@ describe('the check for replayed datagrams', () => {
     expect(freshness.judge(beat(108, WALL_MS), 0, WALL_MS)).toBe('replayed');
   });
 
-  it('never accepts a datagram twice, in any order', () => {
-    fc.assert(
+  it('never accepts a datagram twice, in any order', async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat(100)), (sequences) => {
         const freshness = new Freshness();
         const taken = new Set<number>();

@@ -26,9 +26,9 @@ function box(body: unknown, secretKey: Uint8Array): Uint8Array {
 
 /** Nodes with the option `seal` send sealed datagrams: encrypted heartbeats that nobody can change without the secret. */
 describe('sealed datagrams', () => {
-  it('are decrypted to the heartbeat that was encrypted', () => {
+  it('are decrypted to the heartbeat that was encrypted', async () => {
     const whole = (max: number) => fc.integer({ min: 0, max });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.domain(),
         whole(65_535),
@@ -92,9 +92,9 @@ describe('sealed datagrams', () => {
     expect(ours.open(box(more, key))).toEqual(BEAT);
   });
 
-  it('are ignored if they contain random bytes, even if these are encrypted with the right secret', () => {
+  it('are ignored if they contain random bytes, even if these are encrypted with the right secret', async () => {
     const key = keyOf('ours');
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 1_600 }), (bytes) => {
         expect(ours.open(bytes)).toHaveProperty('ignored');
         expect(ours.open(Buffer.concat([Buffer.from(PRELUDE), bytes]))).toHaveProperty('ignored');

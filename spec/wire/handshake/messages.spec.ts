@@ -95,8 +95,8 @@ describe('a handshake message', () => {
     }
   });
 
-  it('of random bytes never causes another error than a DecodeError', () => {
-    fc.assert(
+  it('of random bytes never causes another error than a DecodeError', async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.constantFrom(...'NnsracX'), (bytes, tag) => {
         if (bytes.length > 0) bytes[0] = tag.charCodeAt(0);
         for (const read of readers) {

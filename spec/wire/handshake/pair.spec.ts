@@ -9,9 +9,9 @@ const word = (body: Uint8Array): string => Buffer.from(body).toString('latin1');
 
 /** The initiator is the node that opens a connection. The acceptor is the node that accepts it. */
 describe('an initiator and an acceptor', () => {
-  it('connect if they have the same cookie, and fail on both sides if not', () => {
+  it('connect if they have the same cookie, and fail on both sides if not', async () => {
     const cookie = fc.string({ unit: fc.integer({ min: 1, max: 255 }).map((c) => String.fromCharCode(c)) });
-    fc.assert(
+    await fc.assert(
       fc.property(cookie, cookie, fc.nat(0xffffffff), fc.nat(0xffffffff), (a, b, x, y) => {
         const same = join(
           initiator({ cookieFor: () => a, challenge: x }),
@@ -213,9 +213,9 @@ describe('a peer', () => {
     expect(close?.type === 'close' && close.error.message.length).toBeLessThan(500);
   });
 
-  it('that sends random bytes at any step causes a HandshakeError with that step, and no exception', () => {
+  it('that sends random bytes at any step causes a HandshakeError with that step, and no exception', async () => {
     const good = join(initiator(), acceptor(), () => ({ type: 'decide', status: 'alive' })).wire;
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.nat(4),
         fc.boolean(),

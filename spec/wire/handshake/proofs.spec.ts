@@ -149,8 +149,8 @@ describe('two Beamish nodes', () => {
     expect([outcome.initiator?.type, outcome.acceptor?.type]).toEqual(['close', 'close']);
   });
 
-  it('begin all their challenges with the same byte', () => {
-    fc.assert(fc.property(fc.nat(0xffffffff), (number) => isOurs(ourChallenge(number))));
+  it('begin all their challenges with the same byte', async () => {
+    await fc.assert(fc.property(fc.nat(0xffffffff), (number) => isOurs(ourChallenge(number))));
     expect(isOurs(0x35ffffff)).toBe(false);
   });
 });
@@ -280,11 +280,11 @@ describe('an attacker without the cookie', () => {
     expect([a2.isUp, b2.isUp]).toEqual([true, true]);
   });
 
-  it('cannot connect with any sequence of recorded messages, changed or not', () => {
+  it('cannot connect with any sequence of recorded messages, changed or not', async () => {
     // Each node both opens and accepts connections. The attacker decides which node receives which earlier message.
     let ups = 0;
     const step = fc.record({ to: fc.nat(5), message: fc.nat(40), change: fc.nat(4) });
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { minLength: 6, maxLength: 60 }), (steps) => {
         const sessions = [
           dials(ALPHA, BETA.name),

@@ -94,7 +94,7 @@ describe('a malformed payload', () => {
     expect(() => read(written(wrap(wrap(wrap(1)))), shallow)).toThrow(/nested more than 2 deep/);
   });
 
-  it('never causes another error than a DecodeError', () => {
+  it('never causes another error than a DecodeError', async () => {
     const seeds = SURVIVES.map(([, value]) => written(value)).filter(({ length }) => length < 2_000);
     const mutated = fc
       .tuple(fc.constantFrom(...seeds), fc.array(fc.tuple(fc.nat(1_999), fc.nat(255)), { maxLength: 4 }))
@@ -107,7 +107,7 @@ describe('a malformed payload', () => {
     const random = fc
       .uint8Array({ maxLength: 100 })
       .map((bytes) => Buffer.concat([Buffer.of(MSGPACK_MAGIC), bytes]));
-    fc.assert(
+    await fc.assert(
       fc.property(fc.oneof(mutated, random), (bytes) => {
         try {
           read(bytes);

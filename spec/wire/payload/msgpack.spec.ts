@@ -18,8 +18,8 @@ describe('MsgpackPayload', () => {
     expect(plain(trip(value))).toStrictEqual(plain(value));
   });
 
-  it('carries any value', () => {
-    fc.assert(
+  it('carries any value', async () => {
+    await fc.assert(
       fc.property(anyValue, (value) => {
         expect(plain(trip(value))).toStrictEqual(plain(value));
       }),
@@ -231,9 +231,9 @@ describe('MsgpackPayload', () => {
 describe('MsgpackPayload and the npm package for MessagePack', () => {
   const library = new Decoder();
 
-  it('read the same values from the same bytes', () => {
+  it('read the same values from the same bytes', async () => {
     const encoder = new Encoder();
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.anything({ withNullPrototype: false, withSparseArray: false, maxDepth: 3 }).filter(isJson),
         (value) => {

@@ -58,7 +58,7 @@ describe('two connected Beamish nodes', () => {
 
   it('exchange any value without a change', async () => {
     await fc.assert(
-      fc.asyncProperty(anyValue, fc.boolean(), async (value, swap) => {
+      fc.property(anyValue, fc.boolean(), async (value, swap) => {
         const [from, to] = swap ? [b, a] : [a, b];
         expect(plain(await echo(from, to, value))).toStrictEqual(plain(value));
       }),

@@ -40,7 +40,7 @@ export interface ClusterCommandsOptions {
  *
  * const nodes = ['a@a.sim', 'b@b.sim'];
  * await fc.assert(
- *   fc.asyncProperty(fc.commands(clusterCommands({ nodes })), async (commands) => {
+ *   fc.property(fc.commands(clusterCommands({ nodes })), async (commands) => {
  *     const cluster = new SimCluster({ seed: 1 });
  *     await fc.asyncModelRun(async () => {
  *       for (const name of nodes) await cluster.start(name);

@@ -18,7 +18,7 @@ export function fastCheck(): Library {
   } catch (cause) {
     throw new OptionsError(
       'fast-check',
-      `cannot load the package fast-check, which generates the test data: ${(cause as Error).message}. Install it with: npm install --save-dev fast-check@4`,
+      `cannot load the package fast-check, which generates the test data: ${(cause as Error).message}. Install it with: npm install --save-dev fast-check`,
     );
   }
 }

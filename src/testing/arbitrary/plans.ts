@@ -11,7 +11,7 @@ import { type Arbitrary, fastCheck } from './library.ts';
  * import { checkConvergence, faultPlan } from 'beamish/testing';
  *
  * const plans = faultPlan({ nodes: 3, steps: 5 });
- * await fc.assert(fc.asyncProperty(plans, (plan) => checkConvergence(plan)), { numRuns: 5 });
+ * await fc.assert(fc.property(plans, (plan) => checkConvergence(plan)), { numRuns: 5 });
  * ```
  *
  * @throws OptionsError for invalid options, and if the package fast-check is not installed
@@ -30,13 +30,10 @@ export function faultPlan(options: FaultPlanOptions = {}): Arbitrary<FaultPlan> 
       return typeof value === 'object' && value !== null && 'steps' in value && 'nodes' in value;
     }
 
-    override shrink(
-      plan: FaultPlan,
-    ): InstanceType<typeof fc.Stream<InstanceType<typeof fc.Value<FaultPlan>>>> {
-      // fast-check 5 takes an iterator itself, and has no `stream()`.
-      return (fc.stream?.(shrinkPlan(plan)) ?? shrinkPlan(plan)).map(
-        (smaller) => new fc.Value(smaller, undefined),
-      );
+    override shrink(plan: FaultPlan): IteratorObject<InstanceType<typeof fc.Value<FaultPlan>>> {
+      const values = shrinkPlan(plan).map((smaller) => new fc.Value(smaller, undefined));
+      // fast-check 4 needs the iterator as a `Stream` of its own.
+      return (fc as { stream?(all: typeof values): typeof values }).stream?.(values) ?? values;
     }
   }
 

@@ -30,7 +30,7 @@ export interface ScheduleOptions {
  *
  * const nodes = ['a@a.sim', 'b@b.sim'];
  * await fc.assert(
- *   fc.asyncProperty(anySchedule({ nodes }), async (schedule) => {
+ *   fc.property(anySchedule({ nodes }), async (schedule) => {
  *     const cluster = new SimCluster({ seed: 1 });
  *     for (const name of nodes) await cluster.start(name);
  *     const startMs = cluster.nowMs;

@@ -27,7 +27,7 @@ export function indexedCases(make: () => Storage): void {
       key.map((parts) => parts.join('')),
       { minLength: 500, maxLength: 500 },
     );
-    const property = fc.asyncProperty(keys, fc.boolean(), async (given, hasHalves) => {
+    const property = fc.property(keys, fc.boolean(), async (given, hasHalves) => {
       const all = given.filter((one) => hasHalves || one.isWellFormed());
       const storage = make();
       await putAll(storage, Object.fromEntries(all.map((one) => [one, {}])));

@@ -161,7 +161,7 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
       }),
       queries: fc.array(query, { minLength: 5, maxLength: 5 }),
     });
-    const property = fc.asyncProperty(fc.array(step, { minLength: 2, maxLength: 2 }), async (steps) => {
+    const property = fc.property(fc.array(step, { minLength: 2, maxLength: 2 }), async (steps) => {
       const node = await startWith(make(), Item);
       const model = new Map<string, ItemState>();
       for (const { writes, queries } of steps) {

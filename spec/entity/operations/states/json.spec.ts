@@ -24,10 +24,10 @@ it('each kind of value has the same bytes after it was printed and parsed', () =
   for (const value of values.flat()) expectSame(value);
 });
 
-it('any value has the same bytes after it was printed and parsed', () => {
+it('any value has the same bytes after it was printed and parsed', async () => {
   const key = fc.oneof(fc.string(), fc.constantFrom('$date', '$object', '$map'));
   const kinds = { withBigInt: true, withDate: true, withMap: true, withSet: true, withTypedArray: true };
-  fc.assert(fc.property(fc.anything({ key, ...kinds, withNullPrototype: true }), expectSame));
+  await fc.assert(fc.property(fc.anything({ key, ...kinds, withNullPrototype: true }), expectSame));
 });
 
 it.each([
