@@ -1,4 +1,4 @@
-/** The other tests use fast-check 4. Version 5 has another API, and needs a newer Node.js. */
+/** The other tests use fast-check 5. Version 4 has another API, and the peer range allows it. */
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -20,16 +20,15 @@ const error = await fc.assert(hasNoFaults, { seed: 1 }).catch((error) => error);
 console.log(fc.__version[0], error.message.split('\\n')[0], shortest);
 `;
 
-it('fast-check 5 generates and shrinks fault plans', async () => {
+it('fast-check 4 generates and shrinks fault plans', async () => {
   const user = mkdtempSync(join(tmpdir(), 'beamish-fast-check-'));
   onTestFinished(() => rmSync(user, { recursive: true, force: true }));
-  const node = `node-linux-${process.arch}`;
   writeFileSync(join(user, 'package.json'), '{ "type": "module" }');
   writeFileSync(join(user, 'main.js'), PROGRAM);
-  await npmInstall(user, 'fast-check@5', 'xstate', 'ws', `${node}@24`);
+  await npmInstall(user, 'fast-check@4', 'xstate', 'ws');
   await unpackInto(user);
 
-  const { stdout } = await run(join(user, 'node_modules', node, 'bin/node'), ['main.js'], user);
+  const { stdout } = await run(process.execPath, ['main.js'], user);
 
-  expect(stdout).toBe('5 Property failed after 1 tests 1\n');
+  expect(stdout).toBe('4 Property failed after 1 tests 1\n');
 });

@@ -18,7 +18,7 @@ import {
 } from '../support/guides.ts';
 import { needs } from '../support/needs.ts';
 import { describeNetns } from '../support/netns/lab.ts';
-import { linkModules, unpackInto } from '../support/packed.ts';
+import { linkModules, npmInstall, unpackInto } from '../support/packed.ts';
 import { extract, hasCommit, needsCommit } from '../support/releases/earlier.ts';
 
 /** How many TypeScript blocks the guides have, and how many of them are compiled, run alone, and compared with a `text` block. */
@@ -70,6 +70,8 @@ let user: string;
 
 beforeAll(async () => {
   user = mkdtempSync(join(tmpdir(), 'beamish-released-'));
+  // The released guides tell their readers to install this version.
+  await npmInstall(user, '--no-save', '--prefix', user, 'fast-check@4');
   await unpackInto(user);
   linkModules(user, 'tsx', 'vite', 'vitest', 'pg', '@types/pg', 'jpeg-js', 'zod');
 });

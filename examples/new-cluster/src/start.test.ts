@@ -11,5 +11,5 @@ test('some node hands out tickets after any faults', async () => {
     checkConvergence(plan, { started: start, eventually: [converged, namesAgree, hasTickets] }),
   );
   // Without a seed, each run tries other plans.
-  await fc.assert(recovers, { numRuns: 20, seed: 6, includeErrorInReport: true });
+  await fc.assert(recovers, { numRuns: 20, seed: 6 });
 });
