@@ -15,7 +15,6 @@
  * A message says what failed, the value that caused it, and what to do. It never contains a cookie or secret.
  */
 
-import { types } from 'node:util';
 import { recognise } from './copies.ts';
 
 /**
@@ -370,7 +369,7 @@ for (const [name, type] of Object.entries({ ...ERROR_CLASSES, ...LOCAL_CLASSES }
  * have their own class.
  */
 export function isError(thrown: unknown): thrown is Error {
-  return thrown instanceof Error || types.isNativeError(thrown);
+  return thrown instanceof Error || Error.isError(thrown);
 }
 
 export function messageOf(thrown: unknown): string {

@@ -1,7 +1,6 @@
 /**
  * The number of allocated bytes does not depend on the machine, unlike the results of benchmarks. So a test can fail when a change
- * allocates more memory, which makes messages slower. These tests need a process of their own: up to Node.js 22, each promise takes more
- * memory once any test has used `AsyncLocalStorage`.
+ * allocates more memory, which makes messages slower. These tests need a process of their own.
  */
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { actor, at, Down, type Node, startNode, tuple } from '../../src/index.ts';
@@ -14,9 +13,6 @@ beforeEach(async () => {
   node = await startNode({ name: 'counted@127.0.0.1', cookie: 'c', listen: false, epmd: { mode: 'off' } });
 });
 afterEach(() => node.stop());
-
-/** Since Node.js 24, the option `asyncContext` is on by default. Then each promise also refers to its context, which takes memory. */
-const HAS_CONTEXT = Number.parseInt(process.versions.node, 10) >= 24;
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 
@@ -46,8 +42,8 @@ it('send() allocates almost no memory', async () => {
     await turn();
   });
   expect(await node.call(sink, 'count')).toBe(sent);
-  // In December 2026, a send took 13 bytes, and up to 61 on Node.js 24.
-  expect(bytes).toBeLessThan(HAS_CONTEXT ? 110 : 60);
+  // In December 2026, a send took up to 61 bytes.
+  expect(bytes).toBeLessThan(110);
 });
 
 it('a cast allocates an array for its arguments and one object', async () => {
@@ -59,8 +55,8 @@ it('a cast allocates an array for its arguments and one object', async () => {
     await turn();
   });
   expect(await node.call(sink, 'sum')).toBe(sum);
-  // In December 2026, a cast took 110 bytes, and 151 on Node.js 24.
-  expect(bytes).toBeLessThan(HAS_CONTEXT ? 200 : 150);
+  // In December 2026, a cast took 151 bytes.
+  expect(bytes).toBeLessThan(200);
 });
 
 it('a call allocates one object, the promise that it returns, and what `await` needs', async () => {
@@ -70,8 +66,8 @@ it('a call allocates one object, the promise that it returns, and what `await` n
     for (let i = 0; i < count; i++) if ((await node.call(sink, 'add', i)) !== i + 1) wrong += 1;
   });
   expect(wrong).toBe(0);
-  // In December 2026, a call took 920 bytes, half of them for promises. On Node.js 24 it took 1,400.
-  expect(bytes).toBeLessThan(HAS_CONTEXT ? 1_650 : 1_100);
+  // In December 2026, a call took 1,400 bytes.
+  expect(bytes).toBeLessThan(1_650);
 });
 
 it('a spawn with a monitor allocates a process, a monitor and the message `Down`', async () => {
@@ -89,8 +85,8 @@ it('a spawn with a monitor allocates a process, a monitor and the message `Down`
       }),
   );
   expect(ends).toBe(330 * 200);
-  // In December 2026, a spawn took 1,770 bytes, and 2,340 on Node.js 24.
-  expect(bytes).toBeLessThan(HAS_CONTEXT ? 2_650 : 2_000);
+  // In December 2026, a spawn took 2,340 bytes.
+  expect(bytes).toBeLessThan(2_650);
 });
 
 it('a message to another node needs little memory to be sent and received', async () => {

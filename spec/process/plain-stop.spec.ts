@@ -95,7 +95,7 @@ describe('a plain stop()', () => {
     expect(await answers).toEqual([[1, 2], 1, 'done', 'done']);
   });
 
-  describe.each([true, false])('with asyncContext %s', (asyncContext) => {
+  describe('with the async context', () => {
     const deep = async (levels: number, call: () => unknown): Promise<unknown> =>
       levels === 0 ? sleep(100).then(call) : await deep(levels - 1, call);
     const ways = {
@@ -116,7 +116,7 @@ describe('a plain stop()', () => {
     it.each(Object.keys(ways).flatMap((way) => [undefined, 2_000].map((drain) => [way, drain])))(
       'lets running and queued handlers call through node %s, with the drain %s, and refuses other calls',
       async (way, drain) => {
-        node = await cluster.start('b', { asyncContext });
+        node = await cluster.start('b');
         const ledger = node.client(Worker, node.spawn(Worker));
         const payer = node.spawn(actor('payer', () => ({ pay: () => ways[way](() => ledger.work(10)) })));
         const paid = Promise.all([node.call(payer, 'pay'), node.call(payer, 'pay')]);
@@ -128,6 +128,17 @@ describe('a plain stop()', () => {
         await cluster.run(stopped);
       },
     );
+  });
+
+  it('without the async context, answers calls through self, and says so to a call through node', async () => {
+    node = await cluster.start('b', { asyncContext: false });
+    const ledger = node.spawn(Worker);
+    const Payer = actor('payer', () => ({ pay: () => sleep(100).then(() => node.call(ledger, 'work', 10)) }));
+    const refused = expect(node.call(node.spawn(Payer), 'pay')).rejects.toThrow('call through self');
+    const answer = node.call(node.spawn(Worker), 'ask', ledger as never, 'work', 10);
+    await stopMs();
+    await refused;
+    expect(await answer).toBe('done');
   });
 
   it("leaves another node's new calls to the key's next host", async () => {

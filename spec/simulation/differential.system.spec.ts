@@ -13,7 +13,6 @@ import { KNOWN } from './differential/known.ts';
 const FOLDER = join(import.meta.dirname, 'differential');
 const MAIN = join(FOLDER, 'main.mjs');
 const SEEDS = [1, 2];
-const RELEASE = Number.parseInt(process.versions.node, 10);
 
 /** Both return the lines of the output, and a last line that says how the process has ended. */
 function runReally(env: Record<string, string>): Promise<string[]> {
@@ -69,10 +68,7 @@ describe.each(areas)('$area', ({ area, batched, alone }) => {
   }
 
   for (const name of [...batched, ...alone]) {
-    const known = KNOWN.find(
-      ({ programs, releases }) =>
-        programs.includes(`${area}: ${name}`) && (releases?.includes(RELEASE) ?? true),
-    );
+    const known = KNOWN.find(({ programs }) => programs.includes(`${area}: ${name}`));
     it(`"${name}" ${known ? 'differs, as the manual says' : 'does the same really and simulated'}`, async () => {
       const real = await really(name);
       // A mistake in a program would be the same on both sides, and compare nothing.

@@ -286,20 +286,16 @@ describe('a program', () => {
     expect(found).toBe('tea');
   });
 
-  it.runIf(Number.parseInt(process.versions.node, 10) >= 22)(
-    'keeps the commits of node:sqlite in its folder, and loses its open transaction',
-    async () => {
-      const open = () => new (process.getBuiltinModule('node:sqlite').DatabaseSync)('data/db');
-      const write = () => {
-        fs.mkdirSync('data');
-        open().exec('create table t (a); insert into t values (1); begin; insert into t values (2)');
-      };
-      const look = () => JSON.stringify(open().prepare('update t set a = a returning a').all());
-      expect(await outcomes(write, { look, seeds: 4 })).toEqual(['[{"a":1}]']);
-      const { backup, DatabaseSync } = process.getBuiltinModule('node:sqlite');
-      if (backup === undefined) return;
-      const copy = () => process.getBuiltinModule('node:sqlite').backup(new DatabaseSync(':memory:'), 'copy');
-      expect(await outcomes(copy, { look: () => fs.readdirSync('.').join(), seeds: 1 })).toEqual(['copy']);
-    },
-  );
+  it('keeps the commits of node:sqlite in its folder, and loses its open transaction', async () => {
+    const open = () => new (process.getBuiltinModule('node:sqlite').DatabaseSync)('data/db');
+    const write = () => {
+      fs.mkdirSync('data');
+      open().exec('create table t (a); insert into t values (1); begin; insert into t values (2)');
+    };
+    const look = () => JSON.stringify(open().prepare('update t set a = a returning a').all());
+    expect(await outcomes(write, { look, seeds: 4 })).toEqual(['[{"a":1}]']);
+    const { DatabaseSync } = process.getBuiltinModule('node:sqlite');
+    const copy = () => process.getBuiltinModule('node:sqlite').backup(new DatabaseSync(':memory:'), 'copy');
+    expect(await outcomes(copy, { look: () => fs.readdirSync('.').join(), seeds: 1 })).toEqual(['copy']);
+  });
 });

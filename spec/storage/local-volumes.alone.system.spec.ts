@@ -95,7 +95,7 @@ describe('local()', () => {
   it.each([
     ['has moved to a shared volume', (root) => mount(FUSE, root), 'it is on FUSE'],
     ['meets an older SQLite', () => pretend(process.versions, 'sqlite', '3.47.2'), 'has SQLite 3.47.2'],
-    ['meets no SQLite', () => pretend(process, 'getBuiltinModule', undefined), 'has no node:sqlite'],
+    ['meets no SQLite', () => pretend(process, 'getBuiltinModule', () => undefined), 'has no node:sqlite'],
   ])('refuses a database that %s', async (_title, change, why) => {
     const root = mount(EXT4);
     await states(local(root)).put('order/1', 1);

@@ -3,11 +3,11 @@ import fs, { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { syncBuiltinESMExports } from 'node:module';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { entity, type Storage, sqlite } from '../../src/index.ts';
 import { abilitiesOf } from '../../src/storage/abilities.ts';
 import { writeBackup } from '../../src/storage/backup/index.ts';
-import type { Database } from '../../src/storage/sqlite/appends.ts';
 import { DATA_TABLES, load } from '../../src/storage/sqlite/file.ts';
 import { COPY, TRASH } from '../../src/storage/sqlite/rewrite-names.ts';
 import { Nodes } from '../support/nodes.ts';
@@ -25,7 +25,7 @@ function newStorage() {
   return { file, storage };
 }
 
-function using<T>(file: string, work: (database: Database) => T): T {
+function using<T>(file: string, work: (database: DatabaseSync) => T): T {
   const database = new (load().DatabaseSync)(file);
   try {
     database.exec('PRAGMA synchronous = OFF');
@@ -244,7 +244,7 @@ describe('the rewrite of tables in SQLite', () => {
     const { prototype } = load().DatabaseSync;
     const { prepare } = prototype;
     const plans = new Set<unknown>();
-    const spy = vi.spyOn(prototype, 'prepare').mockImplementation(function (this: Database, sql) {
+    const spy = vi.spyOn(prototype, 'prepare').mockImplementation(function (this: DatabaseSync, sql) {
       if (String(sql).includes('FROM entity_terms WHERE'))
         plans.add(prepare.call(this, `EXPLAIN QUERY PLAN ${sql}`).get().detail);
       return prepare.call(this, sql);

@@ -33,10 +33,10 @@ describe('files()', () => {
 it('files() loses no acknowledged save of several programs that are killed', () =>
   expectKillsLoseNothing('files', join(folder, 'programs')));
 
-it('sqlite() says which version of Node.js it needs', () => {
+it('sqlite() says which module it needs', () => {
   const asked = vi.spyOn(process, 'getBuiltinModule').mockReturnValue(undefined);
   onTestFinished(() => asked.mockRestore());
-  expect(() => sqlite('x.db')).toThrow(/Node\.js 22\.13 or later, and this is v/);
+  expect(() => sqlite('x.db')).toThrow(/needs node:sqlite.*use local/);
 });
 
 describe('copies()', () => {

@@ -23,8 +23,6 @@ export class ActorSelf extends Self {
    * answer, it is `self.signal`. So pass the signal to helpers: a helper outside the actor that reads it
    * after an `await` may get `self.signal`. A caller that ends or loses its connection cancels nothing, and
    * neither does a caller on an Erlang node.
-   *
-   * An actor that reads it uses `AsyncLocalStorage`. Up to Node.js 22, that slows each `await` of the app.
    */
   get callSignal(): AbortSignal {
     return this.#behaviour.callSignal ?? this.signal;

@@ -43,7 +43,7 @@ export interface LiveOptions {
    * the server speaks another protocol. The client then tries again. @default console.error
    */
   readonly onError?: (error: unknown) => void;
-  /** The WebSocket class. On Node.js 20, pass that of the package `ws`. @default that of the platform */
+  /** The WebSocket class. @default that of the platform */
   readonly WebSocket?: new (
     url: string,
     protocols?: string[],

@@ -70,8 +70,6 @@ export function detachedScope(tracing: Tracing | undefined, rejections: Rejectio
  * await node.stop();
  * ```
  *
- * It uses `AsyncLocalStorage`. Up to Node.js 22, that makes each `await` of the program slower.
- *
  * @param values - are copied as JSON, of at most 16,384 characters
  * @throws OptionsError if the values are too long, or are no JSON
  */

@@ -169,7 +169,7 @@ export interface Host {
   memory(): HostMemory;
   /** Absent in a simulation, whose runs must not depend on the garbage collector. @internal */
   readonly heap?: Heap;
-  /** The runtime, with its version: `Node.js 24.11.0`. Absent in a simulation. */
+  /** The runtime, with its version: `Node.js 26.15.1`. Absent in a simulation. */
   readonly software?: string;
   /**
    * Returns how long the event loop has worked and waited, in milliseconds. Absent if the platform does not
@@ -242,8 +242,6 @@ export interface NetworkInterface {
  * `asyncContext` is on.
  */
 export interface Rejections {
-  /** The default of the option `asyncContext`. */
-  readonly onByDefault: boolean;
   /** Starts the reports. They continue until the program ends. Several nodes of a program may call it. */
   listen(): void;
   /**

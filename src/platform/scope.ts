@@ -14,15 +14,10 @@ export interface Scope {
 
 const TYPE = 'Beamish';
 
-/** Before Node.js 24, `enterWith` changes the current resource for good. This can go with Node.js 22. */
-const HAS_MUTABLE_RESOURCES = Number.parseInt(process.versions.node, 10) < 24;
-
 /** Does what `AsyncLocalStorage.snapshot()` does, which takes ten times as long to run. */
 class ResourceScope extends AsyncResource implements Scope {
   run<T, R>(fn: (arg: T) => R, arg?: T): R {
-    return HAS_MUTABLE_RESOURCES
-      ? this.runInAsyncScope(isolated<T, R>, undefined, fn, arg)
-      : this.runInAsyncScope(fn, undefined, arg);
+    return this.runInAsyncScope(fn, undefined, arg);
   }
 }
 

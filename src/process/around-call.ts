@@ -40,7 +40,7 @@ export interface IncomingCall {
  * A queue loses such stores, so bind its whole job: `queue.add(AsyncResource.bind(() => next()))`. Without
  * that, the method still gets its caller's context, or the call fails if that cannot be known. Declare
  * middleware `async` if it waits before `next()`: otherwise Beamish may be unable to check the context of the
- * first call. Up to Node.js 22, such middleware makes each `await` slower, as `withContext()` does.
+ * first call.
  *
  * ```ts
  * import { actor, ReplyError, startNode, withContext } from 'beamish';

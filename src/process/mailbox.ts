@@ -17,8 +17,6 @@ export class Mailbox<T = unknown> {
    * The latest message, while its process still handles it. Only set if the handler has returned a promise.
    */
   handling: T | undefined = undefined;
-  /** Resolves when the process has finished that message. */
-  finished: PromiseLike<void> | undefined = undefined;
 
   push(item: T): void {
     if (this.length === this.#slots.length) this.#resize(2 * this.length);

@@ -13,7 +13,6 @@ import { isPromise } from '../platform/listeners.ts';
 import type { Scope } from '../platform/scope.ts';
 import { Pid, type Ref } from '../term/identifiers.ts';
 import type { Tuple } from '../term/tuple.ts';
-import { markHandler } from './awaiting-handlers.ts';
 import type { StorageTime } from './call-timing.ts';
 import type { At } from './destination.ts';
 import type { Backlog } from './long-mailboxes.ts';
@@ -504,7 +503,6 @@ export class Process implements Runnable, Caller, RejectionOwner {
     this.state = READY;
     if (this.mailbox === undefined) return;
     this.mailbox.handling = undefined;
-    this.mailbox.finished = undefined;
     if (this.mailbox.length > 0) this.system.scheduler.enqueue(this);
   }
 
@@ -525,11 +523,10 @@ export class Process implements Runnable, Caller, RejectionOwner {
         const result = behaviour.handle(message);
         if (isPromise(result)) {
           mailbox.handling = message;
-          mailbox.finished = result.then(
+          result.then(
             () => this.#handled(),
             (error) => this.system.fail(this, error),
           );
-          if (this.system.draining) markHandler(mailbox.finished);
           this.#awaits();
           scheduler.spend();
           return;

@@ -43,7 +43,7 @@ export function callersFile(): string | undefined {
   return path?.startsWith(here) ? path.slice(here.length).replaceAll(sep, '/') : path;
 }
 
-/** From Node.js 24 on, its test runner passes all options on, also those with their default value. */
+/** The test runner of Node.js passes all options on, also those with their default value. */
 function givenOptions(): string[] {
   if (process.env.NODE_TEST_CONTEXT === undefined) return process.execArgv;
   const isKept = /^--(?:import|require|(?:experimental-)?loader|conditions|env-file[\w-]*)=/;

@@ -59,9 +59,8 @@ export function catchErrorsOf(owner: SimProcess): void {
 
 export function simRejections(owner: SimProcess, clock: VirtualClock): Rejections | undefined {
   if (rejections === undefined) return undefined;
-  const { onByDefault, listen, run, scope, current } = rejections;
+  const { listen, run, scope, current } = rejections;
   return {
-    onByDefault,
     listen() {
       begin();
       owner.onEnd(end);

@@ -6,12 +6,11 @@
  *
  * The server emits `upgrade` only if it has a listener. But with a listener, it also takes requests that only
  * offer another protocol, as Java's client offers HTTP/2. If ours is the only listener, these must stay
- * ordinary requests: `shouldUpgradeCallback` says so, or `giveBack` where the server does not have that.
+ * ordinary requests: `shouldUpgradeCallback` says so.
  */
 import type { IncomingMessage, Server } from 'node:http';
 import { Server as NetServer } from 'node:net';
 import type { Duplex } from 'node:stream';
-import { Server as TlsServer } from 'node:tls';
 import { wrongOption } from '../checks.ts';
 import { shared } from '../copies.ts';
 import { OptionsError } from '../errors.ts';
@@ -59,8 +58,6 @@ export function takePath(server: Server, path: string, upgrade: Upgrade): () => 
 
 function take(server: Server): Taken {
   const paths = new Map<string, Upgrade>();
-  /** The request that the server reads again, by its socket. */
-  const givenBack = new WeakMap<Duplex, IncomingMessage>();
   const ours = ({ headers, url }: IncomingMessage): Upgrade | undefined =>
     headers.upgrade?.toLowerCase() === 'websocket' ? paths.get(url!.split('?', 1)[0]!) : undefined;
   const hasOthers = (): boolean => server.listeners('upgrade').some((other) => other !== listener);
@@ -68,25 +65,16 @@ function take(server: Server): Taken {
   const listener: Upgrade = (request, socket, head) => {
     const upgrade = ours(request);
     if (upgrade !== undefined) upgrade(request, socket, head);
-    else if (!hasOthers()) {
-      givenBack.set(socket, request);
-      giveBack(server, request, socket, head);
-    }
+    // Only a `shouldUpgradeCallback` that has replaced ours lets such a request through.
+    else if (!hasOthers()) socket.destroy();
   };
   server.on('upgrade', listener);
 
   const unwrapEmit = wrap(server, 'emit', (args, emit) => {
     const [event, request, socket, head] = args as [string, ...Parameters<Upgrade>];
-    if (event === 'upgrade' && ours(request) !== undefined) {
-      listener(request, socket, head);
-      return true;
-    }
-    const first = REQUEST_EVENTS.has(event) ? givenBack.get(request?.socket) : undefined;
-    if (first !== undefined) {
-      givenBack.delete(request.socket);
-      Object.assign(request, { headers: first.headers, rawHeaders: first.rawHeaders });
-    }
-    return emit();
+    if (event !== 'upgrade' || ours(request) === undefined) return emit();
+    listener(request, socket, head);
+    return true;
   });
   // The server keeps this option of `createServer()` as a property. The user's own function still decides.
   const unwrapChoice = wrap(
@@ -102,8 +90,6 @@ function take(server: Server): Taken {
   };
   return { paths, release };
 }
-
-const REQUEST_EVENTS = new Set(['request', 'checkContinue', 'checkExpectation']);
 
 type Method = (...args: unknown[]) => unknown;
 
@@ -132,17 +118,4 @@ function wrap(
     if (own === undefined) delete methods[name];
     else methods[name] = own;
   };
-}
-
-/**
- * Lets the server read the request again, without the header `Upgrade`. This can go when all supported
- * releases of Node.js have `shouldUpgradeCallback`; 20 does not.
- */
-function giveBack(server: Server, request: IncomingMessage, socket: Duplex, head: Buffer): void {
-  const { method, url, httpVersion, rawHeaders } = request;
-  const lines = [`${method} ${url} HTTP/${httpVersion}`];
-  for (let at = 0; at < rawHeaders.length; at += 2)
-    if (rawHeaders[at]!.toLowerCase() !== 'upgrade') lines.push(`${rawHeaders[at]}: ${rawHeaders[at + 1]}`);
-  socket.unshift(Buffer.concat([Buffer.from(`${lines.join('\r\n')}\r\n\r\n`, 'latin1'), head]));
-  server.emit(server instanceof TlsServer ? 'secureConnection' : 'connection', socket);
 }

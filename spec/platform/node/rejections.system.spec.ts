@@ -9,8 +9,6 @@ import { startNode } from '../../../src/index.ts';
 import { platformEnv } from '../../../src/platform/node/index.ts';
 import { compiled } from '../../support/compiled.ts';
 
-const ON_BY_DEFAULT = Number.parseInt(process.versions.node, 10) >= 24;
-
 interface Outcome {
   readonly said: unknown[];
   readonly stderr: string;
@@ -194,8 +192,8 @@ describe('without asyncContext', () => {
   });
 });
 
-it('asyncContext is on by default since Node.js 24, and refused if the runtime does not support it', async () => {
-  expect((await play('defaults')).said).toEqual([{ listeners: ON_BY_DEFAULT ? 2 : 0 }]);
+it('asyncContext is on by default, and refused if the runtime does not support it', async () => {
+  expect((await play('defaults')).said).toEqual([{ listeners: 2 }]);
   const { rejections: _none, ...env } = platformEnv();
   const options = { name: 'a@127.0.0.1', cookie: 'k', listen: false, epmd: { mode: 'off' }, env } as const;
   await expect(startNode({ ...options, asyncContext: true })).rejects.toThrow(/^asyncContext: .*leave/);

@@ -4,8 +4,6 @@ interface Difference {
   readonly limit: string;
   /** `area: name` */
   readonly programs: readonly string[];
-  /** The releases of Node.js on which they differ. @default all */
-  readonly releases?: readonly number[];
 }
 
 export const KNOWN: readonly Difference[] = [

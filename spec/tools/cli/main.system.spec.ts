@@ -420,6 +420,15 @@ it('`beamish start` writes log lines of level info and above to stderr', async (
   expect(log).not.toContain(' debug ');
 });
 
+it('start --load says what a TypeScript file lacks', async () => {
+  const load = async (name: string, code: string): Promise<string> => {
+    await writeFile(join(directory, name), code);
+    return (await run('start', '--load', join(directory, name))).err;
+  };
+  expect(await load('enum.mts', 'export enum Size { small }')).toMatch(/enum.*--import tsx/);
+  expect(await load('importer.mts', "import './absent.ts';")).toMatch(/Cannot find module .*absent\.ts/);
+});
+
 it.runIf(existsSync('/dev/full'))(
   'a full disk causes an error on stderr and the exit code 1',
   { tags: 'slow' },

@@ -201,7 +201,7 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    *
    * The end of the body aborts its open steps. The run waits only for steps that the body began just before
    * it returned or whose promise it never used, and for all steps after a cancellation. An async helper that
-   * fails before it is awaited causes no unhandled rejection, except on Bun.
+   * fails before it is awaited causes no unhandled rejection, except before Bun 1.5.
    *
    * **Crash loops.** When a Node.js process dies, Beamish counts a crash against each unfinished step and
    * alarm that began in the minute before. The count is cleared when that work succeeds, or runs for a minute

@@ -13,8 +13,7 @@ import { deepSite, foreignPlaces, lineOfUser, whereIs } from './lines.ts';
 
 type Fail = (text: string, step?: string) => void;
 
-/** Node.js 20 lacks `created`. Its `start` comes a moment later, when the stack has lost the user's line. */
-const HTTP_CHANNELS = ['undici:request:create', 'http.client.request.created', 'http.client.request.start'];
+const HTTP_CHANNELS = ['undici:request:create', 'http.client.request.created'];
 
 /** The timestamp of a log line does not reach the body. */
 const LOGGER = /^node:internal\/console|[\\/]node_modules[\\/](?:pino|winston|bunyan|consola|debug)[\\/]/;

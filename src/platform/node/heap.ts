@@ -1,6 +1,6 @@
 /**
  * Tells how full V8's old space is. An OS process dies when that space is full, which can be far below
- * `heap_size_limit`: that limit includes the young generation, 192 MB on Node.js 24.
+ * `heap_size_limit`: that limit includes the young generation, which can be large.
  *
  * Only the size after a full collection counts, because the rest may be garbage. Watching collections makes
  * each of them slower, so that begins only when much of the space is used.
@@ -108,7 +108,7 @@ const NOTABLE = 0.02;
 
 /**
  * V8 limits the pages of old objects, with their gaps. The young objects of the work will move there. Gaps
- * count in full, although some work would fit into them: Node.js 20 can run out of memory first.
+ * count in full, although some work would fit into them: V8 can run out of memory first.
  */
 function occupiedBytes(): number {
   let bytes = 0;

@@ -59,7 +59,7 @@ function listen(): void {
 function actLikeNodeJs(reason: unknown): void {
   const mode = rejectionMode();
   if (mode === 'throw') {
-    // Before Node.js 24, the error of a microtask has lost the context that names a guilty step.
+    // On Bun, the error of a microtask has lost the context that names a guilty step.
     onUncaught(reason);
     // An error thrown in the listener itself would delay the reports of other rejections.
     queueMicrotask(() => {
@@ -84,19 +84,12 @@ function rejectionMode(): string {
   return [...flags.matchAll(/--unhandled-rejections[= ](\S+)/g)].at(-1)?.[1] ?? 'throw';
 }
 
-/**
- * Undefined on Bun, which calls the listeners outside of the context of the rejection (oven-sh/bun#40223).
- *
- * Before Node.js 24 it is off by default, because `AsyncLocalStorage` makes each `await` of the program
- * slower.
- */
-export const rejections: Rejections | undefined =
-  process.versions.bun !== undefined
-    ? undefined
-    : {
-        onByDefault: Number.parseInt(process.versions.node, 10) >= 24,
-        listen,
-        run: (owner, fn, arg) => context.run(owner, fn, arg),
-        scope: (owner) => context.run(owner, currentScope),
-        current: () => context.getStore(),
-      };
+/** Undefined before Bun 1.5, which calls the listeners outside of the context of the rejection. */
+export const rejections: Rejections | undefined = /^1\.[0-4]\./.test(process.versions.bun ?? '')
+  ? undefined
+  : {
+      listen,
+      run: (owner, fn, arg) => context.run(owner, fn, arg),
+      scope: (owner) => context.run(owner, currentScope),
+      current: () => context.getStore(),
+    };

@@ -20,9 +20,7 @@ export const speaksNoTls = (cause: Error): boolean => tlsReason(cause)?.startsWi
 
 const NO_TLS = 'it does not speak TLS (option tls)';
 const UNTRUSTED = 'its certificate is not signed by an authority that we trust (option tls.ca)';
-/**
- * The codes are those of Node.js 20. Later releases, with OpenSSL 3.5, use `SSL/TLS_ALERT` for `SSLV3_ALERT`.
- */
+/** OpenSSL 3.5 writes `SSL/TLS_ALERT` where other TLS libraries write `SSLV3_ALERT`. */
 const REASONS: Readonly<Record<string, string>> = {
   CERT_HAS_EXPIRED: 'its certificate has expired',
   CERT_NOT_YET_VALID: 'its certificate is not valid yet',

@@ -8,23 +8,16 @@ import type { Worker, WorkerOptions, Workers } from '../index.ts';
 
 const PARENT_CHECK_MS = 1_000;
 
-/** The package with which Node.js 20 reads TypeScript. */
-const TSX = JSON.stringify('tsx/esm/api');
-
 /**
  * Loads the module of the actor. The module imports this package, which contains the code that runs the actor
  * (`actor/behaviour.ts`). So a bundled module needs no other file.
  *
- * This program is text, because bundlers would leave out a separate file. Before Node.js 22.18,
- * `--import tsx` has no effect in a thread, so we start tsx there, if it is installed. Remove this when
- * Node.js itself reads TypeScript in all releases that we support.
+ * This program is text, because bundlers would leave out a separate file.
  */
 const LOAD = `
 globalThis[Symbol.for('beamish.isWorker')] = true;
-const canRead = (url) => !/\\.[cm]?ts$/.test(url) || process.features.typescript;
 const load = (url, port) =>
-  (canRead(url) ? Promise.resolve() : import(${TSX}).then((tsx) => tsx.register(), () => {}))
-    .then(() => import(url))
+  import(url)
     .then(async (module) => {
       const runtime = globalThis[Symbol.for('beamish.worker')];
       if (runtime === undefined) throw new Error('the module does not import beamish');
@@ -37,7 +30,7 @@ const load = (url, port) =>
 `;
 
 const THREAD = `${LOAD}
-const { parentPort, workerData } = process.getBuiltinModule?.('node:worker_threads') ?? require('node:worker_threads');
+const { parentPort, workerData } = process.getBuiltinModule('node:worker_threads');
 // A message that cannot be read belongs to a call that would never end, so the thread ends.
 parentPort.on('messageerror', (error) => { throw error; });
 load(workerData.url, {

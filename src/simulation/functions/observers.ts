@@ -11,8 +11,6 @@ import type { Call, Replacement } from './replace.ts';
 type Listener = (...args: unknown[]) => unknown;
 
 interface Store {
-  run(value: unknown, next: () => unknown): unknown;
-  /** Newer releases of Node.js call this instead of `run`. */
   withScope(value: unknown): Disposable;
 }
 
@@ -78,7 +76,6 @@ const CHANNELS: readonly Replacement[] = [
     const { guest } = call;
     const [store, transform] = call.args as [Store, Listener?];
     const own: Store = {
-      run: (value, next) => (isRunning(guest) ? store.run(value, next) : next()),
       withScope: (value) => (isRunning(guest) ? store.withScope(value) : { [Symbol.dispose]() {} }),
     };
     call.real([own, transform && onlyIn(guest, transform)]);

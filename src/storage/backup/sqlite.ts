@@ -3,11 +3,11 @@
  * may open a live database: when `node:fs` closes the file, this OS process loses all its locks on it.
  */
 import { accessSync, constants } from 'node:fs';
+import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
 import { Worker } from 'node:worker_threads';
 import { DamagedError } from '../reader.ts';
 import { damagedRow } from '../rows.ts';
-import type { Database } from '../sqlite/appends.ts';
 import { checkedState, damagedKey, HEAD_COLUMNS, type HeadRow, unsealed } from '../sqlite/checksums.ts';
 import { COLUMNS, checkTables, hasLog, isLocked, load, USER_TABLES } from '../sqlite/file.ts';
 import { fromText } from '../sqlite/key-text.ts';
@@ -37,10 +37,10 @@ try {
 function query(file: string, sql: string, ...values: readonly string[]): Promise<unknown[]> {
   return new Promise((resolve, reject) => {
     let result: unknown[] | object = { message: 'the thread of SQLite was stopped' };
-    // The thread needs no loader of the program, and would repeat the warning about `node:sqlite`.
+    // The thread needs no loader of the program.
     new Worker(PROGRAM, {
       eval: true,
-      execArgv: ['--no-warnings'],
+      execArgv: [],
       env: {},
       // As in `connectToRead`, the log of a crashed program stays as it is.
       workerData: { file, readOnly: hasLog(file), sql, values },
@@ -102,13 +102,11 @@ const VALUES = {
 };
 
 /** Compares the checksums, so that a backup with a damaged value does not take the place of a sound one. */
-async function checkValues(copy: Database, file: string): Promise<void> {
+async function checkValues(copy: DatabaseSync, file: string): Promise<void> {
   let pausedMs = performance.now();
   for (const [table, sql] of Object.entries(VALUES)) {
     if (copy.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(table) === undefined) continue;
-    // The variable keeps the statement alive, which the iterator of Node.js 22.13 does not.
-    const statement = copy.prepare(sql);
-    for (const row of statement.iterate()) {
+    for (const row of copy.prepare(sql).iterate()) {
       try {
         if (table === 'entities') checkedState(row.key as string, row as unknown as HeadRow);
         else unsealed(row.bytes, row.rowKey as string | undefined);

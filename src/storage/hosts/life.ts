@@ -1,9 +1,9 @@
 /** Proofs that an OS process lives: its pid with its start time, and a lock that ends with the process. */
 import { readFileSync, readlinkSync } from 'node:fs';
 import { hostname } from 'node:os';
+import type { DatabaseSync } from 'node:sqlite';
 import { threadId } from 'node:worker_threads';
 import { isCode } from '../files/disk.ts';
-import type { Database } from '../sqlite/appends.ts';
 import { isLocked } from '../sqlite/file.ts';
 import { openLockWatch } from '../sqlite/locks.ts';
 import { findSqlite } from '../sqlite/sharing.ts';
@@ -90,7 +90,7 @@ export function takeLock(file: string): Lock {
 
 /** Returns undefined if this process cannot find out. */
 export function isLockHeld(file: string): boolean | undefined {
-  let database: Database | undefined;
+  let database: DatabaseSync | undefined;
   try {
     database = new (findSqlite()!.DatabaseSync)(file);
     database.exec('PRAGMA schema_version');

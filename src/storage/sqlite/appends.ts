@@ -2,31 +2,19 @@
  * The events and receipts of a key in `sqlite()`. The row of the key in `entities` has the head. The two
  * tables are created when they are first needed.
  */
+import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import { ABSENT_MARKS, type Appended, type Head, MARK, type Receipt, type StoredEvent } from '../appended.ts';
 import type { StateCodec } from '../state-codec.ts';
 import { sealed, unsealed } from './checksums.ts';
 import { createIndex } from './rewrite-names.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
 
-/** The parts of `node:sqlite` that we use. The types of Node.js 20 do not have this module. */
-export interface Database {
-  exec(sql: string): void;
-  prepare(sql: string): Statement;
-  close(): void;
-  /** Since Node.js 22.16. */
-  readonly isTransaction?: boolean;
-}
+export type Prepared<Sql> = Readonly<Record<keyof Sql, StatementSync>>;
 
-export interface Statement {
-  get(...values: readonly unknown[]): Record<string, unknown> | undefined;
-  all(...values: readonly unknown[]): readonly Record<string, unknown>[];
-  iterate(): Iterable<Record<string, unknown>>;
-  run(...values: readonly unknown[]): { readonly changes: number | bigint };
-}
-
-export type Prepared<Sql> = Readonly<Record<keyof Sql, Statement>>;
-
-export function prepareAll<Sql extends Record<string, string>>(database: Database, sql: Sql): Prepared<Sql> {
+export function prepareAll<Sql extends Record<string, string>>(
+  database: DatabaseSync,
+  sql: Sql,
+): Prepared<Sql> {
   const prepared = Object.entries(sql).map(([name, text]) => [name, database.prepare(text)]);
   return Object.fromEntries(prepared) as Prepared<Sql>;
 }
@@ -100,11 +88,11 @@ export function decodeLists(
 
 /** It lasts as long as one connection, or until a transaction fails. `key` is the text of its column. */
 export class AppendedRows {
-  readonly #database: Database;
-  #hasTables: Statement | undefined;
+  readonly #database: DatabaseSync;
+  #hasTables: StatementSync | undefined;
   #statements: Prepared<typeof STATEMENTS> | undefined;
 
-  constructor(database: Database) {
+  constructor(database: DatabaseSync) {
     this.#database = database;
   }
 

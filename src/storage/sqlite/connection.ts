@@ -14,10 +14,10 @@
  * commit is followed by a checkpoint. If they keep a deleted log in use, nothing is written.
  */
 import { accessSync, constants } from 'node:fs';
+import type { DatabaseSync } from 'node:sqlite';
 import { shared } from '../../copies.ts';
 import { simulated } from '../../platform/simulated.ts';
 import type { StorageWarning } from '../abilities.ts';
-import type { Database } from './appends.ts';
 import {
   checkReadable,
   explained,
@@ -41,7 +41,7 @@ const RESCUE_MS = 250;
 export class RepairPendingError extends Error {}
 
 interface Opened {
-  readonly database: Database;
+  readonly database: DatabaseSync;
   readonly place: string;
   /** Undefined in a simulation, whose runs must not depend on the real machine. */
   readonly log: WriteAheadLog | undefined;
@@ -56,7 +56,7 @@ export interface ConnectionHooks {
   readonly acceptsAppLocks: boolean;
   /** Whether a missing or empty database is a new one. Otherwise it has been lost. */
   mayCreate(): boolean;
-  connected(database: Database): void;
+  connected(database: DatabaseSync): void;
   /** Called as soon as something has endangered the data. */
   endangered(warning: StorageWarning): void;
 }
@@ -68,7 +68,7 @@ export class Connection {
   readonly #hooks: ConnectionHooks;
   #opened: Opened | undefined;
   /** Recognizes the database that was opened first. */
-  #isFirst: ((database: Database) => boolean) | undefined;
+  #isFirst: ((database: DatabaseSync) => boolean) | undefined;
   /** The loss that was reported, until a repair has succeeded. */
   #reported: Loss | undefined;
 
@@ -82,7 +82,7 @@ export class Connection {
   }
 
   /** Returns the open database. Do not call this inside a transaction. */
-  use(): Database {
+  use(): DatabaseSync {
     if (this.#isReplaced()) this.close();
     const loss = this.#opened?.log?.deletedFile();
     if (loss !== undefined) this.#repair(loss);
@@ -167,7 +167,7 @@ export class Connection {
     }
   }
 
-  #watch(database: Database, log: WriteAheadLog | undefined): Opened {
+  #watch(database: DatabaseSync, log: WriteAheadLog | undefined): Opened {
     const timer = log && setInterval(() => this.#upkeep(log), UPKEEP_MS).unref();
     if (log?.beganLocked) this.#reported = undefined;
     const opened: Opened = {
@@ -240,8 +240,8 @@ function repair({ place, log }: Opened, file: string, loss: Loss, waitMs: number
  * The last connection deletes the log by its name, which may by now be that of a crashed process's new log.
  * A read-only connection deletes nothing. So this function opens one, which the caller must close last.
  */
-function keepLog(file: string): Database | undefined {
-  let keeper: Database | undefined;
+function keepLog(file: string): DatabaseSync | undefined {
+  let keeper: DatabaseSync | undefined;
   try {
     keeper = new (load().DatabaseSync)(file, { readOnly: true });
     keeper.exec('PRAGMA schema_version');

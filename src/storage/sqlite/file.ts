@@ -1,9 +1,10 @@
 /** The database file of `sqlite()`: its format, how it is opened, and what its errors mean. */
 import { existsSync, rmSync, statfsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
 import { messageOf, OptionsError } from '../../errors.ts';
 import { MissingStorageError } from '../reader.ts';
-import { APPEND_TABLES, type Database } from './appends.ts';
+import { APPEND_TABLES } from './appends.ts';
 import { COPY, createIndex, dropMirrors, exists, REWRITE_TABLES } from './rewrite-names.ts';
 import { ROW_TABLES } from './rows.ts';
 import { findSqlite, type Sqlite } from './sharing.ts';
@@ -52,7 +53,7 @@ export const hasLog = (file: string): boolean =>
  * writes. But if the log has commits, for example after a crash, such a connection would move them into the
  * database when it closes.
  */
-export function connectToRead(file: string): Database | undefined {
+export function connectToRead(file: string): DatabaseSync | undefined {
   if (placeOf(file) === '')
     throw new MissingStorageError(`there is no file ${resolve(file)}. Give the file of sqlite()`);
   const database = new (load().DatabaseSync)(file, { readOnly: hasLog(file) });
@@ -88,7 +89,7 @@ export const LOST =
 export const REPLACED =
   'the database has been deleted or moved, and another one has its name now. Put it back. To use the other one, start the program again';
 
-const applicationIdOf = (database: Database): number =>
+const applicationIdOf = (database: DatabaseSync): number =>
   Number(database.prepare('PRAGMA application_id').get()!.application_id);
 
 /**
@@ -96,7 +97,7 @@ const applicationIdOf = (database: Database): number =>
  * `application_id` for that, because a new file can get the inode of a deleted one. The inode must do if the
  * database has tables of the user, who then owns that number, or if it cannot be written.
  */
-export function recognizerOf(database: Database, file: string): (later: Database) => boolean {
+export function recognizerOf(database: DatabaseSync, file: string): (later: DatabaseSync) => boolean {
   const isOurs = database.prepare(USER_TABLES).get() === undefined;
   if (isOurs && applicationIdOf(database) === 0) createId(database);
   const id = isOurs ? applicationIdOf(database) : 0;
@@ -108,7 +109,7 @@ export function recognizerOf(database: Database, file: string): (later: Database
   };
 }
 
-function createId(database: Database): void {
+function createId(database: DatabaseSync): void {
   const { id } = database.prepare('SELECT (random() & 0x7fffffff) | 1 AS id').get()!;
   try {
     database.exec('BEGIN IMMEDIATE');
@@ -116,12 +117,12 @@ function createId(database: Database): void {
     database.exec('COMMIT');
   } catch (error) {
     if (isLocked(error)) throw error;
-    if (database.isTransaction !== false) database.exec('ROLLBACK');
+    if (database.isTransaction) database.exec('ROLLBACK');
   }
 }
 
 /** Creates what is missing. @param mayCreate - whether the table of states may be missing too */
-export function prepareTables(database: Database, file: string, mayCreate: boolean): void {
+export function prepareTables(database: DatabaseSync, file: string, mayCreate: boolean): void {
   const { hasStates, needsFormat } = checkTables(database, file);
   // A copy without its log can lack the tables. A database that has never had a log has lost no states.
   const hasHadLog = (): boolean => database.prepare('PRAGMA journal_mode').get()!.journal_mode === 'wal';
@@ -137,7 +138,7 @@ export function prepareTables(database: Database, file: string, mayCreate: boole
 const SPACE_FACTOR = 1.25;
 
 /** Throws if the copy of a table could take the space that saves need. A copy first uses free pages. */
-export function checkSpace(database: Database, file: string): void {
+export function checkSpace(database: DatabaseSync, file: string): void {
   const sql = `SELECT (page_count - 2 * freelist_count) * page_size AS bytes
     FROM pragma_page_count, pragma_freelist_count, pragma_page_size`;
   const needed = SPACE_FACTOR * Number(database.prepare(sql).get()!.bytes);
@@ -156,7 +157,7 @@ export const USER_TABLES = `SELECT name FROM sqlite_master WHERE type = 'table' 
 
 /** @throws OptionsError if the database has another format, or belongs to another program */
 export function checkTables(
-  database: Database,
+  database: DatabaseSync,
   file: string,
 ): { readonly hasStates: boolean; readonly needsFormat: boolean } {
   const isOurs = database.prepare(USER_TABLES).all().length === 0;
@@ -176,7 +177,7 @@ export function checkTables(
 }
 
 /** Throws if the database as a whole cannot be read. One damaged key or page does not count. */
-export function checkReadable(database: Database): void {
+export function checkReadable(database: DatabaseSync): void {
   // Empties the cache, which would hide what has happened to the file.
   database.exec('PRAGMA shrink_memory');
   try {
@@ -218,6 +219,6 @@ export function load(): Sqlite {
   if (found !== undefined) return found;
   throw new OptionsError(
     'storage',
-    `sqlite() needs Node.js 22.13 or later, and this is ${globalThis.process.version}. Update Node.js, or use local()`,
+    'sqlite() needs node:sqlite, which this runtime lacks. Update the runtime, or use local()',
   );
 }

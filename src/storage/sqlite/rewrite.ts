@@ -12,7 +12,7 @@
  *
  * The database itself says how far the work is, so any OS process can do the next step, also after a crash.
  */
-import type { Database } from './appends.ts';
+import type { DatabaseSync } from 'node:sqlite';
 import { checkSpace, corruption, DATA_TABLES } from './file.ts';
 import { COPY, dropMirrors, exists, isOurIndex, MIRRORS, TIMES, TRASH, twinOf } from './rewrite-names.ts';
 
@@ -25,10 +25,10 @@ const STEP_BYTES = 500_000;
 export const REWRITE_PRAGMAS = { legacy_alter_table: 1, foreign_keys: 0 } as const;
 
 /** The `versionOf` each connection after its last step. */
-const versions = new WeakMap<Database, string>();
+const versions = new WeakMap<DatabaseSync, string>();
 
 /** Changes with each write of any connection. */
-function versionOf(database: Database): string {
+function versionOf(database: DatabaseSync): string {
   const sql = 'SELECT total_changes(), * FROM pragma_data_version, pragma_schema_version';
   return JSON.stringify(database.prepare(sql).get());
 }
@@ -48,9 +48,9 @@ class Table {
   readonly columns: readonly string[];
   /** The columns that identify a row. A rowid does not, because `REPLACE` and a backup change it. */
   readonly keys: readonly string[];
-  readonly #database: Database;
+  readonly #database: DatabaseSync;
 
-  constructor(database: Database, name: string) {
+  constructor(database: DatabaseSync, name: string) {
     const all = database.prepare('SELECT name, pk FROM pragma_table_info(?) ORDER BY pk, cid').all(name);
     const primary = all.filter(({ pk }) => pk !== 0).map((column) => quoted(column.name));
     this.#database = database;
@@ -105,7 +105,7 @@ class Table {
 }
 
 /** Does one step, in the caller's transaction, with `REWRITE_PRAGMAS`. Returns false if nothing was due. */
-export function rewriteStep(database: Database, file: string, nowMs: number): boolean {
+export function rewriteStep(database: DatabaseSync, file: string, nowMs: number): boolean {
   if (versions.get(database) !== versionOf(database)) noteWrite(database, nowMs);
   let hasWorked = true;
   if (exists(database, TRASH)) emptyTrash(database);
@@ -115,7 +115,7 @@ export function rewriteStep(database: Database, file: string, nowMs: number): bo
   return hasWorked;
 }
 
-function beginNext(database: Database, file: string, nowMs: number): boolean {
+function beginNext(database: DatabaseSync, file: string, nowMs: number): boolean {
   const sql = `SELECT name FROM ${TIMES} JOIN sqlite_master USING (name)
     WHERE written AND ms <= ? ORDER BY ms LIMIT 1`;
   const name = database.prepare(sql).get(nowMs - EVERY_MS)?.name as string | undefined;
@@ -127,19 +127,19 @@ function beginNext(database: Database, file: string, nowMs: number): boolean {
 }
 
 /** The tables keep their order, so short runs of a node do not rewrite the same table again and again. */
-export function makeAllDue(database: Database, nowMs: number): void {
+export function makeAllDue(database: DatabaseSync, nowMs: number): void {
   noteWrite(database, nowMs);
   database.prepare(`UPDATE ${TIMES} SET ms = min(ms, ?) - ${EVERY_MS}`).run(nowMs);
 }
 
 /** Turns an unfinished copy into trash. Its table is rewritten when it is due again. */
-export function abandonCopy(database: Database): void {
+export function abandonCopy(database: DatabaseSync): void {
   dropMirrors(database);
   if (exists(database, COPY)) database.exec(`ALTER TABLE ${COPY} RENAME TO ${TRASH}`);
 }
 
 /** Also starts the wait of new tables, and of those whose time came from a wrong clock. */
-function noteWrite(database: Database, nowMs: number): void {
+function noteWrite(database: DatabaseSync, nowMs: number): void {
   database.exec(
     `CREATE TABLE IF NOT EXISTS ${TIMES} (name TEXT PRIMARY KEY, ms REAL, written) WITHOUT ROWID`,
   );
@@ -150,7 +150,7 @@ function noteWrite(database: Database, nowMs: number): void {
   database.prepare(sql).run(nowMs);
 }
 
-function beginCopy(database: Database, table: Table): void {
+function beginCopy(database: DatabaseSync, table: Table): void {
   const { name, columns, keys } = table;
   database.exec(`CREATE TABLE ${COPY} ${bodyOf(table.definitions('table')[0]!)}`);
   // A program that knows only the first name of an index has created that index again.
@@ -169,7 +169,7 @@ function beginCopy(database: Database, table: Table): void {
     database.exec(`CREATE TRIGGER ${COPY}_${event} AFTER ${event} ON ${name} BEGIN ${body} END`);
 }
 
-function copyRows(database: Database): void {
+function copyRows(database: DatabaseSync): void {
   const source = database.prepare(`SELECT tbl_name FROM sqlite_master WHERE name = '${COPY}_insert'`).get();
   const table = new Table(database, String(source?.tbl_name));
   const { name, columns, keys } = table;
@@ -201,7 +201,7 @@ function copyRows(database: Database): void {
   if (expected.length === count) replaceByCopy(database, table);
 }
 
-function replaceByCopy(database: Database, table: Table): void {
+function replaceByCopy(database: DatabaseSync, table: Table): void {
   dropMirrors(database);
   const triggers = table.definitions('trigger');
   // The app knows its indexes by their names, so they cannot grow with the copy.
@@ -212,7 +212,7 @@ function replaceByCopy(database: Database, table: Table): void {
   for (const { sql } of [...indexes, ...triggers]) database.exec(sql);
 }
 
-function emptyTrash(database: Database): void {
+function emptyTrash(database: DatabaseSync): void {
   const trash = new Table(database, TRASH);
   const rows = `FROM ${TRASH} ORDER BY ${trash.keys}`;
   const sql = `DELETE FROM ${TRASH} WHERE (${trash.keys}) IN (SELECT ${trash.keys} ${rows} LIMIT ?)`;

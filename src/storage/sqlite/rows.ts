@@ -4,6 +4,8 @@
  * `entity_tables` gives each table of a key a short number. A dropped table has no key there, and the sweep
  * deletes it. A trigger drops the tables of a key that is deleted, also by hand.
  */
+
+import type { DatabaseSync, SQLInputValue } from 'node:sqlite';
 import { DamagedError } from '../reader.ts';
 import {
   damagedRow,
@@ -14,7 +16,7 @@ import {
   type StoredRow,
 } from '../rows.ts';
 import type { StateCodec } from '../state-codec.ts';
-import { type Database, type Prepared, prepareAll } from './appends.ts';
+import { type Prepared, prepareAll } from './appends.ts';
 import { sealed, unsealed } from './checksums.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
 
@@ -66,10 +68,10 @@ export const encodeRows = (codec: StateCodec, rows: readonly StoredRow[]): Encod
 
 /** It lasts as long as one connection, or until a transaction fails. `key` is the text of its column. */
 export class TableRows {
-  readonly #database: Database;
+  readonly #database: DatabaseSync;
   #statements: Prepared<typeof STATEMENTS> | undefined;
 
-  constructor(database: Database) {
+  constructor(database: DatabaseSync) {
     this.#database = database;
   }
 
@@ -93,9 +95,9 @@ export class TableRows {
   }
 
   write(key: string, rows: readonly EncodedRow[]): void {
-    let [table, number]: [string?, unknown?] = [];
+    let [table, number]: [string | undefined, SQLInputValue] = [undefined, null];
     for (const [id, rowKey, value] of rows) {
-      if (id !== table) [table, number] = [id, this.#sql.number.get(key, id)!.number];
+      if (id !== table) [table, number] = [id, this.#sql.number.get(key, id)!.number!];
       if (value === undefined) this.#sql.delete.run(number, bytesOf(rowKey));
       else this.#sql.set.run(number, bytesOf(rowKey), received(value));
     }
@@ -144,7 +146,7 @@ export function pageOf(
 }
 
 /** Deletes about so many rows of dropped tables. Returns whether it has found any. */
-export function sweepRows(database: Database, count: number): boolean {
+export function sweepRows(database: DatabaseSync, count: number): boolean {
   if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'entity_rows'").get() === undefined)
     return false;
   const { dropped, rows, table } = prepareAll(database, {
@@ -154,7 +156,7 @@ export function sweepRows(database: Database, count: number): boolean {
     table: 'DELETE FROM entity_tables WHERE number = ?',
   });
   let left = count;
-  for (const { number } of dropped.all(count)) {
+  for (const { number = null } of dropped.all(count)) {
     left -= Number(rows.run({ number, left }).changes);
     if (left === 0) break;
     table.run(number);

@@ -1,21 +1,18 @@
 /**
  * Whether several OS processes can share one database. They need memory that all of them map, which a network
  * volume does not give them, and an SQLite without the "WAL-reset bug" (sqlite.org/wal.html), which loses
- * commits. `local()` asks before it uses SQLite, and `sqlite()` warns when it meets another writer. The
- * checks of the version can go when each supported Node.js has SQLite 3.51.3.
+ * commits. `local()` asks before it uses SQLite, and `sqlite()` warns when it meets another writer. Node.js
+ * brings a safe SQLite, but some builds of it, and other runtimes, use that of the operating system.
  */
 import { existsSync, realpathSync, statfsSync } from 'node:fs';
 import { dirname } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
 import { messageOf } from '../../errors.ts';
-import type { Database } from './appends.ts';
 
-export interface Sqlite {
-  readonly DatabaseSync: new (file: string, options?: { readonly readOnly: boolean }) => Database;
-}
+export type Sqlite = typeof import('node:sqlite');
 
-/** Node.js prints a warning when the module is loaded, so nothing imports it. */
-export const findSqlite = (): Sqlite | undefined =>
-  globalThis.process.getBuiltinModule?.('node:sqlite') as Sqlite | undefined;
+/** Nothing imports the module, because Bun 1.3 lacks it, and a flag of Node.js can switch it off. */
+export const findSqlite = (): Sqlite | undefined => globalThis.process.getBuiltinModule('node:sqlite');
 
 /**
  * File systems of Linux whose files another kernel may have open, by their numbers in statfs(2). SQLite
@@ -40,7 +37,6 @@ export function whyNotShared(file: string): string | undefined {
     version !== undefined && losesCommits(version)
       ? `this runtime has SQLite ${version}, and OS processes can share a database only from 3.51.3 on`
       : undefined;
-  // The first check spares a runtime that will not use the module its warning.
   const obstacle = tooOld(globalThis.process.versions.sqlite) ?? whyNotLocal(file);
   if (obstacle !== undefined) return obstacle;
   const sqlite = findSqlite();
@@ -85,7 +81,7 @@ export function createDatabase(file: string): void {
   new (findSqlite()!.DatabaseSync)(file).close();
 }
 
-export const versionOf = (database: Database): string =>
+export const versionOf = (database: DatabaseSync): string =>
   String(database.prepare('SELECT sqlite_version() AS version').get()!.version);
 
 /** The connection of this thread that has written each file last. Connections of one thread do no harm. */
@@ -128,6 +124,6 @@ export class Sharing {
     lastWriters.set(place, this.#connection);
     if (!isShared || this.#hasWarned) return undefined;
     this.#hasWarned = true;
-    return `another OS process writes ${this.#file} too, and SQLite ${this.#version} can lose commits then. Update Node.js until process.versions.sqlite is 3.51.3 or later, or let only one process use the file`;
+    return `another OS process writes ${this.#file} too, and SQLite ${this.#version} can lose commits then. Use a runtime with SQLite 3.51.3 or later, or let only one process use the file`;
   }
 }

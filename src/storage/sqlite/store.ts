@@ -11,13 +11,13 @@
  * if a backup has replaced the row. The checksum of the state follows (`checksums.ts`).
  */
 
+import type { DatabaseSync } from 'node:sqlite';
 import type { StorageWarning } from '../abilities.ts';
 import type { RowRange } from '../rows.ts';
 import { shardsOf } from '../shards.ts';
 import type { IndexEntry } from '../term-index.ts';
 import {
   AppendedRows,
-  type Database,
   type EncodedLists,
   IS_NOT_ABSENT,
   type Prepared,
@@ -189,7 +189,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
   /** Whether an `open` has committed on this connection. */
   let hasOpened = false;
   let hasWritten = false;
-  const forgetTables = (database: Database): void => {
+  const forgetTables = (database: DatabaseSync): void => {
     rows = new AppendedRows(database);
     termRows = new TermRows(database);
     tableRows = new TableRows(database);
@@ -231,7 +231,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
         ? statements.remove.run(text, from, to)
         : (entry ? termRows.sql : statements).save.run(
             bytes,
-            shard,
+            shard!,
             alarm,
             nextToken(text, bytes),
             text,
@@ -343,7 +343,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
     rewrite: async (nowMs, busyMs) => {
       const alone = { pragmas: REWRITE_PRAGMAS, busyMs };
       // A database in memory has no file that could keep anything.
-      const step = (database: Database): boolean =>
+      const step = (database: DatabaseSync): boolean =>
         connection.place !== '' && rewriteStep(database, file, nowMs);
       try {
         return await transactions.run(step, never, alone);

@@ -2,8 +2,9 @@
  * The sweep of `sqlite()` (`../sweeper.ts`). A blank row has neither state nor shard, and its column `alarm`
  * says when it was opened. So the index of alarms finds it, and no search for the alarms of a shard does.
  */
+
+import type { DatabaseSync } from 'node:sqlite';
 import { deleteUndatedBlanks } from '../earlier/sqlite-blanks.ts';
-import type { Database } from './appends.ts';
 import { createIndex } from './rewrite-names.ts';
 import { sweepRows } from './rows.ts';
 
@@ -23,7 +24,7 @@ const SQL = {
 } as const;
 
 /** Runs the work in a transaction. */
-type Run = <T>(work: (database: Database) => T) => Promise<T>;
+type Run = <T>(work: (database: DatabaseSync) => T) => Promise<T>;
 
 /** The batches of a pass. Those that resolve with a boolean tell whether more may be left. */
 export interface SweepRequests {

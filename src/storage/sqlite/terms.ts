@@ -7,6 +7,7 @@
  * the terms. Places are copied to `entity_places` in the same way.
  */
 
+import type { DatabaseSync, SQLInputValue } from 'node:sqlite';
 import { fullKey } from '../shards.ts';
 import {
   type IndexEntry,
@@ -16,7 +17,7 @@ import {
   type TermCount,
   type TermQuery,
 } from '../term-index.ts';
-import { type Database, type Prepared, prepareAll } from './appends.ts';
+import { type Prepared, prepareAll } from './appends.ts';
 import { HEAD_COLUMNS, type HeadRow } from './checksums.ts';
 import { KEY_STATEMENTS, pageOfKeys, type SentPage } from './key-pages.ts';
 import { toText } from './key-text.ts';
@@ -106,11 +107,11 @@ const fromColumn = (column: unknown): string[] => JSON.parse(String(column ?? '[
 
 /** It lasts as long as one connection, or until a transaction fails. Its methods need a transaction. */
 export class TermRows {
-  readonly #database: Database;
+  readonly #database: DatabaseSync;
   #sql: Statements | undefined;
   #keySql: Prepared<typeof KEY_STATEMENTS> | undefined;
 
-  constructor(database: Database) {
+  constructor(database: DatabaseSync) {
     this.#database = database;
   }
 
@@ -152,7 +153,7 @@ export class TermRows {
     // Only queries of fields need it.
     createIndex(this.#database, 'entities_signatures', 'entities (signature, key)');
     const all: string[] = [];
-    for (let next: unknown = ''; next !== null; next = nextSignature.get(next)!.signature)
+    for (let next: SQLInputValue = ''; next !== null; next = nextSignature.get(next)!.signature!)
       all.push(next as string);
     return all.filter((signature) => this.keys(entity, signature, toText(`${entity}/`), 1).length > 0);
   }
@@ -225,7 +226,8 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
     setEntries: (signature, entries) =>
       run((rows) => {
         for (const [text, state, entry] of entries)
-          if (rows.sql.isUnchanged.get(text, signature, state) !== undefined) rows.set(text, entry);
+          if (rows.sql.isUnchanged.get(text, signature, state as SQLInputValue) !== undefined)
+            rows.set(text, entry);
       }),
     invalidate: (entity, signature, after) =>
       run((rows) => {

@@ -19,16 +19,10 @@ declare const BEAMISH_SQLITE_THREAD: string | undefined;
 /** A thread without sessions ends after this time. Tools close their storage after each operation. */
 const UNUSED_MS = 5_000;
 
-/** The parts of `process` that the types of Node.js 20 lack. */
-interface Runtime {
-  readonly features: { readonly typescript?: unknown };
-  readonly permission?: { has(scope: string): boolean };
-}
-
 /** Returns undefined if this program cannot start the thread. */
 export function threadChannel(): Channel | undefined {
   const program = typeof BEAMISH_SQLITE_THREAD === 'string' ? BEAMISH_SQLITE_THREAD : programOfSource();
-  if (program === undefined || (process as Runtime).permission?.has('worker') === false) return undefined;
+  if (program === undefined || process.permission?.has('worker') === false) return undefined;
   // A framework may load several copies of this package. Those of one release share a thread.
   const channels = shared('sqlite threads', () => new Map<string, Channel>());
   if (!channels.has(program))
@@ -38,18 +32,13 @@ export function threadChannel(): Channel | undefined {
 
 function programOfSource(): string | undefined {
   const source = fileURLToPath(new URL('storage/sqlite/thread-main.ts', OWN_FOLDER));
-  const canLoad = (process as Runtime).features.typescript && existsSync(source);
+  const canLoad = process.features.typescript && existsSync(source);
   return canLoad ? `require(${JSON.stringify(source)})` : undefined;
 }
 
 function startThread(program: string, listener: PortListener): Port {
-  // The thread needs no loader or inspector of the program, and would repeat the warning about `node:sqlite`.
-  // Node.js 22.12 has that module only with a flag.
-  const execArgv = [
-    '--no-warnings',
-    ...(process.version.startsWith('v22.') ? ['--experimental-sqlite'] : []),
-  ];
-  const worker = new Worker(program, { eval: true, execArgv, env: {}, name: 'beamish sqlite' });
+  // The thread needs no loader or inspector of the program.
+  const worker = new Worker(program, { eval: true, execArgv: [], env: {}, name: 'beamish sqlite' });
   let timer: NodeJS.Timeout | undefined;
   const end = (why: unknown): void => {
     clearTimeout(timer);

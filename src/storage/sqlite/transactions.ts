@@ -3,8 +3,9 @@
  * time for one step as for many. While another program has locked the database, the work waits without
  * blocking the thread.
  */
+
+import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers';
-import type { Database } from './appends.ts';
 import { type Connection, RepairPendingError } from './connection.ts';
 import { explained, isCorrupt, isLocked } from './file.ts';
 
@@ -29,19 +30,19 @@ interface Step {
   sinceMs: number | undefined;
   readonly alone: Alone | undefined;
   needsSync(): boolean;
-  run(database: Database): void;
+  run(database: DatabaseSync): void;
   done(): void;
   failed(error: unknown): void;
 }
 
 export interface TransactionHooks {
   began(): void;
-  rolledBack(database: Database): void;
+  rolledBack(database: DatabaseSync): void;
 }
 
 const always = (): boolean => true;
 
-function withPragmas(database: Database, pragmas: Alone['pragmas'], work: () => void): void {
+function withPragmas(database: DatabaseSync, pragmas: Alone['pragmas'], work: () => void): void {
   const names = Object.keys(pragmas);
   const set = (values: Readonly<Record<string, unknown>>): void =>
     database.exec(names.map((name) => `PRAGMA ${name} = ${values[name]};`).join(''));
@@ -61,7 +62,7 @@ export class Transactions {
   #waiting: Step[] = [];
   #isScheduled = false;
   /** Set while the commits of this connection skip their sync. A new connection syncs. */
-  #withoutSync: Database | undefined;
+  #withoutSync: DatabaseSync | undefined;
 
   constructor(file: string, connection: Connection, hooks: TransactionHooks) {
     this.#file = file;
@@ -70,7 +71,7 @@ export class Transactions {
   }
 
   /** Resolves after the commit. If `work` throws, other work in the same transaction may fail too. */
-  run<T>(work: (database: Database) => T, needsSync: () => boolean = always, alone?: Alone): Promise<T> {
+  run<T>(work: (database: DatabaseSync) => T, needsSync: () => boolean = always, alone?: Alone): Promise<T> {
     return new Promise((resolve, reject) => {
       let result: T;
       this.#waiting.push({
@@ -137,7 +138,7 @@ export class Transactions {
     }
   }
 
-  #commit(database: Database, steps: readonly Step[]): void {
+  #commit(database: DatabaseSync, steps: readonly Step[]): void {
     this.#begin(database, steps);
     try {
       this.#connection.beforeWrite();
@@ -146,14 +147,14 @@ export class Transactions {
       database.exec('COMMIT');
     } catch (error) {
       // After some errors, SQLite has already ended the transaction.
-      if (database.isTransaction !== false) database.exec('ROLLBACK');
+      if (database.isTransaction) database.exec('ROLLBACK');
       this.#hooks.rolledBack(database);
       throw error;
     }
   }
 
   /** SQLite lets a connection change its syncs only between transactions. */
-  #begin(database: Database, steps: readonly Step[]): void {
+  #begin(database: DatabaseSync, steps: readonly Step[]): void {
     const needsSync = (): boolean => steps.some((step) => step.needsSync());
     for (let wanted = needsSync(); ; wanted = true) {
       const syncs = this.#withoutSync !== database;

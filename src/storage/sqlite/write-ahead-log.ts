@@ -5,7 +5,7 @@
  * SQLite notices neither lost locks nor deleted files: it goes on writing a log that nobody will find.
  */
 import { statSync } from 'node:fs';
-import type { Database } from './appends.ts';
+import type { DatabaseSync } from 'node:sqlite';
 import { isDiskFailure, isLocked, placeOf } from './file.ts';
 import { type LockWatch, openLockWatch } from './locks.ts';
 
@@ -26,7 +26,7 @@ export function describeLoss(loss: Loss, file: string): string {
 export class WriteAheadLog {
   /** Whether the connection had its locks at the start. */
   readonly beganLocked: boolean;
-  readonly #database: Database;
+  readonly #database: DatabaseSync;
   readonly #log: string;
   readonly #hasLog: () => boolean;
   readonly #hasIndex: () => boolean;
@@ -37,12 +37,12 @@ export class WriteAheadLog {
   #looks = 0;
 
   /** Returns undefined for a database without a log, such as one in memory. */
-  static of(database: Database, acceptsAppLocks: boolean): WriteAheadLog | undefined {
+  static of(database: DatabaseSync, acceptsAppLocks: boolean): WriteAheadLog | undefined {
     const hasLog = database.prepare('PRAGMA journal_mode').get()!.journal_mode === 'wal';
     return hasLog ? new WriteAheadLog(database, acceptsAppLocks) : undefined;
   }
 
-  private constructor(database: Database, acceptsAppLocks: boolean) {
+  private constructor(database: DatabaseSync, acceptsAppLocks: boolean) {
     // If the user's path is a symbolic link, the log is beside the link's target.
     const file = String(database.prepare('PRAGMA database_list').get()!.file);
     this.#database = database;

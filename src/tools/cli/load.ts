@@ -1,3 +1,4 @@
+import { existsSync } from 'node:fs';
 import { resolve } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import type { Node, NodeOptions } from '../../index.ts';
@@ -19,7 +20,7 @@ export interface LoadedModule {
 }
 
 /**
- * @throws UsageError if the file does not exist, if this Node.js cannot run TypeScript, or if a node can use
+ * @throws UsageError if the file does not exist, if it needs a transpiler, or if a node can use
  *   none of the exports
  */
 export async function loadModule(file: string): Promise<LoadedModule> {
@@ -42,16 +43,11 @@ export async function importFile(file: string): Promise<Record<string, unknown>>
   try {
     return (await import(pathToFileURL(resolve(file)).href)) as Record<string, unknown>;
   } catch (error) {
-    const code = (error as { code?: unknown }).code;
-    if (code === 'ERR_UNKNOWN_FILE_EXTENSION' && /\.[cm]?ts$/.test(file)) {
+    if (!existsSync(file)) throw new UsageError(`cannot load ${file}: the file does not exist`);
+    if ((error as { code?: unknown } | undefined)?.code === 'ERR_UNSUPPORTED_TYPESCRIPT_SYNTAX')
       throw new UsageError(
-        `cannot load ${file}: Node.js ${process.versions.node} cannot run TypeScript; ` +
-          'use Node.js 22.18 or later, set NODE_OPTIONS="--import tsx", or load the compiled file',
+        `cannot load ${file}: ${(error as Error).message}; set NODE_OPTIONS="--import tsx", or load the compiled file`,
       );
-    }
-    if (code === 'ERR_MODULE_NOT_FOUND' && String((error as Error).message).includes(resolve(file))) {
-      throw new UsageError(`cannot load ${file}: the file does not exist`);
-    }
     throw new Error(`cannot load ${file}`, { cause: error });
   }
 }

@@ -91,7 +91,6 @@ export async function checkDatabase(
   }
 }
 
-/** On Node.js 20, an `import()` that fails in a CommonJS module ends the program, even if it is caught. */
 export function hasPg(): boolean {
   try {
     createRequire(import.meta.url).resolve('pg');

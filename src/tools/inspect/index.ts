@@ -106,7 +106,7 @@ export interface Summary {
   /** How long the node has run. */
   readonly uptimeMs?: number;
   /**
-   * What the node runs, with versions: `Beamish 0.4.0` and `Node.js 24.11.0`, or `Elixir 1.18.4` and
+   * What the node runs, with versions: `Beamish 0.4.0` and `Node.js 26.15.1`, or `Elixir 1.18.4` and
    * `OTP 28`.
    */
   readonly software?: readonly string[];

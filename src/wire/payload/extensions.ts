@@ -20,8 +20,7 @@ const TYPED_ARRAYS: readonly (Float64ArrayConstructor | DataViewConstructor | Ar
   BigUint64Array,
   ArrayBuffer,
   DataView,
-  // Since Node.js 24.
-  ...('Float16Array' in globalThis ? [(globalThis as { Float16Array?: unknown }).Float16Array] : []),
+  Float16Array,
 ] as never;
 
 /**

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { files, type Storage, sqlite, states } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';
-import type { Database } from '../../../../src/storage/sqlite/appends.ts';
 import { indexedCases, putAll } from './indexed-cases.ts';
 import { Item, itemWith, openAt, orderedCases, setItems } from './ordered-cases.ts';
 import { log, Order, orderWith, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
@@ -37,9 +37,9 @@ describe('a search in sqlite()', () => {
   orderedCases(() => sqlite(newPath()));
   indexedCases(() => sqlite(newPath()));
 
-  function connect(file: string): Database {
+  function connect(file: string): DatabaseSync {
     const { DatabaseSync } = process.getBuiltinModule('node:sqlite') as {
-      DatabaseSync: new (file: string) => Database;
+      DatabaseSync: new (file: string) => DatabaseSync;
     };
     const database = new DatabaseSync(file);
     onTestFinished(() => database.close());

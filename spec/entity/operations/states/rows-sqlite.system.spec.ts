@@ -2,9 +2,9 @@
 import { copyFileSync, mkdtempSync, renameSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import type { DatabaseSync } from 'node:sqlite';
 import { afterAll, describe, expect, it } from 'vitest';
 import { local, memory, sqlite, states } from '../../../../src/index.ts';
-import type { Database } from '../../../../src/storage/sqlite/appends.ts';
 import { Board, boards, expectBoards, LARGE, MANY, onNode, withBoards } from './boards.ts';
 import { done } from './cases.ts';
 import { keptCases } from './kept-cases.ts';
@@ -16,7 +16,7 @@ const newPath = (): string => join(mkdtempSync(join(top, 'sqlite-')), 'data');
 
 function query(file: string, sql: string) {
   const { DatabaseSync } = process.getBuiltinModule('node:sqlite' as never) as never;
-  const database = new (DatabaseSync as new (file: string) => Database)(file);
+  const database = new (DatabaseSync as new (file: string) => DatabaseSync)(file);
   try {
     return database.prepare(sql).all();
   } finally {

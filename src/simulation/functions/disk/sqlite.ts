@@ -14,7 +14,7 @@ import { type Call, put, replace, type Simulated } from '../replace.ts';
 import { waitFor } from '../time/threads.ts';
 import { kernelOf } from './kernel.ts';
 import { textOf } from './paths.ts';
-import { attempt, withoutWarning } from './real.ts';
+import { attempt } from './real.ts';
 import { findSyncOfImports } from './sqlite-imports.ts';
 import { inFolder, onlySelects, throughFunction } from './sqlite-names.ts';
 
@@ -132,7 +132,7 @@ const takesTemplate: Simulated = ({ guest, self, args: [parts, ...values], real 
   return real([sql.split(`?${VALUE}`), ...values]);
 };
 
-const sqlite: Native = withoutWarning(() => process.getBuiltinModule('node:sqlite'));
+const sqlite: Native = process.getBuiltinModule('node:sqlite');
 let syncImports: (() => void) | undefined;
 
 const takesNodeSql: Simulated = (call) =>

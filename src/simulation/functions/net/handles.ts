@@ -272,7 +272,7 @@ export class SocketHandle extends (Base as unknown as new () => NativeStream) {
   /**
    * As in libuv, a write for which the system has space is done at once. Native code cannot do that here, and
    * `write(); write(); destroy()` would lose the second write.
-   * @param request - null since Node.js 24, where the result is the request of a write that has to wait
+   * @param request - null if the caller expects as the result the request of a write that has to wait
    */
   #write(request: Request | null, chunks: readonly Uint8Array[]): number {
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.length, 0);

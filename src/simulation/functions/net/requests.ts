@@ -1,5 +1,5 @@
 /** Writes the HTTP requests of simulated programs into the timeline, with their answers. */
-import { channel, subscribe, unsubscribe } from 'node:diagnostics_channel';
+import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import type { ClientRequest, IncomingMessage } from 'node:http';
 import { messageOf } from '../../../errors.ts';
 import { cut } from '../../../term/print.ts';
@@ -35,7 +35,7 @@ const failed = ({ request, error }: { readonly request: object; readonly error: 
 const CHANNELS: Readonly<Record<string, (message: never) => void>> = {
   'http.client.request.start': ({ request }: { readonly request: ClientRequest }) => {
     began(request, String(request.getHeader('host') ?? request.host), request.method, request.path);
-    // Older releases of Node.js have no channel for errors.
+    // A request can also close without an error.
     request.once('close', () => ended(request, 'request_failed', 'the connection was closed'));
   },
   'http.client.response.finish': (message: {
@@ -52,15 +52,9 @@ const CHANNELS: Readonly<Record<string, (message: never) => void>> = {
   'undici:request:error': failed,
 };
 
-/**
- * The channels must stay alive between simulations. After it has collected one, Node.js 20 may forget the
- * next channel of that name, to which `fetch` then publishes in vain.
- */
-const KEPT = Object.keys(CHANNELS).map((name) => channel(name));
-
 export function followRequests(): (() => void)[] {
-  return KEPT.map(({ name }) => {
-    const listen = CHANNELS[name as string] as (message: unknown) => void;
+  return Object.keys(CHANNELS).map((name) => {
+    const listen = CHANNELS[name] as (message: unknown) => void;
     subscribe(name, listen);
     return () => void unsubscribe(name, listen);
   });

@@ -57,7 +57,7 @@ function takeOver({ env: { clock } }: Guest, timer: RealTimer): (delayMs?: numbe
 export function withVirtualTimeout<T>(guest: Guest | undefined, owner: object, setTimeout: () => T): T {
   const key = symbolOf(owner, 'timeout')!;
   const timers = owner as Record<symbol, RealTimer | null>;
-  // Newer releases of Node.js would use the object of the last timer again.
+  // Node.js would use the object of the last timer again.
   if (timers[key] && isTakenOver(timers[key])) {
     timers[key]._onTimeout = null;
     timers[key] = null;

@@ -9,22 +9,16 @@ interface Options {
   readonly ref?: boolean;
 }
 
-const { scheduler, setTimeout: realSleep } = timersPromises;
+const { scheduler } = timersPromises;
 
-/** Invalid options go to the real function, which has the error for them. */
+/** Invalid arguments go to the real function, which has the error for them. */
 function areValid(options: unknown = {}): options is Options | undefined {
   if (typeof options !== 'object' || options === null || Array.isArray(options)) return false;
   const { signal, ref = true } = options as Options;
   return typeof ref === 'boolean' && (signal === undefined || 'aborted' in Object(signal));
 }
 
-/** Only some releases of Node.js accept a delay that is not a number. So we ask, with an aborted signal. */
-function checkDelay(ms: unknown): Promise<void> | undefined {
-  if (ms === undefined || typeof ms === 'number') return undefined;
-  return realSleep(ms as number, undefined, { signal: AbortSignal.abort() }).catch((error) => {
-    if (error.name !== 'AbortError') throw error;
-  });
-}
+const isDelay = (ms: unknown): boolean => ms === undefined || typeof ms === 'number';
 
 const abortError = ({ reason }: AbortSignal): Error =>
   Object.assign(new Error('The operation was aborted', { cause: reason }), {
@@ -52,14 +46,11 @@ function wait(
 }
 
 function sleep({ env }: Guest, ms: unknown, value: unknown, options?: Options): Promise<unknown> {
-  const begin = (): Promise<unknown> => wait((done) => new Timeout(env.clock, done, ms), value, options);
-  return checkDelay(ms)?.then(begin) ?? begin();
+  return wait((done) => new Timeout(env.clock, done, ms), value, options);
 }
 
 /** The interval goes on while the loop over it is busy, and the loop gets each tick. */
 async function* ticks({ env }: Guest, ms: unknown, value: unknown, { signal }: Options = {}): AsyncGenerator {
-  const checked = checkDelay(ms);
-  if (checked !== undefined) await checked;
   let due = 0;
   let wake = (): void => {};
   const tick = (): void => {
@@ -92,9 +83,9 @@ const nextTurn = (guest: Guest, value?: unknown, options?: Options): Promise<unk
 
 const SIMULATED: Readonly<Record<string, Simulated>> = {
   setTimeout: ({ guest, args: [ms, value, options], real }) =>
-    areValid(options) ? sleep(guest, ms, value, options) : real(),
+    isDelay(ms) && areValid(options) ? sleep(guest, ms, value, options) : real(),
   setInterval: ({ guest, args: [ms, value, options], real }) =>
-    areValid(options) ? ticks(guest, ms, value, options) : real(),
+    isDelay(ms) && areValid(options) ? ticks(guest, ms, value, options) : real(),
   setImmediate: ({ guest, args: [value, options], real }) =>
     areValid(options) ? nextTurn(guest, value, options) : real(),
 };
@@ -110,7 +101,7 @@ export const TIMER_PROMISES: readonly Replacement[] = [
     object: scheduler,
     name: 'wait',
     simulated: ({ guest, args: [ms, options], real }) =>
-      areValid(options) ? sleep(guest, ms, undefined, options) : real(),
+      isDelay(ms) && areValid(options) ? sleep(guest, ms, undefined, options) : real(),
   },
   { object: scheduler, name: 'yield', simulated: ({ guest }) => nextTurn(guest) },
 ];

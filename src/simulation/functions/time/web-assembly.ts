@@ -1,7 +1,6 @@
 /**
- * WebAssembly compiles at once, and not in another thread. Waiting for that thread would not do: the `fetch`
- * of Node.js 20 compiles its HTTP parser once for all programs, so the first run would differ from the
- * others.
+ * WebAssembly compiles at once, and not in another thread. Waiting for that thread would not do: a shared
+ * module compiles its code once for all programs, so the first run would differ from the others.
  */
 import { put } from '../replace.ts';
 
