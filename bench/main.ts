@@ -27,7 +27,7 @@ import { measureRows } from './rounds.ts';
 import { ROWS, type Row } from './rows.ts';
 import type { Readings, System } from './workloads.ts';
 
-const NODE_MAJOR = 24;
+const NODE_MAJOR = 26;
 const QUICK_SCALE = 0.05;
 const MEASURES_WITHIN_MS = 180_000;
 /** A rival's server may fail to start, and a run without the best rival would flatter Beamish. */

@@ -74,8 +74,6 @@ export async function soakKeys(
 ): Promise<boolean> {
   if (!STORAGES.includes(kind)) throw new Error(`--keys needs one of ${STORAGES.join(', ')}, not ${kind}`);
   if (!Number.isInteger(minutes) || minutes < 2) throw new Error('--keys needs two or more whole --minutes');
-  if (kind !== 'postgres' && process.getBuiltinModule?.('node:sqlite' as string) === undefined)
-    throw new Error(`--keys ${kind} needs node:sqlite: use Node.js 24`);
   const worker = fleet.start('soak-keys', { flags: ['--expose-gc', '--max-old-space-size=256'] });
   const ask = <T>(operation: string, args?: unknown): Promise<T> =>
     withinLimit(worker.ask<T>(operation, args), 3 * MINUTE_MS);

@@ -1,10 +1,10 @@
 # This image has Git, which npm needs if package.json names a Git repository.
-FROM node:24 AS packages
+FROM node:26 AS packages
 WORKDIR /app
 COPY package*.json *.tgz ./
 RUN npm ci --omit=dev
 
-FROM node:24-slim
+FROM node:26-slim
 WORKDIR /app
 COPY --from=packages /app ./
 COPY server.ts ./

@@ -1,4 +1,4 @@
-/** Run it with `node --import tsx --test order.test.ts`. */
+/** Run it with `node --test order.test.ts`. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { setTimeout as sleep } from 'node:timers/promises';

@@ -1,7 +1,7 @@
 /**
  * Counts how often it was started, and keeps the number in PostgreSQL:
  *
- *   DATABASE_URL=postgres://user:password@localhost/shop npx tsx main.ts
+ *   DATABASE_URL=postgres://user:password@localhost/shop node main.ts
  */
 import { entity, startNode } from 'beamish';
 import { postgres } from 'beamish/postgres';

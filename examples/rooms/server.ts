@@ -1,4 +1,4 @@
-/** One node of the chat: `npx tsx server.ts 8001 8002 8003`. The first port is its own. */
+/** One node of the chat: `node server.ts 8001 8002 8003`. The first port is its own. */
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import { local, startNode } from 'beamish';

@@ -20,7 +20,7 @@ describeNetns('a project from `beamish new --cluster`', () => {
   beforeAll(async () => {
     user = mkdtempSync(join(tmpdir(), 'beamish-cluster-'));
     installed = await unpackInto(user);
-    linkModules(user, 'tsx');
+    linkModules(user);
     // As if from the registry, so that `new` packs nothing.
     writeFileSync(join(user, 'package.json'), '{ "dependencies": { "beamish": "latest" } }');
   });

@@ -87,7 +87,7 @@ describe('the guide for an existing app', needs('PostgreSQL'), () => {
       'hono',
       '@hono/node-server',
       '@types/pg',
-      '@types/node@20',
+      '@types/node@26',
     ];
     await npmInstall(project, (await sharedPackage()).filename, ...libraries);
     await compile(project, FILES, ['--skipLibCheck']);

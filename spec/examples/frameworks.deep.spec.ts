@@ -162,7 +162,7 @@ describe('the guide for React', needs('Chromium'), () => {
     for (const page of pages) await page.close();
 
     await app.run('npm run build');
-    app.start('node --import tsx server/main.ts');
+    app.start('node server/main.ts');
     await expectHello(await openTwice(`http://localhost:${port}/`), ['Hello', 'HELLO', 'HELLO']);
   });
 
@@ -175,10 +175,7 @@ describe('the guide for React', needs('Chromium'), () => {
     app.edit('src/App.tsx', /^export default/m, `${/```tsx\n(.*?)```/s.exec(section)![1]}export default`);
     const port = await app.port(3000);
     await app.run('npm run build');
-    for (const command of [
-      `npm run dev -- --port ${port} --strictPort`,
-      'node --import tsx server/main.ts',
-    ]) {
+    for (const command of [`npm run dev -- --port ${port} --strictPort`, 'node server/main.ts']) {
       const server = app.start(command);
       const pages = await openTwice(`http://localhost:${port}/`);
       const expectHere = async (...names: string[]) => {

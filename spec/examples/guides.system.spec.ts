@@ -59,7 +59,8 @@ describeNetns('a program in the documentation', () => {
     user = mkdtempSync(join(tmpdir(), 'beamish-guides-'));
     await unpackInto(user);
     linkModules(user, 'pg', '@types/pg');
-    await compile(join(user, 'printed'), programs);
+    // With these options, tsc accepts only what Node.js runs itself.
+    await compile(join(user, 'printed'), programs, ['--erasableSyntaxOnly', '--verbatimModuleSyntax']);
   });
   afterAll(() => rmSync(user, { recursive: true, force: true }));
 

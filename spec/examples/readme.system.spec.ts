@@ -1,9 +1,10 @@
 import { execFile } from 'node:child_process';
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
+import { installBundle } from '../support/compiled.ts';
 import { freePort } from '../support/ports.ts';
 import { ROOT } from '../support/suites.ts';
 
@@ -15,10 +16,10 @@ it('the entity in README.md has ten lines, and keeps its state through kill -9',
 
   const cwd = await mkdtemp(join(tmpdir(), 'beamish-readme-'));
   onTestFinished(() => rm(cwd, { recursive: true }));
-  await symlink(join(ROOT, 'node_modules'), join(cwd, 'node_modules'));
+  installBundle(cwd);
   await writeFile(join(cwd, 'bank.mts'), code);
   const env = { ...process.env, HOME: cwd, ERL_EPMD_PORT: String(await freePort()), FORCE_COLOR: '0' };
-  const run = () => promisify(execFile)(process.execPath, ['--import', 'tsx', 'bank.mts'], { cwd, env });
+  const run = () => promisify(execFile)(process.execPath, ['bank.mts'], { cwd, env });
 
   await expect(run()).rejects.toMatchObject({ signal: 'SIGKILL', stdout: '10\n' });
   await expect(run()).rejects.toMatchObject({ signal: 'SIGKILL', stdout: '20\n' });

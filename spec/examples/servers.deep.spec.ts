@@ -135,7 +135,7 @@ describe('the guide for other servers', needs('Chromium'), () => {
   it('works with SvelteKit, with one node through edits, and in a production build', async () => {
     const options = '--template minimal --types ts --add sveltekit-adapter=adapter:node --no-install';
     const app = await WebApp.create('sv@0.17', `sv create app ${options}`);
-    await app.install('@types/node@24');
+    await app.install('@types/node@26');
     await app.save('servers', [...SHARED, 'SvelteKit']);
     await app.run('npm run check');
     instrument(app);

@@ -145,12 +145,13 @@ describe('the commands for installing lead to a reply from another process', {
 
     // `npm init` makes a CommonJS project.
     await run('npm init --yes', existing);
-    const [, command = '', program = '', code = ''] =
-      /`(npx tsx (\S+))` twice:\n+```ts\n([\s\S]+?)^```/m.exec(README)!;
+    const [, command = '', program = '', code = ''] = /`(node (\S+))` twice:\n+```ts\n([\s\S]+?)^```/m.exec(
+      README,
+    )!;
     writeFileSync(join(existing, program), code);
     // The program kills itself, so the command fails.
     for (const stdout of ['10\n', '20\n'])
-      await expect(run(command.replace('npx', 'npx --yes'), existing)).rejects.toMatchObject({ stdout });
+      await expect(run(command, existing)).rejects.toMatchObject({ stdout });
   });
 
   it('in two projects at the same time, which do not form one cluster', async () => {

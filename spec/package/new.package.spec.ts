@@ -199,11 +199,7 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
       for (const id of ['ada/10', 'ada/1'])
         for (const action of ['charge', 'ship'])
           await provider[action]({ id, item: 'tea' }, action + id).catch((error) => console.log(error.name));`;
-    const { stdout } = await run(
-      process.execPath,
-      ['--import=tsx', '--input-type=module', '-e', program],
-      app,
-    );
+    const { stdout } = await run(process.execPath, ['--input-type=module', '-e', program], app);
     expect(stdout.match(/\w+ed|ReplyError/g)).toEqual([
       'cancelled',
       'ReplyError',
@@ -219,39 +215,40 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     const write = (name: string, text: string) => writeFileSync(join(app, name), text);
 
     beforeAll(async () => {
-      await npmInstall(app, '--no-save', 'jest', '@swc/jest', '@swc/core', 'vitest@4', 'nodemon', 'pino');
+      await npmInstall(app, '--no-save', 'jest', '@swc/jest', '@swc/core', 'vitest', 'nodemon', 'pino');
       const [, name, config] = /^\/\/ (jest\.config\.\w+)\n([^`]+)/m.exec(manual('testing/actors'));
       write(name, config);
       cpSync(new URL('../support/tooling/cases.js', import.meta.url), join(app, 'cases.js'));
     }, 600_000);
 
-    it.each(
-      [/^npm run dev/m, /^node --watch.*/m, /^npx nodemon.*/m].map((line) => line.exec(development)[0]),
-    )('finishes a step that ten saves have interrupted under `%s`', async (command) => {
-      const endless = '(console.log("charging 0"), new Promise(() => {}))';
-      edit('src/provider.ts', "record('charged', purchase, key)", endless);
-      // So a restart that drains never ends, or the watcher says that it kills the app.
-      edit('src/main.ts', '10_000', '3_600_000');
-      const dev = await start({ PORT: String(await freePort()) }, app, [
-        'exec',
-        '-c',
-        command.replace('npx ', ''),
-      ]);
-      expect((await fetch((await dev.prints(/Dashboard: (\S+)/))[1])).status).toBe(200);
-      await dev.guest.order('tea');
-      for (let save = 0; save < 10; save++) {
-        await dev.prints(new RegExp(`charging ${save}`));
-        edit('src/provider.ts', `charging ${save}`, `charging ${save + 1}`);
-      }
-      await dev.prints(/charging 10/);
-      edit('src/provider.ts', 'new Promise(() => {})', "record('charged', purchase, key)");
-      await dev.prints(/has shipped/);
-      expect(readFileSync(join(app, 'data/provider.log'), 'utf8').match(/^\w+/gm)).toEqual([
-        'charged',
-        'shipped',
-      ]);
-      expect(dev.output()).not.toMatch(/stuck|killing|Cannot listen/i);
-    });
+    it.each([/^npm run dev/m, /^npx nodemon.*/m].map((line) => line.exec(development)[0]))(
+      'finishes a step that ten saves have interrupted under `%s`',
+      async (command) => {
+        const endless = '(console.log("charging 0"), new Promise(() => {}))';
+        edit('src/provider.ts', "record('charged', purchase, key)", endless);
+        // So a restart that drains never ends, or the watcher says that it kills the app.
+        edit('src/main.ts', '10_000', '3_600_000');
+        const dev = await start({ PORT: String(await freePort()) }, app, [
+          'exec',
+          '-c',
+          command.replace('npx ', ''),
+        ]);
+        expect((await fetch((await dev.prints(/Dashboard: (\S+)/))[1])).status).toBe(200);
+        await dev.guest.order('tea');
+        for (let save = 0; save < 10; save++) {
+          await dev.prints(new RegExp(`charging ${save}`));
+          edit('src/provider.ts', `charging ${save}`, `charging ${save + 1}`);
+        }
+        await dev.prints(/charging 10/);
+        edit('src/provider.ts', 'new Promise(() => {})', "record('charged', purchase, key)");
+        await dev.prints(/has shipped/);
+        expect(readFileSync(join(app, 'data/provider.log'), 'utf8').match(/^\w+/gm)).toEqual([
+          'charged',
+          'shipped',
+        ]);
+        expect(dev.output()).not.toMatch(/stuck|killing|Cannot listen/i);
+      },
+    );
 
     it('gives pino the error of a step, with its key and its stack', async () => {
       const [, setup] = /```js\n(import pino[^`]+)const node/.exec(development);

@@ -6,14 +6,11 @@ import { Authority } from '../support/certificates.ts';
 import { needs } from '../support/needs.ts';
 import { npmInstall, run, sharedPackage } from '../support/packed.ts';
 
-const node = (version: string): string => `node-${process.platform}-${process.arch}@${version}`;
-
 /** The npm package of a runtime, and the command that runs a file. */
 type Runtime = readonly [from: string, command: string];
 
-export const NEWEST_NODE: Runtime = [node('26'), 'node'];
+export const NEWEST_NODE: Runtime = [`node-${process.platform}-${process.arch}@26`, 'node'];
 export const OTHER_RUNTIMES: readonly Runtime[] = [
-  ...['20.19.0', '22.12.0', '22', '24'].map((version) => [node(version), 'node'] as const),
   ['bun@1', 'bun'],
   ['deno@2', 'deno run --allow-all'],
 ];

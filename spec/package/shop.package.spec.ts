@@ -66,8 +66,6 @@ class Machine {
       // A new user has no cookie. An empty DATABASE_URL would hide that of `.env`.
       BEAMISH_COOKIE: undefined,
       DATABASE_URL: undefined,
-      // With this variable, tsx would import the tests' bundle instead of the installed package.
-      TSX_TSCONFIG_PATH: undefined,
       PATH: `${this.app}/node_modules/.bin:${this.home}/node_modules/.bin:${process.env.PATH}`,
       HOME: this.home,
       BEAMISH_HOST: '127.0.0.1',
@@ -227,7 +225,7 @@ it(TITLE, { ...needs('PostgreSQL'), timeout: 1_200_000 }, async () => {
   const machine = new Machine({ ...shop.variables, ERL_EPMD_PORT: String(await freePort()) });
 
   const part = (title: string) => keepOutput(`${new Date().toISOString()} ${title}\n`);
-  const script = (...args: string[]) => machine.run('node', '--import=tsx', ...args);
+  const script = (...args: string[]) => machine.run('node', ...args);
   const serving = (log = 'shop') => machine.servers(log).filter((server) => !server.hasDrain);
   const instances = (count: number) => eventually(() => expect(serving()).toHaveLength(count));
   const tasks = (action: string, ...args: string[]) =>
@@ -294,7 +292,7 @@ it(TITLE, { ...needs('PostgreSQL'), timeout: 1_200_000 }, async () => {
   // The restart interrupts the charges, and the new server repeats them.
   await eventually(() => expect(providers.held.filter(({ pid }) => pid !== beforeSave)).toHaveLength(10));
   machine.edit(['const DAY =', 'const DAY = =']);
-  await eventually(() => expect(machine.log('dev')).toContain('Unexpected "="'));
+  await eventually(() => expect(machine.log('dev')).toContain('ERR_INVALID_TYPESCRIPT_SYNTAX'));
   providers.release();
   machine.edit(['const DAY = =', 'const DAY =']);
   expect(await shop.effects(orders)).toEqual(EFFECTS_OF_TEN);
@@ -410,7 +408,7 @@ it(TITLE, { ...needs('PostgreSQL'), timeout: 1_200_000 }, async () => {
   await postgres.query('CREATE DATABASE drill');
   const flags = ['--single-transaction', '--no-owner', '--no-privileges', `--dbname=${DATABASE_URL}`];
   await machine.run(join(postgres.bin, 'pg_restore'), ...flags, 'beamish.dump');
-  const copy = machine.start('drill', ['node', '--import=tsx', 'src/main.ts'], {
+  const copy = machine.start('drill', ['node', 'src/main.ts'], {
     ...drill.variables,
     DATABASE_URL,
   });

@@ -32,7 +32,7 @@ async function copyWithCrlf(to: string): Promise<void> {
 
 const options = { ...needs('Wine', 'gcc', 'iproute2'), ...needsConda, timeout: TIMEOUT_MS };
 
-describe.runIf(process.arch === 'x64')('with Node.js 22 for Windows', options, () => {
+describe.runIf(process.arch === 'x64')('with Node.js for Windows', options, () => {
   let prefix: string;
   let wine: Wine;
   let app: string;

@@ -1,4 +1,4 @@
-/** Ordinary apps of popular frameworks, really and in the simulator, with the packed package on Node.js 24. It downloads from npm. */
+/** Ordinary apps of popular frameworks, really and in the simulator, with the packed package. It downloads from npm. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { cpSync, mkdtempSync, rmSync } from 'node:fs';

@@ -1,12 +1,12 @@
 /** Follows a guide whose programs run at the same time: writes its files to an empty folder, and runs its commands in order. */
 import { type ChildProcess, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
+import { mkdir, mkdtemp, readFile, rm, symlink, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { expect, onTestFinished } from 'vitest';
-import { compiled } from './compiled.ts';
+import { compiled, installBundle } from './compiled.ts';
 import { within } from './netns/ip.ts';
 import { keepErrorsOf } from './output.ts';
 import { freePort } from './ports.ts';
@@ -24,11 +24,14 @@ const SHELL = `
     variables
   end)`;
 
-async function emptyProject(modulesFrom: string): Promise<string> {
-  const folder = await mkdtemp(join(tmpdir(), 'beamish-guide-'));
-  onTestFinished(() => rm(folder, { recursive: true }));
-  await symlink(join(modulesFrom, 'node_modules'), join(folder, 'node_modules'));
+async function emptyProject(user: string | undefined): Promise<string> {
+  const parent = await mkdtemp(join(tmpdir(), 'beamish-guide-'));
+  onTestFinished(() => rm(parent, { recursive: true }));
+  await symlink(join(user ?? ROOT, 'node_modules'), join(parent, 'node_modules'));
+  const folder = join(parent, 'app');
+  await mkdir(folder);
   await writeFile(join(folder, 'package.json'), '{ "type": "module" }');
+  if (user === undefined) installBundle(folder);
   return folder;
 }
 
@@ -47,7 +50,7 @@ function patched(text: string, diff: string): string {
 
 /**
  * @param sections - the headings of the parts to follow. Without them, follows the whole guide
- * @param user - a project that has the packed package and tsx. Without it, the programs import the bundle of `compiled.ts`
+ * @param user - a project that has the packed package. Without it, the programs import the bundle of `compiled.ts`
  * @param place - an existing folder for the files, which then stay, and a network namespace for the programs
  * @returns the languages of the blocks that were run
  */
@@ -57,12 +60,11 @@ export async function follow(
   user?: string,
   place?: { folder: string; namespace: string },
 ): Promise<string> {
-  const folder = place?.folder ?? (await emptyProject(user ?? ROOT));
+  const folder = place?.folder ?? (await emptyProject(user));
   const beamish = user ? join(user, 'node_modules/beamish/dist/cli/main.js') : compiled('src/tools/cli/main');
-  const { BEAMISH_COOKIE: _, TSX_TSCONFIG_PATH, ...variables } = process.env;
+  const { BEAMISH_COOKIE: _, TSX_TSCONFIG_PATH: __, ...variables } = process.env;
   const env = {
     ...variables,
-    ...(user === undefined && { TSX_TSCONFIG_PATH }),
     HOME: folder,
     ERL_EPMD_PORT: String(await freePort()),
     LC_ALL: 'C.UTF-8',
@@ -101,6 +103,8 @@ export async function follow(
   let shell: ReturnType<typeof start> | undefined;
   const done: string[] = [];
   let text = await readFile(guide, 'utf8');
+  // The guides of released versions use tsx.
+  const loader = /^npx tsx /m.test(text) ? ['--import', 'tsx'] : [];
   const ports = new Map<string, number>();
   for (const port of ['8080', '8081']) ports.set(port, await freePort());
   text = text.replace(/\b808[01]\b/g, (port) => String(ports.get(port)));
@@ -110,7 +114,7 @@ export async function follow(
     // A result can also be a comment in the last line.
     const printed = output ?? /# (.+)$/.exec(code!)?.[1]?.concat('\n') ?? '';
     const run = (file: string, ...args: string[]) => outputOf(start(file, ...args), printed);
-    const runFile = (...args: string[]) => run(process.execPath, '--import', 'tsx', ...args);
+    const runFile = (...args: string[]) => run(process.execPath, ...loader, ...args);
     const [, command] = /^(?:npx tsx|node) (.+)$/.exec(code!) ?? [];
     const [, method = '', url] = /^curl -X (\w+) '(.+)'$/.exec(code!) ?? [];
     const [, cli] = /^npx beamish (.+)$/.exec(code!) ?? [];
@@ -127,7 +131,7 @@ export async function follow(
       const file = join(folder, saved!);
       await writeFile(file, patched(await readFile(file, 'utf8'), code!));
     } else if (outcome !== undefined) {
-      const child = start(process.execPath, '--import', 'tsx', command!);
+      const child = start(process.execPath, ...loader, command!);
       const [out, errors, [exitCode]] = await Promise.all([
         child.stdout.toArray(),
         child.stderr.toArray(),
@@ -148,7 +152,7 @@ export async function follow(
       else if (saved === undefined) {
         // The reader sees nothing, but the test must know when the program is ready.
         await writeFile(join(folder, file), `${code}\nconsole.log('ready');`);
-        expect(await outputOf(start(process.execPath, '--import', 'tsx', file), 'ready\n')).toBe('ready\n');
+        expect(await outputOf(start(process.execPath, ...loader, file), 'ready\n')).toBe('ready\n');
       }
     } else if (command !== undefined) expect(await runFile(...command.split(' '))).toBe(printed);
     else if (url !== undefined) expect(await (await fetch(`http://${url}`, { method })).text()).toBe(printed);

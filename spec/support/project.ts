@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { onTestFinished } from 'vitest';
-import { compiled } from './compiled.ts';
+import { installBundle } from './compiled.ts';
 
 const PACKAGES = fileURLToPath(new URL('../../node_modules/', import.meta.url));
 
@@ -15,14 +15,8 @@ export class Project {
   /** @param files - their contents, by their paths */
   constructor(files: Readonly<Record<string, string>>) {
     onTestFinished(() => rmSync(this.#folder, { recursive: true, force: true }));
-    const exports = { '.': './index.js', './testing': './testing.js' };
-    const all = {
-      'package.json': '{ "type": "module" }',
-      'node_modules/beamish/package.json': JSON.stringify({ type: 'module', exports }),
-      'node_modules/beamish/index.js': `export * from '${compiled('src/index')}';`,
-      'node_modules/beamish/testing.js': `export * from '${compiled('src/testing/index')}';`,
-      ...files,
-    };
+    installBundle(this.#folder);
+    const all = { 'package.json': '{ "type": "module" }', ...files };
     for (const [path, content] of Object.entries(all)) {
       mkdirSync(dirname(join(this.#folder, path)), { recursive: true });
       writeFileSync(join(this.#folder, path), content);

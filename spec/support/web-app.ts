@@ -1,4 +1,4 @@
-/** An app of a real framework in a temporary folder, with the packed package and Node.js 24. It downloads from npm. */
+/** An app of a real framework in a temporary folder, with the packed package. It downloads from npm. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
@@ -38,10 +38,11 @@ export class WebApp {
   /** @param starter - the package of a starter, and its command, which makes the folder `app` */
   static async create(...starter: readonly [] | readonly [from: string, command: string]): Promise<WebApp> {
     const app = new WebApp();
+    if (starter.length === 0) return app;
     mkdirSync(app.#tools);
     writeFileSync(join(app.#tools, 'package.json'), '{}');
-    await npmInstall(app.#tools, `node-${process.platform}-${process.arch}@24`, ...starter.slice(0, 1));
-    if (starter[1] !== undefined) await app.run(starter[1], {}, app.#root);
+    await npmInstall(app.#tools, starter[0]);
+    await app.run(starter[1], {}, app.#root);
     return app;
   }
 

@@ -26,8 +26,7 @@ export class Wine {
   async install(): Promise<void> {
     await this.run(this.#prefix, 'winecfg', '-v', 'win10');
     await this.#addRandomLibrary();
-    // Wine 8 cannot run Node.js 24.
-    await createFromCondaForge(join(this.drive, 'nodejs'), '--platform', 'win-64', '--no-deps', 'nodejs=22');
+    await createFromCondaForge(join(this.drive, 'nodejs'), '--platform', 'win-64', '--no-deps', 'nodejs=26');
   }
 
   /** Returns the output. Rejects unless the exit code is 0. */

@@ -1,7 +1,7 @@
 /**
  * Runs the demo in tmux, and draws its last screen. Without arguments it redraws the README's picture:
  *
- *   node --import tsx spec/examples/cluster/screenshot.ts [FILE COLUMNS ROWS]
+ *   node spec/examples/cluster/screenshot.ts [FILE COLUMNS ROWS]
  */
 import { execFileSync } from 'node:child_process';
 import { writeFileSync } from 'node:fs';

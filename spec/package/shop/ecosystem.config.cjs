@@ -7,7 +7,6 @@ module.exports = {
       name: 'shop',
       script: 'src/main.ts',
       interpreter: 'node',
-      node_args: '--import tsx',
       exec_mode: 'cluster',
       instances: 2,
       listen_timeout: HOUR,

@@ -59,7 +59,6 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
     'README.md',
     COPY,
     'package.json',
-    'run-tests.js',
     'src',
     'src/cancelled.shapes.json',
     'src/customer.test.ts',
@@ -76,7 +75,7 @@ it('`beamish new my-app` makes a project, and says how to start it', async () =>
   expect(await readManifest('my-app')).toMatchObject({
     name: 'my-app',
     dependencies: { beamish: `file:${COPY}` },
-    allowScripts: { esbuild: false, [`file:${COPY}`]: false }, // else npm warns at each installation
+    allowScripts: { [`file:${COPY}`]: false }, // else npm warns at each installation
   });
 });
 
@@ -118,12 +117,9 @@ it('each new project has a cluster of its own', async () => {
   expect(clusters[0]).not.toBe(clusters[1]);
 });
 
-it('pnpm can install a new project, also in a workspace', async () => {
+it('tells a user of pnpm the commands of pnpm', async () => {
   const pnpm = { npm_config_user_agent: 'pnpm/12.30.1 npm/? node/? linux x64' };
   expect((await run('my-app', pnpm)).out).toContain('\n  cd my-app && pnpm install && pnpm start\n');
-  expect(await readFile('my-app/pnpm-workspace.yaml', 'utf8')).toBe('allowBuilds:\n  esbuild: false\n');
-  expect((await run('my-app/packages/shop', pnpm)).out).toMatch(/allowBuilds.*my-app\/pnpm-workspace\.yaml$/);
-  expect(await readdir('my-app/packages/shop')).not.toContain('pnpm-workspace.yaml');
 });
 
 it('`beamish new` says why npm cannot pack Beamish, and can be repeated', async () => {

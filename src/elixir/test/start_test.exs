@@ -78,7 +78,7 @@ defmodule Beamish.StartTest do
       do: Exception.message(catch_error(Beamish.start_link([name: Refused, path: __DIR__] ++ options)))
 
     test "with a Node.js that is too old" do
-      for version <- ["v18.20.4", "v20.18.3"] do
+      for version <- ["v8.17.0", "v25.9.0"] do
         # Like the real one, this program does not know all our arguments.
         node = Path.join(System.tmp_dir!(), "old-node-#{System.pid()}")
         on_exit(fn -> File.rm_rf!(node) end)
@@ -87,7 +87,7 @@ defmodule Beamish.StartTest do
 
         assert refusal(node: node) ==
                  "Beamish cannot use #{node}, because Node.js #{version} is too old; " <>
-                   "install Node.js 20.19 or later, or set the option :node to its path"
+                   "install Node.js 26 or later, or set the option :node to its path"
       end
     end
 

@@ -21,7 +21,6 @@ interface Manifest {
   readonly version?: string;
   readonly dependencies?: Readonly<Record<string, string>>;
   readonly devDependencies?: Readonly<Record<string, string>>;
-  readonly allowScripts?: Readonly<Record<string, boolean>>;
   readonly overrides?: object;
   readonly resolutions?: object;
 }
@@ -61,7 +60,7 @@ export const newProject: Command = {
     const beamishFrom = copy === undefined ? `^${version}` : `file:${copy}`;
     const dependencies = { beamish: beamishFrom, ...manifest.dependencies };
     // For a file, npm would warn about the script `prepare`, which only a build from Git needs.
-    const allowScripts = { ...manifest.allowScripts, ...(copy !== undefined && { [beamishFrom]: false }) };
+    const allowScripts = copy === undefined ? undefined : { [beamishFrom]: false };
     // The id keeps the project apart from others on this machine. The app derives its cookie from it (see
     // `src/platform/node/project-cluster.ts`). The cluster gossips with it, and keeps Erlang's cookie.
     const id = `${name}-${randomBytes(4).toString('hex')}`;
@@ -75,18 +74,13 @@ export const newProject: Command = {
     const ignored = copy === undefined ? IGNORED : [...IGNORED, `!${copy}`];
     await writeFile(join(folder, '.gitignore'), `${ignored.join('\n')}\n`);
     await cp(join(template, 'src'), join(folder, 'src'), { recursive: true });
-    for (const file of [
-      'run-tests.js',
-      'tsconfig.json',
-      ...(isCluster ? [] : ['.oxlintrc.json', 'AGENTS.md']),
-    ])
+    for (const file of ['tsconfig.json', ...(isCluster ? [] : ['.oxlintrc.json', 'AGENTS.md'])])
       await copyFile(join(APP, file), join(folder, file));
     const fillIn = async (file: string, gap: RegExp, text: string): Promise<void> =>
       writeFile(join(folder, file), (await readFile(join(template, file), 'utf8')).replace(gap, text));
     await fillIn('README.md', /^# .*/, `# ${name}`);
     if (isCluster) await fillIn('src/main.ts', /change me/, id);
     const manager = io.variable('npm_config_user_agent')?.startsWith('pnpm/') ? 'pnpm' : 'npm';
-    const pnpmAdvice = manager === 'pnpm' ? await writePnpmSettings(folder) : undefined;
 
     const enter = folder === process.cwd() ? '' : `cd ${forShell(given)} && `;
     io.out(`The project ${name} is ready. Start it:`);
@@ -109,7 +103,6 @@ export const newProject: Command = {
     }
     io.out('The manual is in node_modules/beamish/docs/README.md');
     if (copy !== undefined) io.out(`${copy} is the package Beamish. Commit it with your code.`);
-    if (pnpmAdvice !== undefined) io.out(pnpmAdvice);
   },
 };
 
@@ -185,22 +178,6 @@ async function copyPackage(to: string): Promise<string> {
   const filter = (path: string): boolean => basename(path) !== 'node_modules';
   await cp(PACKAGE, to, { recursive: true, dereference: true, filter });
   return to;
-}
-
-/**
- * `pnpm install` fails until somebody has decided about the script of esbuild, which is not needed. A
- * workspace decides for all its projects, and a file in the new project would take it out of the workspace.
- * @returns what the user must do instead
- */
-async function writePnpmSettings(folder: string): Promise<string | undefined> {
-  const name = 'pnpm-workspace.yaml';
-  const workspace = withParents(folder)
-    .map((one) => join(one, name))
-    .find(existsSync);
-  if (workspace !== undefined)
-    return `If pnpm refuses the script of esbuild, write "esbuild: false" under "allowBuilds:" in ${workspace}`;
-  await writeFile(join(folder, name), 'allowBuilds:\n  esbuild: false\n');
-  return undefined;
 }
 
 async function readManifest(folder: string): Promise<Manifest> {

@@ -14,7 +14,7 @@ defmodule Beamish.Pool do
 
   def closed, do: @closed
 
-  @required "Node.js 20.19 or later"
+  @required "Node.js 26 or later"
 
   @doc """
   Returns what a caller needs, `{workers, waiting, concurrency, manager}`: the workers that take calls, the number of waiting calls, how
@@ -220,8 +220,8 @@ defmodule Beamish.Pool do
               "Beamish cannot start #{node}: #{String.trim(printed)}. Correct NODE_OPTIONS or the option :node_args"
       end
 
-      with [version, major, minor] <- Regex.run(~r/^v(\d+)\.(\d+)\S*/m, printed),
-           true <- {String.to_integer(major), String.to_integer(minor)} < {20, 19} do
+      with [version, major] <- Regex.run(~r/^v(\d+)\.\S*/m, printed),
+           true <- String.to_integer(major) < 26 do
         raise ArgumentError,
               "Beamish cannot use #{node}, because Node.js #{version} is too old; install #{@required}, or set the option :node to its path"
       end
