@@ -47,9 +47,8 @@ const running = new Set<number>();
 beforeAll(async () => {
   folder = mkdtempSync(join(tmpdir(), 'beamish-stacks-'));
   cpSync(join(import.meta.dirname, 'stacks'), folder, { recursive: true });
-  const node = `node-${process.platform}-${process.arch}@24`;
   // Prisma's install script downloads from another host, and no other package needs its script.
-  await npmInstall(folder, '--ignore-scripts', node, (await sharedPackage()).filename);
+  await npmInstall(folder, '--ignore-scripts', (await sharedPackage()).filename);
 });
 
 afterAll(() => {
