@@ -85,14 +85,16 @@ describe('the guides for Elixir', { ...needs('Elixir'), timeout: LONG }, () => {
   });
 
   describeContainer('the Dockerfile of the first guide', () => {
-    it('makes an image that renders the component, without the line that installs Hex and Rebar', async () => {
+    it('makes an image that renders the component, without the lines that install Hex, Rebar and libatomic', async () => {
       const shop = await follow('javascript.md', elixir.mkdir('docker'));
       // An image installs Beamish from a tarball, and must build its own bundle.
       const { filename } = await sharedPackage();
       await elixir.follow(`cp ${filename} . && npm install ./*.tgz && rm priv/js/hello.cjs`, shop);
       // `mix local.hex` and `mix local.rebar` download from a host that the tests have not set up. This project needs neither tool.
       await elixir.follow(`sed -i '/^RUN mix local.hex .* mix local.rebar --force$/d' Dockerfile`, shop);
-      expect(readFileSync(join(shop, 'Dockerfile'), 'utf8')).not.toContain('mix local.');
+      // apt-get would change this machine, which has the library.
+      await elixir.follow(`sed -i '/^RUN apt-get .* libatomic1$/d' Dockerfile`, shop);
+      expect(readFileSync(join(shop, 'Dockerfile'), 'utf8')).not.toMatch(/mix local\.|apt-get/);
       const image = await build(shop, elixir.mkdir('image'));
       // With these variables, the command of the image opens no port, prints the page when the application has started, and ends.
       const [program, ...args] = image.run({

@@ -24,7 +24,7 @@ import {
   sharedPackage,
 } from '../support/packed.ts';
 import { freePort, freeUdpPort } from '../support/ports.ts';
-import { itRunsOn, NEWEST_NODE } from './runtimes.ts';
+import { itRunsOn, NODE } from './runtimes.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'beamish-package-'));
 const user = join(folder, 'user');
@@ -191,7 +191,7 @@ describe('the package', () => {
     expect((await run(join(user, 'node_modules/.bin/beamish'), ['--help'])).stdout).toContain('beamish');
   });
 
-  itRunsOn(NEWEST_NODE);
+  itRunsOn(NODE);
 
   it('can be loaded with import and with require, and both give the same values', async () => {
     setKind('module');

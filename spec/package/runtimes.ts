@@ -6,18 +6,23 @@ import { Authority } from '../support/certificates.ts';
 import { needs } from '../support/needs.ts';
 import { npmInstall, run, sharedPackage } from '../support/packed.ts';
 
-/** The npm package of a runtime, and the command that runs a file. */
-type Runtime = readonly [from: string, command: string];
+interface Runtime {
+  readonly name: string;
+  /** What npm must install for it. */
+  readonly packages: readonly string[];
+  /** Runs a file. */
+  readonly command: readonly [program: string, ...args: string[]];
+}
 
-export const NEWEST_NODE: Runtime = [`node-${process.platform}-${process.arch}@26`, 'node'];
+export const NODE: Runtime = { name: 'Node.js', packages: [], command: [process.execPath] };
 export const OTHER_RUNTIMES: readonly Runtime[] = [
-  ['bun@1', 'bun'],
-  ['deno@2', 'deno run --allow-all'],
+  { name: 'Bun', packages: ['bun@1'], command: ['node_modules/.bin/bun'] },
+  { name: 'Deno', packages: ['deno@2'], command: ['node_modules/.bin/deno', 'run', '--allow-all'] },
 ];
 
 /** Installs a runtime and the package, and lets two nodes on this runtime and an Erlang node call each other. */
-export function itRunsOn([from, command]: Runtime, { concurrent = false } = {}): void {
-  it(`works on ${from}`, { ...needs('Erlang'), concurrent, timeout: 900_000 }, async ({
+export function itRunsOn({ name, packages, command }: Runtime, { concurrent = false } = {}): void {
+  it(`works on ${name}`, { ...needs('Erlang'), concurrent, timeout: 900_000 }, async ({
     expect,
     onTestFinished,
   }) => {
@@ -29,18 +34,16 @@ export function itRunsOn([from, command]: Runtime, { concurrent = false } = {}):
     const { cert, key } = authority.issue({ commonName: 'node', hosts: ['127.0.0.1'] });
     writeFileSync(join(user, 'ca.pem'), authority.cert);
     writeFileSync(join(user, 'node.pem'), `${cert}${key}\n`);
-    await npmInstall(user, from, (await sharedPackage()).filename);
-    const [program, ...args] = command.split(' ');
-    await expect(
-      run(join(user, 'node_modules/.bin', program!), [...args, 'calls.mjs'], user),
-    ).resolves.toBeDefined();
-    if (program !== 'deno') return;
+    await npmInstall(user, ...packages, (await sharedPackage()).filename);
+    const [program, ...args] = command;
+    await expect(run(program, [...args, 'calls.mjs'], user)).resolves.toBeDefined();
+    if (name !== 'Deno') return;
     const backup = `import { local, states } from 'beamish';
       await states(local('data')).put('cart/ada', 1);
       await states(local('data')).backup('backup');`;
     writeFileSync(join(user, 'backup.mjs'), backup);
-    await expect(
-      run(join(user, 'node_modules/.bin/deno'), ['run', '-RWESN', 'backup.mjs'], user),
-    ).rejects.toThrow('only with --allow-all');
+    await expect(run(program, ['run', '-RWESN', 'backup.mjs'], user)).rejects.toThrow(
+      'only with --allow-all',
+    );
   });
 }

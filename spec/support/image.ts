@@ -1,6 +1,6 @@
 /**
  * Builds images from Dockerfiles, and runs containers, without Docker. A container is a program in its own namespaces of Linux. It sees the
- * files that the Dockerfile has made. All other files and programs are those of this machine, except for Node.js and Git.
+ * files that the Dockerfile has made. All other files and programs are those of this machine, but an image may lack Node.js or Git.
  * So the images `elixir` and `erlang` have the Elixir of this machine, whatever their tags say.
  */
 import { type ChildProcess, execFile } from 'node:child_process';
@@ -147,8 +147,8 @@ export async function build(context: string, folder: string): Promise<Image> {
         const [, image, release = '', slim, alias = ''] = IMAGE.exec(text) ?? [];
         if (image === undefined) throw new Error(`the tests do not have the image ${text}`);
         const root = join(folder, `stage${stages.length}`);
-        const bin =
-          image === 'node' ? await installNode(join(folder, `node${release}`), release) : `${root}-bin`;
+        const bin = `${root}-bin`;
+        if (image === 'node') copyNode(bin, release);
         const hidden = [...(slim ? pathsOf('git') : []), ...(image === 'node' ? [] : pathsOf('node'))];
         stages.push(new Stage(root, bin, hidden, own));
         names.set(alias, stages.at(-1)!);
@@ -197,12 +197,11 @@ const pathsOf = (program: string): string[] =>
     .filter(existsSync)
     .map((path) => realpathSync(path));
 
-/** Returns the folder of the program. */
-async function installNode(folder: string, release: string): Promise<string> {
-  const name = `node-linux-${process.arch}`;
-  const flags = ['--prefix', folder, '--no-audit', '--no-fund', '--prefer-offline'];
-  await execute('npm', ['install', ...flags, `${name}@${release}`]);
-  return join(folder, 'node_modules', name, 'bin');
+/** Copies the Node.js of this machine, because a stage may hide the original. */
+function copyNode(bin: string, release: string): void {
+  if (!`${process.versions.node}.`.startsWith(`${release}.`))
+    throw new Error(`the tests do not have the image node:${release}, only Node.js ${process.version}`);
+  cpSync(process.execPath, join(bin, 'node'));
 }
 
 function copy(pathOf: (path: string) => string, stage: Stage, words: readonly string[]): void {

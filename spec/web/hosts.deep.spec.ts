@@ -3,7 +3,7 @@ import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { NEWEST_NODE, OTHER_RUNTIMES } from '../package/runtimes.ts';
+import { NODE, OTHER_RUNTIMES } from '../package/runtimes.ts';
 import { Authority } from '../support/certificates.ts';
 import { needs } from '../support/needs.ts';
 import { npmInstall, run, sharedPackage } from '../support/packed.ts';
@@ -42,16 +42,16 @@ describe('frameworks', () => {
   });
 });
 
-it.each([NEWEST_NODE, ...OTHER_RUNTIMES])(
-  'on %s, requests that offer HTTP/2 get the same answers as without serve()',
+it.each([NODE, ...OTHER_RUNTIMES])(
+  'on $name, requests that offer HTTP/2 get the same answers as without serve()',
   needs('Java'),
-  async (from, command) => {
-    const user = await install(from);
+  async ({ packages, command }) => {
+    const user = await install(...packages);
     const authority = new Authority();
     const certificate = { ca: authority.cert, ...authority.issue({ hosts: ['127.0.0.1'] }) };
     writeFileSync(join(user, 'certificate.json'), JSON.stringify(certificate));
-    const [program, ...args] = command.split(' ');
-    const { stdout } = await run(join(user, 'node_modules/.bin', program!), [...args, 'offers.mjs'], user);
+    const [program, ...args] = command;
+    const { stdout } = await run(program, [...args, 'offers.mjs'], user);
     expect(stdout).toBe('http\nhttps\nallowHTTP1\n');
   },
 );
