@@ -98,6 +98,7 @@ describe('the package', () => {
         "dist/shared/node.js",
         "dist/shared/per-process.js",
         "dist/shared/pg.cjs",
+        "dist/shared/protocol.js",
         "dist/shared/rolldown-runtime.js",
         "dist/shared/runtime.js",
         "dist/shared/strict.js",

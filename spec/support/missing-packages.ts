@@ -1,4 +1,4 @@
-/** Prints the packages of Debian and Ubuntu that the tests need and this machine lacks. It takes the argument of `.ci/run`. */
+/** Prints the packages of Debian and Ubuntu that the tests need and this machine lacks. */
 import { missingPackages } from './needs.ts';
 
-console.log(missingPackages(process.argv.includes('--all')).join(' '));
+console.log(missingPackages().join(' '));

@@ -1,6 +1,6 @@
 /**
  * What the tests outside of `quick` need besides Node.js. If it is missing, they are skipped, and the end of the run says how to get it.
- * With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, they fail instead. `.ci/run --all` installs all packages of `NEEDS`.
+ * With BEAMISH_REQUIRE_ALL=1, as in `.ci/run`, they fail instead. `.ci/run` installs all packages of `NEEDS`.
  */
 import { spawnSync } from 'node:child_process';
 import { existsSync, readdirSync } from 'node:fs';
@@ -32,7 +32,6 @@ const NEEDS = {
   nftables: { packages: 'nftables', isMet: isInstalled('nft') },
   iproute2: { packages: 'iproute2', isMet: isInstalled('ip') },
   strace: { packages: 'strace', isMet: isInstalled('strace') },
-  Wine: { packages: 'wine wine64', isMet: isInstalled('wine'), isOnlyForAll: true },
 } as const;
 
 type Need = keyof typeof NEEDS;
@@ -63,11 +62,8 @@ export function needsRoot(): TestOptions {
     : skipBecause('this user is not root, and sudo asks for a password');
 }
 
-/** @param isForAll - adds what only `.ci/run --all` needs */
-export const missingPackages = (isForAll: boolean): readonly string[] =>
-  Object.values(NEEDS)
-    .filter((need) => isForAll || !('isOnlyForAll' in need))
-    .flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
+export const missingPackages = (): readonly string[] =>
+  Object.values(NEEDS).flatMap(({ packages, isMet }) => (isMet() ? [] : packages.split(' ')));
 
 const hasPostgres = (folder: string): boolean =>
   existsSync(join(folder, 'initdb')) && existsSync(join(folder, 'postgres'));

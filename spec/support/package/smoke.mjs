@@ -4,8 +4,6 @@ import { execFile, fork, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdirSync, mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
-import { get } from 'node:http';
-import { text } from 'node:stream/consumers';
 import { test } from 'node:test';
 import { setTimeout } from 'node:timers/promises';
 import { promisify } from 'node:util';
@@ -103,12 +101,11 @@ if (process.send !== undefined) {
   test("the dashboard's policy allows its style and script, as a browser reads them", async (context) => {
     const node = await startNode({ admin: {} });
     context.after(() => node.stop());
-    // Under Wine 8, `fetch` cannot connect to any server.
-    const [response] = await once(get(node.adminUrl, { agent: false }), 'response');
-    const page = (await text(response)).replaceAll('\r\n', '\n');
+    const response = await fetch(node.adminUrl);
+    const page = (await response.text()).replaceAll('\r\n', '\n');
     for (const element of [/<style>(.*?)<\/style>/s, /<script[^>]*>(.*?)<\/script>/s]) {
       const hash = createHash('sha256').update(element.exec(page)[1]).digest('base64');
-      assert.ok(response.headers['content-security-policy'].includes(hash), String(element));
+      assert.ok(response.headers.get('content-security-policy').includes(hash), String(element));
     }
   });
 
