@@ -44,7 +44,9 @@ describe('docs/testing/fault-injection.md', () => {
     const code = files.join('\n');
     const shown = blocks(guide, 'ts').flatMap((block) => block.split('\n\n/**'));
     expect(shown).toHaveLength(5);
-    for (const piece of shown) expect(code).toContain(piece);
+    // The formatter indents an excerpt as a program of its own.
+    const flat = (text: string) => text.replace(/^ +/gm, '');
+    for (const piece of shown) expect(flat(code)).toContain(flat(piece));
   });
 
   if (isDeep)
