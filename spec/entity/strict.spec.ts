@@ -263,6 +263,13 @@ describe('a strict node', () => {
     expect(rings).toHaveLength(1);
   });
 
+  it('does not blame a body for its own use of the clock right after a simulation', async () => {
+    const Job = jobOf(({ step }) => step('a', nothing));
+    const node = await realNode({ entities: [Job] });
+    await simulate(nothing);
+    expect(await errorOf(node.client(Job('1')).run())).toBe('no error');
+  });
+
   it('a change in a step makes its task stuck', async () => {
     expect(await errorOf((await shop()).a.run())).toMatch(/stuck.*only a handler may change it/);
   });

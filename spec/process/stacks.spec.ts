@@ -69,7 +69,7 @@ describe('the stack', () => {
     await there.call(shop, method).catch(() => {});
     const line = await nodes.logged(/\(shop\) crashed/);
     expect(line).toMatch(new RegExp(`\\n +at .*${handler} `));
-    expect(line).not.toContain('ActorBehaviour');
+    expect(line).not.toMatch(/ActorBehaviour|actor\/behaviour/);
   });
 
   it('in the log is followed by the causes of the error', async () => {

@@ -162,9 +162,12 @@ export function describeThrown(thrown: unknown): string {
   return describeReason(thrown);
 }
 
-/** Matches the last stack line of the user's code, and all lines below it, which belong to Beamish. */
+/**
+ * Matches the last stack line of the user's code, and all lines below it, which belong to Beamish. V8 shows a
+ * private method without its class, and the stack may end among them.
+ */
 const OWN_FRAMES =
-  /(\n\s+at .*)\n\s+at (?:async )?(?:(?:Actor|Body)Behaviour\.|.*\n\s+at applyIsolated )[\s\S]*$/;
+  /(\n\s+at .*)(?:\n\s+at #.*)*\n\s+at (?:async )?(?:(?:Actor|Body)Behaviour\.|.*\n\s+at applyIsolated |#apply .*(?:\n\s+at #.*)*$)[\s\S]*$/;
 
 function userStack(thrown: Error): string {
   return stackOf(thrown).replace(OWN_FRAMES, '$1');

@@ -68,6 +68,11 @@ function putNow(object: object, name: PropertyKey, value: unknown): () => void {
 export const varying = (all: readonly Replacement[]): Replacement[] =>
   all.map((one) => ({ ...one, varies: true }));
 
+/** The functions stay replaced for a moment after a simulation, when a real node may read its clock. */
+export function noteSimulatedRead(label: string): void {
+  if (currentGuest() !== undefined) noteRead(label);
+}
+
 export function replace(replacement: Replacement): () => void {
   const { object, name, label, varies, simulated, promisified, findGuest = currentGuest } = replacement;
   const original = (object as Record<string, unknown>)[name];
@@ -76,7 +81,7 @@ export function replace(replacement: Replacement): () => void {
     apply(target, self, args: readonly unknown[]) {
       const guest = findGuest();
       const real = (given = args): unknown => Reflect.apply(target, self, given as never[]);
-      if (varies && label !== undefined) noteRead(label);
+      if (varies && label !== undefined) noteSimulatedRead(label);
       if (guest !== undefined) return simulated({ guest, self, args, real });
       if (label !== undefined) reportEscape(label);
       return real();

@@ -1,8 +1,14 @@
 /** The clocks of Node.js and of the language, which show the time of the simulated machine. */
 
-import { noteRead } from '../../../entity/strict/index.ts';
 import { currentGuest, type Guest } from '../guest.ts';
-import { put, type Replacement, reportEscape, type Simulated, varying } from '../replace.ts';
+import {
+  noteSimulatedRead,
+  put,
+  type Replacement,
+  reportEscape,
+  type Simulated,
+  varying,
+} from '../replace.ts';
 import { replaceClass } from './classes.ts';
 
 /** Kept here, because fake timers replace the global objects. */
@@ -68,7 +74,7 @@ export function replaceHrtime(): () => void {
   function hrtime(since?: [number, number]): [number, number] {
     // This also checks the argument.
     const time = real(since);
-    noteRead('process.hrtime');
+    noteSimulatedRead('process.hrtime');
     const guest = currentGuest();
     if (guest === undefined) {
       reportEscape('process.hrtime');
@@ -78,7 +84,7 @@ export function replaceHrtime(): () => void {
     return [Number(ns / NS_PER_S), Number(ns % NS_PER_S)];
   }
   const bigint = (): bigint => {
-    noteRead('process.hrtime.bigint');
+    noteSimulatedRead('process.hrtime.bigint');
     const guest = currentGuest();
     return guest === undefined ? realBigint() : nowNs(guest);
   };
@@ -90,7 +96,7 @@ export function replaceDate(): (() => void)[] {
   const original = Date;
   /** The arguments for a date of the present time. */
   const present = (label: string): number[] => {
-    noteRead(label);
+    noteSimulatedRead(label);
     const guest = currentGuest();
     if (guest !== undefined) return [wallMs(guest)];
     reportEscape(label);
@@ -110,7 +116,7 @@ export function replaceIntl(): () => void {
   const format = Object.getOwnPropertyDescriptor(prototype, 'format')!;
   const { formatToParts } = prototype;
   const present = (): number | undefined => {
-    noteRead('Intl.DateTimeFormat without a date');
+    noteSimulatedRead('Intl.DateTimeFormat without a date');
     const guest = currentGuest();
     return guest && wallMs(guest);
   };
@@ -155,7 +161,7 @@ export function replaceTemporal(): () => void {
   const { Now } = temporal;
   const { instant, timeZoneId } = Now;
   const present = () => {
-    noteRead('Temporal.Now');
+    noteSimulatedRead('Temporal.Now');
     const guest = currentGuest();
     return guest === undefined ? instant.call(Now) : temporal.Instant.fromEpochMilliseconds(wallMs(guest));
   };
