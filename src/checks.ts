@@ -150,33 +150,10 @@ export const START_OF_1980_MS = 315_532_800_000;
 export const isTimestamp = (ms: number, nowMs: number): boolean =>
   nowMs >= START_OF_1980_MS && Math.abs(ms - nowMs) <= nowMs / 10;
 
-/**
- * Whether the number is a time in seconds since 1970, at most `withinMs` from now. As milliseconds, such a
- * number is about three weeks, so whole minutes count as a duration.
- */
-export const isInSeconds = (number: number, nowMs: number, withinMs: number): boolean =>
-  nowMs >= START_OF_1980_MS && Math.abs(number * 1_000 - nowMs) <= withinMs && number % 60_000 !== 0;
-
-const DAY_MS = 86_400_000;
-
-/**
- * As `checkMs`, and refuses a point in time.
- * @param cures - say how to wait until a time in milliseconds, and until one in seconds
- */
-export function checkDelay(
-  option: string,
-  ms: number,
-  clock: { wallMs(): number },
-  cures: readonly [string, string],
-): number {
-  if (checkMs(option, ms) < START_OF_1980_MS / 1_000) return ms;
-  const nowMs = clock.wallMs();
-  const wrong = (timeMs: number, rest: string): Error =>
-    wrongOption(option, 'a delay', `${ms}, which is the time ${new Date(timeMs).toJSON()}${rest}`);
-  if (isTimestamp(ms, nowMs)) throw wrong(ms, `. ${cures[0]}`);
-  if (isInSeconds(ms, nowMs, DAY_MS))
-    throw wrong(ms * 1_000, ` in seconds. ${cures[1]}. If it is a delay, round it to whole minutes`);
-  return ms;
+/** As `checkMs`, and refuses a point in time. @param cure - says how to wait until that time */
+export function checkDelay(option: string, ms: number, clock: { wallMs(): number }, cure: string): number {
+  if (checkMs(option, ms) < START_OF_1980_MS || !isTimestamp(ms, clock.wallMs())) return ms;
+  throw wrongOption(option, 'a delay', `${ms}, which is the time ${new Date(ms).toJSON()}. ${cure}`);
 }
 
 export function checkBoolean(option: string, value: boolean): boolean {

@@ -60,8 +60,6 @@ import type {
 } from './types.ts';
 import { type WatchOptions, watch } from './watch.ts';
 
-const DELAY_CURES = ['Subtract Date.now()', 'Multiply it by 1000, and subtract Date.now()'] as const;
-
 const NO_ARGS: readonly unknown[] = Object.freeze([]);
 
 /**
@@ -462,7 +460,7 @@ export class Self {
   sendAfter(ms: number, message: unknown): () => boolean {
     const process = this.#live();
     const { clock, messages, encodeLocal } = process.system;
-    checkDelay('ms', ms, clock, DELAY_CURES);
+    checkDelay('ms', ms, clock, 'Subtract Date.now()');
     const { extra } = process;
     extra.timers ??= new Set();
     const timers = extra.timers;

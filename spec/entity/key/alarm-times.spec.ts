@@ -52,11 +52,6 @@ describe.each(['state', 'onSave'])('in an entity with %s', (kind) => {
     ['three weeks', () => 21 * 86_400_000, 'Z. For a delay, write self.alarm({ in: 1814400000 })'],
     ['seconds, first', (nowMs) => Math.floor(nowMs / 1_000) + 60, 'Z. If it counts seconds since 1970'],
     ['seconds in a month', (nowMs) => nowMs / 1_000 + 2_600_001, 'Z. If it counts seconds since 1970'],
-    [
-      'seconds as its delay',
-      (nowMs) => ({ in: Math.floor(nowMs / 1_000) + 60 }),
-      'self.alarm(seconds * 1000)',
-    ],
     ['1', () => 1, 'write self.alarm({ in: 1 })'],
     ['the end of 1979', () => Date.UTC(1980, 0) - 1, '1979-12-31'],
     ['seconds', (nowMs) => Math.floor(nowMs / 1_000), 'multiply it by 1000'],
@@ -73,10 +68,11 @@ describe.each(['state', 'onSave'])('in an entity with %s', (kind) => {
     expect(w.rings).toEqual([2]);
   });
 
-  it('a delay of whole minutes is accepted on the day on which it equals the time in seconds', async () => {
+  it('a computed delay of three weeks is accepted, although it equals the time in seconds', async () => {
     using w = await start();
-    const ms = Math.round(w.cluster.clock.wallMs() / 1_000 / MINUTE) * MINUTE;
+    const ms = Math.floor(w.cluster.clock.wallMs() / 1_000) + 61;
     expect(await w.run((self) => errorOf(() => self.alarm({ in: ms })))).toBe('no error');
+    expect(await w.run((self) => errorOf(() => self.sendAfter(ms, 'hello')))).toBe('no error');
   });
 
   it('sendAfter refuses a timestamp', async () => {
