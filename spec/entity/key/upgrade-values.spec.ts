@@ -42,6 +42,13 @@ describe.each(['state', 'a query'])('as %s shows', (reader) => {
       (old) => Object.freeze({ isPro: old.plan === 'pro', balance: old.credit }),
       { isPro: false, balance: 7 },
     ],
+    [
+      'and one beside a spread and another rename',
+      { title: '', balance: 7 },
+      { name: 'Ada' },
+      (old) => ({ ...old, title: old.name, balance: old.credit }),
+      { name: 'Ada', title: 'Ada', balance: 7 },
+    ],
     ['a stored default stays', POINTS, POINTS, (old) => ({ points: old.point }), POINTS],
     ['a stored undefined stays', POINTS, { points: undefined }, (old) => old, { points: undefined }],
     ['a stored NaN stays', POINTS, { points: Number.NaN }, (old) => old, { points: Number.NaN }],
@@ -67,6 +74,17 @@ describe.each(['state', 'a query'])('as %s shows', (reader) => {
       'Invalid Date as at',
     ],
     ['a misspelled rename', { tags: [] }, { labels: 'a' }, (old) => ({ tags: old.label }), 'not used labels'],
+    [
+      'a misspelled rename beside a change of a nested object',
+      { balance: 0, place: {} },
+      { credit: 5, place: { city: ' Bath' } },
+      ({ place, credt }) => {
+        place.town = place.city.trim();
+        delete place.city;
+        return { place, balance: credt };
+      },
+      'not used credit',
+    ],
     [
       'a misspelled rename beside a spread',
       { balance: 0 },

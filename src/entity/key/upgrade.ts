@@ -46,29 +46,27 @@ export function upgraded(
     const refusal = (what: string, cure: string): Error =>
       new Error(`the option upgrade ${what} for ${key}, so the saved state stays as it is. ${cure}`);
     // `upgrade` may change its argument.
-    const before: Fields = isPlain(saved.state) ? { ...saved.state } : {};
-    const valued = valuedFields(before, defaults);
+    const before: Fields = isPlain(saved.state) ? copyOf(saved.state as Fields) : {};
     let state = run(saved.state);
     const problem = saved.state === undefined ? undefined : noState(state);
     if (problem !== undefined) throw refusal(problem, 'Return the new state');
     if (defaults !== undefined && isPlain(state))
-      state = checked(state as Fields, { before, valued, defaults: defaults as Fields, run, refusal });
+      state = checked(state as Fields, { before, defaults: defaults as Fields, run, refusal });
     return { ...withoutDeleted(saved), version, state };
   }
   throw new Error(`${versionsText(saved, version, key)}: add the option \`upgrade\``);
 }
 
 /** Returns the fields of the option `state` whose stored values are not their defaults. */
-const valuedFields = (stored: Fields, defaults: object = {}): string[] =>
+const valuedFields = (stored: Fields, defaults: Fields): string[] =>
   Object.entries(defaults).flatMap(([name, usual]) =>
     Object.hasOwn(stored, name) && !isDeepStrictEqual(stored[name], usual) ? name : [],
   );
 
 /** One call of `upgrade`. */
 interface Upgrading {
-  /** The top-level fields of the stored state. */
+  /** A copy of the stored state. */
   readonly before: Fields;
-  readonly valued: readonly string[];
   readonly defaults: Fields;
   run(old: unknown): unknown;
   refusal(what: string, cure: string): Error;
@@ -82,7 +80,8 @@ const isInvalid = (value: unknown): boolean => Number.isNaN(isDate(value) ? valu
  * @throws Error if a stored value would be lost
  */
 function checked(result: Fields, upgrading: Upgrading): Fields {
-  const { before, valued, defaults, refusal } = upgrading;
+  const { before, defaults, refusal } = upgrading;
+  const valued = valuedFields(before, defaults);
   const omitted = valued.filter((name) => !Object.hasOwn(result, name));
   if (omitted.length > 0)
     throw refusal(
@@ -112,18 +111,19 @@ function checked(result: Fields, upgrading: Upgrading): Fields {
   return Object.fromEntries(Object.entries(result).filter(([name]) => !blanks.includes(name)));
 }
 
-/** Returns an undeclared field with a stored value, which `upgrade` ignores or only spreads. */
+/** Calls `upgrade` again, and returns an undeclared field with a stored value that it does not read. */
 function unusedField(result: Fields, { before, defaults, run }: Upgrading): string | undefined {
   const gone = Object.keys(before).filter(
     (name) => !Object.hasOwn(defaults, name) && (before[name] ?? null) !== null,
   );
-  const spread = gone.find((name) => Object.hasOwn(result, name));
-  if (gone.length === 0 || spread !== undefined) return spread;
+  if (gone.length === 0) return undefined;
   const unread = new Set(gone);
   const watched = copyOf(before);
   for (const name of gone) {
     let value = watched[name];
     Object.defineProperty(watched, name, {
+      // A spread that only carries the field along is no use of it.
+      enumerable: !Object.hasOwn(result, name),
       get: () => {
         unread.delete(name);
         return value;
@@ -136,8 +136,7 @@ function unusedField(result: Fields, { before, defaults, run }: Upgrading): stri
   try {
     run(watched);
   } catch {
-    // The first call has changed nested objects that this one needs, so nothing is known.
-    return undefined;
+    // It misses a field in its spread. What it has not read until then counts as unused.
   }
   return [...unread][0];
 }
