@@ -26,6 +26,7 @@ const VIEWS = [
   ...[Int8Array, Uint8ClampedArray, Int16Array, Uint16Array, Int32Array, Uint32Array].map((type) =>
     type.of(1, -2),
   ),
+  Float16Array.of(-0, 1.5),
   Float32Array.of(-0, 1.5),
   Float64Array.of(1, 2, 3).subarray(1),
   BigInt64Array.of(-1n),

@@ -9,6 +9,11 @@ it('a typed array arrives in a text frame, without the rest of its buffer', () =
   expect(got.buffer.byteLength).toBe(4);
 });
 
+it('a Float16Array arrives', () => {
+  const sent = Float16Array.of(1.5, -0);
+  expect(decode(encode(['result', 1, sent]))).toStrictEqual(['result', 1, sent]);
+});
+
 it.each([
   ['a length in place of bytes', '[1,1000]'],
   ['an unknown class', '[99,{"$":"bytes","v":""}]'],

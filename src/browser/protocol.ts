@@ -175,6 +175,8 @@ const VIEWS: readonly (new (buffer: ArrayBuffer) => ArrayBufferView)[] = [
   Float64Array,
   BigInt64Array,
   BigUint64Array,
+  // Older browsers lack this one.
+  globalThis.Float16Array,
 ];
 
 /** Returns the class of a `DataView` or a typed array other than bytes, and its bytes. */
