@@ -1,7 +1,7 @@
 /** No two keys share an object: the end of a handler replaces what came from outside by a copy. */
 import { describe, expect, it } from 'vitest';
 import { tuple } from '../../../src/index.ts';
-import { type Any, refuse, type Self, set, sleep, start } from './lab.ts';
+import { type Any, refuse, type Self, sleep, start } from './lab.ts';
 
 class Declined extends Error {
   tries: number[] = [];
@@ -152,56 +152,13 @@ it.each<[string, (state: Any) => unknown]>([
     'is inside one that has moved',
     (state) => Object.assign(state, { a: state.list, b: state.list[0], list: 0 }),
   ],
+  ['is new', (state) => (state.a = state.b = {})],
   ['is inside a new one that is there twice', (state) => (state.a = state.b = [state.list.pop()])],
 ])('an object in two places is refused if it %s', async (_, change) => {
   using lab = await start(undefined, { state: { list: [{}] } });
   expect(await lab.run(({ state }) => void change(state))).toContain('are the same object');
   expect(await lab.stored()).toEqual({ balance: 100, list: [{}] });
 });
-
-describe.each([false, true])(
-  'with strict: %s, an object from outside gets a copy for each place',
-  (strict) => {
-    type Store = (state: Any) => unknown;
-    it.each<[string, (self: Self, first: Store, second: Store) => unknown]>([
-      ['a method', ({ state }, first, second) => [first(state), second(state)]],
-      ['two commit points', (self, first, second) => [first(self.state), self.save(), second(self.state)]],
-      [
-        'a method that saves and then throws',
-        async (self, first, second) => {
-          first(self.state);
-          second(self.state);
-          await self.save();
-          self.state.balance = 0;
-          refuse();
-        },
-      ],
-      ['an update', (self) => void (self as Any).job.start()],
-    ])('in %s', async (_, store) => {
-      const now = new Date(1);
-      const [first, second] = [
-        (state: Any) => set(state, { a: now }),
-        (state: Any) => set(state, { b: now }),
-      ];
-      const both = (state: Any) => [first(state), second(state)];
-      using lab = await start(
-        (self) => Object.assign(self, { job: self.task('job', ({ update }) => update('both', both)) }),
-        { strict },
-      );
-      await lab.run(async (self) => void (await store(self, first, second)));
-      await lab.cluster.advance(100);
-      await lab.run(({ state }) => state.b.setTime(2));
-      expect([await lab.stored(), lab.log]).toEqual([{ balance: 100, a: new Date(1), b: new Date(2) }, []]);
-    });
-
-    it('in the default state', async () => {
-      const NONE = Object.freeze([]);
-      using lab = await start(undefined, { state: { a: NONE, b: NONE }, strict });
-      await lab.run(({ state }) => state.a.push(1));
-      expect(await lab.stored()).toEqual({ balance: 100, a: [1], b: [] });
-    });
-  },
-);
 
 describe('on a strict node, an object that two keys store', () => {
   it.each<[string, (constant: object) => object]>([

@@ -187,7 +187,7 @@ describe('undo', () => {
 
   it.each<[Script, RegExp]>([
     [({ state }) => state.log.push(state), /self\.state and self\.state\.log\[0\] are the same object/],
-    [({ state }) => state.log.push([state.log]), /state\.log and self\.state\.log\[0\]\[0\] are the same/],
+    [({ state }) => state.log.push(...Array(2).fill({})), /log\[0\] and self\.state\.log\[1\] are the same/],
     [({ state }) => state.log.push(new URL('http://x')), /instance of URL .*self\.state\.log\[0\]/],
     [(_, add) => add((() => {}) as never), /a function cannot be stored/],
   ])('a state that cannot be stored fails the call, and names the place: %#', async (script, message) => {

@@ -110,10 +110,9 @@ export interface StateOptions<State extends object, Field extends keyof State = 
   /**
    * The state of a new key: an object of plain data. It defines the type of `self.state`, and fills in the
    * top-level fields that a stored state lacks. For `[]` and `null`, give it a type: `{ items: [] } as Cart`.
-   * The state is a tree. An object of the state in a second place is an error, because a restart would make
-   * two of it, and so is a getter. A restart loads what was committed, so a deleted field stays deleted. The
-   * end of a handler replaces each object that came from outside the state by a copy for each place, so no
-   * two keys share one.
+   * The state is a tree. One object in two places is an error, because a restart would make two of it, and
+   * so is a getter. A restart loads what was committed, so a deleted field stays deleted. The end of a
+   * handler replaces each object that came from outside the state by a copy, so no two keys share one.
    *
    * Only handlers may change the state. A handler includes all code that its function awaits or starts while
    * it runs. Beamish tracks that code with `AsyncLocalStorage`. For all other code, `self.state` is a

@@ -1,7 +1,7 @@
 /**
  * Finds the objects that a commit point adds to a state, and refuses those that a restart would not load as
- * memory holds them: with a getter, with inherited fields, or of a subclass of a term. It refuses an object
- * of the state in a second place, and finds a state that is too large.
+ * memory holds them: with a getter, with inherited fields, of a subclass of a term, or in two places. It also
+ * finds a state that is too large.
  */
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
@@ -29,14 +29,12 @@ interface Moves {
 
 /**
  * Returns the objects that the earlier state had nowhere, if there are any.
- * @param own - the state before the running handler
  * @throws EncodeError
  */
 export function audit(
   state: Shadow,
   before: Shadow | undefined,
   name = 'self.state',
-  own = before,
 ): Set<object> | undefined {
   const pathOf: PathOf = (shadow) => name + pathIn(state, shadow);
   const moves: Moves = { arrived: [], left: [] };
@@ -58,8 +56,8 @@ export function audit(
       for (const one of shadow.inner) if (one !== undefined) moves.arrived.push(one);
   }
   if (added.size === 0) return undefined;
-  // Some object is in two places. If it is not from outside, `capture` throws the error that names both.
-  if (countIn(state, added) > added.size) capture(state.object, undefined, name, own);
+  // `capture` then throws the error that names both places.
+  if (countIn(state, added) > added.size) capture(state.object, undefined, name);
   return added;
 }
 

@@ -234,37 +234,26 @@ class Capture {
   }
 }
 
-/** Returns the objects that are in more than one place. */
-function repeatedIn({ object, kind, inner }: Shadow, seen: Set<object>, found: object[]): object[] {
-  if (kind !== 'other' && seen.size === seen.add(object).size) found.push(object);
-  if (inner !== undefined) for (const one of inner) if (one !== undefined) repeatedIn(one, seen, found);
-  return found;
+function checkOnce({ object, kind, inner }: Shadow, seen: Set<object>): void {
+  if (kind === 'other') return;
+  if (seen.size === seen.add(object).size) throw FAULT;
+  if (inner !== undefined) for (const one of inner) if (one !== undefined) checkOnce(one, seen);
 }
 
 /**
  * Returns the shadow of an object as it is now.
  * @param path - the name of the object in errors
- * @param own - its objects must not be in two places. Any other object gets a copy for each place later
- * @throws EncodeError if it cannot be stored
+ * @param isAudited - whether `audit` follows, which finds an object in two places with less work
+ * @throws EncodeError if it cannot be stored, or has one object in two places
  */
-export function capture(
-  object: object,
-  before: Shadow | undefined,
-  path: string,
-  own: Shadow | null = before ?? null,
-): Shadow {
+export function capture(object: object, before: Shadow | undefined, path: string, isAudited = false): Shadow {
   try {
     const run = new Capture();
     const shadow = run.shadowOf(object, before, 0);
-    if (!run.hasMoved || own === null) return shadow;
-    const repeated = repeatedIn(shadow, new Set(), []);
-    const owned = repeated.length === 0 ? undefined : objectsIn(own);
-    if (repeated.some((one) => owned!.has(one))) throw FAULT;
+    if (run.hasMoved && !isAudited) checkOnce(shadow, new Set());
     return shadow;
   } catch (error) {
-    if (error !== FAULT) throw error;
-    const owned = [...objectsIn(own ?? before ?? { object, inner: undefined })];
-    explain(object, path, new Map(owned.map((one) => [one, undefined])), 0);
+    if (error === FAULT) explain(object, path, new Map(), 0);
     throw error;
   }
 }
@@ -281,13 +270,8 @@ export function storable<T>(value: T, path: string): T {
   }
 }
 
-/** Throws the error for the first fault. @param seen - the objects that may have one place, with that */
-function explain(
-  value: unknown,
-  path: string,
-  seen: Map<object, string | undefined> | undefined,
-  depth: number,
-): void {
+/** Throws the error for the first fault. @param seen - undefined if an object may be in two places */
+function explain(value: unknown, path: string, seen: Map<object, string> | undefined, depth: number): void {
   const refuse = (what: string, advice: string): never => {
     throw new EncodeError(`${what} cannot be stored. ${advice}`, path);
   };
@@ -308,7 +292,7 @@ function explain(
       `${other} and ${path} are the same object, and a restart would make two of it. Copy it with structuredClone(), or store an id`,
       path,
     );
-  if (seen?.has(value)) seen.set(value, path);
+  seen?.set(value, path);
   if (isLeaf(kind)) return;
   const flaw = kind === 'array' ? flawOf(value as unknown[]) : undefined;
   if (flaw !== undefined) refuse(...flaw);
@@ -324,10 +308,7 @@ export function stepTo(kind: Kind, at: number, key = ''): string {
 }
 
 /** Returns the object of a shadow, and all objects in that. */
-export function objectsIn(
-  { object, inner }: Pick<Shadow, 'object' | 'inner'>,
-  found = new Set<object>(),
-): Set<object> {
+export function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
   found.add(object);
   if (inner !== undefined) for (const one of inner) if (one !== undefined) objectsIn(one, found);
   return found;
