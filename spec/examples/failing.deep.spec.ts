@@ -21,9 +21,9 @@ function changed(code: string, from: string, to: string): string {
 }
 
 const asTest = (test: string, files = {}) =>
-  new Project({ ...files, 'shop.test.ts': test }).run('--import', 'tsx', '--test', 'shop.test.ts');
+  new Project({ ...files, 'shop.test.ts': test }).run('--test', 'shop.test.ts');
 const asScript = (script: string, files = {}) =>
-  new Project({ ...files, 'script.ts': script }).run('--import', 'tsx', 'script.ts');
+  new Project({ ...files, 'script.ts': script }).run('script.ts');
 const failure = (text: string) => ({ code: 1, output: expect.stringContaining(text) });
 
 describe('docs/testing/services.md', () => {
@@ -46,7 +46,7 @@ describe('docs/testing/services.md', () => {
   if (isDeep)
     it('the script with linearizable finds the counter that forgets', async () => {
       const project = new Project({ 'script.ts': blockOf('services', 'linearizable(history') });
-      const ended = await project.run('--import', 'tsx', 'script.ts', 'an argument');
+      const ended = await project.run('script.ts', 'an argument');
       expect(ended).toEqual(failure('LinearizableError'));
       // Shrinking has run other plans after the one that fails.
       expect([...new Set(ended.output.match(/^replay: .*/gm))]).toEqual([
