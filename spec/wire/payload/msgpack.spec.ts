@@ -114,6 +114,19 @@ describe('MsgpackPayload', () => {
     expect(mixed.errors).toEqual([1, undefined, new Error('kept')]);
   });
 
+  it('carries both errors of a SuppressedError', () => {
+    const back = trip(new SuppressedError(new Error('close failed'), new TypeError('declined'), 'both'));
+    expect([back.constructor, back.error, back.suppressed]).toEqual([
+      SuppressedError,
+      new Error('close failed'),
+      new TypeError('declined'),
+    ]);
+  });
+
+  it('advises the text of a Temporal object', () => {
+    expect(() => trip(Temporal.PlainDate.from('2027-01-08'))).toThrow('send toString() of it');
+  });
+
   it('leaves out properties of errors that cannot be sent', () => {
     class Socket {}
     const error = Object.assign(new Error('refused', { cause: new Socket() }), {

@@ -204,6 +204,8 @@ function adviseOn(value: object): string | undefined {
   if (value instanceof SharedArrayBuffer) return 'a SharedArrayBuffer cannot be sent; send the bytes in it';
   if (Object.prototype.toString.call(value) === '[object Generator]')
     return 'a synchronous generator cannot be sent; declare the method as async *name(), or send [...it]';
+  if (Object.prototype.toString.call(value).startsWith('[object Temporal.'))
+    return `a Temporal.${classOf(value)} has no Erlang term; send toString() of it`;
   if (value instanceof URL) return 'a URL has no Erlang term; send its href';
   return `an instance of ${classOf(value)} has no Erlang term; send a plain object, for instance { ...it }`;
 }

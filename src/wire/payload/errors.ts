@@ -1,7 +1,7 @@
 /**
  * Converts errors for other Beamish nodes, and back. Errors keep their class, name, message, stack, `cause`,
- * `errors` and their own enumerable properties, such as `code`. An error whose class the receiver does not
- * know arrives as an instance of the nearest base class.
+ * the errors in them, and their own enumerable properties, such as `code`. An error whose class the receiver
+ * does not know arrives as an instance of the nearest base class.
  */
 import {
   BeamishError,
@@ -18,6 +18,7 @@ const CLASSES: Readonly<Record<string, { readonly prototype: Error }>> = {
   EvalError,
   RangeError,
   ReferenceError,
+  SuppressedError,
   SyntaxError,
   TypeError,
   URIError,
@@ -27,7 +28,7 @@ const CLASSES: Readonly<Record<string, { readonly prototype: Error }>> = {
 const NAMES = new Map<unknown, string>(Object.entries(CLASSES).map(([name, type]) => [type.prototype, name]));
 
 /** Properties that are sent although they are not enumerable. The last two are marks of `aroundCall`. */
-const HIDDEN = ['cause', 'errors', 'isFromHook', 'isRefusal'] as const;
+const HIDDEN = ['cause', 'errors', 'error', 'suppressed', 'isFromHook', 'isRefusal'] as const;
 
 /** The number of elements before the properties: those of `textsOf`, and the count of hidden properties. */
 export const FIXED_PARTS = 5;
