@@ -44,9 +44,7 @@ describe('docs/testing/fault-injection.md', () => {
     const code = files.join('\n');
     const shown = blocks(guide, 'ts').flatMap((block) => block.split('\n\n/**'));
     expect(shown).toHaveLength(5);
-    // The formatter indents an excerpt as a program of its own.
-    const flat = (text: string) => text.replace(/^ +/gm, '');
-    for (const piece of shown) expect(flat(code)).toContain(flat(piece));
+    for (const piece of shown) expect(code).toContain(piece);
   });
 
   if (isDeep)
