@@ -19,7 +19,8 @@ CREATE FUNCTION golden9.check_send() RETURNS trigger
     SET search_path TO 'pg_catalog', 'pg_temp'
     AS $_$
 DECLARE
-  args jsonb := coalesce((NEW.args->>'$beamish:json')::jsonb, NEW.args);
+  args jsonb := CASE WHEN NEW.args->>'$beamish:tagged' IS NOT NULL THEN '[]'
+    ELSE coalesce((NEW.args->>'$beamish:json')::jsonb, NEW.args) END;
   context jsonb := coalesce((NEW.context->>'$beamish:json')::jsonb, NEW.context);
   flaw text := CASE
     WHEN (NEW.entity ~ '^[^/]+$' AND length(NEW.entity) <= 255) IS NOT TRUE
@@ -266,7 +267,8 @@ DECLARE
 BEGIN
   new_token := gen_random_uuid();
   added := ARRAY(SELECT k.id FROM unnest(ids) k (id)
-    WHERE (SELECT true FROM states WHERE id = k.id) IS NULL AND (SELECT true FROM absent WHERE id = k.id) IS NULL);
+    WHERE CASE WHEN (SELECT true FROM states WHERE id = k.id) IS NULL AND (SELECT true FROM absent WHERE id = k.id) IS NULL THEN pg_try_advisory_xact_lock(
+      ('x' || encode(substr(k.id, 1, 8), 'hex'))::bit(64)::bigint # 'states'::regclass::oid::bigint) END);
   IF added <> '{}' THEN
     WITH inserted AS (
       INSERT INTO absent (id, token, number, opened_at) SELECT k.id, new_token, 0, now() FROM unnest(added) k (id)
@@ -304,13 +306,52 @@ BEGIN
       WHERE k.bytes IS NOT NULL AND coalesce(k.inline, 0) & 1 = 0 AND (SELECT true FROM events WHERE id = k.id AND feed >= 0 LIMIT 1)
         OR wants_receipts AND k.bytes IS NOT NULL AND coalesce(k.inline, 0) & 2 = 0 AND (SELECT true FROM receipts WHERE id = k.id LIMIT 1)
       OFFSET 0) lists ON true;
-  ELSIF added <> '{}' THEN
+  ELSIF added <> '{}' AND NOT EXISTS (SELECT FROM hosts WHERE id > 0 AND version IS NULL AND entities <> '[]') THEN
     SET LOCAL synchronous_commit = off;
   END IF;
 
   DELETE FROM absent WHERE id = ANY (ARRAY(
     SELECT id FROM absent WHERE bytes IS NULL AND opened_at < now() - interval '24 hours'
     ORDER BY opened_at LIMIT 64 + cardinality(ids) FOR UPDATE SKIP LOCKED));
+END
+$$;
+
+CREATE FUNCTION golden9.open_owned(ids bytea[], with_receipts boolean[], runs text[], entity_list text[], shard_list integer[], must_write boolean[]) RETURNS TABLE(n bigint, new_token uuid, head text, event_list json, receipt_list json, rest text, claim text)
+    LANGUAGE plpgsql
+    SET search_path TO 'golden9', 'pg_temp'
+    SET enable_seqscan TO 'off'
+    SET enable_bitmapscan TO 'off'
+    SET jit TO 'off'
+    SET plan_cache_mode TO 'force_generic_plan'
+    AS $$
+DECLARE
+  level text := current_setting('synchronous_commit');
+  held boolean[];
+  claims text[];
+  others record;
+  may_read boolean;
+BEGIN
+  held := ARRAY(SELECT pg_try_advisory_xact_lock(
+      ('x' || encode(substr(id, 1, 8), 'hex'))::bit(64)::bigint # 'states'::regclass::oid::bigint) FROM unnest(ids) id);
+  -- A standby would answer from old rows. There, open fails.
+  may_read := current_setting('transaction_read_only') = 'off' AND NOT EXISTS (SELECT FROM hosts WHERE id > 0 AND version IS NULL AND entities <> '[]');
+  claims := ARRAY(SELECT CASE WHEN is_held AND (SELECT true FROM states WHERE id = k.id) IS NULL AND (SELECT true FROM absent WHERE id = k.id) IS NULL THEN (
+      SELECT concat_ws('/', s.shard, s.host, s.xmin) || ' ' || extract(epoch FROM now())::bigint FROM shards s
+      WHERE s.entity = k.entity AND s.shard = k.shard AND (SELECT run FROM hosts WHERE id = s.host) = k.run) END
+    FROM unnest(ids, held, runs, entity_list, shard_list) k (id, is_held, run, entity, shard));
+  RETURN QUERY SELECT k.n, NULL::uuid, NULL::text, NULL::json, NULL::json, NULL::text, k.claim
+  FROM unnest(claims, must_write) WITH ORDINALITY k (claim, writes, n)
+  WHERE may_read AND k.claim IS NOT NULL AND NOT writes;
+
+  SELECT array_agg(k.n) AS places, array_agg(id) AS ids, array_agg(wants_receipts) AS with_receipts INTO others
+  FROM unnest(ids, with_receipts, held, claims, must_write) WITH ORDINALITY k (id, wants_receipts, is_held, claim, writes, n)
+  WHERE is_held AND NOT (may_read AND k.claim IS NOT NULL AND NOT writes);
+  IF others.ids IS NOT NULL THEN
+    RETURN QUERY SELECT others.places[o.n], o.new_token, o.head, o.event_list, o.receipt_list, o.rest,
+      claims[others.places[o.n]]
+    FROM open(others.ids, others.with_receipts) o;
+    PERFORM set_config('synchronous_commit', level, true);
+  END IF;
 END
 $$;
 
@@ -459,7 +500,7 @@ BEGIN
   END IF;
   UPDATE hosts SET number = (r->>'number')::bigint, renewed_at = now(),
     lease_ms = (r->>'leaseMs')::integer, cookies = r->'cookies', problem = r->>'problem',
-    stamp = concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), tableoid), delivers = (r->'delivers')::boolean
+    stamp = concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), tableoid), delivers = (r->'delivers')::boolean, version = (r->>'version')::integer
   WHERE run = r->>'run' AND number >= (r->>'after')::bigint AND number < (r->>'number')::bigint
   RETURNING id INTO own;
   IF own IS NULL THEN RETURN NULL; END IF;
@@ -487,7 +528,7 @@ BEGIN
   END IF;
   RETURN jsonb_build_object('claimed', coalesce(claimed, '[]'), 'sends', sends,
     'hosts', (
-    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'delivers' - 'port' || jsonb_build_object(
+    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'delivers' - 'version' - 'port' || jsonb_build_object(
       CASE WHEN stamp = concat_ws(' ', extract(epoch FROM pg_postmaster_start_time()), current_database(), tableoid) THEN 'port' ELSE 'formerPort' END, port,
       'ageMs', 1000 * extract(epoch FROM now() - renewed_at))) ORDER BY id)
     FROM "golden9".hosts h));
@@ -598,7 +639,8 @@ BEGIN
     LEFT JOIN LATERAL (
       SELECT least(h.failures, 1) AS retry,
         octet_length(h.key) + octet_length(h.args::text) + octet_length(h.context::text) AS size
-      WHERE NOT h.has_failed AND (h.failures = 0 OR retries > 0) OFFSET 0) t ON true
+      WHERE NOT h.has_failed AND (h.failures = 0 OR retries > 0)
+        AND (h.args->>'$beamish:tagged' IS NULL OR r->'readsTagged' IS NOT NULL) OFFSET 0) t ON true
     WHERE place IS NOT NULL AND step < 3000 AND room > 0 AND bytes > 0)
   SELECT array_agg(head) FILTER (WHERE is_taken), array_agg(head) FILTER (WHERE has_failed),
     (array_agg(place ORDER BY step DESC))[1]
@@ -650,46 +692,57 @@ BEGIN
   IF changes IS NULL THEN
   DECLARE
     batch record;
+    held boolean[] := ARRAY(SELECT CASE WHEN nullif(split_part(entry, ' ', 8), '')::text IS NOT NULL THEN pg_try_advisory_xact_lock(
+      ('x' || encode(substr(id, 1, 8), 'hex'))::bit(64)::bigint # 'states'::regclass::oid::bigint) END
+      FROM unnest(ids, term_lists) u (id, entry));
   BEGIN
     -- Locks the row of each write that applies. The arrays have an element for each write, like the arguments.
     -- The booleans say which of the later statements have work.
     SELECT array_agg(in_states) AS in_states, array_agg(in_absent) AS in_absent, array_agg(applies) AS applied,
       array_agg(is_same) AS unchanged, array_agg(to_absent) AS to_absent, array_agg(reindexes) AS reindexed,
-      array_agg(change) AS changes,
+      array_agg(change) AS changes, array_agg(creates) AS created,
       array_agg(in_states) FILTER (WHERE in_states IS NOT NULL AND NOT present) AS leave_states,
       array_agg(in_absent) FILTER (WHERE in_absent IS NOT NULL AND NOT to_absent) AS leave_absent,
       bool_or(NOT applies) AS refuses, bool_or(to_absent) AS fills_absent,
-      bool_or(present AND in_states IS NOT NULL) AS updates, bool_or(present AND in_absent IS NOT NULL) AS creates,
+      bool_or(present AND in_states IS NOT NULL) AS updates, bool_or(creates) AS creates,
       bool_or(reindexes AND had_terms IS NOT NULL) AS had_terms, bool_or(reindexes AND terms IS NOT NULL) AS has_terms,
       bool_or(reindexes AND had_places IS NOT NULL) AS had_places, bool_or(reindexes AND places IS NOT NULL) AS has_places
     INTO batch FROM (
       SELECT *, applies AND (had_terms, had_places) IS DISTINCT FROM (terms, places) AS reindexes,
-        applies AND NOT present AND NOT (is_removal AND was_blank IS TRUE) AS to_absent,
+        applies AND present AND in_states IS NULL AS creates,
+        applies AND NOT present AND NOT (is_removal AND needs_no_row) AS to_absent,
         CASE WHEN NOT applies THEN NULL WHEN is_removal AND lists IS NULL THEN '{"clears": true, "tables": []}'
           ELSE nullif(lists, '{}')::jsonb END AS change
       FROM (
         SELECT present, lists, head IS NULL AS is_removal, coalesce(kept.ctid, removed.ctid) AS in_states,
-          a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL AS applies,
-          length(head) > 1000 AND kept.bytes = head AS is_same, a.was_blank,
+          a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL OR is_new AS applies,
+          length(head) > 1000 AND kept.bytes = head AS is_same,
+          a.was_blank IS TRUE AND entry IS NULL OR is_new AND u.number = 1 AS needs_no_row,
           coalesce(kept.terms, removed.terms) AS had_terms, CASE WHEN present THEN nullif(split_part(entry, ' ', 1), '')::uuid[] END AS terms,
           coalesce(kept.places, removed.places) AS had_places, CASE WHEN present THEN nullif(split_part(entry, ' ', 2), '')::bytea[] END AS places
-        FROM unnest(ids, tokens, afters, numbers, presents, heads, list_changes, term_lists)
-          WITH ORDINALITY u (id, token, after, number, present, head, lists, entry, n)
-        LEFT JOIN LATERAL (SELECT ctid, bytes, terms, places FROM states WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number AND present
+        FROM unnest(ids, tokens, afters, numbers, presents, heads, list_changes, term_lists, held, entities)
+          WITH ORDINALITY u (id, token, after, number, present, head, lists, entry, is_held, entity, n)
+        CROSS JOIN LATERAL (SELECT CASE WHEN is_held AND nullif(split_part(entry, ' ', 8), '')::text = (SELECT concat_ws('/', s.shard, s.host, s.xmin) FROM shards s
+          WHERE s.entity = u.entity AND s.shard = split_part(nullif(split_part(entry, ' ', 8), '')::text, '/', 1)::integer) AND to_timestamp(nullif(split_part(entry, ' ', 9), '')::bigint) > now() - interval '12 hours'
+          THEN (SELECT true FROM states WHERE id = u.id) IS NULL AND (SELECT true FROM absent WHERE id = u.id) IS NULL ELSE false END AS is_new OFFSET 0) first
+        LEFT JOIN LATERAL (SELECT ctid, bytes, terms, places FROM states WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number AND present AND NOT is_new
           FOR NO KEY UPDATE SKIP LOCKED) kept ON true
         LEFT JOIN LATERAL (SELECT ctid, terms, places FROM states WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number AND NOT present
           FOR UPDATE SKIP LOCKED) removed ON true
         LEFT JOIN LATERAL (SELECT ctid, bytes IS NULL AS was_blank FROM absent WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number
-          AND coalesce(kept.ctid, removed.ctid) IS NULL FOR UPDATE SKIP LOCKED) a ON true
+          AND coalesce(kept.ctid, removed.ctid) IS NULL AND NOT is_new FOR UPDATE SKIP LOCKED) a ON true
         ORDER BY u.n) locked) w;
     changes := batch.changes;
 
     IF batch.refuses THEN
       RETURN QUERY SELECT u.n, (
-        SELECT CASE bool_or(id = u.id AND token = u.token AND number BETWEEN u.after AND u.number) WHEN true THEN 'locked' WHEN false THEN 'fenced' ELSE 'missing' END
+        SELECT CASE bool_or(id = u.id AND token = u.token AND number BETWEEN u.after AND u.number) WHEN true THEN 'locked' WHEN false THEN 'fenced' ELSE
+          CASE WHEN NOT is_held THEN 'locked' WHEN is_held AND (nullif(split_part(entry, ' ', 8), '')::text = (SELECT concat_ws('/', s.shard, s.host, s.xmin) FROM shards s
+          WHERE s.entity = u.entity AND s.shard = split_part(nullif(split_part(entry, ' ', 8), '')::text, '/', 1)::integer)) IS NOT TRUE THEN 'fenced' ELSE 'missing' END END
         FROM (SELECT id, token, number FROM states WHERE id = u.id
           UNION ALL SELECT id, token, number FROM absent WHERE id = u.id) r)
-      FROM unnest(ids, tokens, afters, numbers, batch.applied) WITH ORDINALITY u (id, token, after, number, applied, n)
+      FROM unnest(ids, tokens, afters, numbers, batch.applied, term_lists, held, entities)
+        WITH ORDINALITY u (id, token, after, number, applied, entry, is_held, entity, n)
       WHERE NOT applied;
     END IF;
 
@@ -767,9 +820,9 @@ BEGIN
         nullif(split_part(entry, ' ', 1), '')::uuid[], nullif(split_part(entry, ' ', 2), '')::bytea[],
         nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8,
         nullif(split_part(entry, ' ', 5), '')::integer, nullif(split_part(entry, ' ', 6), '')::integer, nullif(split_part(entry, ' ', 7), '')::boolean
-      FROM unnest(batch.in_absent, presents, ids, tokens, numbers, entities, keys, heads, copies, shard_list, alarms,
-        signatures, term_lists) u (in_absent, present, id, token, number, entity, key, head, copy, shard, alarm, signature, entry)
-      WHERE present AND in_absent IS NOT NULL;
+      FROM unnest(batch.created, ids, tokens, numbers, entities, keys, heads, copies, shard_list, alarms,
+        signatures, term_lists) u (creates, id, token, number, entity, key, head, copy, shard, alarm, signature, entry)
+      WHERE creates;
     END IF;
     IF batch.leave_absent IS NOT NULL THEN DELETE FROM absent WHERE ctid = ANY (batch.leave_absent); END IF;
     IF batch.leave_states IS NOT NULL THEN DELETE FROM states WHERE ctid = ANY (batch.leave_states); END IF;
@@ -962,7 +1015,8 @@ CREATE TABLE golden9.hosts (
     cookies jsonb,
     problem text,
     stamp text,
-    delivers boolean
+    delivers boolean,
+    version integer
 )
 WITH (fillfactor='20');
 
@@ -1048,7 +1102,7 @@ COPY golden9.entity_tables (number, id, table_id) FROM stdin;
 COPY golden9.events (id, feed, number, bytes) FROM stdin;
 \.
 
-COPY golden9.hosts (id, run, node, creation, port, entities, number, renewed_at, lease_ms, cookies, problem, stamp, delivers) FROM stdin;
+COPY golden9.hosts (id, run, node, creation, port, entities, number, renewed_at, lease_ms, cookies, problem, stamp, delivers, version) FROM stdin;
 \.
 
 COPY golden9.index_places (stem, id, rest) FROM stdin;

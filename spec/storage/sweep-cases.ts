@@ -19,6 +19,8 @@ export interface Place {
   storage(): Storage;
   /** How many keys have a row, a fence or an entry without a value. Undefined if only a token can tell. */
   blanks?(): number | Promise<number>;
+  /** Set if a host stores nothing for a new key that it only reads. */
+  readonly onlyReads?: true;
   /** Lets two days pass for the rows, if the clock of the host has no say. */
   age?(): Promise<unknown>;
 }
@@ -187,7 +189,7 @@ export function sweepCases(newPlace: () => Place): void {
     const opens = vi.spyOn(storage, 'open');
     const node = await startRooms(storage);
     await Promise.all(['a', 'b', 'c'].map((key) => node.client(Room(key)).position()));
-    expect((await place.blanks?.()) ?? 3).toBe(3);
+    expect((await place.blanks?.()) ?? 3).toBe(place.onlyReads ? 0 : 3);
     await node.stop();
     expect((await place.blanks?.()) ?? 0).toBe(0);
     const [[key], { token }] = [opens.mock.calls[0]!, await opens.mock.results[0]!.value];

@@ -99,7 +99,8 @@
  * - *With an arbiter, at most one process starts handlers in any split, so no read is stale*: a shard becomes
  *   free only by its owner's release, or when the owner's number has stood still for longer than a lease.
  * - *No acknowledged save is overwritten*: a process gets a token when it opens a state, and a storage
- *   accepts only the latest token (`../storage/index.ts`).
+ *   accepts only the latest token (`../storage/index.ts`). An arbiter checks the owner of a new key instead
+ *   (`../storage/new-keys.ts`).
  * - *Each key is answered in the end*: shards of lost hosts become free, and calls wait for the new owner.
  *
  * Entities do not use global names, because registering a global name waits while any node of the cluster is

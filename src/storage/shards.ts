@@ -28,6 +28,11 @@ export function shardOf(key: string, shards: number): number {
   return (Math.imul(hash, 0x2c1b3c6d) >>> 8) % shards;
 }
 
+export function shardOfFullKey(name: string): number {
+  const at = name.indexOf('/');
+  return at < 0 ? 0 : shardOf(name.slice(at + 1), SHARDS);
+}
+
 const MARKS = 'beamish.place.';
 
 /**

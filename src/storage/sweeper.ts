@@ -15,6 +15,7 @@
  * **A blank row** holds only the token of a key without a value. The host releases it when the key's process
  * has ended. What a crash has left goes after `BLANK_MS`. A token whose row is gone is
  * invalid, so a sweep lets no stale writer in. If the process still runs, its host restores the row.
+ * An arbiter needs no such row for most new keys, and leaves the others to a pass (`new-keys.ts`).
  */
 
 export const BLANK_MS = 86_400_000;

@@ -163,7 +163,10 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       psql(readFileSync(new URL(`../../golden/postgres-${version}.sql`, import.meta.url), 'utf8'));
       const schema = `golden${version}`;
       const storage = storageAt(running.server.url, { schema });
-      const rows = () => query(`SELECT to_jsonb(s) - 'signature' AS row FROM ${schema}.states s ORDER BY 1`);
+      const rows = () =>
+        query(
+          `SELECT jsonb_strip_nulls(to_jsonb(s)) - 'signature' AS row FROM ${schema}.states s ORDER BY 1`,
+        );
       const before = await rows();
       const node = await startNode({ storage, epmd: { mode: 'off' } });
       onTestFinished(() => node.stop());

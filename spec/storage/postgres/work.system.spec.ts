@@ -113,8 +113,8 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   });
 
   it.each([
-    ['without a limit', {}, { writes: 3, rows: 5 }],
-    ['that waits for a slot', { perNode: 1 }, { writes: 4, rows: 6 }],
+    ['without a limit', {}, { writes: 3, rows: 3 }],
+    ['that waits for a slot', { perNode: 1 }, { writes: 4, rows: 4 }],
   ])('a job %s changes only the row of its key', async (_, options, usual) => {
     const schema = newSchema();
     const triggers = TABLES.filter((table) => !['hosts', 'shards'].includes(table)).map(
@@ -132,7 +132,7 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(changes).toEqual([{ name: 'absent' }, { name: 'states' }]);
     const jobs = await running.server.query(`SELECT key, count(*)::int AS rows FROM ${schema}.changes
       JOIN ${schema}.absent a ON a.id::text = changes.id WHERE entity = 'job' GROUP BY key ORDER BY 2`);
-    // An open counts as a write. On a busy machine, a few runs get their first turn after a write of their own.
+    // The open counts too. On a busy machine, a few runs get their first turn after a write of their own.
     const counts = jobs.map(({ key, rows }) => ({
       writes: storageCalls(`job/${key}`),
       rows: rows as number,

@@ -11,6 +11,7 @@ import { FencedError } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/appended.ts';
 import { limited, type Method, RunningCalls, type Watcher } from '../../storage/limited.ts';
+import { shardOfFullKey } from '../../storage/shards.ts';
 import type { Pacer } from '../key/pacer.ts';
 import type { CopyGuard } from './copy-guard.ts';
 import type { FieldCheck } from './field-check.ts';
@@ -100,7 +101,11 @@ export function watchedStorage(
     open: (...args) => {
       const [key, toAppend] = args;
       const run = leases?.machine.run;
-      const open = () => storage.open(...args);
+      // Only the sweep tells the storage that a process has ended.
+      const open = () =>
+        run === undefined || sweep === undefined
+          ? storage.open(...args)
+          : storage.open(key, toAppend, { run, shard: shardOfFullKey(key) });
       // The checks may outlast the time limit. An `open` after that would fence the next process of the key.
       let failure: { readonly error: unknown } | undefined;
       const inTime = () => (failure === undefined ? open() : Promise.reject(failure.error));

@@ -53,8 +53,11 @@ export interface Summary {
  */
 export function rowText(entry = '', { inline, expiry, due }: Summary): string {
   const lists = `${entry.includes(' ') ? entry : `${entry} `} ${inline} ${expiry ?? ''}`;
-  return due === undefined ? lists : `${lists} ${due.running} ${due.queued} ${due.hasSlot ?? ''}`;
+  return `${lists} ${due?.running ?? ''} ${due?.queued ?? ''} ${due?.hasSlot ?? ''}`;
 }
+
+/** The `rowText` of a removal by a host, which keeps a blank row. */
+export const HOST_REMOVAL = ' '.repeat(6);
 
 /** A larger state gets no copy. `jsonb` has limits, and the server needs much memory to parse it. */
 const MAX_COPIED_BYTES = 8_000_000;

@@ -33,6 +33,7 @@ export class Health {
     this.#database = database;
     this.#probe = [
       `PERFORM FROM ${schema}.open('{}', '{}')`,
+      `PERFORM FROM ${schema}.open_owned(${Array(6).fill("'{}'")})`,
       `PERFORM FROM ${schema}.write(${Array(14).fill("'{}'")})`,
       // A renewal touches this table only to claim or release shards.
       `PERFORM FROM ${schema}.shards WHERE false`,

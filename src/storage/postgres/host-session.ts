@@ -17,6 +17,7 @@ import { Failure, isSlow } from './failure.ts';
 import { listOfHosts } from './functions/renew.ts';
 import type { Health } from './health.ts';
 import { type Look, SendsTable } from './inbox.ts';
+import { VERSION } from './schema.ts';
 
 /** A row as JSON. NULL columns are absent. */
 interface StoredRow extends Omit<HostRow, 'leaseMs' | 'sharesCookie'> {
@@ -111,6 +112,7 @@ export class HostSession implements Session {
       ...(renewal.after === 0 && { host: { ...host, entities: host.entities.map(toText) } }),
       ...this.#sends?.beforeRenewal(renewal.run, change?.type === 'claim'),
       leaseMs: this.leaseMs,
+      version: VERSION,
       cookies: showsCookies ? await this.#ownMarks() : undefined,
       problem: this.#health?.problem && toText(this.#health.problem),
     };

@@ -115,7 +115,8 @@ CREATE TABLE ${schema}.entity_rows (
 
 /**
  * `hosts` and `shards` make the database an arbiter (`hosts.ts`). Each renewal writes `lease_ms`, the length
- * of the host's lease; `cookies`, the marks of `cookie-marks.ts`; and `problem`, why it cannot load or save.
+ * of the host's lease; `cookies`, the marks of `cookie-marks.ts`; `problem`, why it cannot load or save; and
+ * `version`, the newest version of the schema that it knows.
  *
  * A dump, a snapshot and replication copy `hosts`. So each renewal stamps its row with the place where it
  * ran, and only a row with the present `stamp` shows its `port`. That keeps the nodes on a copy of the
@@ -139,7 +140,8 @@ CREATE TABLE ${schema}.hosts (
   cookies jsonb,
   problem text,
   stamp text,
-  delivers boolean
+  delivers boolean,
+  version integer
 ) WITH (fillfactor = 20);
 CREATE TABLE ${schema}.shards (
   entity text COLLATE "C",

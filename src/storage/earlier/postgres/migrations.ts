@@ -117,6 +117,7 @@ const version9 = (schema: string): string => `
 ALTER TABLE ${schema}.states ADD expiry double precision, ADD inline smallint,
   ADD running integer, ADD queued integer, ADD has_slot boolean;
 ALTER TABLE ${schema}.absent ADD expiry double precision, ADD inline smallint;
+ALTER TABLE ${schema}.hosts ADD version integer;
 IF NOT EXISTS (SELECT FROM ${schema}.states) THEN
   CREATE INDEX ${inlineExpiryIndex(schema, 'states')};
   CREATE INDEX ${dueIndex(schema)};
@@ -144,5 +145,5 @@ export const EARLIER_MIGRATIONS = [
   { version: 6, sql: version6, alters: ['states'] },
   { version: 7, alters: [] },
   { version: 8, sql: version8, alters: ['hosts'] },
-  { version: 9, sql: version9, alters: ['states', 'absent'] },
+  { version: 9, sql: version9, alters: ['states', 'absent', 'hosts'] },
 ] as const;

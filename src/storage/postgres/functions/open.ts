@@ -9,6 +9,7 @@
  */
 import { INLINE_EVENTS, INLINE_RECEIPTS } from '../inline.ts';
 import { exactHead } from '../steady-head.ts';
+import { HAS_OLD_HOST, hasNoRow, lockKey } from './open-owned.ts';
 import { settings } from './settings.ts';
 
 /** How long `absent` keeps a row without `bytes`: that of a key that was only read, or was removed. */
@@ -35,6 +36,7 @@ const mayHaveRows = (bit: number): string => `k.bytes IS NOT NULL AND coalesce(k
  * before a standby has it, if that wait was cut off. The sync of `open` makes durable what it has read, so
  * `open` skips it only if none of its keys had a row. A crash may lose the row of an `open` without a sync,
  * which makes its token invalid. A second `open` finds that row and syncs, so the last opener still wins.
+ * A host of 0.3.0 would add a lost row again even after its lease, so while one is listed, each call syncs.
  */
 export const open = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.open(ids bytea[], with_receipts boolean[])
@@ -46,7 +48,7 @@ DECLARE
 BEGIN
   new_token := gen_random_uuid();
   added := ARRAY(SELECT k.id FROM unnest(ids) k (id)
-    WHERE (SELECT true FROM states WHERE id = k.id) IS NULL AND (SELECT true FROM absent WHERE id = k.id) IS NULL);
+    WHERE CASE WHEN ${hasNoRow('k.id')} THEN ${lockKey('k.id')} END);
   IF added <> '{}' THEN
     WITH inserted AS (
       INSERT INTO absent (id, token, number, opened_at) SELECT k.id, new_token, 0, now() FROM unnest(added) k (id)
@@ -82,7 +84,7 @@ BEGIN
       WHERE ${mayHaveRows(INLINE_EVENTS)} AND (SELECT true FROM events WHERE id = k.id AND feed >= 0 LIMIT 1)
         OR wants_receipts AND ${mayHaveRows(INLINE_RECEIPTS)} AND (SELECT true FROM receipts WHERE id = k.id LIMIT 1)
       OFFSET 0) lists ON true;
-  ELSIF added <> '{}' THEN
+  ELSIF added <> '{}' AND NOT ${HAS_OLD_HOST} THEN
     SET LOCAL synchronous_commit = off;
   END IF;
 

@@ -14,7 +14,7 @@ import { STAMP } from '../tables.ts';
  * copied from another cluster, so its port is listed as `formerPort`, which no node joins.
  */
 export const listOfHosts = (schema: string): string => `(
-    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'delivers' - 'port' || jsonb_build_object(
+    SELECT jsonb_agg(jsonb_strip_nulls(to_jsonb(h) - 'id' - 'renewed_at' - 'stamp' - 'delivers' - 'version' - 'port' || jsonb_build_object(
       CASE WHEN stamp = ${STAMP} THEN 'port' ELSE 'formerPort' END, port,
       'ageMs', 1000 * extract(epoch FROM now() - renewed_at))) ORDER BY id)
     FROM ${schema}.hosts h)`;
@@ -69,7 +69,7 @@ BEGIN
   END IF;
   UPDATE hosts SET number = (r->>'number')::bigint, renewed_at = now(),
     lease_ms = (r->>'leaseMs')::integer, cookies = r->'cookies', problem = r->>'problem',
-    stamp = ${STAMP}, delivers = (r->'delivers')::boolean
+    stamp = ${STAMP}, delivers = (r->'delivers')::boolean, version = (r->>'version')::integer
   WHERE run = r->>'run' AND number >= (r->>'after')::bigint AND number < (r->>'number')::bigint
   RETURNING id INTO own;
   IF own IS NULL THEN RETURN NULL; END IF;

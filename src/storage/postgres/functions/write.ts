@@ -5,14 +5,15 @@
  * (the records of calls with an idempotency key), has a row in `absent`. The row holds the fencing *token* of
  * the last `open`, the `number` of the last write with that token, and in `bytes` the *head*: the stored
  * value without its table rows, and without long lists of events and receipts (`../inline.ts`). A removal
- * leaves a *blank* row in `absent`, which has no head and a token that nobody knows.
+ * leaves a *blank* row in `absent`, which has no head and a token that nobody knows. A key that a host has
+ * only read has no row until its first write, which names the claim of its shard (`open-owned.ts`).
  *
  * `open` and `write` serve many keys in one transaction, and run each statement at most once. So `write` also
  * does the work of the row triggers (`triggers.ts`), and tells them so.
  *
  * **They cannot deadlock**, with each other or with the sweep, whatever the order of the keys in a batch.
  *
- * 1. Nobody waits for the lock on a key's row. All three skip locked rows, and the caller tries these again.
+ * 1. Nobody waits for the lock of a key or its row. All three skip such keys, and the caller tries again.
  * 2. The lists and index entries of a key are changed only under that lock. The sweep is the exception: a
  *    write may wait for it at an expired receipt. But the sweep waits for nobody.
  * 3. That leaves the INSERT into `absent`, which waits for a transaction that has inserted, updated or
@@ -21,6 +22,8 @@
  *    `id`, B has passed that `id`, and can wait only at a higher one. No circle can close.
  */
 import { addPlaces, addTerms, deletePlaces, deleteTerms } from './index-entries.ts';
+import { UNUSED_HOURS } from './open.ts';
+import { CLAIM, hasNoRow, lockKey } from './open-owned.ts';
 import { settings } from './settings.ts';
 import { IN_WRITE } from './triggers.ts';
 import { writeLists } from './write-lists.ts';
@@ -38,6 +41,12 @@ const listsSummaryIn = (text: string): string =>
   `${partIn(text, 3, 'smallint')}, ${partIn(text, 4, 'float8')}`;
 const summaryIn = (text: string): string => `${listsSummaryIn(text)},
         ${partIn(text, 5, 'integer')}, ${partIn(text, 6, 'integer')}, ${partIn(text, 7, 'boolean')}`;
+
+const claimIn = (text: string): string => partIn(text, 8, 'text');
+/** SQL conditions for a first write `u`: its shard still has its claim; no row since its open was swept. */
+const HAS_CLAIM = `${claimIn('entry')} = (SELECT ${CLAIM} FROM shards s
+          WHERE s.entity = u.entity AND s.shard = split_part(${claimIn('entry')}, '/', 1)::integer)`;
+const IS_RECENT = `to_timestamp(${partIn('entry', 9, 'bigint')}) > now() - interval '${UNUSED_HOURS / 2} hours'`;
 
 /** The `opened_at` of a finished key (`../../sweeper.ts`). The next `open` replaces it. */
 export const FINISHED = "'infinity'::timestamptz";
@@ -87,46 +96,54 @@ const PLACE_CHANGES = entryChanges('places', placesIn('entry'));
 const writeKeys = `
   DECLARE
     batch record;
+    held boolean[] := ARRAY(SELECT CASE WHEN ${claimIn('entry')} IS NOT NULL THEN ${lockKey('id')} END
+      FROM unnest(ids, term_lists) u (id, entry));
   BEGIN
     -- Locks the row of each write that applies. The arrays have an element for each write, like the arguments.
     -- The booleans say which of the later statements have work.
     SELECT array_agg(in_states) AS in_states, array_agg(in_absent) AS in_absent, array_agg(applies) AS applied,
       array_agg(is_same) AS unchanged, array_agg(to_absent) AS to_absent, array_agg(reindexes) AS reindexed,
-      array_agg(change) AS changes,
+      array_agg(change) AS changes, array_agg(creates) AS created,
       array_agg(in_states) FILTER (WHERE in_states IS NOT NULL AND NOT present) AS leave_states,
       array_agg(in_absent) FILTER (WHERE in_absent IS NOT NULL AND NOT to_absent) AS leave_absent,
       bool_or(NOT applies) AS refuses, bool_or(to_absent) AS fills_absent,
-      bool_or(present AND in_states IS NOT NULL) AS updates, bool_or(present AND in_absent IS NOT NULL) AS creates,
+      bool_or(present AND in_states IS NOT NULL) AS updates, bool_or(creates) AS creates,
       bool_or(reindexes AND had_terms IS NOT NULL) AS had_terms, bool_or(reindexes AND terms IS NOT NULL) AS has_terms,
       bool_or(reindexes AND had_places IS NOT NULL) AS had_places, bool_or(reindexes AND places IS NOT NULL) AS has_places
     INTO batch FROM (
       SELECT *, applies AND (had_terms, had_places) IS DISTINCT FROM (terms, places) AS reindexes,
-        applies AND NOT present AND NOT (is_removal AND was_blank IS TRUE) AS to_absent,
+        applies AND present AND in_states IS NULL AS creates,
+        applies AND NOT present AND NOT (is_removal AND needs_no_row) AS to_absent,
         CASE WHEN NOT applies THEN NULL WHEN is_removal AND lists IS NULL THEN '{"clears": true, "tables": []}'
           ELSE nullif(lists, '{}')::jsonb END AS change
       FROM (
         SELECT present, lists, head IS NULL AS is_removal, coalesce(kept.ctid, removed.ctid) AS in_states,
-          a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL AS applies,
-          length(head) > ${INLINE_BYTES} AND kept.bytes = head AS is_same, a.was_blank,
+          a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL OR is_new AS applies,
+          length(head) > ${INLINE_BYTES} AND kept.bytes = head AS is_same,
+          a.was_blank IS TRUE AND entry IS NULL OR is_new AND u.number = 1 AS needs_no_row,
           coalesce(kept.terms, removed.terms) AS had_terms, CASE WHEN present THEN ${termsIn('entry')} END AS terms,
           coalesce(kept.places, removed.places) AS had_places, CASE WHEN present THEN ${placesIn('entry')} END AS places
-        FROM unnest(ids, tokens, afters, numbers, presents, heads, list_changes, term_lists)
-          WITH ORDINALITY u (id, token, after, number, present, head, lists, entry, n)
-        LEFT JOIN LATERAL (SELECT ctid, bytes, terms, places FROM states WHERE ${APPLIES} AND present
+        FROM unnest(ids, tokens, afters, numbers, presents, heads, list_changes, term_lists, held, entities)
+          WITH ORDINALITY u (id, token, after, number, present, head, lists, entry, is_held, entity, n)
+        CROSS JOIN LATERAL (SELECT CASE WHEN is_held AND ${HAS_CLAIM} AND ${IS_RECENT}
+          THEN ${hasNoRow('u.id')} ELSE false END AS is_new OFFSET 0) first
+        LEFT JOIN LATERAL (SELECT ctid, bytes, terms, places FROM states WHERE ${APPLIES} AND present AND NOT is_new
           FOR NO KEY UPDATE SKIP LOCKED) kept ON true
         LEFT JOIN LATERAL (SELECT ctid, terms, places FROM states WHERE ${APPLIES} AND NOT present
           FOR UPDATE SKIP LOCKED) removed ON true
         LEFT JOIN LATERAL (SELECT ctid, bytes IS NULL AS was_blank FROM absent WHERE ${APPLIES}
-          AND coalesce(kept.ctid, removed.ctid) IS NULL FOR UPDATE SKIP LOCKED) a ON true
+          AND coalesce(kept.ctid, removed.ctid) IS NULL AND NOT is_new FOR UPDATE SKIP LOCKED) a ON true
         ORDER BY u.n) locked) w;
     changes := batch.changes;
 
     IF batch.refuses THEN
       RETURN QUERY SELECT u.n, (
-        SELECT CASE bool_or(${APPLIES}) WHEN true THEN 'locked' WHEN false THEN 'fenced' ELSE 'missing' END
+        SELECT CASE bool_or(${APPLIES}) WHEN true THEN 'locked' WHEN false THEN 'fenced' ELSE
+          CASE WHEN NOT is_held THEN 'locked' WHEN is_held AND (${HAS_CLAIM}) IS NOT TRUE THEN 'fenced' ELSE 'missing' END END
         FROM (SELECT id, token, number FROM states WHERE id = u.id
           UNION ALL SELECT id, token, number FROM absent WHERE id = u.id) r)
-      FROM unnest(ids, tokens, afters, numbers, batch.applied) WITH ORDINALITY u (id, token, after, number, applied, n)
+      FROM unnest(ids, tokens, afters, numbers, batch.applied, term_lists, held, entities)
+        WITH ORDINALITY u (id, token, after, number, applied, entry, is_held, entity, n)
       WHERE NOT applied;
     END IF;
 
@@ -171,9 +188,9 @@ const writeKeys = `
       SELECT entity, key, copy::jsonb, now(), alarm, shard, id, token, number, head, coalesce(signature, ''),
         ${termsIn('entry')}, ${placesIn('entry')},
         ${summaryIn('entry')}
-      FROM unnest(batch.in_absent, presents, ids, tokens, numbers, entities, keys, heads, copies, shard_list, alarms,
-        signatures, term_lists) u (in_absent, present, id, token, number, entity, key, head, copy, shard, alarm, signature, entry)
-      WHERE present AND in_absent IS NOT NULL;
+      FROM unnest(batch.created, ids, tokens, numbers, entities, keys, heads, copies, shard_list, alarms,
+        signatures, term_lists) u (creates, id, token, number, entity, key, head, copy, shard, alarm, signature, entry)
+      WHERE creates;
     END IF;
     IF batch.leave_absent IS NOT NULL THEN DELETE FROM absent WHERE ctid = ANY (batch.leave_absent); END IF;
     IF batch.leave_states IS NOT NULL THEN DELETE FROM states WHERE ctid = ANY (batch.leave_states); END IF;
@@ -193,12 +210,13 @@ const writeKeys = `
  *   `../states.ts`). For a removal, NULL deletes all three.
  * - `signatures`, `term_lists`: the key's index entry. The signature says which fields are indexed. An
  *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
- *   *places* (sort keys). After further spaces it has the columns of `SUMMARY`. Both arguments are
- *   optional, because the health check of 0.3.0 omits them.
+ *   *places* (sort keys). After further spaces it has the columns of `SUMMARY`, and for a key that was
+ *   only read what `open_owned` has returned as its claim. Both arguments are optional, because the health
+ *   check of 0.3.0 omits them. The removal of a blank row deletes it, unless it has such an element.
  *
  * The function returns a row for each write that it has not applied. `n` is its position, from 1. `refusal`
- * is `locked` (try again), `fenced` (the token or the number does not match) or `missing` (the key has no
- * row).
+ * is `locked` (try again), `fenced` (the token, the number or the claim does not match) or `missing` (the
+ * key has no row, and gets none).
  */
 export const write = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.write(
