@@ -699,11 +699,12 @@ BEGIN
     -- Locks the row of each write that applies. The arrays have an element for each write, like the arguments.
     -- The booleans say which of the later statements have work.
     SELECT array_agg(in_states) AS in_states, array_agg(in_absent) AS in_absent, array_agg(applies) AS applied,
-      array_agg(is_same) AS unchanged, array_agg(to_absent) AS to_absent, array_agg(reindexes) AS reindexed,
+      array_agg(is_same) AS unchanged, array_agg(reindexes) AS reindexed,
+      array_agg(to_absent AND NOT has_absent) AS joins_absent, array_agg(to_absent AND has_absent) AS changes_absent,
       array_agg(change) AS changes, array_agg(creates) AS created,
       array_agg(in_states) FILTER (WHERE in_states IS NOT NULL AND NOT present) AS leave_states,
       array_agg(in_absent) FILTER (WHERE in_absent IS NOT NULL AND NOT to_absent) AS leave_absent,
-      bool_or(NOT applies) AS refuses, bool_or(to_absent) AS fills_absent,
+      bool_or(NOT applies) AS refuses,
       bool_or(present AND in_states IS NOT NULL) AS updates, bool_or(creates) AS creates,
       bool_or(reindexes AND had_terms IS NOT NULL) AS had_terms, bool_or(reindexes AND terms IS NOT NULL) AS has_terms,
       bool_or(reindexes AND had_places IS NOT NULL) AS had_places, bool_or(reindexes AND places IS NOT NULL) AS has_places
@@ -718,6 +719,7 @@ BEGIN
           a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL OR is_new AS applies,
           length(head) > 1000 AND kept.bytes = head AS is_same,
           a.was_blank IS TRUE AND entry IS NULL OR is_new AND u.number = 1 AS needs_no_row,
+          NOT present AND (SELECT true FROM absent WHERE id = u.id) IS NOT NULL AS has_absent,
           coalesce(kept.terms, removed.terms) AS had_terms, CASE WHEN present THEN nullif(split_part(entry, ' ', 1), '')::uuid[] END AS terms,
           coalesce(kept.places, removed.places) AS had_places, CASE WHEN present THEN nullif(split_part(entry, ' ', 2), '')::bytea[] END AS places
         FROM unnest(ids, tokens, afters, numbers, presents, heads, list_changes, term_lists, held, entities)
@@ -800,15 +802,26 @@ BEGIN
         term_lists) u (in_states, is_same, present, number, head, copy, shard, alarm, signature, entry)
       WHERE present AND s.ctid = in_states;
     END IF;
-    IF batch.fills_absent THEN
+    -- ON CONFLICT writes one more record to the log for each new row.
+    IF true = ANY (batch.joins_absent) THEN 
       INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, inline, expiry)
       SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
         CASE WHEN c->'isFinished' = 'true' THEN 'infinity'::timestamptz ELSE now() END,
         kept.entity, kept.key, kept.alarm, kept.shard, head, nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8
-      FROM unnest(batch.to_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
-        u (to_absent, id, token, number, entity, key, alarm, shard, head, c, entry)
+      FROM unnest(batch.joins_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
+        u (is_chosen, id, token, number, entity, key, alarm, shard, head, c, entry)
       LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
-      WHERE to_absent ORDER BY id
+      WHERE is_chosen ORDER BY id;
+    END IF;
+    IF true = ANY (batch.changes_absent) THEN 
+      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, inline, expiry)
+      SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
+        CASE WHEN c->'isFinished' = 'true' THEN 'infinity'::timestamptz ELSE now() END,
+        kept.entity, kept.key, kept.alarm, kept.shard, head, nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8
+      FROM unnest(batch.changes_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
+        u (is_chosen, id, token, number, entity, key, alarm, shard, head, c, entry)
+      LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
+      WHERE is_chosen ORDER BY id
       ON CONFLICT (id) DO UPDATE SET token = excluded.token, number = excluded.number, opened_at = excluded.opened_at,
         entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes,
         inline = excluded.inline, expiry = excluded.expiry;
@@ -1193,7 +1206,11 @@ CREATE INDEX shards_host ON golden9.shards USING btree (host);
 
 CREATE INDEX states_alarm ON golden9.states USING btree (shard, alarm) WHERE (alarm IS NOT NULL);
 
-CREATE INDEX states_due ON golden9.states USING btree (entity, (((LEAST(running, 1) * 1) + (LEAST(queued, 1) * 2))), COALESCE("left"(key, 200), ''::text), id) INCLUDE (shard, running, queued) WHERE (running IS NOT NULL);
+CREATE INDEX states_due ON golden9.states USING btree (entity, (((LEAST(running, 1) * 1) + (LEAST(queued, 1) * 2))), COALESCE("left"(key, 200), ''::text), (
+CASE
+    WHEN (length(key) < 200) THEN '\x'::bytea
+    ELSE id
+END)) INCLUDE (shard, running, queued) WHERE (running IS NOT NULL);
 
 CREATE INDEX states_entity ON golden9.states USING btree (entity, signature, id) WHERE (entity >= ''::text);
 

@@ -31,11 +31,16 @@ export class NewKeys {
   readonly #latest = new Map<string, Opening>();
   /** The keys whose first write may still land. */
   readonly #unsure = new Set<string>();
-  #allUnsureUntilMs = 0;
+  #allUnsureUntilMs = Number.NEGATIVE_INFINITY;
+  readonly #nowMs: () => number;
+
+  constructor(nowMs: () => number) {
+    this.#nowMs = nowMs;
+  }
 
   /** Call this before the open is sent. The tokens of earlier opens can make no first write from now on. */
   opens(key: string): Opening {
-    const opening = { key, mustWrite: this.#unsure.has(key) || Date.now() < this.#allUnsureUntilMs };
+    const opening = { key, mustWrite: this.#unsure.has(key) || this.#nowMs() < this.#allUnsureUntilMs };
     this.#latest.set(key, opening);
     return opening;
   }
@@ -44,7 +49,7 @@ export class NewKeys {
   writes(opening: Opening): boolean {
     if (this.#latest.get(opening.key) !== opening) return false;
     if (this.#unsure.size === MAX_UNSURE) {
-      this.#allUnsureUntilMs = Date.now() + BLANK_MS;
+      this.#allUnsureUntilMs = this.#nowMs() + BLANK_MS;
       this.#unsure.clear();
       this.#latest.clear();
     }

@@ -202,14 +202,12 @@ describe('inline lists in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const codec = new StateCodec();
     const [{ bytes }] = (await query(`SELECT bytes FROM ${schema}.states`)) as [{ bytes: Buffer }];
     const { i: inline, ...head } = codec.decode(bytes) as { i: Buffer[][] };
-    expect(inline.flat().map((one) => codec.decode(one))).toEqual([
-      { i: 'a', u: 7, c: '', o: 'answer', v: 8 },
-    ]);
-    const S = [{ i: 0, k: 'step', n: 'mail', c: 1, b: 2, g: 0, d: 3 }];
+    expect(inline.flat().map((one) => codec.decode(one))).toEqual([{ i: 'a', u: 7, c: '', O: 1, v: 8 }]);
+    const S = [{ i: 0, K: 0, n: 'mail', c: 1, b: 2, g: 0, d: 3 }];
     expect(head).toEqual({
       ...{ 'beamish.envelope': 8, version: Number.MAX_SAFE_INTEGER, state: { name: 1 }, alarms: {} },
       ...{ v: 1, r: LATE, s: 0, f: [{ name: 'feed0', first: 1 }], d: [] },
-      t: [{ n: 'send', r: 'id', s: 'waiting', b: 4, e: 5, w: 6, q: true, k: true, a: [{ name: 'ada' }], S }],
+      t: [{ n: 'send', r: 'id', T: 1, b: 4, e: 5, w: 6, q: true, k: true, a: [{ name: 'ada' }], S }],
     });
     expect(await stored(storage, KEY)).toEqual(value);
   });

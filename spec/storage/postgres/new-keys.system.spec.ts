@@ -14,8 +14,9 @@ const KEY = 'room/1';
 const SHARD = [['room', [0]]] as const;
 
 /** Does by hand what a node does with its storage. All keys are in one shard. */
-async function hostWith(storage: AppendingStorage) {
-  const { arbiter, sweeper } = abilitiesOf(storage);
+async function hostWith(storage: AppendingStorage, forLease = storage) {
+  const { sweeper } = abilitiesOf(storage);
+  const { arbiter } = abilitiesOf(forLease);
   const run = randomUUID();
   const session = arbiter!({ node: `${run}@host`, creation: 1, port: undefined, entities: ['room'] });
   onTestFinished(() => session.close(run));
@@ -57,7 +58,7 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const tool = storageAt(running.server.url, { schema, lease: 10_000 });
     await tool.keys('none');
     const other = () => hostWith(storageAt(running.server.url, { schema, lease: 10_000 }));
-    const host = await hostWith(storageAt(url, { schema, timeout, lease: 10_000 }));
+    const host = await hostWith(storageAt(url, { schema, timeout }), tool);
     await host.claim();
     const rows = async () =>
       (
@@ -71,7 +72,9 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
           FOR EACH ROW WHEN (NEW.key = '1') EXECUTE FUNCTION $.stall()`,
       );
       await query(`CREATE FUNCTION $.stall() RETURNS trigger LANGUAGE plpgsql
-        AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END'; ${triggers.join(';')}`);
+        AS 'BEGIN PERFORM pg_advisory_xact_lock(1); RETURN NULL; END'`);
+      // In one transaction, they could deadlock with the health check.
+      for (const trigger of triggers) await query(trigger);
       return await holding(running.server, 'SELECT pg_advisory_xact_lock(1)');
     };
     return { schema, query, tool, host, other, rows, stallInserts };

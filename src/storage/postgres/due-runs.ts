@@ -11,7 +11,7 @@
  */
 import { isDue, type StoredTask } from '../stored-tasks.ts';
 import { type Term, taskTerm } from '../term-index.ts';
-import { DUE_GROUP, IS_DUE, PREFIX_OF_KEY, QUEUED, RUNNING } from './indexes.ts';
+import { DUE_GROUP, IS_DUE, PREFIX_OF_KEY, QUEUED, RUNNING, TIE_BREAK } from './indexes.ts';
 
 /** To read so many rows costs about as much as a page of tasks. */
 export const SHORT_QUEUE = 256;
@@ -61,8 +61,11 @@ export function dueKeys(schema: string, entity: string, terms: readonly Term[], 
     `${rowsOf(schema, 0)} AND has_slot IN (${wanted.map(({ hasSlot }) => hasSlot)})`,
     ...[...wanted.map(({ bit }) => bit), RUNNING | QUEUED].map((group) => rowsOf(schema, group)),
   ];
-  const columns = `${PREFIX_OF_KEY} AS prefix, id, key, length(bytes), true`;
-  return sources.map((from) => `UNION ALL (SELECT * FROM (SELECT ${columns} ${from}) due ${page})`).join(' ');
+  const columns = `${PREFIX_OF_KEY} AS prefix, ${TIE_BREAK} AS id, id AS whole_id, key, length(bytes)`;
+  const select = 'SELECT prefix, whole_id, key, length, true';
+  return sources
+    .map((from) => `UNION ALL (${select} FROM (SELECT ${columns} ${from}) due ${page})`)
+    .join(' ');
 }
 
 /** Returns the parts of a UNION with a term, a shard and a count for due runs. `$1` is the entity. */

@@ -34,9 +34,12 @@ export const QUEUED = 2;
 export const DUE_GROUP = `(least(running, 1) * ${RUNNING} + least(queued, 1) * ${QUEUED})`;
 export const IS_DUE = 'running IS NOT NULL';
 
+/** Orders the keys with one prefix, as `id` does. A shorter key is its own prefix, and needs none. */
+export const TIE_BREAK = `CASE WHEN length(key) < ${PREFIX_LENGTH} THEN ''::bytea ELSE id END`;
+
 export const dueIndex = (schema: string): string =>
-  `states_due ON ${schema}.states (entity, ${DUE_GROUP}, (${PREFIX_OF_KEY}), id) INCLUDE (shard, running, queued)
-  WHERE ${IS_DUE}`;
+  `states_due ON ${schema}.states (entity, ${DUE_GROUP}, (${PREFIX_OF_KEY}), (${TIE_BREAK}))
+  INCLUDE (shard, running, queued) WHERE ${IS_DUE}`;
 
 export const STEM_BYTES = 1_500;
 export const stemOfPlace = (place: string): string => `substr(${place}, 1, ${STEM_BYTES})`;

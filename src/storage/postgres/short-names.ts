@@ -4,71 +4,152 @@
  *
  * A short name is one letter, which no field has. So a field that is not listed keeps its name, and values
  * with long names, as 0.3.0 has written them, are read as they are. The letters are stored: only add to them.
+ * A field has a second letter if its usual values have a shorter form, which is stored too.
  * The fields by which 0.3.0 refuses a key keep their names.
  */
 import { type Head, isAppended, type Receipt } from '../appended.ts';
 import type { StoredTask } from '../stored-tasks.ts';
 
-type Names = ReadonlyMap<string, string>;
-
-function namesOf(letters: Readonly<Record<string, string>>): { readonly short: Names; readonly long: Names } {
-  const entries = Object.entries(letters);
-  return { short: new Map(entries), long: new Map(entries.map(([name, letter]) => [letter, name])) };
+/** A shorter form of the usual values of a field. `pack` returns undefined for all others. */
+interface Packing {
+  pack(value: unknown, savedMs: number): unknown;
+  unpack(packed: never, savedMs: number): unknown;
 }
 
-const HEAD = namesOf({
-  stateVersion: 'v',
-  receiptsUntilMs: 'r',
-  savedMs: 's',
-  feeds: 'f',
-  tasks: 't',
-  deaths: 'd',
-  inline: 'i',
-  isFinished: 'F',
-});
-const RUN = namesOf({
-  name: 'n',
-  run: 'r',
-  status: 's',
-  startedMs: 'b',
-  stoppedMs: 'e',
-  wakeMs: 'w',
-  awaitsSlot: 'q',
-  hasNamedKeys: 'k',
-  args: 'a',
-  steps: 'S',
-});
-const STEP = namesOf({ index: 'i', kind: 'k', name: 'n', count: 'c', beganMs: 'b', given: 'g', dueMs: 'd' });
-const RECEIPT = namesOf({ id: 'i', untilMs: 'u', call: 'c', outcome: 'o', value: 'v' });
+interface Names {
+  readonly short: ReadonlyMap<string, string>;
+  readonly packed: ReadonlyMap<string, readonly [letter: string, packing: Packing]>;
+  /** By letter. */
+  readonly long: ReadonlyMap<string, readonly [name: string, packing?: Packing]>;
+}
 
-function renamed<T extends object>(record: T, names: Names): T {
+/** A time as its distance from the save. */
+const TIME: Packing = {
+  pack: (ms, savedMs) =>
+    Number.isSafeInteger(ms) && Number.isSafeInteger(savedMs) && (ms as number) > savedMs / 2 && savedMs > 0
+      ? (ms as number) - savedMs
+      : undefined,
+  unpack: (ms: number, savedMs) => savedMs + ms,
+};
+
+const HEX: Packing = {
+  pack: (text) =>
+    typeof text === 'string' && /^[\da-f]{32}$/.test(text) ? Buffer.from(text, 'hex') : undefined,
+  unpack: (bytes: Uint8Array) => Buffer.from(bytes).toString('hex'),
+};
+
+/** A word as its position in the list. */
+const oneOf = (...words: readonly unknown[]): Packing => ({
+  pack: (word) => (words.includes(word) ? words.indexOf(word) : undefined),
+  unpack: (at: number) => words[at],
+});
+
+function namesOf(
+  letters: Readonly<Record<string, string>>,
+  packings: Readonly<Record<string, readonly [letter: string, packing: Packing]>>,
+): Names {
+  const short = new Map(Object.entries(letters));
+  const packed = new Map(Object.entries(packings));
+  const long = new Map<string, readonly [string, Packing?]>();
+  for (const [name, letter] of short) long.set(letter, [name]);
+  for (const [name, [letter, packing]] of packed) long.set(letter, [name, packing]);
+  return { short, packed, long };
+}
+
+const HEAD = namesOf(
+  {
+    stateVersion: 'v',
+    receiptsUntilMs: 'r',
+    savedMs: 's',
+    feeds: 'f',
+    tasks: 't',
+    deaths: 'd',
+    inline: 'i',
+    isFinished: 'F',
+  },
+  { receiptsUntilMs: ['R', TIME] },
+);
+const RUN = namesOf(
+  {
+    name: 'n',
+    run: 'r',
+    status: 's',
+    startedMs: 'b',
+    stoppedMs: 'e',
+    wakeMs: 'w',
+    awaitsSlot: 'q',
+    hasNamedKeys: 'k',
+    args: 'a',
+    steps: 'S',
+  },
+  {
+    run: ['R', HEX],
+    status: ['T', oneOf('running', 'waiting', 'stuck', 'done', 'failed')],
+    startedMs: ['B', TIME],
+    stoppedMs: ['E', TIME],
+    wakeMs: ['W', TIME],
+  },
+);
+const STEP = namesOf(
+  { index: 'i', kind: 'k', name: 'n', count: 'c', beganMs: 'b', given: 'g', dueMs: 'd' },
+  {
+    kind: ['K', oneOf('step', 'update', 'sleep', 'until', 'call', 'scope')],
+    beganMs: ['B', TIME],
+    dueMs: ['D', TIME],
+  },
+);
+const RECEIPT = namesOf(
+  { id: 'i', untilMs: 'u', call: 'c', outcome: 'o', value: 'v' },
+  { outcome: ['O', oneOf('begun', 'answer', 'error')] },
+);
+
+function shortened(record: object, { short, packed }: Names, savedMs: number): Record<string, unknown> {
   const result: Record<string, unknown> = {};
-  for (const name of Object.keys(record)) result[names.get(name) ?? name] = record[name as keyof T];
+  for (const name of Object.keys(record)) {
+    const value: unknown = record[name as never];
+    const form = packed.get(name);
+    const less = form?.[1].pack(value, savedMs);
+    if (less === undefined) result[short.get(name) ?? name] = value;
+    else result[form![0]] = less;
+  }
+  return result;
+}
+
+function restored<T extends object>(record: T, { long }: Names, savedMs: number): T {
+  const result: Record<string, unknown> = {};
+  for (const letter of Object.keys(record)) {
+    const value = record[letter as never];
+    const [name, packing] = long.get(letter) ?? [letter];
+    result[name] = packing === undefined ? value : packing.unpack(value, savedMs);
+  }
   return result as T;
 }
 
 export function withShortNames(head: Head): object {
-  const short = renamed<object>(head, HEAD.short) as Record<string, unknown>;
-  if (head.tasks) short[HEAD.short.get('tasks')!] = head.tasks.map(shortRun);
+  const { savedMs } = head;
+  const short = shortened(head, HEAD, savedMs);
+  if (head.tasks) short[HEAD.short.get('tasks')!] = head.tasks.map((run) => shortRun(run, savedMs));
   return short;
 }
 
-function shortRun(run: StoredTask): object {
-  const short = renamed<object>(run, RUN.short) as Record<string, unknown>;
-  short[RUN.short.get('steps')!] = run.steps.map((step) => renamed(step, STEP.short));
+function shortRun(run: StoredTask, savedMs: number): object {
+  const short = shortened(run, RUN, savedMs);
+  short[RUN.short.get('steps')!] = run.steps.map((step) => shortened(step, STEP, savedMs));
   return short;
 }
 
 /** @param stored - the decoded column `bytes`, which may be a bare state */
 export function withLongNames(stored: unknown): unknown {
   if (!isAppended(stored)) return stored;
-  const head = renamed(stored, HEAD.long);
+  const savedMs: number = Reflect.get(stored, HEAD.short.get('savedMs')!);
+  const head = restored(stored, HEAD, savedMs);
   const tasks = head.tasks?.map((short) => {
-    const task = renamed(short, RUN.long);
-    return { ...task, steps: task.steps.map((step) => renamed(step, STEP.long)) };
+    const task = restored(short, RUN, savedMs);
+    return { ...task, steps: task.steps.map((step) => restored(step, STEP, savedMs)) };
   });
   return tasks ? { ...head, tasks } : head;
 }
 
-export const shortReceipt = (receipt: Receipt): object => renamed(receipt, RECEIPT.short);
-export const receiptIn = (stored: unknown): Receipt => renamed(stored as Receipt, RECEIPT.long);
+/** A receipt outlasts the save that adds it, so its time is not packed. */
+export const shortReceipt = (receipt: Receipt): object => shortened(receipt, RECEIPT, 0);
+export const receiptIn = (stored: unknown): Receipt => restored(stored as Receipt, RECEIPT, 0);

@@ -107,8 +107,12 @@ export class OwnedKeys {
 }
 
 /** The part of one node. `server` reaches the storage of `OwnedKeys`. */
-export function withNewKeys(server: AppendingStorage, sweeper: Sweeper): [AppendingStorage, Sweeper] {
-  const newKeys = new NewKeys();
+export function withNewKeys(
+  server: AppendingStorage,
+  sweeper: Sweeper,
+  nowMs: () => number,
+): [AppendingStorage, Sweeper] {
+  const newKeys = new NewKeys(nowMs);
   const write = async (key: string, token: unknown, send: () => Promise<void>): Promise<void> => {
     if (!(token instanceof OwnedToken) || token.opening === undefined) return await send();
     const { opening } = token;

@@ -18,8 +18,9 @@
  *    write may wait for it at an expired receipt. But the sweep waits for nobody.
  * 3. That leaves the INSERT into `absent`, which waits for a transaction that has inserted, updated or
  *    deleted a row with the same `id`. It does not wait for a row that is only locked. Each function has one
- *    such INSERT, sorts it by `id`, and changes no row of `absent` before it. So if A waits for B at some
- *    `id`, B has passed that `id`, and can wait only at a higher one. No circle can close.
+ *    INSERT of new rows, sorts it by `id`, and changes no row of `absent` before it. So if A waits for B at
+ *    some `id`, B has passed that `id`, and can wait only at a higher one. No circle can close. The second
+ *    INSERT of `write` only updates rows that it has locked, or that were left by a repair with SQL.
  */
 import { addPlaces, addTerms, deletePlaces, deleteTerms } from './index-entries.ts';
 import { UNUSED_HOURS } from './open.ts';
@@ -92,6 +93,17 @@ const entryChanges = (column: string, given: string): string => `
 const TERM_CHANGES = entryChanges('terms', termsIn('entry'));
 const PLACE_CHANGES = entryChanges('places', placesIn('entry'));
 
+/** @param chosen - an SQL array that says which writes get a row */
+const intoAbsent = (chosen: string): string => `
+      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, ${LISTS_SUMMARY})
+      SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
+        CASE WHEN c->'isFinished' = 'true' THEN ${FINISHED} ELSE now() END,
+        kept.entity, kept.key, kept.alarm, kept.shard, head, ${listsSummaryIn('entry')}
+      FROM unnest(${chosen}, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
+        u (is_chosen, id, token, number, entity, key, alarm, shard, head, c, entry)
+      LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
+      WHERE is_chosen ORDER BY id`;
+
 /** Changes the rows of the keys and their index entries, and sets `changes` for `write-lists.ts`. */
 const writeKeys = `
   DECLARE
@@ -102,11 +114,12 @@ const writeKeys = `
     -- Locks the row of each write that applies. The arrays have an element for each write, like the arguments.
     -- The booleans say which of the later statements have work.
     SELECT array_agg(in_states) AS in_states, array_agg(in_absent) AS in_absent, array_agg(applies) AS applied,
-      array_agg(is_same) AS unchanged, array_agg(to_absent) AS to_absent, array_agg(reindexes) AS reindexed,
+      array_agg(is_same) AS unchanged, array_agg(reindexes) AS reindexed,
+      array_agg(to_absent AND NOT has_absent) AS joins_absent, array_agg(to_absent AND has_absent) AS changes_absent,
       array_agg(change) AS changes, array_agg(creates) AS created,
       array_agg(in_states) FILTER (WHERE in_states IS NOT NULL AND NOT present) AS leave_states,
       array_agg(in_absent) FILTER (WHERE in_absent IS NOT NULL AND NOT to_absent) AS leave_absent,
-      bool_or(NOT applies) AS refuses, bool_or(to_absent) AS fills_absent,
+      bool_or(NOT applies) AS refuses,
       bool_or(present AND in_states IS NOT NULL) AS updates, bool_or(creates) AS creates,
       bool_or(reindexes AND had_terms IS NOT NULL) AS had_terms, bool_or(reindexes AND terms IS NOT NULL) AS has_terms,
       bool_or(reindexes AND had_places IS NOT NULL) AS had_places, bool_or(reindexes AND places IS NOT NULL) AS has_places
@@ -121,6 +134,7 @@ const writeKeys = `
           a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL OR is_new AS applies,
           length(head) > ${INLINE_BYTES} AND kept.bytes = head AS is_same,
           a.was_blank IS TRUE AND entry IS NULL OR is_new AND u.number = 1 AS needs_no_row,
+          NOT present AND (SELECT true FROM absent WHERE id = u.id) IS NOT NULL AS has_absent,
           coalesce(kept.terms, removed.terms) AS had_terms, CASE WHEN present THEN ${termsIn('entry')} END AS terms,
           coalesce(kept.places, removed.places) AS had_places, CASE WHEN present THEN ${placesIn('entry')} END AS places
         FROM unnest(ids, tokens, afters, numbers, presents, heads, list_changes, term_lists, held, entities)
@@ -169,15 +183,10 @@ const writeKeys = `
         term_lists) u (in_states, is_same, present, number, head, copy, shard, alarm, signature, entry)
       WHERE present AND s.ctid = in_states;
     END IF;
-    IF batch.fills_absent THEN
-      INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, ${LISTS_SUMMARY})
-      SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
-        CASE WHEN c->'isFinished' = 'true' THEN ${FINISHED} ELSE now() END,
-        kept.entity, kept.key, kept.alarm, kept.shard, head, ${listsSummaryIn('entry')}
-      FROM unnest(batch.to_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
-        u (to_absent, id, token, number, entity, key, alarm, shard, head, c, entry)
-      LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
-      WHERE to_absent ORDER BY id
+    -- ON CONFLICT writes one more record to the log for each new row.
+    IF true = ANY (batch.joins_absent) THEN ${intoAbsent('batch.joins_absent')};
+    END IF;
+    IF true = ANY (batch.changes_absent) THEN ${intoAbsent('batch.changes_absent')}
       ON CONFLICT (id) DO UPDATE SET token = excluded.token, number = excluded.number, opened_at = excluded.opened_at,
         entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes,
         inline = excluded.inline, expiry = excluded.expiry;
