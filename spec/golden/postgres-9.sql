@@ -718,7 +718,7 @@ BEGIN
         SELECT present, lists, head IS NULL AS is_removal, coalesce(kept.ctid, removed.ctid) AS in_states,
           a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL OR is_new AS applies,
           length(head) > 1000 AND kept.bytes = head AS is_same,
-          a.was_blank IS TRUE AND entry IS NULL OR is_new AND u.number = 1 AS needs_no_row,
+          is_new AND u.number = 1 AS needs_no_row,
           NOT present AND (SELECT true FROM absent WHERE id = u.id) IS NOT NULL AS has_absent,
           coalesce(kept.terms, removed.terms) AS had_terms, CASE WHEN present THEN nullif(split_part(entry, ' ', 1), '')::uuid[] END AS terms,
           coalesce(kept.places, removed.places) AS had_places, CASE WHEN present THEN nullif(split_part(entry, ' ', 2), '')::bytea[] END AS places
@@ -731,7 +731,7 @@ BEGIN
           FOR NO KEY UPDATE SKIP LOCKED) kept ON true
         LEFT JOIN LATERAL (SELECT ctid, terms, places FROM states WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number AND NOT present
           FOR UPDATE SKIP LOCKED) removed ON true
-        LEFT JOIN LATERAL (SELECT ctid, bytes IS NULL AS was_blank FROM absent WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number
+        LEFT JOIN LATERAL (SELECT ctid FROM absent WHERE id = u.id AND token = u.token AND number BETWEEN u.after AND u.number
           AND coalesce(kept.ctid, removed.ctid) IS NULL AND NOT is_new FOR UPDATE SKIP LOCKED) a ON true
         ORDER BY u.n) locked) w;
     changes := batch.changes;

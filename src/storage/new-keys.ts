@@ -8,7 +8,7 @@
  *   sent and not acknowledged, the next open writes, and the row of that open keeps the late write out.
  *
  * A request may be sent twice, so one copy of an acknowledged write may still be on its way too. That is why
- * a host leaves each blank row to the sweep, and a first write is valid for a shorter time than such a row.
+ * only the sweep deletes a blank row, and a first write is valid for a shorter time than such a row lasts.
  */
 import { BLANK_MS } from './sweeper.ts';
 

@@ -52,8 +52,9 @@ export interface Sweeper {
   /** One pass. It yields after each bounded batch, and the host may end it there. */
   sweep(host: SweepingHost): AsyncIterable<void>;
   /**
-   * Deletes the blank rows that still have these tokens. With `usesTokens`, it gets the token of each process
-   * that has ended, and also erases the overwritten values of these keys.
+   * Deletes the blank rows that still have these tokens, except in an arbiter (`new-keys.ts`). With
+   * `usesTokens`, it gets the token of each process that has ended, and also erases the overwritten values
+   * of these keys.
    */
   release?(blanks: readonly Blank[]): Promise<void>;
   /** Makes the token valid again, unless the key has a row. */

@@ -5,6 +5,7 @@ import { FencedError } from '../../../src/index.ts';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
 import type { AppendingStorage } from '../../../src/storage/appended.ts';
 import type { Change } from '../../../src/storage/arbiter.ts';
+import { idOf } from '../../../src/storage/postgres/columns.ts';
 import { needs } from '../../support/needs.ts';
 import { APPEND, receipt, written } from '../storage-appends.ts';
 import { startNetwork } from './network.ts';
@@ -12,6 +13,11 @@ import { DETAILS, holding, newSchema, roomKeys, storageAt, useServer, waitingFor
 
 const KEY = 'room/1';
 const SHARD = [['room', [0]]] as const;
+
+const ID = `decode('${idOf(KEY)}', 'base64')`;
+
+const openByHand = (run: string, mustWrite = false): string =>
+  `SELECT FROM $.open_owned(ARRAY[${ID}], '{f}', '{${run}}', '{room}', '{0}', '{${mustWrite}}')`;
 
 /** Does by hand what a node does with its storage. All keys are in one shard. */
 async function hostWith(storage: AppendingStorage, forLease = storage) {
@@ -50,7 +56,7 @@ const FIRST_WRITES = [
 ] as const;
 
 describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
-  const running = useServer();
+  const running = useServer({ settings: { default_transaction_isolation: 'repeatable read' } });
 
   async function start(url = running.server.url, timeout = 60_000) {
     const schema = newSchema();
@@ -119,9 +125,17 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
 
   it('is not answered by a read-only session', async () => {
     const { host, query } = await start();
-    const open = `SELECT FROM $.open_owned(ARRAY[sha256('')], '{f}', '{${host.row().run}}', '{room}', '{0}', '{f}')`;
+    const open = openByHand(host.row().run);
     expect(await query(open)).toHaveLength(1);
     await expect(query(`BEGIN READ ONLY; ${open}`)).rejects.toThrow('read-only');
+  });
+
+  it('waits for the disk if its open has to write, because that row keeps a late insert out', async () => {
+    const { host, query, rows } = await start();
+    const open = `${openByHand(host.row().run, true)} WHERE new_token IS NOT NULL`;
+    const level = "SELECT current_setting('synchronous_commit') AS level FROM";
+    expect(await query(open.replace('SELECT FROM', level))).toEqual([{ level: 'on' }]);
+    expect(await rows()).toEqual(['blank']);
   });
 
   it('shares a transaction with at most 63 others, so that their locks fit into the server', async () => {
@@ -180,6 +194,51 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       }
       await deliver();
       expect(await rows()).toEqual(['blank']);
+    });
+
+    it.each(['removed', 'released'])(
+      'is not stored by a late request after a tool has %s it',
+      async (how) => {
+        const network = await startNetwork(running.server.port);
+        const { host, tool, rows } = await start(network.url, 1_000);
+        const first = await host.open();
+        const deliver = network.holdRequests();
+        await expect(first.save(value)).rejects.toThrow('no answer within');
+        expect((await host.open()).state).toBeUndefined();
+        const { token } = await tool.open(KEY);
+        await (how === 'removed'
+          ? tool.remove(KEY, token)
+          : abilitiesOf(tool).sweeper!.release!([[KEY, token]]));
+        await deliver();
+        expect(await rows()).toEqual(['blank']);
+      },
+    );
+
+    it.each(['server', 'bouncer'] as const)('waits for a read that is under way, at the %s', async (via) => {
+      const { schema, host, other, rows } = await start(running[via].url);
+      const [first, free, next] = [await host.open(), await host.open('room/2'), await other()];
+      const commit = await holding(running.server, openByHand(host.row().run).replace('$.', `${schema}.`));
+      const refused = expect(first.save(value)).rejects.toThrow(FencedError);
+      // This one shares the first statement.
+      await free.save(1);
+      await next.evict(host);
+      await commit();
+      await refused;
+      expect(await rows()).toEqual(['state']);
+    });
+
+    it('is not stored after a host of 0.3.0 has started, taken the shard and read the key', async () => {
+      const { host, query, rows } = await start();
+      const stale = await host.open();
+      const renew = (renewal: object) =>
+        query(`SELECT $.renew('${JSON.stringify({ run: 'old', ...renewal })}')`);
+      const old = { node: 'old', creation: 1, entities: ['room'] };
+      await renew({ number: 1, after: 0, host: old, type: 'evict', rows: [host.row()] });
+      await renew({ number: 2, after: 1, type: 'claim', shards: SHARD });
+      // It deletes the blank row when the key's process has ended.
+      await query(`SELECT FROM $.open(ARRAY[${ID}], '{f}'); DELETE FROM $.absent`);
+      await expect(stale.save(value)).rejects.toThrow(FencedError);
+      expect(await rows()).toEqual([]);
     });
 
     it('keeps its token after a lost answer', async () => {

@@ -56,8 +56,9 @@ export function rowText(entry = '', { inline, expiry, due }: Summary): string {
   return `${lists} ${due?.running ?? ''} ${due?.queued ?? ''} ${due?.hasSlot ?? ''}`;
 }
 
-/** The `rowText` of a removal by a host, which keeps a blank row. */
-export const HOST_REMOVAL = ' '.repeat(6);
+/** Appends the claim of a first write to a `rowText`. A removal has none, so its seven parts are empty. */
+export const withClaim = (text: string | undefined, claim: string | undefined): string | undefined =>
+  claim === undefined ? text : `${text ?? ' '.repeat(6)} ${claim}`;
 
 /** A larger state gets no copy. `jsonb` has limits, and the server needs much memory to parse it. */
 const MAX_COPIED_BYTES = 8_000_000;

@@ -7,7 +7,7 @@ import type { Page } from './reads.ts';
 import { binaryArray, idArray } from './statement.ts';
 
 export interface OwnedKey extends Owner {
-  /** As in the column. */
+  /** The name as the table `shards` has it. */
   readonly entity: string;
 }
 

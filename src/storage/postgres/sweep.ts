@@ -78,7 +78,9 @@ export function sweeperIn(database: Database, states: () => States): Sweeper {
       do yield;
       while ((await database.byIndex(receipts, [ms, hosts]))[0]!.count === BATCH);
     },
-    release: (blanks) => states().release(blanks),
+    release: async (blanks) => {
+      for (const [, token] of blanks) states().release(token);
+    },
     restore: async ([, token]) => states().restore(token),
   };
 }

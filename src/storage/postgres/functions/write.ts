@@ -6,7 +6,8 @@
  * the last `open`, the `number` of the last write with that token, and in `bytes` the *head*: the stored
  * value without its table rows, and without long lists of events and receipts (`../inline.ts`). A removal
  * leaves a *blank* row in `absent`, which has no head and a token that nobody knows. A key that a host has
- * only read has no row until its first write, which names the claim of its shard (`open-owned.ts`).
+ * only read has no row until its first write, which names the claim of its shard (`open-owned.ts`). If that
+ * write is a removal, it leaves no row, because no earlier write can be on its way.
  *
  * `open` and `write` serve many keys in one transaction, and run each statement at most once. So `write` also
  * does the work of the row triggers (`triggers.ts`), and tells them so.
@@ -44,9 +45,10 @@ const summaryIn = (text: string): string => `${listsSummaryIn(text)},
         ${partIn(text, 5, 'integer')}, ${partIn(text, 6, 'integer')}, ${partIn(text, 7, 'boolean')}`;
 
 const claimIn = (text: string): string => partIn(text, 8, 'text');
-/** SQL conditions for a first write `u`: its shard still has its claim; no row since its open was swept. */
+/** An SQL condition: the shard of the first write `u` still has the claim that its open has found. */
 const HAS_CLAIM = `${claimIn('entry')} = (SELECT ${CLAIM} FROM shards s
           WHERE s.entity = u.entity AND s.shard = split_part(${claimIn('entry')}, '/', 1)::integer)`;
+/** An SQL condition: the open of `u` is so recent that no row from after it can have been swept. */
 const IS_RECENT = `to_timestamp(${partIn('entry', 9, 'bigint')}) > now() - interval '${UNUSED_HOURS / 2} hours'`;
 
 /** The `opened_at` of a finished key (`../../sweeper.ts`). The next `open` replaces it. */
@@ -133,7 +135,7 @@ const writeKeys = `
         SELECT present, lists, head IS NULL AS is_removal, coalesce(kept.ctid, removed.ctid) AS in_states,
           a.ctid AS in_absent, coalesce(kept.ctid, removed.ctid, a.ctid) IS NOT NULL OR is_new AS applies,
           length(head) > ${INLINE_BYTES} AND kept.bytes = head AS is_same,
-          a.was_blank IS TRUE AND entry IS NULL OR is_new AND u.number = 1 AS needs_no_row,
+          is_new AND u.number = 1 AS needs_no_row,
           NOT present AND (SELECT true FROM absent WHERE id = u.id) IS NOT NULL AS has_absent,
           coalesce(kept.terms, removed.terms) AS had_terms, CASE WHEN present THEN ${termsIn('entry')} END AS terms,
           coalesce(kept.places, removed.places) AS had_places, CASE WHEN present THEN ${placesIn('entry')} END AS places
@@ -145,7 +147,7 @@ const writeKeys = `
           FOR NO KEY UPDATE SKIP LOCKED) kept ON true
         LEFT JOIN LATERAL (SELECT ctid, terms, places FROM states WHERE ${APPLIES} AND NOT present
           FOR UPDATE SKIP LOCKED) removed ON true
-        LEFT JOIN LATERAL (SELECT ctid, bytes IS NULL AS was_blank FROM absent WHERE ${APPLIES}
+        LEFT JOIN LATERAL (SELECT ctid FROM absent WHERE ${APPLIES}
           AND coalesce(kept.ctid, removed.ctid) IS NULL AND NOT is_new FOR UPDATE SKIP LOCKED) a ON true
         ORDER BY u.n) locked) w;
     changes := batch.changes;
@@ -221,7 +223,7 @@ const writeKeys = `
  *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
  *   *places* (sort keys). After further spaces it has the columns of `SUMMARY`, and for a key that was
  *   only read what `open_owned` has returned as its claim. Both arguments are optional, because the health
- *   check of 0.3.0 omits them. The removal of a blank row deletes it, unless it has such an element.
+ *   check of 0.3.0 omits them.
  *
  * The function returns a row for each write that it has not applied. `n` is its position, from 1. `refusal`
  * is `locked` (try again), `fenced` (the token, the number or the claim does not match) or `missing` (the
