@@ -1,4 +1,6 @@
 /** What locks, bad writes, lost connections and restores do to `postgres()`. */
+import { once } from 'node:events';
+import { type AddressInfo, createServer } from 'node:net';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { FencedError } from '../../../src/index.ts';
