@@ -187,10 +187,7 @@ export class EpmdClient {
     options.accepted?.();
     const where = `EPMD at ${at}, port ${port}`;
 
-    let reportClosed: (error: Error | undefined) => void;
-    const closed = new Promise<Error | undefined>((resolve) => {
-      reportClosed = resolve;
-    });
+    const { promise: closed, resolve: reportClosed } = Promise.withResolvers<Error | undefined>();
     const begin = (resolve: (answer: T) => void, reject: (error: unknown) => void) => {
       let received: Buffer = Buffer.alloc(0);
       let isDone = false;

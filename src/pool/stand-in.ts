@@ -196,10 +196,7 @@ export class StandIn implements Behaviour {
     context: CallContext | undefined,
     send: () => unknown,
   ): { readonly result: Promise<unknown>; readonly decided: () => void } {
-    let decide!: () => void;
-    const undecided = new Promise<void>((resolve) => {
-      decide = resolve;
-    });
+    const { promise: undecided, resolve: decide } = Promise.withResolvers<void>();
     this.#undecided = undecided;
     const decided = (): void => {
       if (this.#undecided === undecided) this.#undecided = undefined;

@@ -128,8 +128,7 @@ export class NamedInDrain {
         unplaced.push(process);
         hasNew ||= state.phase === 'new';
       } else if (state.phase === 'awaited' && (isLast || !needsName(process))) {
-        if (!moves.has(state.node)) moves.set(state.node, []);
-        moves.get(state.node)!.push(process);
+        moves.getOrInsert(state.node, []).push(process);
       } else if (state.phase === 'leaving') {
         if (!isWorking(process)) process.extras.namedChild.stop();
         else if (nowMs >= state.lastMs) {

@@ -77,8 +77,7 @@ const disks = new WeakMap<object, DiskSettings>();
 
 /** Returns the settings that all disks of a simulation share. */
 export function disksOf(network: object): DiskSettings {
-  if (!disks.has(network)) disks.set(network, { syncMs: 0 });
-  return disks.get(network)!;
+  return disks.getOrInsert(network, { syncMs: 0 });
 }
 
 /** A name without a host gets a machine of its own. */

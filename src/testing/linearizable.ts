@@ -202,8 +202,7 @@ class Search {
 
   /** For inputs and outputs, whose texts the search needs again and again. */
   #textOf(value: unknown): string {
-    if (!this.#texts.has(value)) this.#texts.set(value, textOf(value));
-    return this.#texts.get(value)!;
+    return this.#texts.getOrInsertComputed(value, () => textOf(value));
   }
 
   /**

@@ -62,8 +62,7 @@ export interface Resident extends Link {
 const budgets = new WeakMap<Host, KeyBudget>();
 
 export function budgetOf(host: Host): KeyBudget {
-  if (!budgets.has(host)) budgets.set(host, new KeyBudget(host.heap ?? FIXED_HEAP));
-  return budgets.get(host)!;
+  return budgets.getOrInsertComputed(host, () => new KeyBudget(host.heap ?? FIXED_HEAP));
 }
 
 export class KeyBudget {

@@ -40,8 +40,7 @@ export class Siblings {
       const disk = abilitiesOf(hosted.definition.options.storage).onDisk;
       if (disk === undefined) continue;
       const name = JSON.stringify(disk);
-      if (!groups.has(name)) groups.set(name, { disk, entities: [] });
-      groups.get(name)!.entities.push(hosted);
+      groups.getOrInsert(name, { disk, entities: [] }).entities.push(hosted);
     }
     for (const { disk, entities } of groups.values())
       this.#joins.push(new StorageJoin(this.#core, disk, entities, (...found) => this.#found(...found)));

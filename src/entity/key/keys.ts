@@ -95,8 +95,7 @@ export class Keys<Process = unknown> {
     const late = new Map<string, string[]>();
     for (const key of this.waiting)
       for (const from of this.machines.get(key)!.lateHosts(nowMs)) {
-        if (!late.has(from)) late.set(from, []);
-        late.get(from)!.push(key);
+        late.getOrInsert(from, []).push(key);
       }
     return late;
   }

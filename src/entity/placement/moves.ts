@@ -15,8 +15,7 @@ export function beginMoves(entities: Entities, orders: readonly Give[]): Group[]
     holdings.giving.set(shard, to);
     if (isConflict) holdings.losing.add(shard);
     const id = `${entity} ${to} ${isConflict}`;
-    if (!groups.has(id)) groups.set(id, { entity, to, isConflict, shards: [] });
-    groups.get(id)!.shards.push(shard);
+    groups.getOrInsert(id, { entity, to, isConflict, shards: [] }).shards.push(shard);
   }
   return [...groups.values()];
 }

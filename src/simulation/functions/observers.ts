@@ -35,7 +35,7 @@ const forProgram = (object: object, name: string, simulated: (call: Call) => unk
 
 function listPerGuest<T>(): (guest: Guest) => T[] {
   const lists = new WeakMap<Guest, T[]>();
-  return (guest) => lists.get(guest) ?? lists.set(guest, []).get(guest)!;
+  return (guest) => lists.getOrInsert(guest, []);
 }
 
 /** A channel gets this prototype with its first subscriber or store, before it adds that. */

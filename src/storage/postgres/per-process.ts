@@ -17,7 +17,6 @@ export function perProcess<T>(make: () => T): () => T {
   return () => {
     const process = simulatedProcess.current?.();
     if (process === undefined) return real;
-    if (!simulated.has(process)) simulated.set(process, make());
-    return simulated.get(process)!;
+    return simulated.getOrInsertComputed(process, () => make());
   };
 }

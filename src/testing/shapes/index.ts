@@ -133,7 +133,6 @@ class SeenShapes {
   }
 
   #stepsOf(entity: string): Record<string, Required<StepShape>> {
-    if (!this.#steps.has(entity)) this.#steps.set(entity, {});
-    return this.#steps.get(entity)!;
+    return this.#steps.getOrInsert(entity, {});
   }
 }

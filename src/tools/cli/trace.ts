@@ -34,10 +34,7 @@ export const trace: Command = {
     try {
       await withClient(input, peer, async ({ node, timeoutMs }) => {
         let seen = 0;
-        let finish = (): void => {};
-        const counted = new Promise<void>((resolve) => {
-          finish = resolve;
-        });
+        const { promise: counted, resolve: finish } = Promise.withResolvers<void>();
         const inspector = new Inspector(node, timeoutMs);
         const [host, text] = await inspector.locate(peer, process);
         const traced = await traceMessages(inspector, host, text, (message) => {

@@ -34,11 +34,7 @@ export async function traceMessages(
   const { node } = inspector;
   const pid = await inspector.pid(peer, text);
   const reader = new Reader();
-  let resolve = (): void => {};
-  let reject = (_error: Error): void => {};
-  const ended = new Promise<void>((...settle) => {
-    [resolve, reject] = settle;
-  });
+  const { promise: ended, resolve, reject } = Promise.withResolvers<void>();
   // The caller may have stopped the trace, and then does not wait for its end.
   ended.catch(() => {});
   // The other node stops tracing when this process ends.

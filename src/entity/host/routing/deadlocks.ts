@@ -52,8 +52,7 @@ export class Deadlocks {
         const to = targetOf(call);
         if (from === undefined || to === undefined || !canSendKey(this.#core.system, `${from} ${to}`))
           continue;
-        if (!found.has(from)) found.set(from, []);
-        found.get(from)!.push(call);
+        found.getOrInsert(from, []).push(call);
       }
     };
     const { hosted, system } = this.#core;

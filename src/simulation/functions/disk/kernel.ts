@@ -36,8 +36,7 @@ const descriptors = new Map<number, Descriptor>();
 const kernels = new WeakMap<Guest, Kernel>();
 
 export function kernelOf(guest: Guest): Kernel {
-  if (!kernels.has(guest)) kernels.set(guest, new Kernel(guest));
-  return kernels.get(guest)!;
+  return kernels.getOrInsertComputed(guest, () => new Kernel(guest));
 }
 
 function forget(fd: number): void {

@@ -14,8 +14,7 @@ type Agent = http.Agent & {
 export function perGuest<T>(make: (guest: Guest) => T): (guest: Guest) => T {
   const values = new WeakMap<Guest, T>();
   return (guest) => {
-    if (!values.has(guest)) values.set(guest, make(guest));
-    return values.get(guest)!;
+    return values.getOrInsertComputed(guest, () => make(guest));
   };
 }
 

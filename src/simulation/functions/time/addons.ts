@@ -39,8 +39,7 @@ const addons = new Map<string, Addon>();
 let calling: Addon | undefined;
 
 function addonOf(file: string): Addon {
-  if (!addons.has(file)) addons.set(file, { file });
-  return addons.get(file)!;
+  return addons.getOrInsert(file, { file });
 }
 
 function mayWrite(addon: Addon): boolean {
