@@ -36,7 +36,11 @@ parentPort.on('messageerror', (error) => { throw error; });
 load(workerData.url, {
   send: (message, transfer) => parentPort.postMessage(message, transfer),
   listen: (received) => parentPort.on('message', received),
-});`;
+});
+//# sourceURL=beamish-worker`;
+
+/** A thread with the option `eval` would skip the modules of `--import`, such as tsx. */
+const threadUrl = (): URL => new URL(`data:text/javascript,${encodeURIComponent(THREAD)}`);
 
 /**
  * A child process ends when the channel to its parent closes. If its code never yields, it does not notice
@@ -75,11 +79,8 @@ export const workers: Workers = {
 function startThread({ url, memoryMb, received, ended }: WorkerOptions): Worker {
   let thread: Thread;
   try {
-    thread = new Thread(THREAD, {
-      eval: true,
+    thread = new Thread(threadUrl(), {
       workerData: { url },
-      // A program's flag --input-type is for the code after its own flag --eval, and not for `THREAD`.
-      ...(process.execArgv.some((flag) => flag.startsWith('--input-type')) && { execArgv: [] }),
       ...(memoryMb !== undefined && { resourceLimits: { maxOldGenerationSizeMb: memoryMb } }),
     });
   } catch (error) {
