@@ -110,7 +110,6 @@ describe('the package', () => {
         "dist/shared/types4.d.cts",
         "dist/shared/types5.d.cts",
         "dist/shared/types6.d.cts",
-        "dist/shared/types7.d.cts",
         "dist/testing/index.cjs",
         "dist/testing/index.d.cts",
         "dist/testing/index.d.ts",

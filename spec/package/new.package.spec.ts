@@ -278,6 +278,9 @@ describe('the project of `npx beamish new my-app`', { timeout: 600_000 }, () => 
     ])(
       'hangs no call under the fake timers of %s, even if they begin before the import',
       async (runner, code) => {
+        onTestFinished(() => {
+          for (const name of ['timers.test.js', 'timers-first.test.js']) rmSync(join(app, name));
+        });
         write('timers.test.js', `import { cases } from './cases.js'; ${code}`);
         write(
           'fake.js',

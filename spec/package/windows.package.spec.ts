@@ -50,7 +50,7 @@ it('the template compiles with the types of the package', async () => {
 it('two nodes, old folders, the dashboard, signals and replay commands work', needs('iproute2'), async () => {
   cpSync(join(ROOT, 'spec/support/package/smoke.mjs'), join(app, 'smoke.mjs'));
   const [unshare, ...args] = [...UNSHARE, '--net', '--pid', '--fork', '--mount-proc', '--kill-child'];
-  const script = 'ip link set lo up && HOME="$PWD" node smoke.mjs; exit $?';
+  const script = 'ip link set lo up && env -i PATH="$PATH" HOME="$PWD" node smoke.mjs; exit $?';
   expect((await run(unshare, [...args, 'sh', '-c', script], app)).stdout).toMatch(/pass 6\n. fail 0/);
 });
 
