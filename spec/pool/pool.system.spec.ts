@@ -100,7 +100,7 @@ describe('a pool', () => {
 
   it('does not start with a wrong module, wrong arguments or wrong options', { tags: 'slow' }, async () => {
     await expect(open({ args: [-1] })).rejects.toThrow(/cannot start .*: start is negative/);
-    await expect(node.pool(new URL('missing.ts', import.meta.url))).rejects.toThrow(/missing\.ts/);
+    await expect(node.pool(new URL('missing.ts', import.meta.url))).rejects.toThrow(/missing\.ts'$/);
     await expect(node.pool(new URL('../support/flag-set.ts', import.meta.url).href)).rejects.toThrow(
       /no actor|import beamish/,
     );

@@ -25,7 +25,9 @@ const load = (url, port) =>
     })
     .catch((error) => {
       const { name, message = String(error), stack, code } = Object(error);
-      port.send({ kind: 'failed', error: { name, message, stack, code } });
+      // The address of a thread's program is its whole text.
+      const short = (text) => (typeof text === 'string' ? text.replace(/ imported from data:\\S+/, '') : text);
+      port.send({ kind: 'failed', error: { name, message: short(message), stack: short(stack), code } });
     });
 `;
 
