@@ -21,12 +21,17 @@ const second: { startNode: typeof startNode } =
 const busy = await second.startNode({ ...options, name: 'busy@127.0.0.1', stopOnSignals: { drain: 60_000 } });
 
 const Probe = actor('probe', () => ({ isReady: () => true }));
+/** Resolves when the node refuses new calls. It asks from outside of handlers, whose calls stay allowed. */
+async function untilRefused(): Promise<void> {
+  const probe = busy.client(Probe, busy.spawn(Probe));
+  while (mode === 'stuck' || (await probe.isReady().catch(() => false))) await setTimeout(10);
+}
+let refused: Promise<void> | undefined;
 const Worker = actor('worker', () => ({
   /** Works until the signal has arrived and the node refuses new calls. With the argument `stuck`, it never ends. */
   work: async () => {
-    const probe = busy.client(Probe, busy.spawn(Probe));
     print('working');
-    while (mode === 'stuck' || (await probe.isReady().catch(() => false))) await setTimeout(10);
+    await refused;
     return 'done';
   },
 }));
@@ -42,6 +47,7 @@ switch (mode) {
   case 'stuck':
     // This timer keeps the program alive, so only the signal can end it.
     setInterval(() => {}, 60_000);
+    refused = untilRefused();
     busy.client(Worker, busy.spawn(Worker), { timeout: 60_000 }).work().then(print, print);
     break;
   case 'joins':
