@@ -49,7 +49,7 @@ describe('a value in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
         { text: 'ä"\\u0000😀', list: [1.5, true, null, null] },
       ],
       [{ 'a\0': 'b\0' }, { 'a\ufffd': 'b\ufffd' }],
-      ['\ud800', undefined],
+      ['\ud800', '\ufffd'],
       [
         [Number.NaN, -Infinity, 1e308, 5e-324, 2n ** 80n],
         ['NaN', '-Infinity', 1e308, 5e-324, `${2n ** 80n}`],
