@@ -20,7 +20,9 @@ export const OTHER_RUNTIMES: readonly Runtime[] = [
   { name: 'Deno', packages: ['deno@2'], command: ['node_modules/.bin/deno', 'run', '--allow-all'] },
 ];
 
-/** Installs a runtime and the package, and lets two nodes on this runtime and an Erlang node call each other. */
+const PROGRAMS = ['calls.mjs', 'pool.mjs'];
+
+/** Installs a runtime and the package. Then two nodes on this runtime and an Erlang node call each other, and a pool runs. */
 export function itRunsOn({ name, packages, command }: Runtime, { concurrent = false } = {}): void {
   it(`works on ${name}`, { ...needs('Erlang'), concurrent, timeout: 900_000 }, async ({
     expect,
@@ -29,14 +31,15 @@ export function itRunsOn({ name, packages, command }: Runtime, { concurrent = fa
     const user = mkdtempSync(join(tmpdir(), 'beamish-runtime-'));
     onTestFinished(() => rmSync(user, { recursive: true, force: true }));
     writeFileSync(join(user, 'package.json'), '{ "type": "module" }');
-    cpSync(join(import.meta.dirname, '../support/package/calls.mjs'), join(user, 'calls.mjs'));
+    for (const file of PROGRAMS)
+      cpSync(join(import.meta.dirname, '../support/package', file), join(user, file));
     const authority = new Authority();
     const { cert, key } = authority.issue({ commonName: 'node', hosts: ['127.0.0.1'] });
     writeFileSync(join(user, 'ca.pem'), authority.cert);
     writeFileSync(join(user, 'node.pem'), `${cert}${key}\n`);
     await npmInstall(user, ...packages, (await sharedPackage()).filename);
     const [program, ...args] = command;
-    await expect(run(program, [...args, 'calls.mjs'], user)).resolves.toBeDefined();
+    for (const file of PROGRAMS) await expect(run(program, [...args, file], user)).resolves.toBeDefined();
     if (name !== 'Deno') return;
     const backup = `import { local, states } from 'beamish';
       await states(local('data')).put('cart/ada', 1);

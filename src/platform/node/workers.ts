@@ -25,8 +25,8 @@ const load = (url, port) =>
     })
     .catch((error) => {
       const { name, message = String(error), stack, code } = Object(error);
-      // The address of a thread's program is its whole text.
-      const short = (text) => (typeof text === 'string' ? text.replace(/ imported from data:\\S+/, '') : text);
+      // The address of a thread's program is its whole text. Bun puts a slash before it.
+      const short = (text) => (typeof text === 'string' ? text.replace(/ imported from [/]?data:\\S+/, '') : text);
       port.send({ kind: 'failed', error: { name, message: short(message), stack: short(stack), code } });
     });
 `;
@@ -49,7 +49,7 @@ const threadUrl = (): URL => new URL(`data:text/javascript,${encodeURIComponent(
  * that. So a thread checks whether the parent still runs.
  */
 const CHILD = (url: string): string => `${LOAD}
-const { Worker } = require('node:worker_threads');
+const { Worker } = process.getBuiltinModule('node:worker_threads');
 const watch = 'const parent = ' + process.ppid + ';' +
   'setInterval(() => process.ppid === parent || process.kill(process.pid, "SIGKILL"), ${PARENT_CHECK_MS});';
 new Worker(watch, { eval: true, execArgv: [], env: {} }).unref();
@@ -100,7 +100,7 @@ function startThread({ url, memoryMb, received, ended }: WorkerOptions): Worker 
   thread.on('error', (error) => {
     failure = error instanceof Error ? error : new Error(String(error));
   });
-  thread.on('exit', (code) =>
+  const exited = (code: number): void =>
     ended(
       (failure as NodeJS.ErrnoException | undefined)?.code === 'ERR_WORKER_OUT_OF_MEMORY'
         ? 'its thread has used up its memory'
@@ -108,8 +108,9 @@ function startThread({ url, memoryMb, received, ended }: WorkerOptions): Worker 
           ? `its thread ended with exit code ${code}`
           : `its thread crashed: ${messageOf(failure)}`,
       failure,
-    ),
-  );
+    );
+  // Deno emits this inside `terminate()`, before the pool has noted why it ends the thread.
+  thread.on('exit', (code) => queueMicrotask(() => exited(code)));
   return {
     send: (message, transfer) => thread.postMessage(message, transfer),
     end: async () => void (await thread.terminate()),
@@ -133,7 +134,12 @@ function inheritedFlags(): string[] {
 
 function startProcess({ url, memoryMb, received, ended }: WorkerOptions): Worker {
   const limit = memoryMb === undefined ? [] : [`--max-old-space-size=${memoryMb}`];
-  const child: ChildProcess = spawn(process.execPath, [...inheritedFlags(), ...limit, '--eval', CHILD(url)], {
+  // Deno has `import()` in its own command `eval`, but not in its imitation of `--eval`.
+  const flags =
+    process.versions.deno === undefined
+      ? [...inheritedFlags(), ...limit, '--eval']
+      : ['eval', ...limit.map((flag) => `--v8-flags=${flag}`)];
+  const child: ChildProcess = spawn(process.execPath, [...flags, CHILD(url)], {
     stdio: ['ignore', 'inherit', 'inherit', 'ipc'],
     serialization: 'advanced',
   });
