@@ -83,7 +83,7 @@ describe('the gossip machine', () => {
     expect(walk.last.some((action) => action.startsWith('+heartbeatPause'))).toBe(true);
   });
 
-  it('never starts a timer with a negative delay, because some releases of Node.js print a warning', () => {
+  it('never starts a timer with a negative delay, because Node.js prints a warning', () => {
     const walk = opened();
     for (let i = 0; i < BURST_AT_MS.length; i++) {
       expect(walk.last.filter((action) => / -\d/.test(action))).toEqual([]);

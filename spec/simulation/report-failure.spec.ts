@@ -114,7 +114,7 @@ describe('a report with a failure', () => {
   });
 
   it('separates the two strings that node:assert tells apart only by colours', async () => {
-    // The format of Node.js 24 in a terminal.
+    // The format of Node.js in a terminal.
     const paint = (text: string, colour: number) => text.replace(/./g, `\x1b[${colour}m$&\x1b[39m`);
     const line = paint("'is ", 39) + paint('ba', 31) + paint('re', 32) + paint("d'", 39);
     const message = `\x1b[32mactual\x1b[39m \x1b[31mexpected\x1b[39m\n\n${line}\n`;

@@ -326,7 +326,7 @@ describe('HTTP', () => {
     const idle = await watch(cluster, (socket) => socket.write('GET / HTTP/1.1\r\nHost: db\r\n\r\n'));
     const slow = await watch(cluster, (socket) => socket.write('GET / HTTP/1.1\r\n'));
     await cluster.advance(HOUR);
-    // Newer releases of Node.js wait longer.
+    // Node.js waits a second longer than it announces.
     expect(idle.seen).toEqual([['end', http.createServer().keepAliveTimeout / 1_000 + 1]]);
     expect(slow.seen).toEqual([['end', 90]]);
   });

@@ -25,9 +25,7 @@ const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
     () => postgres('postgres://app@127.0.0.1/unused'),
     ['realName', 'takeWarning', 'arbiter', 'locks', 'keyWithSend'],
   ],
-  ...(process.getBuiltinModule?.('node:sqlite') && {
-    sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],
-  }),
+  sqlite: [() => sqlite('unused.db'), ['realName', 'takeWarning', 'health', 'onDisk']],
 };
 const EXCLUSIVE = ['appends', 'inspection'];
 

@@ -11,6 +11,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { DatabaseSync } from 'node:sqlite';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { type EntitySelf, entity, FencedError, type Storage, sqlite, startNode } from '../../src/index.ts';
 import { losesCommits, Sharing } from '../../src/storage/sqlite/sharing.ts';
@@ -26,15 +27,6 @@ import {
 } from './storage-appends.ts';
 import { expectKillsLoseNothing } from './storage-kills.ts';
 
-interface Database {
-  exec(sql: string): void;
-  prepare(sql: string): { all(): unknown[] };
-  close(): void;
-}
-const sql = process.getBuiltinModule?.('node:sqlite' as never) as unknown as
-  | { readonly DatabaseSync: new (file: string) => Database }
-  | undefined;
-
 const folder = mkdtempSync(join(tmpdir(), 'beamish-sqlite-'));
 afterAll(() => rmSync(folder, { recursive: true }));
 let files = 0;
@@ -42,7 +34,7 @@ const newFile = (): string => {
   files += 1;
   return join(folder, `${files}.db`);
 };
-const open = (file: string): Database => new sql!.DatabaseSync(file);
+const open = (file: string): DatabaseSync => new DatabaseSync(file);
 const change = (file: string, ...commands: readonly string[]): void => {
   const database = open(file);
   for (const command of commands) database.exec(command);

@@ -1,18 +1,7 @@
 /** The spec files of `quick` and `system` share their processes. What one of them leaves there must not slow down or break the next one. */
-import { AsyncLocalStorage } from 'node:async_hooks';
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
 import { context, propagation, trace } from '@opentelemetry/api';
-
-/** Up to Node.js 22, each storage that was used once makes every later promise slower, until it is disabled. */
-const used = new Set<AsyncLocalStorage<unknown>>();
-for (const name of ['run', 'enterWith'] as const) {
-  const original = AsyncLocalStorage.prototype[name];
-  AsyncLocalStorage.prototype[name] = function (this: AsyncLocalStorage<unknown>, ...args: unknown[]) {
-    used.add(this);
-    return Reflect.apply(original, this, args);
-  };
-}
 
 /** A key takes a tenth of a second to derive, and many tests have the same secrets. */
 const keys = new Map<string, Buffer>();
@@ -25,8 +14,6 @@ crypto.scryptSync = (...args) => {
 syncBuiltinESMExports();
 
 export function cleanProcess(): void {
-  for (const storage of used) storage.disable();
-  used.clear();
   // OpenTelemetry accepts only the first provider that registers.
   for (const api of [context, propagation, trace]) api.disable();
 }

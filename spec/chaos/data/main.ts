@@ -7,8 +7,7 @@
  *
  * The entities have `state` and a feed, and two of three calls have `retry`. With `--onSave`, they use `self.save()` instead.
  *
- * `sqlite()` takes part if this Node.js has it (22.13 or later), and `examples/postgres` if a server is installed. Needs root, Linux and
- * `nft`.
+ * `examples/postgres` takes part if a server is installed. Needs root, Linux and `nft`.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
@@ -87,8 +86,7 @@ programs = new Programs(network, [
   values.onSave ? 'onSave' : 'state',
 ]);
 const faults = new Faults(network, programs, random.fork('faults'));
-const storages: StorageName[] = ['files', 'copies', 'none'];
-if (process.getBuiltinModule('node:sqlite') !== undefined) storages.push('sqlite');
+const storages: StorageName[] = ['files', 'copies', 'none', 'sqlite'];
 if (database !== '') storages.push('postgres');
 await Promise.all(Array.from({ length: PROGRAMS }, (_, index) => programs!.start(index)));
 

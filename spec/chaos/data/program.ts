@@ -135,9 +135,8 @@ const entities = [
     idleTimeout: IDLE_MS,
   }),
   savedNumbers('none', { merge }),
+  stored('sqlite', sqlite(`${DISKS.sqlite}/states.db`)),
 ];
-if (process.getBuiltinModule('node:sqlite') !== undefined)
-  entities.push(stored('sqlite', sqlite(`${DISKS.sqlite}/states.db`)));
 if (database !== '') {
   const pool = new Pool({
     connectionString: `postgres://postgres@${database}/postgres`,
