@@ -125,7 +125,7 @@ async function stop(): Promise<void> {
   clearInterval(timer);
   await node?.stop();
   // Now the IPC channel is the only thing that keeps this process running.
-  if (process.connected) process.disconnect();
+  if (process.connected) process.disconnect?.();
 }
 
 function failed(from: MemberName, error: unknown): void {
