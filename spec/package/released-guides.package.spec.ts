@@ -61,7 +61,11 @@ function upgraded(code: string): string {
   return code.replace(/compatibleWith: '0\.3',?/g, '').replace('serve(node, server, {', `$&${allow}`);
 }
 
-const upgrade = (path: string): void => writeFileSync(path, upgraded(readFileSync(path, 'utf8')));
+/** In the types of Node.js 26, `process.disconnect` may be undefined. */
+function upgrade(path: string): void {
+  const code = upgraded(readFileSync(path, 'utf8'));
+  writeFileSync(path, code.replace('process.disconnect()', 'process.disconnect!()'));
+}
 
 /** Its output has a random fault plan, and default plans have more kinds of faults now. */
 const PRINTS_A_PLAN = 'docs/testing/membership.md 2';
