@@ -86,11 +86,10 @@ async function pair(): Promise<[Node, Node]> {
 async function withCarts(keys: readonly string[], admin = {}) {
   const Cart = entity(
     'cart',
-    (self: EntitySelf, key) => ({
-      save: () => self.save(),
-      name: () => key,
-      sleep: () => self.exit('normal'),
-    }),
+    (self: EntitySelf, key) => {
+      self.onSave(() => key);
+      return { save: () => self.save(), name: () => key, sleep: () => self.exit('normal') };
+    },
     { storage: memory() },
   );
   const entities = [Cart, entity('room', (_self, key) => ({ name: () => key }))];
