@@ -805,22 +805,22 @@ BEGIN
     -- ON CONFLICT writes one more record to the log for each new row.
     IF true = ANY (batch.joins_absent) THEN 
       INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, inline, expiry)
-      SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
+      SELECT id, CASE WHEN head IS NOT NULL OR u.number = 0 THEN token ELSE gen_random_uuid() END, coalesce(kept.number, 0),
         CASE WHEN c->'isFinished' = 'true' THEN 'infinity'::timestamptz ELSE now() END,
         kept.entity, kept.key, kept.alarm, kept.shard, head, nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8
       FROM unnest(batch.joins_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
         u (is_chosen, id, token, number, entity, key, alarm, shard, head, c, entry)
-      LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
+      LEFT JOIN LATERAL (SELECT number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
       WHERE is_chosen ORDER BY id;
     END IF;
     IF true = ANY (batch.changes_absent) THEN 
       INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, inline, expiry)
-      SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
+      SELECT id, CASE WHEN head IS NOT NULL OR u.number = 0 THEN token ELSE gen_random_uuid() END, coalesce(kept.number, 0),
         CASE WHEN c->'isFinished' = 'true' THEN 'infinity'::timestamptz ELSE now() END,
         kept.entity, kept.key, kept.alarm, kept.shard, head, nullif(split_part(entry, ' ', 3), '')::smallint, nullif(split_part(entry, ' ', 4), '')::float8
       FROM unnest(batch.changes_absent, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
         u (is_chosen, id, token, number, entity, key, alarm, shard, head, c, entry)
-      LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
+      LEFT JOIN LATERAL (SELECT number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
       WHERE is_chosen ORDER BY id
       ON CONFLICT (id) DO UPDATE SET token = excluded.token, number = excluded.number, opened_at = excluded.opened_at,
         entity = excluded.entity, key = excluded.key, alarm = excluded.alarm, shard = excluded.shard, bytes = excluded.bytes,

@@ -23,6 +23,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   crashedEntitiesKeepTheirSaves: 10,
   splitEntitiesMerge: 30,
   plannedMovesFailNoCall: 30,
+  plannedMovesKeepNewKeys: 20,
   lostKeysReturn: 30,
   frozenEntitiesWait: 30,
   restartsKeepStates: 8,

@@ -40,6 +40,7 @@ import { deploysRepeatNothing } from './deploys.ts';
 import { limitsHold, lostPermitsEnd } from './limiters.ts';
 import { locksAreFreed } from './locks.ts';
 import { namesAndLocksSurviveFaults } from './names-and-locks.ts';
+import { plannedMovesKeepNewKeys } from './new-keys.ts';
 import { scopesOwnTheirWork } from './scopes.ts';
 import { startingNodesRespectNames } from './starting-nodes.ts';
 import { onlyDurableStatesShow } from './states.ts';
@@ -510,6 +511,7 @@ export const PROPERTIES = noticingAssertions({
   limitsHold,
   lostPermitsEnd,
   deploysRepeatNothing,
+  plannedMovesKeepNewKeys,
   scopesOwnTheirWork,
   arbitratedReadsAreFresh,
   // The same statements under dense faults. `npm run test:sim -- -t dense` runs them all.

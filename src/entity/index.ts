@@ -72,7 +72,8 @@
  * **A host joins.** It gets a row unless hosts with other cookies use the arbiter (`placement/admission.ts`).
  *
  * **A shard moves.** The giver releases it as soon as all its processes have their orders, and asks the
- * others to claim again. The new owner's processes await the last saves as always.
+ * others to claim again. The new owner's processes await the last saves as always. A running key that has no
+ * row gets one before the release (`host/unsaved-keys.ts`).
  *
  * **A host crashes or is frozen.** The others watch its number stand still for 11 s, or for 2.2 s if its port
  * refuses. Then they delete its row if it still has that number, which frees its shards. If it wakes up, its

@@ -3,7 +3,8 @@
  * write inserts the row. No such write may land after the next process has found that the key is missing.
  *
  * - The next process may run on another host. So the database inserts the row only if the shard has not
- *   changed its owner since the open (`postgres/functions/open-owned.ts`).
+ *   changed its owner since the open (`postgres/functions/open-owned.ts`). Before a planned move, the host
+ *   therefore adds the rows of the keys that still run (`../entity/host/unsaved-keys.ts`).
  * - It may run on this host. If the first write was not sent by then, `NewKeys` refuses to send it. If it was
  *   sent and not acknowledged, the next open writes, and the row of that open keeps the late write out.
  *
@@ -16,6 +17,8 @@ import { BLANK_MS } from './sweeper.ts';
 export interface Owner {
   readonly run: string;
   readonly shard: number;
+  /** Set if the host may release the shard before it has the answer. */
+  readonly mustWrite?: boolean | undefined;
 }
 
 export interface Opening {
@@ -39,8 +42,9 @@ export class NewKeys {
   }
 
   /** Call this before the open is sent. The tokens of earlier opens can make no first write from now on. */
-  opens(key: string): Opening {
-    const opening = { key, mustWrite: this.#unsure.has(key) || this.#nowMs() < this.#allUnsureUntilMs };
+  opens(key: string, owner?: Owner): Opening {
+    const isUnsure = this.#unsure.has(key) || this.#nowMs() < this.#allUnsureUntilMs;
+    const opening = { key, mustWrite: isUnsure || owner?.mustWrite === true };
     this.#latest.set(key, opening);
     return opening;
   }

@@ -59,6 +59,11 @@ export interface Sweeper {
   release?(blanks: readonly Blank[]): Promise<void>;
   /** Makes the token valid again, unless the key has a row. */
   restore?(blank: Blank): Promise<void>;
+  /**
+   * Only in an arbiter. Gives the key a fresh blank row, so that the token stays valid when its shard is
+   * released. Does nothing if the token is invalid or has written.
+   */
+  readonly keep?: (blank: Blank) => Promise<void>;
   /** Erases the last traces of overwritten values, after the last write of a host or a tool. */
   finish?(): Promise<void>;
 }

@@ -25,4 +25,11 @@ export const DEPLOY_MUTANTS: readonly Mutant[] = [
     "(waiter === 'result' && !this.#waitsForMove(key))",
     'false',
   ),
+  {
+    bug: 'a shard is released before its new keys have rows',
+    file: 'entity/host/unsaved-keys.ts',
+    find: 'return staying;',
+    replace: 'return new Set();',
+    caughtBy: 'plannedMovesKeepNewKeys',
+  },
 ];

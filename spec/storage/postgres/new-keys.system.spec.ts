@@ -38,6 +38,7 @@ async function hostWith(storage: AppendingStorage, forLease = storage) {
       remove: () => storage.remove(key, token),
       end: () => sweeper!.release!([[key, token]]),
       restore: () => sweeper!.restore!([key, token]),
+      keep: () => sweeper!.keep!([key, token]),
     };
   };
   return {
@@ -158,10 +159,62 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
         if (how === 'released and claimed again') await next.release().then(host.claim);
         await expect(stale.save(value)).rejects.toThrow(FencedError);
         await stale.restore();
+        await stale.keep();
         await expect(stale.save(value)).rejects.toThrow(FencedError);
         expect(await rows()).toEqual([]);
       },
     );
+
+    it.each(['has moved', 'has moved and come back'])(
+      'is stored with a kept row if its shard %s',
+      async (how) => {
+        const { host, other } = await start();
+        const [first, next] = [await host.open(), await other()];
+        await first.keep();
+        await host.release();
+        await next.claim();
+        if (how === 'has moved and come back') await next.release().then(host.claim);
+        await first.save(value);
+        expect((await next.open()).state).toBeDefined();
+      },
+    );
+
+    it('is not stored with a kept row after the next owner has read it', async () => {
+      const { host, other, rows } = await start();
+      const [stale, next] = [await host.open(), await other()];
+      await stale.keep();
+      await host.release();
+      await next.claim();
+      const opened = await next.open();
+      expect(opened.state).toBeUndefined();
+      await stale.keep();
+      await expect(stale.save(value)).rejects.toThrow(FencedError);
+      expect(await rows()).toEqual(['blank']);
+      await opened.save(value);
+    });
+
+    it.each(['comes late', 'gets no answer'])('is stored if the request to keep its row %s', async (how) => {
+      const network = await startNetwork(running.server.port);
+      const { host, tool } = await start(network.url, 1_000);
+      const first = await host.open();
+      const deliver = how === 'comes late' ? network.holdRequests() : void network.dropAnswers();
+      await expect(first.keep()).rejects.toThrow('no answer within');
+      await first.save(value);
+      await deliver?.();
+      expect((await tool.open(KEY)).state).toBeDefined();
+    });
+
+    it('stays stored if its row is kept after a lost answer', async () => {
+      const network = await startNetwork(running.server.port);
+      const { host, rows } = await start(network.url, 1_000);
+      const first = await host.open();
+      network.dropAnswers();
+      await expect(first.save(value)).rejects.toThrow('no answer within');
+      await first.keep();
+      expect(await rows()).toEqual([value === 'late' ? 'state' : 'absent']);
+      await host.release();
+      await first.save('new');
+    });
 
     it.each(['the next owner', 'a tool'])('lets %s wait for an insert that is under way', async (who) => {
       const { host, other, tool, rows, stallInserts } = await start();
@@ -293,6 +346,33 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await rows()).toEqual([]);
     await restore();
     for (const value of [1, 2]) await save(value);
+    expect(await rows()).toEqual(['state']);
+  });
+
+  it.each(['was opened half a day ago', 'has lost its blank row'])(
+    'is kept for a move if it %s',
+    async (how) => {
+      const { host, query, rows } = await start();
+      const { token, save, keep } = await host.open();
+      const { unstored } = token as { unstored: { claim: string } };
+      if (how === 'has lost its blank row') await keep().then(() => query('DELETE FROM $.absent'));
+      else unstored.claim = unstored.claim.replace(/\d+$/, (seconds) => `${Number(seconds) - 13 * 3_600}`);
+      await Promise.all([keep().then(host.release), save(1)]);
+      await save(2);
+      expect(await rows()).toEqual(['state']);
+    },
+  );
+
+  it('is not fenced by a late request to keep the row of a process that has removed it', async () => {
+    const network = await startNetwork(running.server.port);
+    const { host, rows } = await start(network.url, 1_000);
+    const first = await host.open();
+    const deliver = network.holdRequests();
+    await expect(first.keep()).rejects.toThrow('no answer within');
+    await first.remove();
+    const next = await host.open();
+    await deliver();
+    await next.save(1);
     expect(await rows()).toEqual(['state']);
   });
 

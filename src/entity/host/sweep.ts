@@ -14,6 +14,7 @@ import type { ProcessSystem } from '../../process/index.ts';
 import type { Opened } from '../../storage/index.ts';
 import { BLANK_MS, type Blank, type Sweeper, type SweepingHost } from '../../storage/sweeper.ts';
 import type { Peers } from './peers.ts';
+import { UnsavedKeys } from './unsaved-keys.ts';
 
 const PASS_MS = 60_000;
 const RELEASES_PER_BATCH = 500;
@@ -35,6 +36,8 @@ interface Held {
 }
 
 export class Sweep implements SweepingHost {
+  /** Only for a sweeper with `keep`. */
+  readonly unsaved: UnsavedKeys | undefined;
   readonly #system: ProcessSystem;
   readonly #peers: Peers;
   readonly #sweeper: Sweeper;
@@ -56,6 +59,7 @@ export class Sweep implements SweepingHost {
     this.#system = system;
     this.#peers = peers;
     this.#sweeper = sweeper;
+    this.unsaved = sweeper.keep && new UnsavedKeys(system.clock, sweeper.keep);
     // Half, to allow for wrong clocks.
     this.#lostMs = isArbiter ? Number.NEGATIVE_INFINITY : BLANK_MS / 2;
   }
@@ -66,7 +70,9 @@ export class Sweep implements SweepingHost {
 
   // ---- Tokens ----
 
-  opened(key: string, { state, token }: Opened): void {
+  opened(key: string, opened: Opened): void {
+    const { state, token } = opened;
+    this.unsaved?.opened(key, opened);
     if (this.#sweeper.release === undefined) return;
     const blankSinceMs = state === undefined ? this.nowMs() : undefined;
     if (blankSinceMs === undefined && !this.#sweeper.usesTokens) this.#held.delete(key);
@@ -90,6 +96,7 @@ export class Sweep implements SweepingHost {
 
   /** Called when the process of a key has ended. */
   ended(key: string): void {
+    this.unsaved?.ended(key);
     const held = this.#held.get(key);
     this.#held.delete(key);
     if (held !== undefined) this.#ended.push([key, held.token]);

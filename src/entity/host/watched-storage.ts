@@ -82,7 +82,9 @@ export function watchedStorage(
   const write = (method: Method, key: string, given: unknown, work: (token: unknown) => Promise<void>) =>
     withToken(key, given, (token) => {
       const attempt = () => calls.write(method, key, token, () => work(token));
-      return sweep === undefined ? attempt() : sweep.write(key, token, attempt);
+      if (sweep === undefined) return attempt();
+      const swept = () => sweep.write(key, token, attempt);
+      return sweep.unsaved?.write(key, token, method === 'remove', swept) ?? swept();
     });
 
   // Each key keeps its function. A closure would be larger than this one bound, and keep the opened state.
@@ -105,7 +107,11 @@ export function watchedStorage(
       const open = () =>
         run === undefined || sweep === undefined
           ? storage.open(...args)
-          : storage.open(key, toAppend, { run, shard: shardOfFullKey(key) });
+          : storage.open(key, toAppend, {
+              run,
+              shard: shardOfFullKey(key),
+              mustWrite: sweep.unsaved?.has(key),
+            });
       // The checks may outlast the time limit. An `open` after that would fence the next process of the key.
       let failure: { readonly error: unknown } | undefined;
       const inTime = () => (failure === undefined ? open() : Promise.reject(failure.error));

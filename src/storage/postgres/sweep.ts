@@ -82,5 +82,6 @@ export function sweeperIn(database: Database, states: () => States): Sweeper {
       for (const [, token] of blanks) states().release(token);
     },
     restore: async ([, token]) => states().restore(token),
+    keep: async ([key, token]) => await states().keep(key, token),
   };
 }

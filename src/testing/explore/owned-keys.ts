@@ -67,6 +67,11 @@ export class OwnedKeys {
       await abilitiesOf(this.#states).sweeper!.restore!([key, token.row.token]);
   }
 
+  /** Adds the row of a key that was only read. @throws FencedError if a first write would be refused */
+  async keep([key, token]: Blank): Promise<void> {
+    await this.#write(key, token, async () => {});
+  }
+
   #claimOf(key: string, { run, shard }: Owner): string | undefined {
     const name = `${entityOf(key)} ${shard}`;
     if (this.#table.owners.get(name) !== run) return undefined;
@@ -125,7 +130,7 @@ export function withNewKeys(
     ...server,
     open: async (key, toAppend, owner) => {
       if (owner === undefined) return await server.open(key, toAppend);
-      const opening = newKeys.opens(key);
+      const opening = newKeys.opens(key, owner);
       // No run has this name, and the open of a run without the shard writes.
       const opened = await server.open(key, toAppend, opening.mustWrite ? { ...owner, run: '' } : owner);
       const token = opened.token as OwnedToken;
@@ -141,5 +146,9 @@ export function withNewKeys(
     for (const [, token] of blanks)
       if (token instanceof OwnedToken && token.opening !== undefined) newKeys.ended(token.opening);
   };
-  return [storage, { ...sweeper, release }];
+  const keep: Sweeper['keep'] = ([key, token]) =>
+    write(key, token, () => sweeper.keep!([key, token])).catch((error: unknown) => {
+      if (!(error instanceof FencedError)) throw error;
+    });
+  return [storage, { ...sweeper, release, keep }];
 }

@@ -98,12 +98,12 @@ const PLACE_CHANGES = entryChanges('places', placesIn('entry'));
 /** @param chosen - an SQL array that says which writes get a row */
 const intoAbsent = (chosen: string): string => `
       INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, ${LISTS_SUMMARY})
-      SELECT id, coalesce(kept.token, gen_random_uuid()), coalesce(kept.number, 0),
+      SELECT id, CASE WHEN head IS NOT NULL OR u.number = 0 THEN token ELSE gen_random_uuid() END, coalesce(kept.number, 0),
         CASE WHEN c->'isFinished' = 'true' THEN ${FINISHED} ELSE now() END,
         kept.entity, kept.key, kept.alarm, kept.shard, head, ${listsSummaryIn('entry')}
       FROM unnest(${chosen}, ids, tokens, numbers, entities, keys, alarms, shard_list, heads, changes, term_lists)
         u (is_chosen, id, token, number, entity, key, alarm, shard, head, c, entry)
-      LEFT JOIN LATERAL (SELECT token, number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
+      LEFT JOIN LATERAL (SELECT number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
       WHERE is_chosen ORDER BY id`;
 
 /** Changes the rows of the keys and their index entries, and sets `changes` for `write-lists.ts`. */
@@ -215,7 +215,7 @@ const writeKeys = `
  * - `tokens`, `afters`, `numbers`: a write applies if the row has its token, and a number from `after` (the
  *   last acknowledged write) to its own. So it can be repeated, and cannot replace a newer one.
  * - `presents`, `heads`: a present key goes to `states`, and another key with a head to `absent`. A write
- *   without a head removes its key.
+ *   without a head removes its key. With the number 0, it only stores its token in a blank row.
  * - `shard_list`, `alarms`: the key's shard, and the time of its next alarm.
  * - `list_changes`: NULL, or JSON with the changes of events, receipts and tables (`ListChange` in
  *   `../states.ts`). For a removal, NULL deletes all three.
