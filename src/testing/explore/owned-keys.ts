@@ -16,6 +16,8 @@ import type { ArbiterTable } from './arbiter-table.ts';
 class OwnedToken {
   /** Set by the node, from an open that has only read until the answer to the first write. */
   opening: Opening | undefined;
+  /** How many writes the node has sent meanwhile. */
+  sent = 0;
   /** Undefined until the key has a row. */
   row: OpenedToAppend | undefined;
   readonly owner: Owner;
@@ -55,7 +57,11 @@ export class OwnedKeys {
     open: (key, toAppend, owner) => this.#open(key, toAppend, owner),
     save: (key, state, given, details) =>
       this.#write(key, given, (token) => this.#states.save(key, state, token, details)),
-    remove: (key, given) => this.#write(key, given, (token) => this.#states.remove(key, token)),
+    remove: (key, given) =>
+      // A removal needs no row if no earlier write can be on its way.
+      given instanceof OwnedToken && given.row === undefined && given.sent === 1
+        ? this.#noteValue(key).then(() => this.#checkClaim(key, given))
+        : this.#write(key, given, (token) => this.#states.remove(key, token)),
     readRows: (key, given, range) =>
       this.#states.readRows!(key, given instanceof OwnedToken ? given.row?.token : given, range),
   });
@@ -100,11 +106,15 @@ export class OwnedKeys {
     return { state: undefined, token, ...(toAppend && { findReceipt, keepsApart: true }) };
   }
 
+  #checkClaim(key: string, { owner, claim }: OwnedToken): void {
+    if (this.#rows.has(key) || this.#claimOf(key, owner) !== claim) throw new FencedError(key);
+  }
+
   async #write(key: string, given: unknown, write: (token: unknown) => Promise<void>): Promise<void> {
     if (!(given instanceof OwnedToken)) return await write(given);
     if (given.row === undefined) {
       await this.#noteValue(key);
-      if (this.#rows.has(key) || this.#claimOf(key, given.owner) !== given.claim) throw new FencedError(key);
+      this.#checkClaim(key, given);
       given.row = await this.#addRow(key, true);
     }
     await write(given.row.token);
@@ -122,6 +132,7 @@ export function withNewKeys(
     if (!(token instanceof OwnedToken) || token.opening === undefined) return await send();
     const { opening } = token;
     if (!newKeys.writes(opening)) throw new FencedError(key);
+    token.sent += 1;
     await send();
     newKeys.stored(opening);
     token.opening = undefined;

@@ -1,0 +1,72 @@
+/** A host with an arbiter drains while its keys have no rows. `spec/properties/new-keys.ts` tries more. */
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { entity } from '../../../src/index.ts';
+import { abilitiesOf } from '../../../src/storage/abilities.ts';
+import { Database } from '../../../src/testing/explore/database.ts';
+import { converged, SimCluster } from '../../../src/testing/index.ts';
+
+async function start() {
+  const cluster = new SimCluster({ seed: 1 });
+  onTestFinished(() => cluster.dispose());
+  const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
+  const Counter = entity('counter', {}, (self, _key, count: number = 0) => {
+    self.onSave(() => count);
+    const add = async (afterMs: number) => {
+      await sleep(afterMs);
+      count += 1;
+      await self.save();
+      return count;
+    };
+    return { add, get: () => count, renew: () => self.remove().then(() => add(0)) };
+  });
+  const database = new Database(cluster.network);
+  const storage = database.storageOf('a@a.sim');
+  const sweeper = abilitiesOf(storage).sweeper!;
+  const { keep } = sweeper;
+  const keeps = { count: 0, failures: 0 };
+  const counted: typeof keep = (blank) =>
+    ++keeps.count <= keeps.failures ? Promise.reject(new Error('no answer')) : keep!(blank);
+  Object.assign(sweeper, { keep: counted });
+  const opens = { answerMs: 0 };
+  const { open } = storage;
+  storage.open = (...args) => open(...args).then((opened) => sleep(opens.answerMs).then(() => opened));
+  const giver = await cluster.start('a@a.sim', { entities: [Counter], storage });
+  const caller = await cluster.start('z@z.sim');
+  await cluster.until(converged, { withinMs: 60_000 });
+  const counter = caller.client(Counter('a'), { timeout: 60_000 });
+  await cluster.run(counter.get());
+  // With this weight, the key stays until the drain.
+  await cluster.start('b@b.sim', {
+    entities: [Counter],
+    storage: database.storageOf('b@b.sim'),
+    entityWeight: 0.01,
+  });
+  await cluster.advance(10_000);
+  const drainDuring = async <T>(call: Promise<T>): Promise<T> => {
+    await cluster.advance(100);
+    return (await cluster.run(Promise.all([call, giver.stop({ drain: 30_000 })])))[0];
+  };
+  return { cluster, counter, keeps, opens, drainDuring };
+}
+
+describe('a key without a row', () => {
+  it('moves without a write if it is idle', async () => {
+    const { keeps, drainDuring } = await start();
+    await drainDuring(Promise.resolve());
+    expect(keeps.count).toBe(0);
+  });
+
+  it.each([0, 3])('gets a row for the save of a long handler, after %i failures', async (failures) => {
+    const { cluster, counter, keeps, drainDuring } = await start();
+    keeps.failures = failures;
+    expect(await drainDuring(counter.add(8_000))).toBe(1);
+    expect([await cluster.run(counter.get()), keeps.count]).toEqual([1, failures + 1]);
+  });
+
+  it('is saved if its shard moves while it opens again after a removal', async () => {
+    const { cluster, counter, opens, drainDuring } = await start();
+    opens.answerMs = 3_000;
+    expect(await drainDuring(counter.renew())).toBe(1);
+    expect(await cluster.run(counter.get())).toBe(1);
+  });
+});
