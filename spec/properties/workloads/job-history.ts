@@ -37,9 +37,7 @@ export class JobHistory {
 
   #landed(key: string, stored: Envelope | undefined, token: unknown): void {
     this.#tasks.set(key, stored?.lists?.tasks ?? []);
-    const entries = exists(stored)
-      ? (stored.state as { entries: Entry[] }).entries
-      : this.removals.get(token);
+    const entries = exists(stored) ? (stored.state as { entries: Entry[] }).entries : this.#removalOf(token);
     if (!this.#entries.has(key)) this.#entries.set(key, []);
     for (const entry of entries ?? []) {
       if (this.#numbers.has(entry.number)) continue;
@@ -52,6 +50,13 @@ export class JobHistory {
         this.#workload.problem ??= `${key} has committed "${name}" after its caller had an outcome`;
       this.#found.set(name, { ...entry });
     }
+  }
+
+  /** With an arbiter, the token of a host wraps that of the storage. */
+  #removalOf(token: unknown): readonly Entry[] | undefined {
+    for (const [given, entries] of this.removals)
+      if (given === token || (given as { row?: { token: unknown } }).row?.token === token) return entries;
+    return undefined;
   }
 
   #find<Type extends Entry['type']>(type: Type, id: string): Of<Type> | undefined {
