@@ -1,9 +1,13 @@
 /** A host with an arbiter drains while its keys have no rows. `spec/properties/new-keys.ts` tries more. */
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { UnsavedKeys } from '../../../src/entity/host/unsaved-keys.ts';
 import { entity } from '../../../src/index.ts';
 import { abilitiesOf } from '../../../src/storage/abilities.ts';
+import { shardOf, shardsOf } from '../../../src/storage/shards.ts';
 import { Database } from '../../../src/testing/explore/database.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
+
+const SHARDS = shardsOf(false);
 
 async function start() {
   const cluster = new SimCluster({ seed: 1 });
@@ -46,7 +50,10 @@ async function start() {
     await cluster.advance(100);
     return (await cluster.run(Promise.all([call, giver.stop({ drain: 30_000 })])))[0];
   };
-  return { cluster, counter, keeps, opens, drainDuring };
+  const keys = Array.from({ length: 20_000 }, (_, at) => `${at}`);
+  const neighbourKey = keys.find((key) => shardOf(key, SHARDS) === shardOf('a', SHARDS))!;
+  const neighbour = caller.client(Counter(neighbourKey), { timeout: 20_000 });
+  return { cluster, giver, counter, neighbour, keeps, opens, drainDuring };
 }
 
 describe('a key without a row', () => {
@@ -63,10 +70,38 @@ describe('a key without a row', () => {
     expect([await cluster.run(counter.get()), keeps.count]).toEqual([1, failures + 1]);
   });
 
+  it('does not hold up the other keys of its shard if it cannot get a row', async () => {
+    const { cluster, giver, counter, neighbour, keeps } = await start();
+    keeps.failures = Number.POSITIVE_INFINITY;
+    const late = counter.add(25_000).catch((error: Error) => error);
+    await cluster.advance(100);
+    const stopped = giver.stop({ drain: 50_000 });
+    await cluster.advance(1_000);
+    expect(await cluster.run(neighbour.add(0))).toBe(1);
+    // The database refuses the late write, and the caller learns that.
+    expect(await cluster.run(late)).toBeInstanceOf(Error);
+    await cluster.run(stopped);
+    expect(await cluster.run(counter.get())).toBe(0);
+  });
+
   it('is saved if its shard moves while it opens again after a removal', async () => {
     const { cluster, counter, opens, drainDuring } = await start();
     opens.answerMs = 3_000;
     expect(await drainDuring(counter.renew())).toBe(1);
     expect(await cluster.run(counter.get())).toBe(1);
   });
+});
+
+it('gives each of many busy keys one row, however long that takes', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  let keeps = 0;
+  const unsaved = new UnsavedKeys(cluster.clock, () => {
+    keeps += 1;
+    return new Promise((resolve) => cluster.clock.setTimeout(resolve, 3_000));
+  });
+  for (let at = 0; at < 8_000; at += 1) unsaved.opened(`counter/${at}`, { state: undefined, token: at });
+  const shards = new Set(Array.from({ length: SHARDS }, (_, shard) => shard));
+  for (let looks = 0; looks < 50 && unsaved.prepareRelease('counter', shards).size > 0; looks += 1)
+    await cluster.advance(3_001);
+  expect([unsaved.prepareRelease('counter', shards).size, keeps]).toEqual([0, 8_000]);
 });

@@ -5,6 +5,9 @@
  * that keeps its token valid.
  *
  * To wait for the processes alone would not do: a handler may be calling another key of its shard.
+ *
+ * All other keys of the shard wait meanwhile. So if a key cannot get its row, the shard goes without it, and
+ * the arbiter refuses that key's first write.
  */
 import type { Clock } from '../../platform/clock.ts';
 import type { Opened } from '../../storage/index.ts';
@@ -14,17 +17,21 @@ import type { Blank } from '../../storage/sweeper.ts';
 
 /** Most processes write or end within this time after their orders, so they need no extra write. */
 const GRACE_MS = 25;
-/** A row is swept in the end, so a later move writes it again. */
-const KEPT_MS = 60_000;
+/** After this time, a row that fails is not tried again. */
+const PATIENCE_MS = 10_000;
+/** A row is swept in the end, so a later move writes it again. The rows of one move take far less time. */
+const KEPT_MS = 3_600_000;
 /** More would delay the loads and saves of other keys. */
 const MAX_KEEPING = 256;
 
 interface Unsaved {
   readonly token: unknown;
+  /** Set at the first release. Each one looks at all keys. */
+  shard?: number;
   /** How many of its writes are under way, with the one that adds its row. */
   writes: number;
   /** When it gets a row, once its shard waits for it. */
-  dueMs?: number;
+  dueMs?: number | undefined;
   /** Until then, its shard can move. */
   keptUntilMs?: number;
 }
@@ -79,7 +86,8 @@ export class UnsavedKeys {
     const nowMs = this.#clock.nowMs();
     const staying = new Set<number>();
     for (const [key, unsaved] of this.#keys) {
-      const shard = shardOfFullKey(key);
+      unsaved.shard ??= shardOfFullKey(key);
+      const { shard } = unsaved;
       if (!shards.has(shard) || entityOf(key) !== entity || nowMs < (unsaved.keptUntilMs ?? nowMs)) continue;
       staying.add(shard);
       unsaved.dueMs ??= nowMs + GRACE_MS;
@@ -92,11 +100,15 @@ export class UnsavedKeys {
   async #addRow(key: string, unsaved: Unsaved): Promise<void> {
     this.#keeping += 1;
     unsaved.writes += 1;
-    try {
-      await this.#keep([key, unsaved.token]);
-      unsaved.keptUntilMs = Math.max(unsaved.keptUntilMs ?? 0, this.#clock.nowMs() + KEPT_MS);
-    } catch {
-      // The next look tries again. The check of the lease reports a storage that keeps failing.
+    // The next look tries again. The check of the lease reports a storage that keeps failing.
+    const hasRow = await this.#keep([key, unsaved.token]).then(
+      () => true,
+      () => false,
+    );
+    const nowMs = this.#clock.nowMs();
+    if (hasRow || nowMs - unsaved.dueMs! >= PATIENCE_MS) {
+      unsaved.keptUntilMs = Math.max(unsaved.keptUntilMs ?? 0, nowMs + KEPT_MS);
+      unsaved.dueMs = undefined;
     }
     unsaved.writes -= 1;
     this.#keeping -= 1;
