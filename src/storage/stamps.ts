@@ -8,6 +8,8 @@ import { placeMarkOf } from './shards.ts';
 export const STAMPS = placeMarkOf('beamish', 'stamps');
 /** The storage keeps the last stamps of so many starts of hosts. */
 const MAX_STAMPS = 100;
+/** A copy brings only so many, and leaves the other places to the stamps of its target. */
+export const COPIED_STAMPS = MAX_STAMPS / 2;
 /** All hosts write one key, so a write can lose against another one. */
 const ATTEMPTS = 3;
 

@@ -152,6 +152,16 @@ export function statesCases(make: () => Storage, { isBuiltIn = true } = {}): voi
     expect(await carries({}, differing)).toBe(false);
   });
 
+  it('a copy leaves the target its own last stamps, also if it is run twice', async () => {
+    const [source, target, own] = [memory(), make(), '1 own@host 1 1'];
+    const stamps = Array.from({ length: 100 }, (_, start) => `1 a@host ${start} 1`);
+    await states(await shop()).copy(source);
+    await addStamps(source, stamps);
+    await addStamps(target, [own]);
+    for (const _ of [1, 2]) await states(source).copy(target);
+    expect([await hasStamp(target, own), await hasStamp(target, stamps[0]!)]).toEqual([true, true]);
+  });
+
   it('nodes refuse the entities of an interrupted copy, also in a copy of it, until it is run again', async () => {
     const [source, storage, stop] = [states(await shop()), make(), new AbortController()];
     await source.copy(storage, { entities: ['till'] });
