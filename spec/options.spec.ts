@@ -445,3 +445,11 @@ it('an option may be an object without a prototype, a module, or an instance of 
   const env: Env = Object.assign(new OwnEnv(), machine());
   expect(resolveOptions({ name: 'a@h', env }, env).name).toBe('a@h');
 });
+
+it('startNode() says what to do on a runtime that is too old', async () => {
+  const method = Object.getOwnPropertyDescriptor(Map.prototype, 'getOrInsert')!;
+  delete Map.prototype.getOrInsert;
+  const starting = startNode();
+  Object.defineProperty(Map.prototype, 'getOrInsert', method);
+  await expect(starting).rejects.toThrow('needs Node.js 26');
+});

@@ -170,6 +170,9 @@ export interface NodeSnapshot {
  * ```
  */
 export async function startNode(options: NodeOptions = {}): Promise<Node> {
+  // Node.js 24 loads the package, and would fail later with an error that names no cure.
+  if (Map.prototype.getOrInsert === undefined)
+    throw new Error('Beamish needs Node.js 26, or the latest Bun or Deno. Update your runtime');
   const env = resolveEnv(options, simulated.env?.() ?? platformEnv());
   if (pendingXState() !== undefined) await pendingXState();
   return await startWith(resolveOptions(options, env, await defaultHost(options, env, true)), env);

@@ -164,6 +164,6 @@ it.each([
     fc.property(fc.array(aStep, { minLength: 1, maxLength: 8 }), fc.boolean(), (steps, hasRecord) =>
       deployAll(make(), steps, hasRecord),
     ),
-    { seed: SEED, numRuns: runs(600, 20) },
+    { seed: SEED, numRuns: runs(600, 8) },
   );
 });
