@@ -20,6 +20,8 @@ interface Case {
   readonly isAwaited: boolean;
   readonly isCured: boolean;
   readonly isRight: boolean;
+  /** The stack of the `ReadOnlyError` that the callback has caught. */
+  readonly refusal?: string;
   readonly log: readonly string[];
 }
 
@@ -56,6 +58,24 @@ describe('the callbacks of real libraries', needs('PostgreSQL', 'Redis'), () => 
     expect(cases.filter((one) => !one.isRight && one.log.length === 0 && !isUndecided(one))).toEqual([]);
   });
 
+  it('change the state or are refused at once, and never lose a change', () => {
+    const changes = cases.filter(({ use }) => use === 'change');
+    expect(changes.filter(({ isRight, log }) => !isRight || log.length > 0)).toEqual([]);
+    expect(changes.filter((one) => !one.isAwaited && !one.isCured && !one.refusal)).toEqual([]);
+  });
+
+  it('are refused only for a change, by an error that names its line and its cure', () => {
+    const line =
+      readFileSync(PROGRAM, 'utf8')
+        .split('\n')
+        .findIndex((text) => text.startsWith('  change:')) + 1;
+    for (const { use, isAwaited, refusal } of cases.filter((one) => one.refusal)) {
+      expect(use).toBe('change');
+      expect(refusal).toContain(`callbacks.mjs:${line}:`);
+      expect(refusal).toContain(isAwaited ? 'AsyncResource.bind()' : 'self.commit(');
+    }
+  });
+
   it('are named in the log by the line that uses self', () => {
     const lines = readFileSync(PROGRAM, 'utf8').split('\n');
     const isNamed = (use: string, text: string) =>
@@ -63,8 +83,9 @@ describe('the callbacks of real libraries', needs('PostgreSQL', 'Redis'), () => 
     expect(cases.filter(({ use, log }) => !log.every((text) => isNamed(use, text)))).toEqual([]);
   });
 
-  it('are right and log nothing after the cure that the log advises', () => {
-    expect(cases.filter(({ isCured, isRight, log }) => isCured && (!isRight || log.length > 0))).toEqual([]);
+  it('are right and log nothing after the cure that the log or the error advises', () => {
+    const cured = cases.filter(({ isCured }) => isCured);
+    expect(cured.filter(({ isRight, refusal, log }) => !isRight || refusal || log.length > 0)).toEqual([]);
   });
 
   it('log nothing if the method returns, unless they deadlock or belong to a failed call or a step', () => {

@@ -91,7 +91,7 @@ const SUBSCRIPTIONS = {
 const LIBRARIES = { ...QUEUES, ...SUBSCRIPTIONS };
 const OPENERS = ['module', 'setup', 'failed call', 'ended step', 'running step', 'other key'];
 
-/** The log must name these lines. */
+/** The log and the stack of a refusal must name these lines. */
 const USES = {
   read: (self, seen) => void seen.push(`read ${self.state.byMethod}`),
   change: (self) => void self.state.byJob++,
@@ -103,19 +103,24 @@ const USES = {
 
 /**
  * Runs one combination on a node of its own, because a node logs each line once an hour.
- * With `isCured`, it follows the advice of the log.
+ * With `isCured`, it follows the advice of the log or of the refusal.
  */
 async function attempt({ library, isAwaited, opener, use, method, isCured }) {
   const [seen, log] = [[], []];
   const [opened, began, used, ended, rang, stuck, over] = Array.from({ length: 7 }, signal);
   const connect = async () => opened.resolve(await LIBRARIES[library]());
   const Mailer = entity('mailer', () => ({ send: () => void seen.push('mail'), flush() {} }));
-  let job;
+  let job, refusal;
   const Account = entity('account', { state: { byMethod: 0, byJob: 0 } }, async (self) => {
     const work = () => USES[use](self, seen, Mailer('a'));
     job ??= async () => {
       used.resolve();
-      await (isCured && !isAwaited && use !== 'commit' ? self.commit(() => void work()) : work());
+      try {
+        await (isCured && !isAwaited && use !== 'commit' ? self.commit(() => void work()) : work());
+      } catch (error) {
+        if (error.constructor.name !== 'ReadOnlyError') throw error;
+        refusal = error.stack;
+      }
       ended.resolve();
     };
     const task = self.task('open', ({ step }) =>
@@ -163,15 +168,16 @@ async function attempt({ library, isAwaited, opener, use, method, isCured }) {
   const finished = Promise.all([called, ended]);
   const hangs = (await Promise.race([finished, stuck])) === 'hangs';
   if (!hangs) await Promise.all([account.flush(), rang]);
-  const result = { outcome: hangs ? 'hangs' : { ...(await account.state()), seen }, log: [...log] };
+  const outcome = hangs ? 'hangs' : { ...(await account.state()), seen };
+  const result = { outcome, refusal, log: [...log] };
   for (const one of [ended, over]) one.resolve();
   await finished;
   await Promise.all([close?.(), node.stop()]);
   return result;
 }
 
-/** A job should act as the method's own code, and a listener as if no method ran. */
-function expected({ isAwaited, use, method }) {
+/** A job should act as the method's own code, and a listener as if no method ran. A refusal stores nothing. */
+function expected({ isAwaited, use, method }, isRefused) {
   const returns = method === 'returns';
   const stays = returns || !isAwaited;
   const byMethod = Number(returns || (isAwaited && ['save', 'commit'].includes(use)));
@@ -182,7 +188,7 @@ function expected({ isAwaited, use, method }) {
   }[use];
   return {
     byMethod,
-    byJob: Number(use === 'commit' || (use === 'change' && stays)),
+    byJob: Number(use === 'commit' || (use === 'change' && stays && !isRefused)),
     seen: seen ? [seen] : [],
   };
 }
@@ -207,10 +213,9 @@ const left = cases.values();
 await Promise.all(
   Array.from({ length: 60 }, async () => {
     for (const one of left) {
-      const { outcome, log } = await attempt(one);
-      console.log(
-        JSON.stringify({ ...one, outcome, isRight: isDeepStrictEqual(outcome, expected(one)), log }),
-      );
+      const { outcome, refusal, log } = await attempt(one);
+      const isRight = isDeepStrictEqual(outcome, expected(one, refusal !== undefined));
+      console.log(JSON.stringify({ ...one, outcome, isRight, refusal, log }));
     }
   }),
 );
