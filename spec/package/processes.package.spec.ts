@@ -34,6 +34,25 @@ export const Account = entity('account', { state: { balance: 0 } }, (self) => {
   };
 });`;
 
+/** Sends its request on a connection that the server had accepted before it stopped listening. */
+const LATE_REQUEST = `
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { connect } from 'node:net';
+import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
+
+const isListening = () => fetch('http://127.0.0.1:3000/ada').then(() => true, () => false);
+const server = spawn('node', ['server.mjs'], { stdio: 'inherit' });
+while (!(await isListening())) await sleep(20);
+const socket = connect(3000, '127.0.0.1');
+const response = text(socket);
+await once(socket, 'connect');
+server.kill();
+while (await isListening()) await sleep(20);
+socket.write('POST /ada HTTP/1.0\\r\\n\\r\\n');
+console.log(await response);`;
+
 describeNetns('several processes on one folder', () => {
   let project: string;
 
@@ -76,6 +95,10 @@ describeNetns('several processes on one folder', () => {
     const load = join(import.meta.dirname, 'processes-load.mjs');
     const counts = await inNewFolder({ 'bank.mjs': BANK_WITH_STEPS, ...changes }, 'node', load, ...commands);
     expect(JSON.parse(counts)).toMatchObject({ stale: 0, repeated: 0, failed: 0 });
+  });
+
+  it('a server that shuts down answers the first request of a connection that it has accepted', async () => {
+    expect(await inNewFolder({ 'late.mjs': LATE_REQUEST }, 'node', 'late.mjs')).toMatch(/ 200 OK.*\n10\n/s);
   });
 
   it('two containers with their addresses and one cookie serve at the same time', async () => {

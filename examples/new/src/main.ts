@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { existsSync, readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import type { AddressInfo } from 'node:net';
+import { type AddressInfo, Server } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { local, startNode } from 'beamish';
 import { postgres } from 'beamish/postgres';
@@ -45,7 +45,9 @@ async function shutDown() {
   } else {
     server.prependListener('request', (_request, response) => response.setHeader('connection', 'close'));
     await sleep(1_000); // busy keep-alive connections end after their next response
-    await Promise.race([once(server.close(), 'close'), sleep(4_000)]); // WebSockets stay until the node stops
+    Server.prototype.close.call(server); // server.close() would cut connections whose request is still unread
+    setTimeout(() => server.closeIdleConnections(), 1_000);
+    await Promise.race([once(server, 'close'), sleep(4_000)]); // WebSockets stay until the node stops
   }
   await node.stop({ drain: isDev ? 0 : 10_000 });
   process.exit();
