@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 
-/* The number of type instantiations does not depend on the machine. TypeScript 7 needs 195 for one method and its calls. */
+/* The number of type instantiations does not depend on the machine. One method and its calls need about 280. */
 const ACTORS = 60;
 const METHODS = 20;
 const MAX_INSTANTIATIONS_PER_METHOD = 300;
@@ -68,7 +68,8 @@ async function check(source: string): Promise<{ errors: string[]; instantiations
   };
   await writeFile(join(dir, 'tsconfig.json'), JSON.stringify(config));
   const output = await new Promise<string>((done) => {
-    const args = ['--extendedDiagnostics', '--pretty', 'false', '-p', dir];
+    // Parallel checkers repeat each other's work, by an amount that depends on how they share the files.
+    const args = ['--singleThreaded', '--extendedDiagnostics', '--pretty', 'false', '-p', dir];
     execFile(join(ROOT, 'node_modules/.bin/tsc'), args, (_error, stdout) => done(stdout));
   });
   const count = /^Instantiations:\s+(\d+)$/m.exec(output)?.[1];
