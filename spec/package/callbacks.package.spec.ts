@@ -19,6 +19,7 @@ interface Case {
   readonly method: string;
   readonly isAwaited: boolean;
   readonly isCured: boolean;
+  readonly outcome: unknown;
   readonly isRight: boolean;
   /** The stack of the `ReadOnlyError` that the callback has caught. */
   readonly refusal?: string;
@@ -27,7 +28,14 @@ interface Case {
 
 /** A listener sees the live state. What a running step has opened counts as a part of that step. */
 const isUndecided = ({ use, isAwaited, opener }: Case): boolean =>
-  (use === 'read' && !isAwaited) || (opener === 'running step' && isAwaited && /read|cast/.test(use));
+  (use === 'read' && !isAwaited) || (opener === 'running step' && isAwaited && use === 'read');
+
+/** Nothing tells this callback from a listener, whose message must outlast the failure of a method. */
+const castsAsListener = ({ use, isAwaited, isRight, isCured, method }: Case): boolean =>
+  use === 'cast' && isAwaited && !isCured && method === 'throws' && !isRight;
+
+/** Outside of a handler, these uses wait until the running method ends. */
+const awaitsCommit = ({ use, isAwaited }: Case): boolean => isAwaited && /commit|save|alarm/.test(use);
 
 describe('the callbacks of real libraries', needs('PostgreSQL', 'Redis'), () => {
   const user = mkdtempSync(join(tmpdir(), 'beamish-callbacks-'));
@@ -55,7 +63,17 @@ describe('the callbacks of real libraries', needs('PostgreSQL', 'Redis'), () => 
   }, 1_200_000);
 
   it('have the right effect, or the log says otherwise', () => {
-    expect(cases.filter((one) => !one.isRight && one.log.length === 0 && !isUndecided(one))).toEqual([]);
+    const silent = cases.filter((one) => !one.isRight && one.log.length === 0);
+    expect(silent.filter((one) => !isUndecided(one) && !castsAsListener(one))).toEqual([]);
+    for (const { outcome } of silent.filter(castsAsListener))
+      expect(outcome).toEqual({ byMethod: 0, byJob: 0, seen: ['mail'] });
+  });
+
+  it('that await a commit are right, or the log reports the deadlock and its cure', () => {
+    for (const { outcome, log } of cases.filter((one) => awaitsCommit(one) && !one.isRight)) {
+      expect(outcome).toBe('hangs');
+      expect(log).toEqual([expect.stringContaining('AsyncResource.bind()')]);
+    }
   });
 
   it('change the state or are refused at once, and never lose a change', () => {
@@ -90,8 +108,10 @@ describe('the callbacks of real libraries', needs('PostgreSQL', 'Redis'), () => 
 
   it('log nothing if the method returns, unless they deadlock or belong to a failed call or a step', () => {
     const ordinary = cases.filter(
-      ({ method, opener, use, isAwaited }) =>
-        method === 'returns' && !/failed|running/.test(opener) && !(isAwaited && use === 'commit'),
+      (one) =>
+        one.method === 'returns' &&
+        !/failed|running/.test(one.opener) &&
+        !(awaitsCommit(one) && one.outcome === 'hangs'),
     );
     expect(ordinary.filter(({ isRight, log }) => !isRight || log.length > 0)).toEqual([]);
   });
