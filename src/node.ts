@@ -51,6 +51,7 @@ import {
   checkWaiting,
   type Destination,
   EntityAddress,
+  type LooseAddress,
   type MethodArgs,
   type MethodName,
   type MethodResult,
@@ -438,7 +439,11 @@ export class Node {
    * await node.stop();
    * ```
    */
-  client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: ClientOptions): Client<A>;
+  client<A extends AnyActor, T = unknown>(
+    actor: A,
+    to: Destination<NoInfer<A>> | LooseAddress<T, A>,
+    options?: ClientOptions,
+  ): Client<A>;
   client<T, Other = never>(
     to: ClientTarget<T, Other>,
     options?: ClientOptions | Exclude<Destination<Other>, string>,

@@ -131,6 +131,7 @@ function codeOf(node) {
     .replace('<const ', '<')
     .replace(/\bNoInfer<(\w+)>/g, '$1')
     .replace(/(\s+)\.\.\.rest: SpawnRest<(.*), (\w+)>/, '$1args?: $2,$1options?: $3')
+    .replace(/, T = unknown>\(\s+(actor: A,)\s+(to: .*)LooseAddress<T, A>,\s+(.*),\s+\)/, '>($1 $2Pid, $3)')
     .replace(/, Other = never>.*(?=\): Client<)/s, '>(to: Destination<T>, options?: ClientOptions')
     .replace(/(\w+)(: [^=,(]+) = .+?(?=,|\):|\)$)/g, '$1?$2')
     .replace(/\b[A-Z]\w+/g, (name) => plain.get(name) ?? name);

@@ -16,6 +16,7 @@ import {
   entity,
   global,
   type Node,
+  type Pid,
   type Self,
   type StateSelf,
   singleton,
@@ -35,7 +36,7 @@ const Counter = actor('counter', () => ({ add: (n: number) => n }));
 type Any = any;
 declare function returning<T>(): () => T;
 
-export function addressesOfOtherActors(node: Node, self: Self, options: Any) {
+export function addressesOfOtherActors(node: Node, self: Self, options: Any, untyped: Pid) {
   const Greeter = actor('greeter', () => ({ greet: () => 'hi' }));
   const pid = node.spawn(Counter);
   // @ts-expect-error The address belongs to another actor: counter
@@ -48,6 +49,10 @@ export function addressesOfOtherActors(node: Node, self: Self, options: Any) {
   node.client(Greeter, pid, { timeout: 1 });
   // @ts-expect-error 'timeoutt'
   node.client(pid, { timeoutt: 1 });
+  // @ts-expect-error The address belongs to another actor: counter
+  self.client(Greeter, pid);
+  node.client(Greeter, untyped).greet();
+  node.client(Counter, options ? pid : untyped).add(1);
   return node.client(pid, options).add(1);
 }
 

@@ -112,6 +112,12 @@ export function withKey({ key }: RoutedAddress, request: unknown): unknown {
 export type Destination<T = unknown> = Pid<T> | At<T> | Global<T> | EntityAddress<T> | string;
 
 /**
+ * An address of `T` that may belong to `A`: an untyped pid, or an address of a wider type. Without
+ * `strictFunctionTypes`, a plain `Pid` in its place would accept the pid of any actor.
+ */
+export type LooseAddress<T, A> = unknown extends T ? Pid<T> : A extends T ? Destination<T> | Pid : never;
+
+/**
  * `Destination<T>`, unless the next argument is an address of `Other`. The compiler shows the error of the
  * last overload of `client()`, so that overload must explain why `client(actor, to)` has not matched.
  */

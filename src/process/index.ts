@@ -83,6 +83,7 @@ export {
   globalName,
   isClusterWide,
   isDestination,
+  type LooseAddress,
   Mfa,
   mfa,
 } from './destination.ts';

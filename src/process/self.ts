@@ -21,6 +21,7 @@ import {
   entranceOf,
   Global,
   isRouted,
+  type LooseAddress,
   Mfa,
   refuseDefinition,
 } from './destination.ts';
@@ -228,7 +229,11 @@ export class Self {
   }
 
   /** Returns an object with the methods of a process as functions. `actor` only sets the type. */
-  client<A extends AnyActor>(actor: A, to: Destination<A> | Pid, options?: ClientOptions): Client<A>;
+  client<A extends AnyActor, T = unknown>(
+    actor: A,
+    to: Destination<NoInfer<A>> | LooseAddress<T, A>,
+    options?: ClientOptions,
+  ): Client<A>;
   client<T, Other = never>(
     to: ClientTarget<T, Other>,
     options?: ClientOptions | Exclude<Destination<Other>, string>,
