@@ -136,7 +136,7 @@ function unusedField(result: Fields, { before, defaults, run }: Upgrading): stri
   try {
     run(watched);
   } catch {
-    // It misses a field in its spread. What it has not read until then counts as unused.
+    // `upgrade` may miss a field in its spread. A field that it has not read until then counts as unused.
   }
   return [...unread][0];
 }

@@ -15,7 +15,7 @@ export function detached(
 ): Shadow {
   const { kind, prototype, keys, bytes, weight } = shadow;
   const isCopied = needsCopy(shadow);
-  // Its copy is decoded, and an error may then encode differently.
+  // The copy of an error is decoded, and may then encode differently.
   if (kind === 'other')
     return isCopied ? capture(copyFrom(shadow) as object, undefined, 'self.state') : shadow;
   let { object, values, inner } = shadow;
