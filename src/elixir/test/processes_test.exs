@@ -192,8 +192,16 @@ defmodule Beamish.ProcessesTest do
     @tag :blocks
     test "in an endless loop ends with its process, and another process takes the next calls", context do
       pool = pool(context)
-      {:ok, os_pid} = call(pool, :pid)
-      assert {:error, %Error{reason: :timeout}} = call(pool, :loop, [], timeout: 200)
+      file = temporary_file()
+
+      # On a busy machine, the spare process may take over between two calls, and a call may time out before it begins.
+      # So the loop itself says which process runs it.
+      os_pid =
+        eventually(fn ->
+          assert {:error, %Error{reason: :timeout}} = call(pool, :writePidAndLoop, [file], timeout: 200)
+          with {:ok, text} <- File.read(file), {os_pid, _} <- Integer.parse(text), do: os_pid, else: (_ -> nil)
+        end)
+
       assert {:ok, other} = call(pool, :pid)
       assert other != os_pid
       eventually(fn -> not alive?(os_pid) end)
@@ -677,6 +685,7 @@ defmodule Beamish.ProcessesTest do
       pool = pool(context, path: dir, size: 2)
       eventually(fn -> match?({[_, _], _, _, _}, Beamish.Pool.get(pool)) end)
       assert {:error, %Error{reason: :timeout}} = Beamish.call({"slow", :pid}, [], name: pool, timeout: 500)
+      eventually(fn -> match?({:ok, <<_, _::binary>>}, File.read(loads)) end)
       [first] = loads |> File.read!() |> String.split()
       File.write!(release, "")
       # Two processes take calls, and one is ready to replace them.

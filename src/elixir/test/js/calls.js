@@ -1,5 +1,5 @@
 import { spawn } from 'node:child_process';
-import { existsSync, writeFileSync } from 'node:fs';
+import { appendFileSync, existsSync, writeFileSync } from 'node:fs';
 import { Readable } from 'node:stream';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { elixir, signal } from 'beamish/elixir';
@@ -24,6 +24,10 @@ export const nothing = () => {};
 export const never = () => new Promise(() => {});
 export const loop = () => {
   for (;;);
+};
+export const writePidAndLoop = (file) => {
+  appendFileSync(file, `${process.pid}\n`);
+  loop();
 };
 export const block = (ms) => {
   const end = Date.now() + ms;
