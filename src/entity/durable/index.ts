@@ -13,7 +13,6 @@
  *   handler, and answers its caller.
  * - `state-self.ts` is the user's `self`, and `gated-self.ts` lets its messages wait at the output gate.
  * - `own-methods.ts` routes Beamish's own messages, and `commands.ts` those of an operator.
- * - `lost-updates.ts` warns if a task overwrites a row that has changed since a step read it.
  *
  * To store something new with the state, write a `Part`, add it in `durable-key.ts`, and let `self` reach
  * it through `Access.change`. If the new part also works between handlers, make it a `WorkingPart`.

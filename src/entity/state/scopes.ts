@@ -6,8 +6,6 @@ import { Origin } from '../key/origins.ts';
 export class StepScope extends Origin {
   /** Why its commits are refused. */
   givenUp: Error | undefined;
-  /** Set when the promise of its code has resolved. */
-  returned: 'nothing' | 'a value' | undefined;
   #open = 0;
 
   get lasts(): boolean {
@@ -19,17 +17,13 @@ export class StepScope extends Origin {
     const end = (): void => {
       this.#open -= 1;
     };
-    const resolved = (value: unknown): void => {
-      this.returned = value === undefined ? 'nothing' : 'a value';
-      end();
-    };
     let result: T | undefined;
     this.#open += 1;
     try {
       result = this.run(code);
       return result;
     } finally {
-      if (isPromise(result)) result.then(resolved, end);
+      if (isPromise(result)) result.then(end, end);
       else end();
     }
   }

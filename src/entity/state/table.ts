@@ -57,8 +57,10 @@ export interface ListOptions<Key extends TableKey = string> {
  * count of its rows, and no rank of a row.
  *
  * A task changes rows by a `call()` to a method of its own key, which passes through `aroundCall` like any
- * other call. For many rows, let that method change one page and return the cursor of the next page. A step
- * may read rows that its task does not change, and an `update` may set a row whose old value does not matter.
+ * other call. For many rows, let that method change one page and return the cursor of the next page. A run
+ * is stuck if its `update` would replace or delete a row that other code has changed since a step of the run
+ * read it. A step's `self.commit()` throws then. After 100 reads in one step, or 100 changed rows within one
+ * read, the rows between the further ones count too.
  *
  * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
  * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, and
@@ -89,6 +91,7 @@ export type RowChange =
 /** Is told of the reads outside of handlers, and of all changes. A change may still be undone. */
 export interface TableWatcher {
   reads(table: string, listing: Listing, result: Promise<Row[]>): void;
+  /** Called before the change. Throws to refuse it. */
   changes(change: RowChange): void;
 }
 
@@ -137,22 +140,22 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
     set: (key, value) => {
       const [encoded, copy] = [keyOf(key), storable(value, 'value')];
       change(() => {
+        owner.tableWatcher?.changes({ type: 'set', table: name, key: encoded });
         rows.set(name, encoded, copy);
         access.owner.transaction.addsTo('table', name);
-        owner.tableWatcher?.changes({ type: 'set', table: name, key: encoded });
       });
     },
     delete: (key) => {
       const encoded = keyOf(key);
       change(() => {
-        rows.delete(name, encoded);
         owner.tableWatcher?.changes({ type: 'delete', table: name, key: encoded });
+        rows.delete(name, encoded);
       });
     },
     clear: () =>
       change(() => {
-        rows.clear(name);
         owner.tableWatcher?.changes({ type: 'clear', table: name });
+        rows.clear(name);
       }),
     list: (options = {}) => {
       const listing = listingOf(options);

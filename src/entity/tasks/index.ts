@@ -37,6 +37,8 @@
  * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`). With
  * the option `perNode`, it then waits for a slot of its node (`step-slots.ts`).
  *
+ * **A row** that other code has changed since a step read it is safe from that step's run (`row-guard.ts`).
+ *
  * **The context** of a start is stored with the run, if the task has that option. The body and each attempt
  * run in exactly that context, never in that of the handler which has woken them.
  *

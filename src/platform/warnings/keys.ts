@@ -146,17 +146,6 @@ export const KEY_WARNINGS = {
    */
   TABLE_LIST_AFTER_NULL: ['warn', 'process', 'hour'],
   /**
-   * A step has read a row, other code has changed that row, and the step's task has then overwritten or
-   * deleted it. The other change is lost, so check the row that the line names. Read and change the row in
-   * one method, and let the task `call()` that method on its own key. If the task is meant to overwrite any
-   * change, do that in such a method too.
-   *
-   * Not every loss is logged. A process remembers only the last 100 reads of a run, with 100 changed rows
-   * each, and forgets them when it stops. A read no longer counts after an `until`, or a call to the run's
-   * own key. Parallel branches of one run can overwrite each other unnoticed.
-   */
-  TABLE_LOST_UPDATE: ['warn', 'process', 'hour'],
-  /**
    * `entityStates()` or `table.list()` with `to` has returned a row only because `null` sorts below all other
    * values. For example, an invoice without a due date counts as overdue. In a query, `undefined` and values
    * that cannot be sorted count as `null`. To leave these rows out, add the lowest real value, as in

@@ -1,15 +1,20 @@
-/** Tasks that change rows: the manual's recipe, and the warning for a read in a step with a later write. */
+/** Tasks that change rows: the manual's recipe, and the refusal of a write after a stale read. */
 import { describe, expect, it } from 'vitest';
 import { entity, type Table, type TaskContext } from '../../../src/index.ts';
 import { explore } from '../../../src/testing/index.ts';
 import { type Any, refuse, type Self, sleep, start } from '../state/lab.ts';
 
+const PAUSE_MS = 60_000;
+
 type Points = Table<number>;
 type Use = (points: Points, self: Self) => unknown;
 type Body = (context: TaskContext<Any>, points: Points, self: Self) => Promise<unknown>;
 
-/** Runs a task on the rows `ada` and `ben`, and a method 50 ms after its start. Returns the log. */
-async function logOf(body: Body, method: Use, runs = 1): Promise<string[]> {
+/**
+ * Runs a task on the rows `ada` and `ben`, and a method 50 ms after its start. Returns the run's status and
+ * error, and the rows. With `crashes`, the node is killed before and after the method.
+ */
+async function outcomeOf(body: Body, method: Use, { runs = 1, crashes = false } = {}) {
   let [task, points]: [Any, Any] = [undefined, undefined];
   using lab = await start((self) => {
     points = self.table('points');
@@ -19,18 +24,22 @@ async function logOf(body: Body, method: Use, runs = 1): Promise<string[]> {
   for (let run = 0; run < runs; run += 1) {
     await lab.run(() => task.start());
     await lab.cluster.advance(50);
+    if (crashes) await lab.stored();
     await lab.run((self) => method(points, self));
-    await lab.cluster.advance(500);
-    expect(await lab.run(() => task.status)).toBe('done');
+    if (crashes) await lab.stored();
+    await lab.cluster.advance(2 * PAUSE_MS);
   }
-  return lab.log;
+  const rows = Object.fromEntries(
+    (await lab.run(() => points.list())).map(({ key, value }: Any) => [key, value]),
+  );
+  return { ...(await lab.run(() => ({ status: task.status, error: task.error }))), rows };
 }
 
 const readThenWrite =
   (read: Use, write: Use): Body =>
   async ({ step, sleep, update }, points, self) => {
     await step('read', () => read(points, self));
-    await sleep('pause', 100);
+    await sleep('pause', PAUSE_MS);
     update('write', () => write(points, self));
   };
 const get = (key: string) => (points: Points) => points.get(key);
@@ -41,11 +50,13 @@ const list =
     points.list(options);
 const drop = (key: string) => (points: Points) => points.delete(key);
 const clear = (points: Points) => points.clear();
-const LOST = [
-  expect.stringMatching(/table "points".*"read".*"bonus".*lost-updates.spec.ts.*TABLE_LOST_UPDATE/),
-];
+const STUCK = { status: 'stuck', error: expect.stringMatching(/table "points".*"read".*"bonus".*call\(\)/) };
+const DONE = { status: 'done' };
+const numbered = (length: number, prefix: string) =>
+  Array.from({ length }, (_, at) => `${prefix}${1_000 + at}`);
+const setAll = (keys: string[]) => (points: Points) => keys.map((key) => points.set(key, 5));
 
-describe('a lost update is logged', () => {
+describe.each([false, true])('with crashes: %s, a run is stuck', (crashes) => {
   it.each<[string, Use, Use, Use]>([
     ['overwrites a changed row', get('ada'), set('ada'), set('ada')],
     ['overwrites a row that was missing', get('new'), set('new'), set('new')],
@@ -54,27 +65,61 @@ describe('a lost update is logged', () => {
     ['brings a deleted row back', get('ada'), drop('ada'), set('ada')],
     ['brings a row of a cleared table back', get('ada'), clear, set('ada')],
     ['clears a row that its export lacks', async (points) => void (await points.list()), set('new'), clear],
-  ])('if a task %s', async (_, read, method, write) => {
-    expect(await logOf(readThenWrite(read, write), method)).toEqual(LOST);
+    ['overwrites the last of 300 changed rows', list(), setAll(numbered(300, 'c')), set('c1299')],
+    [
+      'overwrites the last of 300 rows that it has read',
+      (points) => Promise.all(numbered(300, 'c').map((key) => points.get(key))),
+      set('c1299'),
+      set('c1299'),
+    ],
+  ])('if it %s', async (_, read, method, write) => {
+    const { rows } = await outcomeOf(
+      readThenWrite(read, () => {}),
+      method,
+    );
+    expect(await outcomeOf(readThenWrite(read, write), method, { crashes })).toEqual({ ...STUCK, rows });
   });
 
+  it('if many steps lie between the read and the write', async () => {
+    const body: Body = async ({ step, sleep, update }, points) => {
+      const old = await step('read', () => points.get('ada'));
+      for (const key of numbered(150, 'c')) await step('other', () => points.get(key));
+      await sleep('pause', PAUSE_MS);
+      update('write', () => points.set('ada', old! + 10));
+    };
+    expect(await outcomeOf(body, set('ada'), { crashes })).toMatchObject({ ...STUCK, rows: { ada: 2 } });
+  });
+
+  it('if it has waited for a condition in between', async () => {
+    const body: Body = async ({ step, until, update }, points) => {
+      const old = await step('read', () => points.get('ada'));
+      await until('approved', (state) => state.balance > 100);
+      update('write', () => points.set('ada', old! + 10));
+    };
+    const method: Use = (points, self) => [points.set('ada', 2), self.state.balance++];
+    expect(await outcomeOf(body, method, { crashes })).toMatchObject({ ...STUCK, rows: { ada: 2 } });
+  });
+});
+
+describe('a change during the step counts', () => {
   it('if the step reads between the change and its commit', async () => {
     const body = readThenWrite((points) => sleep(80).then(() => points.get('ada')), set('ada'));
-    expect(await logOf(body, async (points) => [points.set('ada', 5), await sleep(60)])).toEqual(LOST);
+    const method: Use = async (points) => [points.set('ada', 5), await sleep(60)];
+    expect(await outcomeOf(body, method)).toMatchObject({ ...STUCK, rows: { ada: 5 } });
   });
 
-  it('if the step itself commits', async () => {
+  it('if the step itself commits, which fails that attempt and lets the next one read again', async () => {
     const body: Body = ({ step }, points, self) =>
       step('read', async () => {
         const before = await points.get('ada');
         await sleep(100);
-        await self.commit(() => points.set('ada', before! + 1));
+        await self.commit(() => points.set('ada', before! + 10));
       });
-    expect(await logOf(body, set('ada'))).toEqual(LOST);
+    expect(await outcomeOf(body, set('ada'))).toMatchObject({ ...DONE, rows: { ada: 12 } });
   });
 });
 
-describe('nothing is logged', () => {
+describe('a run may write', () => {
   it.each<[string, Use, Use, Use]>([
     ['another row changes', list(), set('ben'), set('ada')],
     ['another table changes', list(), (_, self) => self.table('other').set('ada', 1), set('ada')],
@@ -84,7 +129,13 @@ describe('nothing is logged', () => {
     ['the change is undone', get('ada'), (points) => [points.set('ada', 5), refuse()], set('ada')],
     ['both delete the row', get('ada'), drop('ada'), drop('ada')],
     ['a missing row is deleted', get('new'), drop('new'), set('new')],
-    ['the step returns nothing', async (points) => void (await points.list()), set('ada'), set('ada')],
+    ['300 rows are appended behind the one that it deletes', list(), setAll(numbered(300, 'c')), drop('ben')],
+    [
+      'the task changes its row twice',
+      get('ada'),
+      set('ben'),
+      (points) => [set('ada')(points), drop('ada')(points)],
+    ],
     [
       'only methods write',
       get('ada'),
@@ -92,57 +143,38 @@ describe('nothing is logged', () => {
       () => {},
     ],
   ])('if %s', async (_, read, method, write) => {
-    expect(await logOf(readThenWrite(read, write), method)).toEqual([]);
+    expect(await outcomeOf(readThenWrite(read, write), method)).toMatchObject(DONE);
   });
 
-  it.each<[string, Body]>([
-    [
-      'reads the row again',
-      ({ step }, points) => step('again', () => sleep(100).then(() => points.get('ada'))),
-    ],
-    ['has waited for the change', ({ until }) => until('approved', (state) => state.balance > 100)],
-    [
-      'has written the row since',
-      async ({ update, sleep }, points) => [
-        update('own', () => points.set('ada', 3)),
-        await sleep('pause', 100),
-      ],
-    ],
-  ])('if the run %s', async (_, between) => {
-    const body: Body = async (context, points, self) => {
-      await context.step('read', () => points.get('ada'));
-      await between(context, points, self);
-      context.update('write', () => points.set('ada', 9));
+  it('if it has read the row again', async () => {
+    const body: Body = async ({ step, update }, points) => {
+      await step('read', () => points.get('ada'));
+      const old = await step('again', () => sleep(100).then(() => points.get('ada')));
+      update('write', () => points.set('ada', old! + 10));
     };
-    expect(await logOf(body, (points, self) => [points.set('ada', 2), self.state.balance++])).toEqual([]);
+    expect(await outcomeOf(body, set('ada'))).toMatchObject({ ...DONE, rows: { ada: 12 } });
   });
 
-  it('if the update is undone', async () => {
-    const body = readThenWrite(get('ada'), (points) => [points.set('ada', 2), refuse()]);
-    expect(await logOf((...args) => body(...args).catch(() => {}), set('ada'))).toEqual([]);
+  it.each([
+    ['ben', STUCK],
+    ['ada', DONE],
+  ])('by clear() only if it has read each changed row again, here %s', async (next, outcome) => {
+    const body: Body = async ({ step, sleep, update }, points) => {
+      await step('read', () => points.get('ada'));
+      await sleep('pause', 100);
+      await step('next', () => points.get(next));
+      update('write', () => points.clear());
+    };
+    expect(await outcomeOf(body, set('ada'))).toMatchObject(outcome);
   });
 
   it('if only an earlier run has read the row', async () => {
-    const body: Body = async ({ step, update }, points) => {
+    const body: Body = async ({ step, update, sleep }, points) => {
       update('write', () => points.set('ada', 0));
       await step('read', () => points.get('ada'));
+      await sleep('pause', 100);
     };
-    expect(await logOf(body, set('ada'), 2)).toEqual([]);
-  });
-
-  it('if the run has made the change through a call', async () => {
-    let task: Any;
-    using lab: Any = await start((self) => {
-      task = self.task('job', async ({ step, call, update }: Any) => {
-        await step('read', () => self.table('points').list());
-        // This repeats the first code that the lab has run.
-        await call('change', lab.Account('ada')).run(0);
-        update('clear', () => self.table('points').clear());
-        return 'cleared';
-      });
-    });
-    await lab.run((self: Self) => self.table('points').set('ada', 1));
-    expect([await lab.run(() => task.run()), lab.log]).toEqual(['cleared', []]);
+    expect(await outcomeOf(body, set('ada'), { runs: 2 })).toMatchObject(DONE);
   });
 });
 
@@ -181,7 +213,7 @@ describe('with concurrent additions and faults', () => {
     await exploreWith('call');
   });
 
-  it('a step and an update lose an addition', { tags: 'slow', timeout: 300_000 }, async () => {
-    await expect(exploreWith('update')).rejects.toThrow(/expected 2[01] to be 22/);
+  it('a step and an update become stuck', { tags: 'slow', timeout: 300_000 }, async () => {
+    await expect(exploreWith('update')).rejects.toThrow(/has changed since the step "read/);
   });
 });
