@@ -17,12 +17,6 @@ export function hasNames(array: readonly unknown[]): boolean {
   return Object.values(array).length > length;
 }
 
-/** A cheap look for the names that a wrong index gives, as in `list[list.indexOf(x)] = y`. */
-export function hasWrongIndex(array: readonly unknown[]): boolean {
-  const named = array as { readonly undefined?: unknown; readonly NaN?: unknown; readonly '-1'?: unknown };
-  return named['-1'] !== undefined || named.undefined !== undefined || named.NaN !== undefined;
-}
-
 /** Says what an array has that cannot arrive, and what to do. Returns undefined if it has only elements. */
 export function flawOf(array: readonly unknown[]): readonly [what: string, advice: string] | undefined {
   for (let at = 0; at < array.length; at += 1)

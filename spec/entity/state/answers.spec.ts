@@ -23,3 +23,26 @@ it.each([
   await expect(cluster.run(till.give())).rejects.toThrow('encode_error');
   expect(await cluster.run(till.changes())).toBe(0);
 });
+
+it('a method is undone if the caller cannot take the deferred reply that it gives', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const Till = entity('till', { state: { changes: 0 } }, (self) => {
+    let waiting;
+    return {
+      wait: () => {
+        waiting = self.deferReply();
+      },
+      give: (isPlain) => {
+        self.state.changes += 1;
+        waiting.reply(isPlain ? self.state.changes : new Money());
+      },
+    };
+  });
+  const host = await cluster.start('a@a.sim', { entities: [Till], storage: memory(), log: 'silent' });
+  const caller = await cluster.start('b@b.sim', { discovery: hosts([host.name]) });
+  const till = caller.client(Till('1'));
+  const answer = till.wait();
+  await expect(cluster.run(till.give(false))).rejects.toThrow('Money');
+  await cluster.run(till.give(true));
+  expect(await cluster.run(answer)).toBe(1);
+});

@@ -27,24 +27,19 @@ const Cart = entity('cart', { state: { items: ['tea'], count: 0 } }, (self) => {
   };
 });
 
-async function start(strict: boolean) {
+async function start() {
   const cluster = new SimCluster({ seed: 1 });
   onTestFinished(() => cluster.dispose());
-  const host = await cluster.start('host@host.sim', { entities: [Cart], storage: memory(), strict });
-  const node = await cluster.start('web@web.sim', { strict });
+  const host = await cluster.start('host@host.sim', { entities: [Cart], storage: memory() });
+  const node = await cluster.start('web@web.sim');
   await cluster.run(node.connect(host.name));
   return (method: string, ...args: unknown[]) => cluster.run(node.call(Cart('ada'), method, ...args));
 }
 
-it.each([
-  [-1, false],
-  [undefined, false],
-  [Number.NaN, false],
-  ['total', true],
-])(
-  'a handler whose only change is items[%s] fails, and the next does not (strict: %s)',
-  async (at, strict) => {
-    const call = await start(strict);
+it.each([-1, undefined, Number.NaN, 'total'])(
+  'a handler whose only change is items[%s] fails, and the next does not',
+  async (at) => {
+    const call = await start();
     await expect(call('set', at)).rejects.toThrow(`the named property "${at}"`);
     expect(await call('count')).toBe(1);
     await expect(call('set', at, true)).rejects.toThrow('no cups');
@@ -56,7 +51,7 @@ it.each([
   ['a match', match],
   ['the rows of postgres.js', rows],
 ])('the refusal of %s says what to do', async (_, given) => {
-  const call = await start(false);
+  const call = await start();
   make = given;
   await expect(call('give')).rejects.toThrow(/\[\.\.\.array\]|copy it to an Array/);
   await expect(call('run')).rejects.toThrow('[...array]');

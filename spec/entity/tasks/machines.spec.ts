@@ -22,6 +22,7 @@ describe('the step machine', () => {
     { type: 'give up' },
     { type: 'note child' },
     { type: 'wrap', scope: 0 },
+    { type: 'rows change', reads: [] },
     CALL,
     REQUEST,
     END,

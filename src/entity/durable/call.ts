@@ -400,7 +400,10 @@ export class Call implements MethodCall {
     this.#deferredReply ??= {
       from: deferred.from,
       reply: (given) => {
-        const value = copyOf(given);
+        // Only a handler can be undone. In other code, an error could end the program, so the call fails.
+        const value = parts.access.isHandler
+          ? copyAnswer(parts.life.process, this.#caller, given)
+          : copyOf(given);
         answer({ value }, () => deferred.reply(value));
       },
       fail: (given) => {

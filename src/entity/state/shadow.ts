@@ -5,14 +5,14 @@
  * shadows of those. Shadows never change, and a new one shares the unchanged parts of the previous one. So a
  * shadow is also the snapshot that a write needs, however far later handlers have gone on.
  *
- * - `isSame` compares an object with its shadow. It runs after each handler, so it allocates nothing.
+ * - `isSame` compares an object with its shadow. It runs after each handler.
  * - `capture` makes the next shadow, and checks that the state can be stored.
  * - `restore` writes the recorded values back into the same objects, so references to them stay valid.
  */
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
-import { flawOf, hasNames, hasWrongIndex } from '../../term/arrays.ts';
+import { flawOf, hasNames } from '../../term/arrays.ts';
 import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../term/copy.ts';
 import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../term/index.ts';
@@ -91,21 +91,14 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
     }
   } else if (kind === 'array') {
     const array = object as readonly unknown[];
-    // The search for all names would slow each handler. `capture` and `hasNamesIn` make it.
-    if (array.length === 0 ? hasNames(array) : hasWrongIndex(array)) return false;
     for (; at < array.length; at += 1) {
       const one = array[at];
       if (!is(one, values[at]) || (one === undefined && !(at in array))) return false;
     }
+    if (hasNames(array)) return false;
   } else return holdsSameOther(object, kind, values);
   return at === values.length;
 }
-
-const hasGotNames = ({ object, kind }: Shadow): boolean => kind === 'array' && hasNames(object as unknown[]);
-
-/** Whether any array has got a named property, which `isSame` may overlook. */
-export const hasNamesIn = (shadow: Shadow | undefined): boolean =>
-  shadow !== undefined && (hasGotNames(shadow) || shadow.inner?.some(hasNamesIn) === true);
 
 function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]): boolean {
   let at = 0;
@@ -178,14 +171,15 @@ class Capture {
       this.hasMoved = true;
       return this.#read(object, undefined, depth, like);
     }
-    if (!holdsSame(before) || hasGotNames(before)) return this.#read(object, before, depth, before);
+    if (!holdsSame(before)) return this.#read(object, before, depth, before);
+    if (before.inner === undefined) return before;
     let inner: (Shadow | undefined)[] | undefined;
     let { bytes, weight } = before;
-    for (let at = 0; at < (before.inner?.length ?? 0); at += 1) {
-      const old = before.inner![at];
-      const next = old && this.shadowOf(old.object, old, depth + 1);
+    for (let at = 0; at < before.inner.length; at += 1) {
+      const old = before.inner[at];
+      const next = old && this.shadowOf(old.object, old, depth + 1, old);
       if (next === old) continue;
-      inner ??= [...before.inner!];
+      inner ??= [...before.inner];
       inner[at] = next;
       bytes += next!.bytes - old!.bytes;
       weight += next!.weight - old!.weight;
@@ -331,14 +325,26 @@ export function isEqual(one: Shadow, other: Shadow): boolean {
 
 /** Returns new objects with the recorded values. */
 export function copyFrom(shadow: Shadow): unknown {
-  const { object, kind, prototype, values, inner } = shadow;
+  const { object, kind, prototype, keys, values, inner } = shadow;
+  // Each write copies the whole state, so records get a loop of their own.
+  if (kind === 'record') {
+    const record = prototype === Object.prototype ? {} : Object.create(prototype);
+    for (let at = 0; at < keys.length; at += 1) {
+      const one = inner?.[at];
+      const value = one === undefined ? values[at] : copyFrom(one);
+      if (keys[at] === '__proto__') setOwn(record, '__proto__', value);
+      else record[keys[at]!] = value;
+    }
+    return record;
+  }
   if (kind === 'other') return canChange(object) ? codec.decode(values[0] as Buffer) : object;
   if (kind === 'bytes') return bytesLike(object as Bytes, bytesIn(values[0] as Buffer));
   if (kind === 'date') return new Date(values[0] as number);
-  const copies = values.map((value, at) => (inner?.[at] === undefined ? value : copyFrom(inner[at])));
-  if (kind === 'array') return copies;
-  if (kind !== 'record') return fill(kind === 'map' ? new Map() : new Set(), shadow, copies);
-  return fill(prototype === Object.prototype ? {} : Object.create(prototype), shadow, copies);
+  const copies = values.slice();
+  if (inner !== undefined)
+    for (let at = 0; at < inner.length; at += 1)
+      if (inner[at] !== undefined) copies[at] = copyFrom(inner[at]!);
+  return kind === 'array' ? copies : fill(kind === 'map' ? new Map() : new Set(), shadow, copies);
 }
 
 /** @param empty - a record, an array, a map or a set */
@@ -359,12 +365,12 @@ export function restore(shadow: Shadow): unknown {
   const { object, kind, inner } = shadow;
   const values = shadow.values.map((value, at) => (inner?.[at] === undefined ? value : restore(inner[at])));
   try {
-    if (holdsSame({ ...shadow, values }) && !hasGotNames(shadow)) return object;
+    if (holdsSame({ ...shadow, values })) return object;
     if (kind === 'other') return copyFrom(shadow);
     if (kind === 'date') (object as Date).setTime(values[0] as number);
     else if (kind === 'bytes') bytesIn(object as Bytes).set(values[0] as Buffer);
     else fill(emptied(shadow), shadow, values);
-    if (holdsSame({ ...shadow, values }) && !hasGotNames(shadow)) return object;
+    if (holdsSame({ ...shadow, values })) return object;
   } catch {
     // The copy takes its place.
   }
