@@ -1,6 +1,6 @@
 /** An answer that the node of its caller cannot take. */
 import { expect, it } from 'vitest';
-import { entity, hosts, memory } from '../../../src/index.ts';
+import { type Deferred, entity, hosts, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 
 class Money {}
@@ -27,7 +27,7 @@ it.each([
 it('a method is undone if the caller cannot take the deferred reply that it gives', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const Till = entity('till', { state: { changes: 0 } }, (self) => {
-    let waiting;
+    let waiting: Deferred;
     return {
       wait: () => {
         waiting = self.deferReply();
