@@ -46,3 +46,15 @@ it('a method is undone if the caller cannot take the deferred reply that it give
   await cluster.run(till.give(true));
   expect(await cluster.run(answer)).toBe(1);
 });
+
+it('a deferred reply that is refused in a timer fails its call, and not the timer', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const Till = entity('till', { state: {} }, (self) => ({
+    wait: () => {
+      const waiting = self.deferReply();
+      setTimeout(() => waiting.reply(/a/.exec('a')), 10);
+    },
+  }));
+  const node = await cluster.start('a@a.sim', { entities: [Till], storage: memory() });
+  await expect(cluster.run(node.client(Till('1')).wait())).rejects.toThrow('named property');
+});

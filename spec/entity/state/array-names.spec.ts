@@ -14,13 +14,14 @@ const match = (): unknown => /b/.exec('abc');
 
 let make: () => unknown;
 
-const Cart = entity('cart', { state: { items: ['tea'], count: 0 } }, (self) => {
+const Cart = entity('cart', { state: { items: ['tea'], count: 0, prices: new Map() } }, (self) => {
   const task = self.task('task', async ({ step }) => [...((await step('make', make)) as unknown[])]);
   return {
     set: (at: unknown, fails = false) => {
       self.state.items[at as number] = 'cup';
       if (fails) throw new Error('no cups');
     },
+    price: () => void Object.assign(self.state.prices, { tea: 5 }),
     count: () => ++self.state.count,
     give: () => make(),
     run: () => task.run(),
@@ -56,4 +57,10 @@ it.each([
   await expect(call('give')).rejects.toThrow(/\[\.\.\.array\]|copy it to an Array/);
   await expect(call('run')).rejects.toThrow('[...array]');
   expect(() => encode(['result', 1, given()] as never)).toThrow('[...array]');
+});
+
+it('a handler that gives a Map a property in place of an entry fails', async () => {
+  const call = await start();
+  await expect(call('price')).rejects.toThrow('a Map with the property "tea"');
+  expect(await call('count')).toBe(1);
 });

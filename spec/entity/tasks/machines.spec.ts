@@ -22,7 +22,6 @@ describe('the step machine', () => {
     { type: 'give up' },
     { type: 'note child' },
     { type: 'wrap', scope: 0 },
-    { type: 'rows change', reads: [] },
     CALL,
     REQUEST,
     END,

@@ -90,6 +90,50 @@ describe.each([false, true])('with crashes: %s, a run is stuck', (crashes) => {
     expect(await outcomeOf(body, set('ada'), { crashes })).toMatchObject({ ...STUCK, rows: { ada: 2 } });
   });
 
+  it('if it has only counted the rows since', async () => {
+    const body: Body = async ({ step, sleep, update }, points) => {
+      const old = await step('read', () => points.get('ada'));
+      await sleep('pause', PAUSE_MS);
+      await step('count', async () => (await points.list()).length);
+      update('write', () => points.set('ada', old! + 10));
+    };
+    expect(await outcomeOf(body, set('ada'), { crashes })).toMatchObject({ ...STUCK, rows: { ada: 2 } });
+  });
+
+  it('if the row has changed more often than its log is long', async () => {
+    const method: Use = async (points, self) => {
+      for (const _ of numbered(100, '')) {
+        points.delete('ada');
+        await self.save();
+        points.set('ada', 2);
+        await self.save();
+      }
+    };
+    expect(await outcomeOf(readThenWrite(list(), drop('ada')), method, { crashes })).toMatchObject(STUCK);
+  });
+
+  it('at once if a later step commits, because no retry would read again', async () => {
+    const body: Body = async ({ step, sleep }, points, self) => {
+      const old = await step('read', () => points.get('ada'));
+      await sleep('pause', PAUSE_MS);
+      await step('write', () => self.commit(() => points.set('ada', old! + 10)));
+    };
+    const error = expect.stringContaining('attempt 1');
+    expect(await outcomeOf(body, set('ada'), { crashes })).toMatchObject({ error, rows: { ada: 2 } });
+  });
+
+  it.each([0, 20])('if two of its branches add to one row, with reads of 0 and %i ms', async (ms) => {
+    const body: Body = (context, points) => {
+      const add = async (ms: number) => {
+        const old = await context.step('read', () => points.get('ada').finally(() => sleep(ms)));
+        if (ms === 0) await context.sleep('pause', 10);
+        context.update('write', () => points.set('ada', old! + 10));
+      };
+      return Promise.all([add(0), add(ms)]);
+    };
+    expect(await outcomeOf(body, () => {}, { crashes })).toMatchObject(STUCK);
+  });
+
   it('if it has waited for a condition in between', async () => {
     const body: Body = async ({ step, until, update }, points) => {
       const old = await step('read', () => points.get('ada'));
@@ -128,7 +172,7 @@ describe('a run may write', () => {
     ['the row is behind a reverse page', list({ limit: 1, reverse: true }), set('ada'), set('ada')],
     ['the change is undone', get('ada'), (points) => [points.set('ada', 5), refuse()], set('ada')],
     ['both delete the row', get('ada'), drop('ada'), drop('ada')],
-    ['a missing row is deleted', get('new'), drop('new'), set('new')],
+    ['rows are inserted between those that it deletes', list(), setAll(numbered(300, 'b')), drop('ben')],
     ['300 rows are appended behind the one that it deletes', list(), setAll(numbered(300, 'c')), drop('ben')],
     [
       'the task changes its row twice',
@@ -166,6 +210,36 @@ describe('a run may write', () => {
       update('write', () => points.clear());
     };
     expect(await outcomeOf(body, set('ada'))).toMatchObject(outcome);
+  });
+
+  it('if its own call() has made the change', async () => {
+    let task: Any;
+    using lab: Any = await start((self) => {
+      task = self.task('job', async ({ step, call, update }: Any) => {
+        await step('read', () => self.table('points').get('ada'));
+        // This repeats the first code that the lab has run.
+        await call('change', lab.Account('ada')).run(0);
+        update('delete', () => self.table('points').delete('ada'));
+        return 'deleted';
+      });
+    });
+    await lab.run((self: Self) => self.table('points').set('ada', 1));
+    expect(await lab.run(() => task.run())).toBe('deleted');
+  });
+
+  it('if each step of a loop reads the row, and parallel steps commit one after the other', async () => {
+    const body: Body = async ({ step, update }, points, self) => {
+      for (const _ of [1, 2]) {
+        const old = await step('read', () => points.get('ada'));
+        update('write', () => points.set('ada', old! + 10));
+      }
+      const add = async () => {
+        const old = await points.get('ada');
+        await self.commit(() => points.set('ada', old! + 10));
+      };
+      await Promise.all([step('add', add), step('add', add)]);
+    };
+    expect(await outcomeOf(body, () => {})).toMatchObject({ ...DONE, rows: { ada: 41 } });
   });
 
   it('if only an earlier run has read the row', async () => {

@@ -397,19 +397,25 @@ export class Call implements MethodCall {
       if (handlers.running === this && transaction.hasChanges()) handlers.inside(() => access.output(output));
       else access.output(output);
     };
+    const fail = (error: unknown): void => answer({ error }, () => deferred.fail(error));
+    // A handler that gives a refused value is undone. In other code, an error could end the program.
+    const orFail = (give: () => void): void => {
+      try {
+        give();
+      } catch (error) {
+        if (parts.access.isHandler || !(error instanceof EncodeError)) throw error;
+        fail(unsendableReason(error));
+      }
+    };
     this.#deferredReply ??= {
       from: deferred.from,
-      reply: (given) => {
-        // Only a handler can be undone. In other code, an error could end the program, so the call fails.
-        const value = parts.access.isHandler
-          ? copyAnswer(parts.life.process, this.#caller, given)
-          : copyOf(given);
-        answer({ value }, () => deferred.reply(value));
-      },
-      fail: (given) => {
-        const error = given instanceof ReplyError ? withCopiedData(given) : copyOf(given);
-        answer({ error }, () => deferred.fail(error));
-      },
+      reply: (given) =>
+        orFail(() => {
+          const value = copyAnswer(parts.life.process, this.#caller, given);
+          answer({ value }, () => deferred.reply(value));
+        }),
+      fail: (given) =>
+        orFail(() => fail(given instanceof ReplyError ? withCopiedData(given) : copyOf(given))),
     };
     return this.#deferredReply;
   }

@@ -198,29 +198,17 @@ export class FieldCheck {
     const suspects = suspectsOf(record, set);
     if (record.length > 0 && suspects.length === 0) return { phase: 'passed' };
     const { name, isSingleton, options } = definition;
-    let states = given.loaded;
-    let areAll = isSingleton;
-    if (states === undefined) {
-      const isReadable = given.running !== undefined || inspectionOf(options.storage!) !== undefined;
-      const keys = isSingleton ? [''] : await this.#keysOf(name, options.storage!, isReadable);
-      if (keys === undefined) return { phase: 'awaits a load' };
-      if (keys.length === 0) return { phase: 'passed' };
-      const suspect = suspects.find(
-        ({ version, isLoose }) => version === set.version && !(isLoose && isReadable),
-      );
-      if (suspect !== undefined && !isSingleton)
-        return { phase: 'refused', error: refusalOf(definition, suspect) };
-      if (!isReadable)
-        return { phase: 'awaits a load', keys: new Set(keys.map((key) => fullKey(name, key))) };
-      states = await this.#sample(definition, keys);
-      areAll = states.length === keys.length;
-    }
-    const renamed = suspectsOf(record.length > 0 ? record : inferredFrom(states), set).find(
-      (one) =>
-        !isCleared(one, set, states, areAll) &&
-        states.some((stored) => one.version === set.version || isForgotten(one, stored, definition)),
-    );
-    return renamed ? { phase: 'refused', error: refusalOf(definition, renamed) } : { phase: 'passed' };
+    if (given.loaded !== undefined) return verdictOn(definition, record, given.loaded, isSingleton);
+    const isReadable = given.running !== undefined || inspectionOf(options.storage!) !== undefined;
+    const keys = isSingleton ? [''] : await this.#keysOf(name, options.storage!, isReadable);
+    if (keys === undefined) return { phase: 'awaits a load' };
+    if (keys.length === 0) return { phase: 'passed' };
+    // Without a new version, it is enough that keys exist. Only a singleton may not exist after all.
+    const sure = suspects.find(({ version, isLoose }) => version === set.version && !(isLoose && isReadable));
+    if (sure !== undefined && !isSingleton) return { phase: 'refused', error: refusalOf(definition, sure) };
+    if (!isReadable) return { phase: 'awaits a load', keys: new Set(keys.map((key) => fullKey(name, key))) };
+    const states = await this.#sample(definition, keys);
+    return verdictOn(definition, record, states, states.length === keys.length);
   }
 
   /**
@@ -264,4 +252,20 @@ export class FieldCheck {
     }
     return states;
   }
+}
+
+/** Judges the fields by stored states. @param areAll - whether the entity has no other states */
+function verdictOn(
+  definition: Definition,
+  record: readonly FieldSet[],
+  states: readonly Envelope[],
+  areAll: boolean,
+): Verdict {
+  const set = fieldSetOf(definition);
+  const renamed = suspectsOf(record.length > 0 ? record : inferredFrom(states), set).find(
+    (one) =>
+      !isCleared(one, set, states, areAll) &&
+      states.some((stored) => one.version === set.version || isForgotten(one, stored, definition)),
+  );
+  return renamed ? { phase: 'refused', error: refusalOf(definition, renamed) } : { phase: 'passed' };
 }

@@ -1,6 +1,6 @@
 /** Replaces objects of a state by copies, so that the state shares nothing with the code that made them. */
 import type { Originals } from './originals.ts';
-import { capture, copyFrom, restore, type Shadow } from './shadow.ts';
+import { canChange, capture, copyFrom, restore, type Shadow } from './shadow.ts';
 
 /**
  * Puts the copies into the state, and returns its new shadow. The other objects keep their identity.
@@ -11,13 +11,17 @@ export function detached(
   shadow: Shadow,
   before: Shadow | undefined,
   needsCopy: (shadow: Shadow) => boolean,
-  originals?: Originals,
+  originals?: Pick<Originals, 'watch'>,
 ): Shadow {
   const { kind, prototype, keys, bytes, weight } = shadow;
   const isCopied = needsCopy(shadow);
   // The copy of an error is decoded, and may then encode differently.
-  if (kind === 'other')
-    return isCopied ? capture(copyFrom(shadow) as object, undefined, 'self.state') : shadow;
+  if (kind === 'other') {
+    if (!isCopied || !canChange(shadow.object)) return shadow;
+    const copy = copyFrom(shadow) as object;
+    originals?.watch({ original: shadow, copy });
+    return capture(copy, undefined, 'self.state');
+  }
   let { object, values, inner } = shadow;
   let isFilled = true;
   for (let at = 0; at < (inner?.length ?? 0); at += 1) {

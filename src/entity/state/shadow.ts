@@ -100,11 +100,15 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
   return at === values.length;
 }
 
+/** Finds the property that `map[key] = value` adds in place of an entry. */
+const nameIn = (map: object): string | undefined => Object.keys(map)[0];
+
 function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]): boolean {
   let at = 0;
   if (kind === 'map') {
     for (const [key, value] of object as Map<unknown, unknown>)
       if (!is(key, values[at++]) || !is(value, values[at++])) return false;
+    if (nameIn(object) !== undefined) return false;
   } else if (kind === 'set') {
     for (const member of object as Set<unknown>) if (!is(member, values[at++])) return false;
   } else if (kind === 'date') return is((object as Date).getTime(), values[0]);
@@ -194,6 +198,7 @@ class Capture {
     const keys = kind === 'record' ? keysOf(object, like) : NO_KEYS;
     const values = valuesOf(object, kind);
     if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
+    if (kind === 'map' && nameIn(object) !== undefined) throw FAULT;
     if (isLeaf(kind)) {
       if (values[0] === undefined) throw FAULT;
       const bytes = (values[0] as Buffer).length ?? 9;
@@ -291,6 +296,8 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
   const flaw = kind === 'array' ? flawOf(value as unknown[]) : undefined;
   if (flaw !== undefined) refuse(...flaw);
   const keys = Object.keys(value);
+  if (kind === 'map' && keys.length > 0)
+    refuse(`a Map with the property ${JSON.stringify(keys[0]!.slice(0, 80))}`, 'Use map.set(key, value)');
   for (const [at, one] of valuesOf(value, kind).entries())
     explain(one, path + stepTo(kind, at, keys[at]), seen, depth + 1);
 }
@@ -384,9 +391,10 @@ function emptied({ object, kind, prototype, keys }: Shadow): object {
     const present = Object.keys(object);
     if (present.length !== keys.length || present.some((key, at) => key !== keys[at]))
       for (const key of present) delete object[key as keyof object];
-  } else if (kind === 'array') {
-    (object as unknown[]).length = 0;
-    for (const name of Object.keys(object)) delete object[name as keyof object];
-  } else (object as Set<unknown>).clear();
+    return object;
+  }
+  if (kind === 'array') (object as unknown[]).length = 0;
+  else (object as Set<unknown>).clear();
+  for (const name of Object.keys(object)) delete object[name as keyof object];
   return object;
 }

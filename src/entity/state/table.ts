@@ -59,8 +59,9 @@ export interface ListOptions<Key extends TableKey = string> {
  * A task changes rows by a `call()` to a method of its own key, which passes through `aroundCall` like any
  * other call. For many rows, let that method change one page and return the cursor of the next page. A run
  * is stuck if its `update` would replace or delete a row that other code has changed since a step of the run
- * read it. A step's `self.commit()` throws then. After 100 reads in one step, or 100 changed rows within one
- * read, the rows between the further ones count too.
+ * last read it, or that a parallel branch has read with `get` and written. A step's `self.commit()` throws
+ * then. A run remembers its last 1,000 listings, and the last 10,000 rows that it has got or that others have
+ * changed in those listings.
  *
  * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
  * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, and

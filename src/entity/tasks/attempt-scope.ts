@@ -6,9 +6,9 @@
 import type { WarningCode } from '../../platform/logger.ts';
 import type { TracedStep } from '../../platform/tracing.ts';
 import { describeDestination, isRefusal, isStream, type PendingCall } from '../../process/index.ts';
-import type { RowRead } from '../../storage/stored-tasks.ts';
 import { StepScope } from '../state/scopes.ts';
 import type { Retry } from './definition.ts';
+import type { RowReads } from './row-reads.ts';
 
 /** What the warnings need to know of the attempt's step. */
 export interface Watched extends TracedStep {
@@ -22,8 +22,8 @@ export interface Watched extends TracedStep {
 }
 
 export class AttemptScope extends StepScope {
-  /** What the function has read from tables. `row-guard.ts` adds to this list, and changes its entries. */
-  reads: RowRead[] | undefined;
+  /** What the function has read from tables. */
+  reads: RowReads | undefined;
   /** Cleared when the attempt ends, because a pooled connection may keep this scope in memory for ever. */
   #watch: { readonly step: Watched; readonly answered: Set<string>; isRefused: boolean } | undefined;
 

@@ -3,20 +3,29 @@
  * replaces or deletes it, in an `update` or in a step's `self.commit()`. Steps run beside the key's handlers,
  * so nothing keeps the row from changing in between.
  *
- * A step's reads (`row-reads.ts`) stay with its attempt, and then with its record, so they outlast a restart.
- * Each commit notes its changes in the reads that they concern. Only a run's newest read of a row counts, so
- * a run that reads the row again has seen the change. The parallel branches of one run count as one writer.
+ * A step's reads (`row-reads.ts`) stay with its attempt. When the step ends, its run takes them over, and
+ * stores them in a feed. Each commit notes its changes in the reads of all attempts and runs.
  */
 import { showName } from '../../checks.ts';
-import { decodeKey } from '../../storage/key-order.ts';
-import { labelOf } from '../../storage/stored-tasks.ts';
+import { decodeKey, justAfter, narrowed } from '../../storage/key-order.ts';
+import type { TableRead } from '../../storage/stored-tasks.ts';
 import { currentOrigin, type Origin } from '../key/origins.ts';
+import { ReadOnlyError } from '../state/access/read-only.ts';
 import type { KeyParts, Part } from '../state/index.ts';
 import type { Listing, Row } from '../state/row-pages.ts';
 import type { RowChange, TableWatcher } from '../state/table.ts';
 import { AttemptScope } from './attempt-scope.ts';
-import { addRead, concerns, type StepRead, staleReadOf, withChange } from './row-reads.ts';
+import { isCall } from './callers.ts';
+import { RowReads } from './row-reads.ts';
 import type { Task } from './task.ts';
+
+/** A change that waits for its commit. A step may still read before that. */
+interface Pending {
+  readonly change: RowChange;
+  /** The task whose run has made the change, also by a `call()` of its own key. */
+  readonly writer: Task | undefined;
+  readonly attempt: AttemptScope | undefined;
+}
 
 export class RowGuard implements TableWatcher, Part {
   /** Before the tasks, which store what this part has noted in their runs. */
@@ -24,8 +33,9 @@ export class RowGuard implements TableWatcher, Part {
   readonly hasChanges = false;
   readonly #parts: KeyParts;
   readonly #tasks: ReadonlyMap<string, Task>;
-  /** The changes that wait for their commit. A step may still read before that. */
-  readonly #pending: { readonly change: RowChange; readonly writer: Task | undefined }[] = [];
+  readonly #pending: Pending[] = [];
+  /** For each read of a step that has no result yet, the changes that were committed since its call. */
+  readonly #reading = new Set<Pending[]>();
 
   constructor(parts: KeyParts, tasks: ReadonlyMap<string, Task>) {
     this.#parts = parts;
@@ -41,23 +51,30 @@ export class RowGuard implements TableWatcher, Part {
   reads(table: string, listing: Listing, result: Promise<Row[]>): void {
     const attempt = this.#attemptOf(currentOrigin());
     if (attempt === undefined) return;
-    attempt.reads ??= [];
-    addRead(attempt.reads, table, listing, result);
+    const { step, task } = attempt.step!;
+    const since: Pending[] = [];
+    const ended = (rows: Row[]): void => {
+      this.#reading.delete(since);
+      attempt.reads ??= new RowReads();
+      attempt.reads.add(readOf(table, step, listing, rows));
+      for (const pending of since) noteIn(attempt, this.#tasks.get(task)!, pending);
+    };
+    this.#reading.add(since);
+    result.then(ended, () => this.#reading.delete(since));
   }
 
   changes(change: RowChange): void {
-    const attempt = this.#attemptOf(this.#parts.handlers.running?.step);
-    const writer = attempt
-      ? this.#tasks.get(attempt.step!.task)
-      : this.#tasks.values().find(({ steps }) => steps?.body.isUpdating);
-    const stale = writer && staleReadOf(readsOf(writer, attempt), change);
-    if (stale !== undefined) {
-      const row = change.type === 'clear' ? 'a row' : `the row ${showName(decodeKey(change.key))}`;
-      throw new Error(
-        `${row} of the table "${change.table}" has changed since the step "${stale.step}" read it, so the task "${writer!.name}" would lose that change. Read and change the row in one method, and let the task call() that method on its own key`,
-      );
-    }
-    this.#pending.push({ change, writer });
+    const { running } = this.#parts.handlers;
+    const attempt = this.#attemptOf(running?.step);
+    const callingRun = isCall(running) ? running.callingRun : undefined;
+    const isWriter = ({ name, run, steps }: Task): boolean =>
+      name === attempt?.step?.task ||
+      steps?.body.isUpdating ||
+      (!!callingRun && run?.head.run === callingRun);
+    const writer = this.#tasks.values().find(isWriter);
+    // A method reads and writes in one handler, so it loses nothing.
+    if (writer !== undefined && callingRun === undefined) refuseLoss(writer, attempt?.reads, change);
+    this.#pending.push({ change, writer, attempt });
   }
 
   // ---- Commit and undo ----
@@ -72,30 +89,44 @@ export class RowGuard implements TableWatcher, Part {
   }
 
   commit(): boolean {
-    for (const { change, writer } of this.#pending)
-      for (const task of this.#tasks.values()) if (task !== writer && !task.hasEnded) note(task, change);
+    for (const pending of this.#pending) {
+      for (const since of this.#reading) since.push(pending);
+      for (const task of this.#tasks.values()) {
+        if (task === pending.writer) task.rowReads?.written(pending.change, false);
+        else task.rowReads?.changed(pending.change);
+        for (const { scope } of task.steps?.attempts.open.values() ?? []) noteIn(scope, task, pending);
+      }
+    }
     this.#pending.length = 0;
     return false;
   }
 }
 
-/** Yields the reads that a writer may rely on, the newest first. @param attempt - set if a step writes */
-function* readsOf({ run }: Task, attempt: AttemptScope | undefined): Generator<StepRead> {
-  for (const read of attempt?.reads?.toReversed() ?? []) yield { step: attempt!.step!.step, read };
-  for (const step of run!.readers())
-    for (const read of step.end!.reads!.toReversed()) yield { step: labelOf(step), read };
+function noteIn(attempt: AttemptScope, task: Task, pending: Pending): void {
+  if (task === pending.writer) attempt.reads?.written(pending.change, attempt !== pending.attempt);
+  else attempt.reads?.changed(pending.change);
 }
 
-/** Notes a change that other code has made. */
-function note({ run, steps }: Task, change: RowChange): void {
-  for (const { reads = [] } of steps?.attempts.open.values() ?? [])
-    for (const read of reads) Object.assign(read, withChange(read, change));
-  for (const { index, end } of run!.readers()) {
-    const before = end!.reads!;
-    if (!before.some((read) => concerns(read, change))) continue;
-    const reads = before.map((read) => withChange(read, change));
-    if (reads.some((read, at) => read !== before[at])) run!.changeStep(index, { type: 'rows change', reads });
-    // The earlier reads of that row no longer count.
-    if (change.type !== 'clear') return;
-  }
+function readOf(table: string, step: string, listing: Listing, rows: readonly Row[]): TableRead {
+  const { from, to, limit, reverse } = listing;
+  if (to === justAfter(from)) return { table, step, key: from, isGet: true };
+  // A full page says nothing about the rows behind it.
+  const last = rows.length === limit ? rows.at(-1)?.key : undefined;
+  if (last === undefined) return { table, step, from, to };
+  return { table, step, ...narrowed(listing, reverse ? { from: last } : { to: justAfter(last) }) };
+}
+
+/** Throws if a change by a run would take back what other code has done. @param own - of the writing step */
+function refuseLoss({ name, rowReads }: Task, own: RowReads | undefined, change: RowChange): void {
+  const { table, type } = change;
+  const readIn = (reads: RowReads | undefined): TableRead | undefined =>
+    type === 'clear' ? reads?.anySet(table) : reads?.find(table, change.key);
+  const ownRead = readIn(own);
+  const read = ownRead ?? readIn(rowReads);
+  // To delete a deleted row takes nothing back.
+  if (read?.theirs === undefined || (read.theirs === 'delete' && type !== 'set')) return;
+  const row = type === 'clear' ? 'a row' : `the row ${showName(decodeKey(change.key))}`;
+  const text = `${row} of the table "${table}" has changed since the step "${read.step}" read it, so the task "${name}" would lose that change. Read and change the row in one method, and replace this write by a call() of that method on the task's own key. Keep the step while runs are open`;
+  // The step's next attempt reads the row again, unless the read is that of an earlier step.
+  throw ownRead === undefined ? new ReadOnlyError(text) : new Error(text);
 }

@@ -64,8 +64,6 @@ export class Run {
   readonly #named = new Map<string, number[]>();
   /** By the index of a scope: the open steps and all scopes that are directly inside. */
   #members: Map<number, Set<number>> | undefined;
-  /** The indexes of the steps that have read rows, by the `order` of their ends. */
-  #readers: number[] | undefined;
   /** The steps that have ended, and are not in the feed yet. */
   #recent: StepRecord[];
   /** The size of the results that this process has added to `#recent`. Loaded ones do not count. */
@@ -123,11 +121,6 @@ export class Run {
     return indexes.filter((index) => this.open.has(index)).map((index) => this.steps[index]!);
   }
 
-  /** Yields the ended steps that have read rows, the last one first. */
-  *readers(): Generator<StepRecord> {
-    for (let at = (this.#readers?.length ?? 0) - 1; at >= 0; at -= 1) yield this.steps[this.#readers![at]!]!;
-  }
-
   /** Returns the open step with this label. */
   findOpen(label: string | undefined): StepRecord | undefined {
     return this.openSteps().find((step) => labelOf(step) === label);
@@ -159,9 +152,9 @@ export class Run {
   /** Returns the new record of the step. */
   changeStep(index: number, event: Exclude<StepEvent, { type: 'end' }>): StepRecord {
     const step = nextStep(this.steps[index]!, event);
-    // If the record of an earlier end reached the feed after this one, it would replace this one.
-    if (this.steps[index]!.end !== undefined)
-      this.#recent = this.#recent.filter((one) => one.index !== index);
+    // `reopen` makes an ended step open again. If the record of its end reached the feed after this one, it
+    // would replace this one.
+    if (event.type === 'reopen') this.#recent = this.#recent.filter((one) => one.index !== index);
     this.#record(step);
     return step;
   }
@@ -181,8 +174,7 @@ export class Run {
     const end = { order: this.#nextOrder, atMs, ...result };
     this.#record(nextStep(this.steps[index]!, { type: 'end', end, isUnstored }));
     // The snapshot of `capture` serves only to measure the result.
-    if (end.value !== undefined || end.reads !== undefined)
-      this.#recentBytes += capture([end.value, end.reads], undefined, 'result').bytes;
+    if (end.value !== undefined) this.#recentBytes += capture([end.value], undefined, 'result').bytes;
   }
 
   changeScope(index: number, event: Exclude<ScopeEvent, { type: 'end' }>): void {
@@ -217,7 +209,6 @@ export class Run {
     if (step.scope !== undefined) this.#indexMember(step, step.scope);
     if (kind === 'scope')
       this.openShields += Number(isOpenShield(step)) - Number(isOpenShield(this.steps[index]));
-    this.#indexReader(step);
     this.steps[index] = step;
     if (this.#failing?.index === index) this.#failing = undefined;
     if (awaitsChild(step)) this.children.add(index);
@@ -240,17 +231,6 @@ export class Run {
     // A scope that has ended can still have open steps: those of a branch that it has left behind.
     if (end === undefined || kind === 'scope')
       this.#members.set(scope, (this.#members.get(scope) ?? new Set()).add(index));
-  }
-
-  /** Call this while `steps` still has the earlier record. */
-  #indexReader({ index, end }: StepRecord): void {
-    const wasReader = this.steps[index]?.end?.reads !== undefined;
-    if (wasReader === (end?.reads !== undefined)) return;
-    this.#readers ??= [];
-    const readers = this.#readers;
-    if (wasReader) readers.splice(readers.indexOf(index), 1);
-    else
-      readers.splice(readers.findLastIndex((one) => this.steps[one]!.end!.order < end!.order) + 1, 0, index);
   }
 
   // ---- Writes ----

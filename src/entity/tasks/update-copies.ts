@@ -12,12 +12,12 @@
  * Such a change makes the run stuck.
  *
  * A *shadow* is a snapshot of an object, by which changes are found: the `object`, its `values`, and in
- * `inner` the shadows of those. `capture` makes one, and `restore` writes its values into its object. A
- * `Pair` has the shadow of an original from the time of its copy, and `isUnchanged(pair)` compares with that.
+ * `inner` the shadows of those. A `Pair` has the shadow of an original from the time of its copy.
  */
 import { auditNew } from '../state/audit.ts';
+import { detached } from '../state/detach.ts';
 import { isUnchanged, type Originals, type Pair } from '../state/originals.ts';
-import { capture, copyFrom, objectsIn, restore, type Shadow } from '../state/shadow.ts';
+import { capture, objectsIn, type Shadow } from '../state/shadow.ts';
 
 const CURE = 'Change the state through the argument of the update, as in update(name, (state) => …)';
 
@@ -66,42 +66,26 @@ export class UpdateCopies {
    */
   detach(state: object, before: Shadow): object {
     const now = capture(state, before, 'self.state');
-    // Collect these before `#copyNew`, which replaces the pair of an original that is stored again.
+    // Collect these before `detached`, which replaces the pair of an original that is stored again.
     const changedByUpdate = this.#changed().filter((pair) => !this.#changedByBody.has(pair));
     // `capture` returns `before` itself if the state is unchanged.
     if (now === before && changedByUpdate.length === 0) return state;
     const known = objectsIn(before);
     // Forget the originals whose copies have left the state.
     for (const [object, { copy }] of this.#pairs) if (!known.has(copy)) this.#pairs.delete(object);
-    const detached = this.#copyNew(now, known, before);
-    if (changedByUpdate.length === 0) return detached;
-    const stored = objectsIn(capture(detached, before, 'self.state'));
+    const isNew = (shadow: Shadow): boolean => {
+      if (!known.has(shadow.object)) auditNew(shadow, () => 'the state');
+      return !known.has(shadow.object);
+    };
+    const after = detached(now, before, isNew, {
+      watch: (pair) => this.#pairs.set(pair.original.object, pair),
+    });
+    if (changedByUpdate.length === 0) return after.object;
+    const stored = objectsIn(after);
     if (changedByUpdate.some(({ copy }) => stored.has(copy)))
       throw new Error(
         `it changes an object that an earlier update has stored, through a variable of the body. The state has a copy of that object. ${CURE}`,
       );
-    return detached;
-  }
-
-  /**
-   * Returns the object for the state: the same one if the state had it, else a copy. Nested objects are
-   * treated likewise.
-   * @param known - the objects of the state before the update
-   * @param before - what was in the same place then. An unchanged part has the same shadow, and is skipped
-   */
-  #copyNew(shadow: Shadow, known: ReadonlySet<object>, before?: Shadow): object {
-    const { object, inner } = shadow;
-    if (shadow === before) return object;
-    const values = shadow.values.map((value, at) =>
-      inner?.[at] === undefined ? value : this.#copyNew(inner[at], known, before?.inner?.[at]),
-    );
-    // Without `inner`, `restore` and `copyFrom` take these values as they are, and touch no nested object.
-    const flat = { ...shadow, values, inner: undefined };
-    if (known.has(object)) return restore(flat) as object;
-    auditNew(shadow, () => 'the state');
-    const copy = copyFrom(flat) as object;
-    // An immutable term, such as an atom, is its own copy, and needs no pair.
-    if (copy !== object) this.#pairs.set(object, { original: { ...shadow, inner: undefined }, copy });
-    return copy;
+    return after.object;
   }
 }
