@@ -126,7 +126,7 @@ describe.each([false, true])('with crashes: %s, a run is stuck', (crashes) => {
     const body: Body = (context, points) => {
       const add = async (ms: number) => {
         const old = await context.step('read', () => points.get('ada').finally(() => sleep(ms)));
-        if (ms === 0) await context.sleep('pause', 10);
+        await context.sleep('pause', 10);
         context.update('write', () => points.set('ada', old! + 10));
       };
       return Promise.all([add(0), add(ms)]);
@@ -212,19 +212,32 @@ describe('a run may write', () => {
     expect(await outcomeOf(body, set('ada'))).toMatchObject(outcome);
   });
 
-  it('if its own call() has made the change', async () => {
+  it('if its branches have ended, although each has read the row', async () => {
+    const body: Body = async ({ step, update }, points) => {
+      await Promise.all([1, 2].map(() => step('read', () => points.get('ada'))));
+      update('progress', () => points.set('ada', 5));
+      await step('work', () => {});
+      update('done', () => points.set('ada', 6));
+    };
+    expect(await outcomeOf(body, () => {})).toMatchObject({ ...DONE, rows: { ada: 6 } });
+  });
+
+  it.each([
+    ['delete', 'written'],
+    ['set', 'a call() of the same run'],
+  ])('after its own call() only by delete, and here it tries %s', async (method, outcome) => {
     let task: Any;
     using lab: Any = await start((self) => {
       task = self.task('job', async ({ step, call, update }: Any) => {
         await step('read', () => self.table('points').get('ada'));
         // This repeats the first code that the lab has run.
         await call('change', lab.Account('ada')).run(0);
-        update('delete', () => self.table('points').delete('ada'));
-        return 'deleted';
+        update('write', () => self.table('points')[method]('ada', 2));
+        return 'written';
       });
     });
     await lab.run((self: Self) => self.table('points').set('ada', 1));
-    expect(await lab.run(() => task.run())).toBe('deleted');
+    expect(await lab.run(() => task.run())).toContain(outcome);
   });
 
   it('if each step of a loop reads the row, and parallel steps commit one after the other', async () => {

@@ -57,11 +57,12 @@ export interface ListOptions<Key extends TableKey = string> {
  * count of its rows, and no rank of a row.
  *
  * A task changes rows by a `call()` to a method of its own key, which passes through `aroundCall` like any
- * other call. For many rows, let that method change one page and return the cursor of the next page. A run
- * is stuck if its `update` would replace or delete a row that other code has changed since a step of the run
- * last read it, or that a parallel branch has read with `get` and written. A step's `self.commit()` throws
- * then. A run remembers its last 1,000 listings, and the last 10,000 rows that it has got or that others have
- * changed in those listings.
+ * other call. For many rows, let that method change one page and return the cursor of the next page.
+ *
+ * A run is stuck if its `update` would replace or delete a row that has changed since a step of the run read
+ * it, and a step's `self.commit()` throws. The run's newest `get` of the row counts, or without one its
+ * newest `list`. So does a write by another branch of the run. A run remembers its last 1,000 listings, and
+ * the last 10,000 rows that it has got or that have changed in those listings.
  *
  * Keys are sorted in this order: null, booleans, numbers, bigints, `Date`s, strings by code point, and arrays
  * of these, element by element. -0 is 0. Each method throws an `OptionsError` for any other key, for NaN, and

@@ -25,6 +25,9 @@ interface Pending {
   /** The task whose run has made the change, also by a `call()` of its own key. */
   readonly writer: Task | undefined;
   readonly attempt: AttemptScope | undefined;
+  readonly isByCall: boolean;
+  /** Whether the writer's body waits for something else too, and so has another branch. */
+  readonly isBranched: boolean;
 }
 
 export class RowGuard implements TableWatcher, Part {
@@ -57,7 +60,7 @@ export class RowGuard implements TableWatcher, Part {
       this.#reading.delete(since);
       attempt.reads ??= new RowReads();
       attempt.reads.add(readOf(table, step, listing, rows));
-      for (const pending of since) noteIn(attempt, this.#tasks.get(task)!, pending);
+      for (const pending of since) noteInAttempt(attempt, this.#tasks.get(task)!, pending);
     };
     this.#reading.add(since);
     result.then(ended, () => this.#reading.delete(since));
@@ -74,7 +77,8 @@ export class RowGuard implements TableWatcher, Part {
     const writer = this.#tasks.values().find(isWriter);
     // A method reads and writes in one handler, so it loses nothing.
     if (writer !== undefined && callingRun === undefined) refuseLoss(writer, attempt?.reads, change);
-    this.#pending.push({ change, writer, attempt });
+    const isBranched = (writer?.steps?.body.waits.size ?? 0) > (attempt === undefined ? 0 : 1);
+    this.#pending.push({ change, writer, attempt, isByCall: callingRun !== undefined, isBranched });
   }
 
   // ---- Commit and undo ----
@@ -92,9 +96,8 @@ export class RowGuard implements TableWatcher, Part {
     for (const pending of this.#pending) {
       for (const since of this.#reading) since.push(pending);
       for (const task of this.#tasks.values()) {
-        if (task === pending.writer) task.rowReads?.written(pending.change, false);
-        else task.rowReads?.changed(pending.change);
-        for (const { scope } of task.steps?.attempts.open.values() ?? []) noteIn(scope, task, pending);
+        note(task.rowReads, task, pending, pending.isBranched ? 1 : Number.POSITIVE_INFINITY);
+        for (const { scope } of task.steps?.attempts.open.values() ?? []) noteInAttempt(scope, task, pending);
       }
     }
     this.#pending.length = 0;
@@ -102,14 +105,20 @@ export class RowGuard implements TableWatcher, Part {
   }
 }
 
-function noteIn(attempt: AttemptScope, task: Task, pending: Pending): void {
-  if (task === pending.writer) attempt.reads?.written(pending.change, attempt !== pending.attempt);
-  else attempt.reads?.changed(pending.change);
+/** @param writerGets - see `RowReads.written` */
+function note(reads: RowReads | undefined, task: Task, pending: Pending, writerGets: number): void {
+  const { change, writer, isByCall } = pending;
+  if (task === writer && !isByCall) reads?.written(change, writerGets);
+  else reads?.changed(change, task === writer);
 }
+
+/** A running step that has not made the change is in another branch. */
+const noteInAttempt = (attempt: AttemptScope, task: Task, pending: Pending): void =>
+  note(attempt.reads, task, pending, attempt === pending.attempt ? 1 : 0);
 
 function readOf(table: string, step: string, listing: Listing, rows: readonly Row[]): TableRead {
   const { from, to, limit, reverse } = listing;
-  if (to === justAfter(from)) return { table, step, key: from, isGet: true };
+  if (to === justAfter(from)) return { table, step, key: from, gets: 1 };
   // A full page says nothing about the rows behind it.
   const last = rows.length === limit ? rows.at(-1)?.key : undefined;
   if (last === undefined) return { table, step, from, to };
@@ -123,10 +132,12 @@ function refuseLoss({ name, rowReads }: Task, own: RowReads | undefined, change:
     type === 'clear' ? reads?.anySet(table) : reads?.find(table, change.key);
   const ownRead = readIn(own);
   const read = ownRead ?? readIn(rowReads);
-  // To delete a deleted row takes nothing back.
-  if (read?.theirs === undefined || (read.theirs === 'delete' && type !== 'set')) return;
+  // A deletion takes back only the value that other code has set.
+  if (read?.since === undefined || (read.since !== 'set' && type !== 'set')) return;
   const row = type === 'clear' ? 'a row' : `the row ${showName(decodeKey(change.key))}`;
-  const text = `${row} of the table "${table}" has changed since the step "${read.step}" read it, so the task "${name}" would lose that change. Read and change the row in one method, and replace this write by a call() of that method on the task's own key. Keep the step while runs are open`;
-  // The step's next attempt reads the row again, unless the read is that of an earlier step.
+  const by = read.since === 'own' ? ', in another branch or a call() of the same run,' : '';
+  const text = `${row} of the table "${table}" has changed${by} since the step "${read.step}" read it, so the task "${name}" would lose that change. Read and change the row in one method, and call() that: see node_modules/beamish/docs/concepts/tables.md`;
+  // The step's next attempt would read the row again. But an earlier step does not run again, so for its
+  // read this throws the error that no retry follows.
   throw ownRead === undefined ? new ReadOnlyError(text) : new Error(text);
 }

@@ -6,7 +6,7 @@
  * run that reads a row again has seen the change, but a count of the rows does not renew a `get`.
  */
 import type { Bounds, Ordered } from '../../storage/key-order.ts';
-import type { ListingRead, RowRead, StepRecord, TableRead } from '../../storage/stored-tasks.ts';
+import type { ListingRead, RowRead, TableRead } from '../../storage/stored-tasks.ts';
 import type { RowChange } from '../state/table.ts';
 
 /** Beyond these, the oldest are forgotten. Consecutive pages are one listing. */
@@ -33,8 +33,8 @@ export class RowReads {
     return this.#rows.size + this.#listings.length;
   }
 
-  /** For a log that begins anew. */
-  takeAll(): TableRead[] {
+  /** Returns the shortest log that restores this object, to replace the stored one. */
+  restartLog(): TableRead[] {
     this.logged = this.size;
     return this.#all();
   }
@@ -61,25 +61,20 @@ export class RowReads {
       return;
     }
     for (const [id, row] of this.#rows)
-      if (!row.isGet && row.table === read.table && covers(read, row.key)) this.#rows.delete(id);
+      if (row.gets === undefined && row.table === read.table && covers(read, row.key)) this.#rows.delete(id);
     const last = this.#listings.at(-1);
-    const continues = last?.table === read.table && last.to === read.from && last.theirs === read.theirs;
+    const continues = last?.table === read.table && last.to === read.from && last.since === read.since;
     if (continues) this.#listings.splice(-1, 1, { ...read, from: last.from });
     else if (this.#listings.push(read) > MAX_LISTINGS) this.#listings.shift();
   }
 
   /** Takes over the reads of the attempt with which a step has ended. */
-  adopt(attempt: RowReads, { given, end }: StepRecord): void {
+  adopt(attempt: RowReads): void {
     for (const read of attempt.#all()) {
-      const known = 'key' in read ? this.#rows.get(idOf(read.table, read.key)) : undefined;
-      if (!('key' in read && read.isGet)) {
-        if (!known?.isGet) this.add(read);
-        continue;
-      }
-      // The body began this step before it had the other one's result, so each is in a branch of its own.
-      const isShared = known?.order !== undefined && known.order >= given;
-      const theirs = read.theirs ?? (isShared ? known.theirs : undefined);
-      this.add({ ...read, order: end!.order, ...(isShared && { isShared }), ...(theirs && { theirs }) });
+      const gets = 'key' in read ? this.#rows.get(idOf(read.table, read.key))?.gets : undefined;
+      if ('key' in read && read.gets !== undefined)
+        this.add({ ...read, gets: Math.min(2, read.gets + (gets ?? 0)) });
+      else if (gets === undefined) this.add(read);
     }
   }
 
@@ -89,35 +84,34 @@ export class RowReads {
     return this.#rows.get(idOf(table, key)) ?? this.#listings.findLast(isListed);
   }
 
-  /** Notes a change of other code. */
-  changed(change: RowChange): void {
-    const { table, type } = change;
-    if (type === 'clear') {
-      const deleted = this.#all().filter((read) => read.table === table && read.theirs !== 'delete');
-      for (const read of deleted) this.add({ ...read, theirs: 'delete' });
+  /** Notes a change that the reader cannot know. @param isOwn - whether the same run has made it */
+  changed(change: RowChange, isOwn = false): void {
+    const { table } = change;
+    const since = isOwn ? 'own' : change.type === 'set' ? 'set' : 'delete';
+    const isNews = (read: TableRead): boolean => read.since !== since && !(isOwn && read.since === 'set');
+    if (change.type === 'clear') {
+      for (const read of this.#all()) if (read.table === table && isNews(read)) this.add({ ...read, since });
       return;
     }
     const { key } = change;
     const read = this.find(table, key);
-    if (read === undefined || read.theirs === type) return;
-    this.add('key' in read ? { ...read, theirs: type } : { table, key, step: read.step, theirs: type });
+    if (read === undefined || !isNews(read)) return;
+    this.add('key' in read ? { ...read, since } : { table, key, step: read.step, since });
   }
 
   /**
-   * Notes a change that the run itself has made. It outdates only the `get` of another branch.
-   * @param isOtherBranch - whether these are the reads of a running step that has not made the change
+   * Notes a change by an `update` or a step of the run. It outdates a `get` that another branch relies on.
+   * @param writerGets - how many gets of the row can be those of the writing branch
    */
-  written(change: RowChange, isOtherBranch: boolean): void {
+  written(change: RowChange, writerGets: number): void {
     const read = change.type === 'clear' ? undefined : this.#rows.get(idOf(change.table, change.key));
-    if (!read?.isGet) return;
-    // Without its `order`, a later `get` is not shared with this one.
-    const { order, ...used } = read;
-    if (isOtherBranch || read.isShared) this.changed(change);
-    else if (order !== undefined) this.add(used);
+    if (!read?.gets) return;
+    if (read.gets > writerGets) this.changed(change, true);
+    else this.add({ ...read, gets: 0 });
   }
 
   /** Returns a read after which other code has set a row of the table. */
   anySet(table: string): TableRead | undefined {
-    return this.#rows.values().find((row) => row.table === table && row.theirs === 'set');
+    return this.#rows.values().find((row) => row.table === table && row.since === 'set');
   }
 }
