@@ -96,7 +96,8 @@ export function checkPlain<T>(path: string, value: T): T {
  * usually comes from a configuration that was read wrongly.
  */
 export function checkKeys<T>(path: string, value: T, known: readonly string[]): T {
-  for (const [key, content] of Object.entries(value as object)) {
+  for (const key of Object.keys(value as object)) {
+    const content: unknown = value[key as keyof T];
     const option = path === '' ? key : `${path}.${key}`;
     if (!known.includes(key))
       throw new OptionsError(option, `unknown option ${option}; known are: ${known.join(', ')}`);

@@ -30,6 +30,7 @@ export class Telemetry {
   /** Changes once, if the node gets its name from another node. */
   node: string;
   readonly #counters = new Map<string, number>();
+  readonly #names = new Map<string, Map<string, string>>();
   readonly #events = new Map<string, EventPoint>();
 
   constructor(node: string) {
@@ -41,6 +42,12 @@ export class Telemetry {
    */
   count(name: string, by = 1): void {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by);
+  }
+
+  /** Counts `prefix.subject`. To join the two for each count would take ten times as long as the count. */
+  countOf(prefix: string, subject: string): void {
+    const names = this.#names.getOrInsertComputed(prefix, () => new Map());
+    this.count(names.getOrInsertComputed(subject, () => `${prefix}.${subject}`));
   }
 
   counter(name: string): number {

@@ -1,5 +1,6 @@
 import { EncodeError } from '../errors.ts';
 import { isUnsendable } from '../process/index.ts';
+import { checked } from '../term/arrays.ts';
 import { ByteWriter } from '../term/bytes/writer.ts';
 import { TermDecoder } from '../term/index.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
@@ -22,8 +23,12 @@ export class StateCodec {
     this.maxBytes = frameBytes - HEAD_BYTES;
   }
 
-  /** @throws EncodeError if the state contains something that cannot be sent, or is too long */
-  encode(state: unknown): Buffer {
+  /**
+   * @param isChecked - whether a commit point has checked the value, as for each write that appends
+   * @throws EncodeError if the state contains something that cannot be sent, or is too long
+   */
+  encode(state: unknown, isChecked = false): Buffer {
+    if (isChecked) return checked((value) => this.encode(value), state);
     const writer = this.#writer ?? new ByteWriter(256);
     this.#writer = undefined;
     writer.position = 0;

@@ -19,10 +19,10 @@ export const alarmsIn = ({ alarms, moreAlarms, schedules }: SavedAlarms): SavedA
   ...(schedules && { schedules }),
 });
 
-export function firstAlarm({ alarms, moreAlarms = [] }: SavedAlarms): number | undefined {
+export function firstAlarm({ alarms, moreAlarms }: SavedAlarms): number | undefined {
   let first: number | undefined;
-  for (const [, atMs] of [...Object.entries(alarms), ...moreAlarms])
-    if (first === undefined || atMs < first) first = atMs;
+  for (const name in alarms) if (first === undefined || alarms[name]! < first) first = alarms[name];
+  for (const [, atMs] of moreAlarms ?? []) if (first === undefined || atMs < first) first = atMs;
   return first;
 }
 

@@ -6,8 +6,22 @@ import { EncodeError } from '../errors.ts';
 const LONG_ARRAY = 256;
 const NAMES_ONLY = { maxArrayLength: 0, depth: 0, customInspect: false, colors: false, showHidden: false };
 
+let isChecked = false;
+
+/** Calls `use` without the search. It must copy or encode a value that has passed the search before. */
+export function checked<T, R>(use: (value: T) => R, value: T): R {
+  const before = isChecked;
+  isChecked = true;
+  try {
+    return use(value);
+  } finally {
+    isChecked = before;
+  }
+}
+
 /** The answer holds only for an array without holes, so look for those too. */
 export function hasNames(array: readonly unknown[]): boolean {
+  if (isChecked) return false;
   const { length } = array;
   if (length === 0) {
     for (const key in array) if (Object.hasOwn(array, key)) return true;

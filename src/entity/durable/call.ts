@@ -160,7 +160,8 @@ export class Call implements MethodCall {
    * If this throws, the handler is undone, and `thrown` gets the error.
    */
   returned(result: unknown): unknown {
-    const [keyed, { transaction, gate }] = [this.#keyed, this.#owner.parts];
+    const keyed = this.#keyed;
+    const { transaction, gate } = this.#owner.parts;
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
@@ -259,7 +260,8 @@ export class Call implements MethodCall {
 
   /** Called after the undo. A `ReplyError` is a deliberate answer, and any other error is a failure. */
   thrown(error: unknown): undefined {
-    const [keyed, { parts }] = [this.#keyed, this.#owner];
+    const keyed = this.#keyed;
+    const { parts } = this.#owner;
     const isAnswer = error instanceof ReplyError;
     // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
     // never tried again after a refusal, and a late duplicate of it must start no run.
@@ -285,7 +287,8 @@ export class Call implements MethodCall {
 
   /** Cancels a child that `self.save()` has committed before the method threw. The parent gets the error. */
   #cancelCommittedRun(): void {
-    const [callId, { parts }] = [this.#run?.callId, this.#owner];
+    const callId = this.#run?.callId;
+    const { parts } = this.#owner;
     if (callId === undefined || this.#run!.isUndone || parts.gate.phase === 'failed') return;
     // If the error is lost, the parent repeats its call, finds this run, and waits for its outcome.
     const isAwaited = true;
@@ -367,7 +370,8 @@ export class Call implements MethodCall {
   /** Like `defer`, but even a send of an outbox waits for the answer. Beamish's own refusals use this. */
   deferAnyway(): Deferred {
     const deferred = this.#takeCaller();
-    const [keyed, { parts, unanswered }] = [this.#keyed, this.#owner];
+    const keyed = this.#keyed;
+    const { parts, unanswered } = this.#owner;
     if (keyed !== undefined) unanswered.begin(keyed);
     const answer = (outcome: Outcome, send: () => void): void => {
       const output: Output = {

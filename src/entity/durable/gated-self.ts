@@ -172,7 +172,8 @@ export class GatedSelf extends StateSelf {
   override exit(...args: [unknown] | [unknown, unknown]): never {
     // `exit(reason)` ends this process, whose `terminate` waits at the gate. `exit(pid, reason)` is a signal.
     if (args.length === 1) return super.exit(args[0]);
-    const [pid, reason] = [this.#process.system.genuine(args[0] as never), copyOf(args[1])];
+    const pid = this.#process.system.genuine(args[0] as never);
+    const reason = copyOf(args[1]);
     this.#checkAlive();
     return void this.#message(pid, () => super.exit(pid, reason)) as never;
   }

@@ -236,7 +236,8 @@ export class Delays {
   }
 
   restart(): void {
-    const [nowMs, wallMs] = [this.#clock.nowMs(), this.#clock.wallMs()];
+    const nowMs = this.#clock.nowMs();
+    const wallMs = this.#clock.wallMs();
     for (const delay of this.#delays) {
       this.#clock.clearTimeout(delay.timer);
       this.#startTimer(delay, Math.max(0, Math.min(delay.endMs - nowMs, delay.wallEndMs - wallMs)));

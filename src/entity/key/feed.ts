@@ -216,7 +216,8 @@ export class EventFeed<T> implements Feed<T> {
     const { before, after, ...others } = checkPlain('', options);
     const { limit = Infinity } = checkKeys('', others, ['before', 'after', 'limit']);
     if (limit !== Number.POSITIVE_INFINITY) checkInteger('limit', limit, 0, Number.MAX_SAFE_INTEGER);
-    const [start, end] = [parse('after', after ?? 0), parse('before', before ?? last + 1)];
+    const start = parse('after', after ?? 0);
+    const end = parse('before', before ?? last + 1);
     const oldest = Math.max(this.oldest, last - this.keep + 1);
     const isEndLost = end[1] !== '' && this.shared(...end) < end[0];
     let from = Math.max(oldest, this.shared(...start) + 1);

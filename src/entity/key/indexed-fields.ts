@@ -99,7 +99,8 @@ export class Fields {
     // The entries of format 7 have another tag, because they may hold the default of an omitted field.
     this.#upgradeTag = tagOf(`${version} ${upgrade} omits nothing`);
     for (const field of index.flat().sort()) {
-      const [stored, value] = [tagOf(field), this.#defaults[field]];
+      const stored = tagOf(field);
+      const value = this.#defaults[field];
       this.#tags.set(field, { stored, byDefault: `${stored}=${tagOf(textOf(value) ?? sortedAs(value))}` });
     }
     const orders = index.flatMap((one) => [one].flat().map((_, at, fields) => fields.slice(0, at + 1)));
@@ -127,7 +128,8 @@ export class Fields {
 
   /** Returns the whole state, which must not be changed. @throws Error if `upgrade` fails */
   loaded(key: string, envelope: Envelope): Where {
-    const [{ state, deleted }, { options }] = [this.#stored(key, envelope), this.#definition];
+    const { state, deleted } = this.#stored(key, envelope);
+    const { options } = this.#definition;
     return options.state === undefined ? state! : withDefaults(state && { ...state }, options, deleted);
   }
 
@@ -183,7 +185,8 @@ export class Fields {
       const text = textOf(valueIn(field));
       if (text !== undefined) terms.push(termOf(this.#definition.name, field, text));
     }
-    const [places, end] = [[] as Ordered[], bytesOfKey(key)];
+    const places = [] as Ordered[];
+    const end = bytesOfKey(key);
     for (const [order, tag] of this.#orderTags) {
       signature += ` ${tag}`;
       places.push(this.startOf(order, valueIn) + stemOf(sortedAs(valueIn(order.at(-1)!))) + end);

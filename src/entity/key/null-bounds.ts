@@ -16,7 +16,8 @@ export const NULL_CURE =
  */
 export function isBelowByNull(lowest: TableKey, from: unknown, to: unknown): boolean {
   if (to === undefined || from === null) return false;
-  const [parts, bound] = [partsOf(lowest), partsOf(to)];
+  const parts = partsOf(lowest);
+  const bound = partsOf(to);
   if (!parts.includes(null)) return false;
   const at = parts.findIndex((part, index) => encodePart(part) !== encodePart(bound[index]));
   return parts[at] === null && partsOf(from)[at] === undefined;

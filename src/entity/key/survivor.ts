@@ -55,7 +55,9 @@ export function survivor(
 
 /** Calls the option `merge`. If it fails, only one state is lost. */
 function mergeStates(ours: Envelope, others: Envelope, { key, options, report }: Rules): unknown {
-  const [mine, theirs, { merge }] = [ours.state, others.state, options];
+  const mine = ours.state;
+  const theirs = others.state;
+  const { merge } = options;
   if (merge === undefined) return mine;
   let why: string | undefined;
   try {
@@ -98,7 +100,8 @@ function merged(
   if (options.merge === undefined) return mine.isFenced === true ? theirs : mine;
   if (mine.lists?.isAbsent) return withReceiptsOf(theirs, mine);
   if (theirs.lists?.isAbsent) return withReceiptsOf(mine, theirs);
-  const [ours, others] = [upgraded(mine, options, key)!, upgraded(theirs, options, key)!];
+  const ours = upgraded(mine, options, key)!;
+  const others = upgraded(theirs, options, key)!;
   // A process that was replaced has not seen the latest changes of the alarms.
   const current = ours.isFenced ? others : ours;
   const alarms = !ours.isFenced === !others.isFenced ? mergeAlarms(ours, others) : alarmsIn(current);

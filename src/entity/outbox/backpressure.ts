@@ -126,7 +126,8 @@ export function waitInLine(
   delivery: Delivery & { readonly signal: AbortSignal },
   first: BeamishError,
 ): Promise<unknown> {
-  const [{ clock }, { signal, sinceMs, timeout = DELIVERY_MS }] = [system, delivery];
+  const { clock } = system;
+  const { signal, sinceMs, timeout = DELIVERY_MS } = delivery;
   // `deliver` gives each call this id, and the receiver lists its deferred calls by it.
   const id = Once.idOf('durable', delivery.id);
   const startMs = clock.nowMs();

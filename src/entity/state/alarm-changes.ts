@@ -30,7 +30,7 @@ export class AlarmChanges implements Part {
   }
 
   remove(): void {
-    this.#add(() => this.#alarms.clear());
+    if (this.hasChanges || this.#alarms.saved() !== undefined) this.#add(() => this.#alarms.clear());
   }
 
   savepoint(): () => void {

@@ -25,7 +25,8 @@ export function detached(
   let { object, values, inner } = shadow;
   let isFilled = true;
   for (let at = 0; at < (inner?.length ?? 0); at += 1) {
-    const [one, old] = [inner![at], before?.inner?.[at]];
+    const one = inner![at];
+    const old = before?.inner?.[at];
     if (one === undefined || one === old) continue;
     const next = detached(one, old, needsCopy, originals);
     if (next === one) continue;

@@ -209,7 +209,8 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   /** For a commit point. */
   writeRows(): void {
     this.#pages ??= { start: this.first, first: this.first, last: this.first - 1 };
-    const [rows, pages] = [this.#rows!, this.#pages];
+    const rows = this.#rows!;
+    const pages = this.#pages;
     const count = this.last - this.committed + ROWS_PER_COMMIT;
     for (const end = Math.min(this.last, pages.last + count); pages.last < end; pages.last += 1) {
       const number = pages.last + 1;

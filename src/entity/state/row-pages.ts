@@ -50,7 +50,8 @@ export function pageOf(rows: SortedMap<unknown>, listing: Listing): RowPage {
 
 /** Returns how many stored rows may be needed: one more for each that a change may have deleted. */
 function sizeOfPage(changes: SortedMap<Change>, listing: Listing): number {
-  let [size, kept] = [listing.limit, 0];
+  let size = listing.limit;
+  let kept = 0;
   for (const { value } of entriesIn(changes, listing)) {
     if (value.value === DELETED) size += 1;
     else kept += 1;

@@ -181,7 +181,9 @@ export class Rows implements Part {
   }
 
   savepoint(): () => void {
-    const [live, hadChanges, bytes] = [this.#live, this.hasChanges, this.#bytes.live];
+    const live = this.#live;
+    const hadChanges = this.hasChanges;
+    const bytes = this.#bytes.live;
     return () => {
       this.#live = hadChanges ? live : this.#committed;
       this.#bytes.live = bytes;

@@ -323,7 +323,8 @@ export function isEqual(one: Shadow, other: Shadow): boolean {
   if (one.prototype !== other.prototype) return false;
   if (kind === 'bytes' || kind === 'other') return (values[0] as Buffer).equals(other.values[0] as Buffer);
   return values.every((value, at) => {
-    const [mine, theirs] = [inner?.[at], other.inner?.[at]];
+    const mine = inner?.[at];
+    const theirs = other.inner?.[at];
     return (
       keys[at] === other.keys[at] && (mine && theirs ? isEqual(mine, theirs) : is(value, other.values[at]))
     );

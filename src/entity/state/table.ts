@@ -140,7 +140,8 @@ export function tableIn(rows: Rows, owner: TableOwner, name: string): Table<unkn
       return read({ from, to: justAfter(from), reverse: false, limit: 1 }, ([row]) => copyAgain(row?.value));
     },
     set: (key, value) => {
-      const [encoded, copy] = [keyOf(key), storable(value, 'value')];
+      const encoded = keyOf(key);
+      const copy = storable(value, 'value');
       change(() => {
         owner.tableWatcher?.changes({ type: 'set', table: name, key: encoded });
         rows.set(name, encoded, copy);

@@ -185,7 +185,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    * | `thrown`: the body has got it | its children, and all steps, calls and results, which may compensate |
    */
   get #areStepsOver(): boolean {
-    const [{ end }, { children }] = [this, this.#run];
+    const { end } = this;
+    const { children } = this.#run;
     if (end === undefined) return false;
     // After `self.remove()`, the open steps end anyway. The run then ends as an uncancelled
     // one, so that its caller gets the outcome.
@@ -255,7 +256,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   #give(step: StepRecord): void {
-    const [wait, end] = [this.waits.get(step.index)!, step.end!];
+    const wait = this.waits.get(step.index)!;
+    const end = step.end!;
     this.waits.delete(step.index);
     this.#withAttempts.delete(step.index);
     this.scopes?.removeWait(wait);
@@ -327,7 +329,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #standInFor(label: string, { why, isArray }: Unstored): object {
     return standIn(isArray, () => {
       const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
-      const [error, user] = [new TypeError(text), currentOrigin()];
+      const error = new TypeError(text);
+      const user = currentOrigin();
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its
       // attempt is given up. A step of another run can get the stand-in through a shared variable, and just
       // fails.
@@ -394,7 +397,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    */
   unhandledRejection(error: unknown): void {
     const text = 'a function that the body has not awaited has thrown';
-    const [{ name }, { parts, system }] = [this.#run.head, this.#owner];
+    const { name } = this.#run.head;
+    const { parts, system } = this.#owner;
     if (endingErrorOf(error) !== undefined) {
       this.#unawaited.helperFailed(error);
       // Node.js reports the rejections of the last turn only after that turn's commit point.

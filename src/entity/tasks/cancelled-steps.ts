@@ -167,7 +167,8 @@ export class CancelledSteps {
 
   /** Ends the parked steps of each canceller that has no other wait inside. This can make the run stuck. */
   throwWhereIdle(): void {
-    const [{ waits, scopes }, { size }] = [this.#body, this.#parkedForRun];
+    const { waits, scopes } = this.#body;
+    const { size } = this.#parkedForRun;
     // The body goes on without a result, and may begin a cleanup.
     if (scopes?.leaving !== undefined) return;
     for (const scope of this.#toCheck) {
@@ -202,7 +203,8 @@ export class CancelledSteps {
 
   #throwInScope({ record: { index }, parked }: Scope): void {
     const record = this.#run.steps[index]!;
-    const [phase, scope] = [scopePhaseOf(record), `the scope "${labelOf(record)}"`];
+    const phase = scopePhaseOf(record);
+    const scope = `the scope "${labelOf(record)}"`;
     if (phase === 'cancelling') this.#run.changeScope(index, { type: 'throw' });
     else if (phase === 'cancelled')
       this.#logSkipped(

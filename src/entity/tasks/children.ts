@@ -80,7 +80,8 @@ export function attemptOfCall(
     timeout: plan.retry.timeout,
   };
   const call = async (signal: AbortSignal): Promise<unknown> => {
-    const [caller, attempt] = [callerOn(system), { ...delivery, signal }];
+    const caller = callerOn(system);
+    const attempt = { ...delivery, signal };
     try {
       return await deliver(system, caller, plan, attempt);
     } catch (error) {

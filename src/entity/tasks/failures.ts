@@ -44,7 +44,9 @@ export function logFailure(
   { error }: Failure,
   pauseMs: number | undefined,
 ): void {
-  const [{ system, parts }, task, label] = [owner, run.head.name, labelOf(step)];
+  const { system, parts } = owner;
+  const task = run.head.name;
+  const label = labelOf(step);
   const next = pauseMs === undefined ? 'has no retries left' : `is retried in ${Math.round(pauseMs)} ms`;
   const hasTime = error instanceof RetryAfterError && isTimestamp(error.ms, parts.nowMs);
   const why = hasTime ? ` (RetryAfterError takes a duration, and ${error.ms} is a time)` : '';

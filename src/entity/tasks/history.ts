@@ -51,7 +51,8 @@ export function remember(
     ...(hasInput && { input: inputOf(record, endedRuns(feeds, name), overlap === 'queue') }),
   };
   const past = steps.slice(-KEPT_STEPS).map((step): PastStep => {
-    const [kind, { beganMs, failures = 0, end: stepEnd }] = [kindOf(step), step];
+    const kind = kindOf(step);
+    const { beganMs, failures = 0, end: stepEnd } = step;
     // `failures` lacks the attempt that has ended the step.
     const hasLast = stepEnd?.outcome === 'value' || stepEnd?.outcome === 'error';
     const attempts = hasAttempts(kind) ? failures + Number(hasLast) : 0;

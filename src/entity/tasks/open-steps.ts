@@ -94,7 +94,8 @@ export class OpenSteps {
 
   /** Ends the waits that are over, prepares the attempts that are due, and sets the status of the run. */
   settle(): void {
-    const [run, { body, attempts }] = [this.#run, this];
+    const run = this.#run;
+    const { body, attempts } = this;
     this.#lookAtSteps();
     if (this.#isClosed) return;
     // A run that closes without a wait still needs its last turn.
@@ -110,7 +111,9 @@ export class OpenSteps {
   }
 
   #lookAtSteps(): void {
-    const [run, { body }, { parts }] = [this.#run, this, this.#owner];
+    const run = this.#run;
+    const { body } = this;
+    const { parts } = this.#owner;
     const { nowMs } = parts;
     const isBehind = body.unvisited !== undefined;
     // These two add to `run.touched`, and so must come before the agenda's `take`.
@@ -198,7 +201,8 @@ export class OpenSteps {
 
   /** Returns the scopes, and the open steps that may go on while the body is behind its record. */
   #chooseWhileBehind(): StepRecord[] {
-    const [run, { body }] = [this.#run, this];
+    const run = this.#run;
+    const { body } = this;
     // The steps that may not go on must neither wake the key nor get a cancellation.
     this.#agenda = new Agenda(run);
     this.#cancelled?.unparkAll();
@@ -232,7 +236,8 @@ export class OpenSteps {
 
   /** Returns whether a cancellation stops this open step. Call this only for a step that has a wait. */
   #stopIfCancelled(step: StepRecord): boolean {
-    const [run, { index }] = [this.#run, step];
+    const run = this.#run;
+    const { index } = step;
     const by = cancellerOf(run, step);
     if (by === undefined) return false;
     // A new step is `running` from the start, so the next process would take it for an interrupted one.

@@ -95,7 +95,8 @@ export class Scope {
    * cancellation, this scope's timeout, and any other cancellation that the function has thrown.
    */
   error(): unknown {
-    const [{ error }, { fromOutside, record }] = [this.end!, this];
+    const { error } = this.end!;
+    const { fromOutside, record } = this;
     if (this.phase === 'passing') return error;
     // A function that has seen a cancellation may answer it with an error of its own.
     const isOwn = error !== undefined && !isCancellation(endingErrorOf(error));

@@ -51,7 +51,8 @@ export function framesOf(error: Error): string | undefined {
 export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefined {
   if (!isError(error)) return undefined;
   const stack = kind === 'step' ? framesOf(error) : undefined;
-  const [message, code] = [short(messageOf(error)), codeOf(error)];
+  const message = short(messageOf(error));
+  const code = codeOf(error);
   return {
     name: line(nameOf(error)),
     ...(code !== undefined && { code }),

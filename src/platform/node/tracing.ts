@@ -92,6 +92,8 @@ class OpenTelemetryTracing implements Tracing {
   ): unknown {
     const { context, trace, SpanStatusCode } = this.#api;
     const span = this.#tracer.startSpan(name, options, parent as Context);
+    // Without an SDK, no span has an id.
+    if (!this.#api.isSpanContextValid(span.spanContext())) return run();
     const end = (value: unknown): unknown => {
       span.end();
       return value;

@@ -3,6 +3,7 @@ import { hash } from 'node:crypto';
 import { isPlain } from '../../checks.ts';
 import { isDate, isMap, isSet, isUint8Array } from '../../term/built-ins.ts';
 import { Atom, AtomMap, Float, inspectTerm, Tuple } from '../../term/index.ts';
+import { isAppended } from '../appended.ts';
 import { open } from '../envelope.ts';
 import type { DueColumns } from './due-runs.ts';
 
@@ -14,7 +15,9 @@ export const idOf = (text: string): string => hash('sha256', JSON.stringify(text
  * hexadecimal digits. All other characters stay as they are.
  */
 export const toText = (text: string): string =>
-  text.replace(/[\0\ufffd\p{Cs}]/gu, (one) => `\ufffd${one.charCodeAt(0).toString(16).padStart(4, '0')}`);
+  /[\0\ud800-\ufffd]/.test(text)
+    ? text.replace(/[\0\ufffd\p{Cs}]/gu, (one) => `\ufffd${one.charCodeAt(0).toString(16).padStart(4, '0')}`)
+    : text;
 
 export const fromText = (text: string): string =>
   text.replace(/\ufffd(.{4})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
@@ -67,7 +70,8 @@ const MAX_DEPTH = 100;
 
 /** Returns the JSON for the column `state`: the entity's own state, without its alarms, version and feeds. */
 export function copyOf(stored: unknown, bytes: number): string | undefined {
-  return bytes > MAX_COPIED_BYTES ? undefined : jsonOf(open(stored)?.state, 0);
+  if (bytes > MAX_COPIED_BYTES) return undefined;
+  return jsonOf((isAppended(stored) ? stored : open(stored))?.state, 0);
 }
 
 const stringOf = (text: string): string =>

@@ -11,7 +11,7 @@ import { isAbsent, isAppended } from '../appended.ts';
 import { StateCodec } from '../state-codec.ts';
 import { isFinished } from '../sweeper.ts';
 import type { Database } from './database.ts';
-import { expiryOf, listsIn, withInline } from './inline.ts';
+import { expiryOf, inlineField, listsIn } from './inline.ts';
 import { withLongNames, withShortNames } from './short-names.ts';
 import { binaryArray, idArray } from './statement.ts';
 
@@ -51,7 +51,7 @@ function swept(
       const left = { events, receipts: receipts?.filter((one) => one[1] > untilMs) };
       const wasOpenedAgain = row.number === 0;
       if (isAbsent(head) && isFinished(head) && !wasOpenedAgain && left.receipts?.length === 0) return {};
-      return { bytes: codec.encode(withShortNames(withInline(head, left))), expiry: expiryOf(left) };
+      return { bytes: codec.encode(withShortNames(head, inlineField(left))), expiry: expiryOf(left) };
     }
   } catch {
     // Whoever opens or reads the key learns that it is damaged.

@@ -122,7 +122,8 @@ function appendedEvents(known: readonly EncodedEvent[], { feeds, events }: Given
 
 function appendedReceipts(known: readonly EncodedReceipt[], given: Given): readonly EncodedReceipt[] {
   if (known.length === 0) return given.receipts;
-  const kept = known.filter(([, untilMs]) => untilMs > given.savedMs);
+  const kept = known.filter((one) => one[1] > given.savedMs);
+  if (given.receipts.length === 0) return kept;
   return [...new Map([...kept, ...given.receipts].map((one) => [one[0], one])).values()];
 }
 
@@ -146,10 +147,14 @@ export function inlineOf({ events, receipts }: Lists, isLarge: boolean): Lists {
   return { events: ifShort(events, most), receipts: ifShort(receipts, most) };
 }
 
-export function withInline(head: Head, { events, receipts }: Lists): StoredHead {
-  const bytesOf = (list: Lists[keyof Lists]) => list?.map((one) => Buffer.from(one[2], 'base64')) ?? null;
-  return { ...head, inline: [bytesOf(events), bytesOf(receipts)] };
-}
+const bytesOf = (list: Lists[keyof Lists]): Buffer[] | null =>
+  list?.map((one) => Buffer.from(one[2], 'base64')) ?? null;
+
+/** Returns the field `inline` of a `StoredHead`. */
+export const inlineField = ({ events, receipts }: Lists): NonNullable<StoredHead['inline']> => [
+  bytesOf(events),
+  bytesOf(receipts),
+];
 
 /** Returns the column `expiry`: when the first inline receipt expires. */
 export const expiryOf = ({ receipts }: Lists): number | undefined =>
@@ -164,6 +169,7 @@ export const expiryOf = ({ receipts }: Lists): number | undefined =>
  */
 export function listRows(before: KnownLists, given: Given, whole: Lists, inline: Lists): ListRows {
   const untouched = before.withoutRows & bitsOf(inline);
+  if (untouched === BOTH) return {};
   const events = (): ListRows => {
     if (whole.events === undefined)
       return { firsts: given.feeds.map(({ first }) => first), events: given.events };

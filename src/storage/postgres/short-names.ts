@@ -16,9 +16,14 @@ interface Packing {
   unpack(packed: never, savedMs: number): unknown;
 }
 
+interface Field {
+  readonly letter: string;
+  readonly packed: readonly [letter: string, packing: Packing] | undefined;
+}
+
 interface Names {
-  readonly short: ReadonlyMap<string, string>;
-  readonly packed: ReadonlyMap<string, readonly [letter: string, packing: Packing]>;
+  /** By name. A field with null is left out. */
+  readonly short: ReadonlyMap<string, Field | null>;
   /** By letter. */
   readonly long: ReadonlyMap<string, readonly [name: string, packing?: Packing]>;
 }
@@ -47,13 +52,17 @@ const oneOf = (...words: readonly unknown[]): Packing => ({
 function namesOf(
   letters: Readonly<Record<string, string>>,
   packings: Readonly<Record<string, readonly [letter: string, packing: Packing]>>,
+  omitted: readonly string[] = [],
 ): Names {
-  const short = new Map(Object.entries(letters));
-  const packed = new Map(Object.entries(packings));
+  const short = new Map<string, Field | null>(omitted.map((name) => [name, null]));
   const long = new Map<string, readonly [string, Packing?]>();
-  for (const [name, letter] of short) long.set(letter, [name]);
-  for (const [name, [letter, packing]] of packed) long.set(letter, [name, packing]);
-  return { short, packed, long };
+  for (const [name, letter] of Object.entries(letters)) {
+    const packed = packings[name];
+    short.set(name, { letter, packed });
+    long.set(letter, [name]);
+    if (packed !== undefined) long.set(packed[0], [name, packed[1]]);
+  }
+  return { short, long };
 }
 
 const HEAD = namesOf(
@@ -68,6 +77,7 @@ const HEAD = namesOf(
     isFinished: 'F',
   },
   { receiptsUntilMs: ['R', TIME] },
+  ['events', 'receipts'],
 );
 const RUN = namesOf(
   {
@@ -103,14 +113,15 @@ const RECEIPT = namesOf(
   { outcome: ['O', oneOf('begun', 'answer', 'error')] },
 );
 
-function shortened(record: object, { short, packed }: Names, savedMs: number): Record<string, unknown> {
+function shortened(record: object, { short }: Names, savedMs: number): Record<string, unknown> {
   const result: Record<string, unknown> = {};
-  for (const name of Object.keys(record)) {
+  for (const name in record) {
+    const field = short.get(name);
+    if (field === null) continue;
     const value: unknown = record[name as never];
-    const form = packed.get(name);
-    const less = form?.[1].pack(value, savedMs);
-    if (less === undefined) result[short.get(name) ?? name] = value;
-    else result[form![0]] = less;
+    const less = field?.packed?.[1].pack(value, savedMs);
+    if (less === undefined) result[field?.letter ?? name] = value;
+    else result[field!.packed![0]] = less;
   }
   return result;
 }
@@ -125,23 +136,25 @@ function restored<T extends object>(record: T, { long }: Names, savedMs: number)
   return result as T;
 }
 
-export function withShortNames(head: Head): object {
+/** Leaves out the events and receipts of a whole value. @param inline - the field of a `StoredHead` */
+export function withShortNames(head: Head, inline?: unknown): object {
   const { savedMs } = head;
   const short = shortened(head, HEAD, savedMs);
-  if (head.tasks) short[HEAD.short.get('tasks')!] = head.tasks.map((run) => shortRun(run, savedMs));
+  if (head.tasks) short.t = head.tasks.map((run) => shortRun(run, savedMs));
+  if (inline) short.i = inline;
   return short;
 }
 
 function shortRun(run: StoredTask, savedMs: number): object {
   const short = shortened(run, RUN, savedMs);
-  short[RUN.short.get('steps')!] = run.steps.map((step) => shortened(step, STEP, savedMs));
+  short.S = run.steps.map((step) => shortened(step, STEP, savedMs));
   return short;
 }
 
 /** @param stored - the decoded column `bytes`, which may be a bare state */
 export function withLongNames(stored: unknown): unknown {
   if (!isAppended(stored)) return stored;
-  const savedMs: number = Reflect.get(stored, HEAD.short.get('savedMs')!);
+  const savedMs: number = Reflect.get(stored, HEAD.short.get('savedMs')!.letter);
   const head = restored(stored, HEAD, savedMs);
   const tasks = head.tasks?.map((short) => {
     const task = restored(short, RUN, savedMs);

@@ -123,10 +123,11 @@ export class RoundTrip {
   handleDataRow({ fields: texts }: { readonly fields: readonly (string | null)[] }): void {
     if (this.#fields.length === 0) return;
     const row: Row = {};
-    for (const [at, { name, dataTypeID }] of this.#fields.entries()) {
-      const [text = null, parse] = [texts[at], PARSERS[dataTypeID]];
+    this.#fields.forEach(({ name, dataTypeID }, at) => {
+      const text = texts[at] ?? null;
+      const parse = PARSERS[dataTypeID];
       row[name] = text === null || parse === undefined ? text : parse(text);
-    }
+    });
     this.#rows.push(row);
   }
 
@@ -164,31 +165,30 @@ function parameterOf(value: unknown): Buffer | string | null {
 }
 
 function elementOf(value: unknown): string {
-  if (typeof value === 'string') return `"${value.replace(/["\\]/g, '\\$&')}"`;
-  return String(value ?? 'NULL');
+  if (typeof value !== 'string') return `${value ?? 'NULL'}`;
+  return `"${/["\\]/.test(value) ? value.replace(/["\\]/g, '\\$&') : value}"`;
 }
 
 /** Returns a `bytea[]` or `text[]` in the binary format, which needs no escapes. */
 export function binaryArray(
   type: 'bytea' | 'text',
   elements: readonly (Buffer | string | undefined)[],
+  encoding: 'utf8' | 'base64' = 'utf8',
 ): Buffer {
   let size = 20;
-  for (const element of elements) size += 4 + (element === undefined ? 0 : Buffer.byteLength(element));
+  for (const element of elements)
+    size += 4 + (element === undefined ? 0 : Buffer.byteLength(element, encoding));
   const bytes = Buffer.allocUnsafe(size);
   let at = 0;
   // One dimension, NULL may occur, the type, the length, the first index.
   for (const number of [1, 1, TYPES[type], elements.length, 1]) at = bytes.writeInt32BE(number, at);
   for (const element of elements) {
-    const length = typeof element === 'string' ? bytes.write(element, at + 4) : element?.copy(bytes, at + 4);
+    if (typeof element === 'object') bytes.set(element, at + 4);
+    const length = typeof element === 'string' ? bytes.write(element, at + 4, encoding) : element?.length;
     at = bytes.writeInt32BE(length ?? -1, at) + (length ?? 0);
   }
   return bytes;
 }
 
 /** Returns a `bytea[]` of ids, which are in Base64. */
-export const idArray = (ids: readonly string[]): Buffer =>
-  binaryArray(
-    'bytea',
-    ids.map((id) => Buffer.from(id, 'base64')),
-  );
+export const idArray = (ids: readonly string[]): Buffer => binaryArray('bytea', ids, 'base64');

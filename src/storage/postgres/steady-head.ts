@@ -26,10 +26,10 @@ const FIRST_FIELD = 'receiptsUntilMs';
 
 export function steadyHead(
   codec: StateCodec,
-  { receiptsUntilMs, savedMs, feeds, ...others }: Head,
+  { receiptsUntilMs, savedMs, feeds, ...others }: Head & { readonly inline: unknown },
 ): { readonly bytes: Buffer; readonly tail: EncodedEvent } {
   // A feed's name may contain the first field's name. So the place to cut is found in a tail without names.
-  const bytes = codec.encode({ ...others, receiptsUntilMs: 0, savedMs: 0, feeds: [] });
+  const bytes = codec.encode({ ...others, receiptsUntilMs: 0, savedMs: 0, feeds: [] }, true);
   const exact = codec.encode({ receiptsUntilMs, savedMs, feeds });
   const tail = exact.toString('base64', exact.indexOf(FIRST_FIELD));
   return { bytes, tail: [TAIL_FEED, bytes.lastIndexOf(FIRST_FIELD), tail] };

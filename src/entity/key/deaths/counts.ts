@@ -281,7 +281,8 @@ export class DeathCounts {
   #end(trial: Trial, outcome: Outcome): void {
     const { id, phase, blame } = trial;
     const { mark, system, turns } = this.#watch;
-    const [marks, hasMark] = [this.#marksOf(id), phase !== 'waiting'];
+    const marks = this.#marksOf(id);
+    const hasMark = phase !== 'waiting';
     if (!this.#isOpen(trial) || (hasMark && marks.at(-1) !== mark))
       throw new Error(`the trial of ${id} has ended already, or has lost its mark`);
     this.#trials.delete(id);

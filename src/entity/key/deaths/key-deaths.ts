@@ -49,7 +49,8 @@ export class KeyDeaths {
    * shard (`claimedMs`) may have ended the OS process of the last host, so it starts with one death.
    */
   load(loaded: Envelope): void {
-    const [{ storage, alarms }, { key }] = [this.#owner, this.#life];
+    const { storage, alarms } = this.#owner;
+    const { key } = this.#life;
     if (loaded.deaths !== undefined) this.useCounts(loaded.deaths);
     for (const [alarm, atMs] of entriesOf(loaded)) {
       // An alarm with failed attempts has already rung on this host, and the OS process has survived.
@@ -103,7 +104,8 @@ export class KeyDeaths {
 
   /** Runs the handler of an alarm, so that an end of the OS process can be blamed on that alarm. */
   watch(alarm: string, handler: () => unknown): unknown {
-    const [{ deathWatch }, work] = [this.#owner, { alarm }];
+    const { deathWatch } = this.#owner;
+    const work = { alarm };
     // An alarm that has not asked for admission has no mark, but still needs a blame.
     this.#lastAlarm = this.counts?.begin(work) ?? deathWatch.newBlame(this.#life.fullKey, work);
     return deathWatch.run(this.#lastAlarm, handler);
@@ -136,7 +138,8 @@ export class KeyDeaths {
    * its count when it gets a new time, because a setup may set that time at each start.
    */
   alarmsChanged(alarms: Alarms | undefined): void {
-    const [{ stuckAlarms }, { key }] = [this.#owner.alarms, this.#life];
+    const { stuckAlarms } = this.#owner.alarms;
+    const { key } = this.#life;
     this.counts?.forget((id) => {
       // The id of a step has no alarm in it, and its count stays.
       const name = alarmIn(id);

@@ -84,7 +84,8 @@ export const collectionView = (isMap: boolean): object =>
 export function refill(view: Collection): void {
   const { source, viewer } = collectionOf(view);
   const methods = (view instanceof Map ? Map : Set).prototype as Map<unknown, unknown>;
-  const [keys, values] = [methods.keys.call(view), methods.values.call(view)];
+  const keys = methods.keys.call(view);
+  const values = methods.values.call(view);
   let isSame = Reflect.get(methods, 'size', view) === source.size;
   source.forEach((value, key) => {
     isSame &&=

@@ -234,7 +234,8 @@ export class Access implements HandlerWatcher {
   /** The output may show a change of the running handler, so it shares the fate of that change. */
   #holdForReader(output: Output): void {
     const { life, gate, handlers } = this.owner;
-    const [site, cure] = [here(), USE_BIND];
+    const site = here();
+    const cure = USE_BIND;
     const what = `has sent a message that has waited ${LONG_WAIT_MS / 1_000} s for a running handler`;
     handlers.ifItLasts(
       'message',
