@@ -117,7 +117,7 @@ it('this release writes format 8 for all that work, and names the idempotency ke
   const runs = shapes
     .flatMap(({ tasks }) => tasks)
     .filter(({ status }) => !['done', 'failed'].includes(status));
-  expect(runs.map(({ hasNamedKeys }) => hasNamedKeys)).toEqual(Array(17).fill(true));
+  expect(runs.map(({ rules }) => rules)).toEqual(Array(17).fill(2));
 });
 
 it('files() opens a folder of format 7, and its work goes on', () => expectGoldenTrips(goldenFolder()));

@@ -20,7 +20,7 @@ export const EARLIER_ABSENT_MARKS = ['absent', 'absent 6'] as const;
 export const EARLIER_MARKS = [3, 4, 5, 6, 7] as const;
 
 /**
- * Returns the idempotency key of a step whose run has begun without `hasNamedKeys`. An outside service may
+ * Returns the idempotency key of a step whose run has begun without named keys. An outside service may
  * have seen that key, so the run keeps this formula to its end.
  */
 export const positionalStepKey = (run: string, index: number): string => `${run}-${index}`;

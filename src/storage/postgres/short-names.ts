@@ -89,6 +89,7 @@ const RUN = namesOf(
     wakeMs: 'w',
     awaitsSlot: 'q',
     hasNamedKeys: 'k',
+    rules: 'v',
     args: 'a',
     steps: 'S',
   },
