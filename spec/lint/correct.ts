@@ -35,6 +35,9 @@ export const CORRECT: readonly string[] = [
   inBody("const race = () => Promise.race([step('a', f), step('b', f)]); await scope('s', race);"),
   inBody("await scope('s', () => Promise.allSettled([step('a', f)]));"),
   inBody(
+    "try { await Promise.all([step('a', f), step('b', f)]); } finally { await scope('u', () => step('c', f), { shield: true }); }",
+  ),
+  inBody(
     "await step('a', async () => { try { await Promise.race([a(), b()]); } catch (e) { return e instanceof No; } });",
   ),
   inBody(

@@ -120,10 +120,10 @@ export const MISTAKES: readonly (readonly [rule: string, cure: string, programs:
     'inside the try',
     [
       inBody(
-        "const all = []; all.push(step('a', f)); try { await Promise.all(all); } finally { await scope('u', () => step('b', f), { shield: true }); }",
+        "const all = []; all.push(step('a', f)); try { await Promise.all(all); } finally { await scope('u', () => update('b', () => self.outbox(to).undo()), { shield: true }); }",
       ),
       inBody(
-        "await scope('s', async () => { try { await Promise.all([step('a', f), step('b', f)]); } finally { await scope('u', () => step('c', f), { shield: true }); } });",
+        "await scope('s', async () => { try { await Promise.all([step('a', f), step('b', f)]); } catch (e) { if (e.code !== 'NO') throw e; await step('c', f); } });",
       ),
     ],
   ],

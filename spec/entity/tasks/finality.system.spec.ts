@@ -356,13 +356,6 @@ it('a retry goes on although the turn that became stuck had begun more steps', a
   expect([(await w.look()).status, w.done]).toEqual(['done', ['ada']]);
 });
 
-it('the log names a step with only a catch() that the return of its scope cancels', async () => {
-  const undo = (c: Any) => c.fail('refund').catch(() => {}) && c.work('mail', 50);
-  expect((await play((c) => c.scope('undo', () => undo(c), { shield: true }))).codes).toEqual([
-    'STEP_NOT_AWAITED',
-  ]);
-});
-
 it('the steps of a loop have different idempotency keys', async () => {
   const body = async ({ step, effect }: Any) => {
     for (const who of ['ada', 'ben', 'cy']) await step('pay', effect(who));

@@ -41,7 +41,7 @@ import { currentOrigin } from '../key/origins.ts';
 import { type BodyChecks, strictChecksOf } from '../key/strict-hooks.ts';
 import { addressIn, DELIVERY_MS, methodsAt } from '../outbox/delivery.ts';
 import { TaskBodyScope } from '../state/scopes.ts';
-import { Cancelled, type Cause, cancellation } from './cancellation.ts';
+import { Cancelled, type Cause, cancellation, isCancellation } from './cancellation.ts';
 import { hasOtherReceiver, otherReceiver } from './children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from './definition.ts';
 import type { AddedOptions, RetryOptions, ScopeOptions, StepOptions, TaskContext } from './interface.ts';
@@ -99,6 +99,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #updates: Updates;
   readonly #unawaited = new UnawaitedSteps();
   readonly #strict: BodyChecks | undefined;
+  /** Whether a step, an update or a scope has failed since the body began to take its last result. */
+  #hasGotError = false;
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
 
@@ -250,6 +252,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #giveNext(): void {
     const scope = this.scopes?.leaving;
+    this.#hasGotError = false;
     if (scope !== undefined) this.#leave(scope);
     // `#order` knows only steps that have ended, and that have a wait.
     else this.#give(this.#order.takeNext(this.unvisited));
@@ -286,6 +289,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const error = this.scopes!.leave(scope);
     if (error === undefined) scope.pending.resolve(scope.end!.value);
     else {
+      this.#hasGotError = !isCancellation(error);
       this.#unawaited.excuseWaits();
       if (scope.hasTimedOut && error !== scope.end!.error) this.thrownBy = labelOf(scope.record);
       this.#reject(scope.record, scope.pending, error);
@@ -321,6 +325,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.#noteError(step);
+    this.#hasGotError = true;
     // The step has used up its attempts, or has thrown a `ReplyError`.
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyAgain(value as ReplyParts));
   }
@@ -462,11 +467,14 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const record = this.#visit('scope', name, { oldRuns: 'run' }, ms, isShield);
     if (record === undefined) return never();
     this.scopes ??= new Scopes();
-    const pending = new Pending(record.given, this.scopes.current?.pending);
+    const pending = new Pending(record.given, this.scopes.current?.pending, this.#run.head.rules);
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
-    this.scopes.enter(record, pending, (scope) => void this.#runInScope(scope, run));
+    this.scopes.enter(record, pending, (scope) => {
+      scope.awaitsSiblings = record.isShield === true && this.#hasGotError && this.#withAttempts.size > 0;
+      void this.#runInScope(scope, run);
+    });
     return pending.promise;
   };
 
@@ -492,7 +500,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
-    const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan);
+    const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan, this.#run.head.rules);
     this.waits.set(step.index, wait);
     this.scopes?.addWait(wait);
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);

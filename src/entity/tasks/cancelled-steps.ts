@@ -26,7 +26,7 @@ import type { Run } from './run.ts';
 import { warnOfRun } from './run-warnings.ts';
 import { type Canceller, cancellerOf, scopePhaseOf } from './scope-machine.ts';
 import { findOutwards, type Scope } from './scopes.ts';
-import { awaitsChild, hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
+import { awaitsChild, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
 
 /** A loop that catches each cancellation would never end. One process stops it after this many rounds. */
 const MAX_THROWS = 10_000;
@@ -113,18 +113,8 @@ export class CancelledSteps {
   /** Cancels the leftovers of a scope whose function has ended, unless that has happened before. */
   #close(scope: Scope, record: StepRecord): void {
     if (record.cancel?.isThrown || record.cancel?.keepsResult || record.end !== undefined) return;
-    if (scope.error() === undefined) this.#warnIfForgotten(record, this.#cancel(record.index, 'keep result'));
+    if (scope.error() === undefined) this.#cancel(record.index, 'keep result');
     else if (record.cancel === undefined) this.#cancel(record.index, 'cancel');
-  }
-
-  /** The loser of a race is cancelled on purpose. But a step with only a `catch()` may lack its `await`. */
-  #warnIfForgotten(scope: StepRecord, leftovers: readonly StepRecord[]): void {
-    const step = leftovers.find(
-      ({ kind, index }) => hasAttempts(kind) && this.#body.waits.get(index)?.promise.isValueWanted === false,
-    );
-    if (step === undefined) return;
-    const text = `cancels "${labelOf(step)}", because the scope "${labelOf(scope)}" has returned. Unless that step has lost a race, await it`;
-    warnOfRun(this.#owner, this.#run, 'STEP_NOT_AWAITED', text, step);
   }
 
   /** Cancels a scope whose deadline has come. Returns the steps that this reaches. */

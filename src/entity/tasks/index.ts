@@ -32,7 +32,9 @@
  * failed one anew (`rerun.ts`).
  *
  * **A scope** (`scopes.ts`, `scope-machine.ts`) owns the steps that begin in its function. At its timeout or
- * its end, it cancels them in the same way as `cancel()` does for the whole run (`cancelled-steps.ts`).
+ * its end, it cancels them in the same way as `cancel()` does for the whole run (`cancelled-steps.ts`). A
+ * *shield* is safe from that, comes last after an error (`compensations.ts`), and gets its time
+ * (`shield-timeouts.ts`).
  *
  * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`). With
  * the option `perNode`, it then waits for a slot of its node (`step-slots.ts`).

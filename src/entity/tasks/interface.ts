@@ -122,15 +122,16 @@ export interface AddedOptions {
 /** The options of a scope. A scope that has begun keeps them, even if a deploy changes them. */
 export interface ScopeOptions {
   /**
-   * After this many milliseconds, the scope cancels what is open inside. The time keeps running while a
-   * deploy, a failover or a limit holds the steps back, so allow minutes, not seconds.
+   * After this many milliseconds, the scope cancels what is open inside. In a shield, the time begins anew
+   * when a restart, a move or a queue has delayed a step. In other scopes it keeps running.
    * @default Infinity
    */
   readonly timeout?: number | undefined;
   /**
    * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
-   * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation. The
-   * scope's own `timeout` still applies, so set none if the shield moves money. @default false
+   * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation.
+   * If the body begins a shield at the error of a step, its steps and calls first wait for the other steps
+   * and calls of the run. @default false
    */
   readonly shield?: boolean | undefined;
 }

@@ -7,7 +7,9 @@
  *
  * A step that is due may have to wait for a *permit* of its limiter. Or it is *held*: its run has too many
  * open calls, or the host has *paused* the key's steps because the key is about to move. Last, it may have to
- * wait for a *slot*, if its task has the option `perNode`.
+ * wait for a *slot*, if its task has the option `perNode`. Before all that, the steps of a compensation wait
+ * for the other steps of their run (`compensations.ts`). No such delay uses up a shield's time
+ * (`shield-timeouts.ts`).
  *
  * Usually the *agenda* names the few steps that need a look, and forgets each one that it hands out. A step
  * that goes on waiting for a time, a condition or a permit must be given back with `keep`. Any other step
@@ -27,12 +29,14 @@ import { Attempts } from './attempts.ts';
 import type { Body } from './body.ts';
 import { CancelledSteps, hasUnknownOutcome } from './cancelled-steps.ts';
 import { askChildren } from './children.ts';
+import { Compensations } from './compensations.ts';
 import type { AttemptPlan, Plan } from './definition.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
 import type { Result } from './results.ts';
 import type { Run } from './run.ts';
 import { watchCancellation } from './run-warnings.ts';
 import { cancellerOf, isCancelled } from './scope-machine.ts';
+import { ShieldTimeouts } from './shield-timeouts.ts';
 import { awaitsChild, hasAttempts, phaseOf } from './step-machine.ts';
 
 /**
@@ -63,6 +67,10 @@ export class OpenSteps {
   #agenda: Agenda;
   /** Undefined until the run has a scope, or is cancelled. */
   #cancelled: CancelledSteps | undefined;
+  /** Both are undefined until the run has a shield. */
+  #compensations: Compensations | undefined;
+  #shieldTimeouts: ShieldTimeouts | undefined;
+  #isFirstLook = true;
   /** How many steps the run had at the last commit point. The later ones have had no attempt. */
   #firstNew: number;
   /** A look at one step can make the run stuck, which closes this object in the middle of the loop. */
@@ -116,6 +124,8 @@ export class OpenSteps {
     const { parts } = this.#owner;
     const { nowMs } = parts;
     const isBehind = body.unvisited !== undefined;
+    if (run.openShields > 0) this.#watchShields(nowMs);
+    this.#isFirstLook = run.resumesForTimeout = false;
     // These two add to `run.touched`, and so must come before the agenda's `take`.
     if (body.scopes !== undefined) this.#useCancelled().recordScopes(body.scopes.changed);
     this.attempts.releaseHeld();
@@ -125,6 +135,7 @@ export class OpenSteps {
     }
     this.#firstNew = run.steps.length;
     this.#throwCancellations();
+    if (this.#compensations !== undefined) this.#beginCompensations(this.#compensations, nowMs);
     if (this.#isClosed) return;
     // Only now is it known which of the new permits have got an attempt.
     this.attempts.permits?.dropUnused((index) => this.attempts.keepsPermit(index));
@@ -138,6 +149,21 @@ export class OpenSteps {
       asksChildren ? askChildren(parts, run) : undefined,
       watchCancellation(this.#owner, run, body),
     );
+  }
+
+  #watchShields(nowMs: number): void {
+    const run = this.#run;
+    this.#compensations ??= new Compensations(run, this.body, this.attempts);
+    this.#shieldTimeouts ??= new ShieldTimeouts(run, (scope) => this.#agenda.keep(scope));
+    if (this.#isFirstLook) this.#shieldTimeouts.afterReplay(nowMs);
+  }
+
+  #beginCompensations(compensations: Compensations, nowMs: number): void {
+    for (const index of compensations.release()) {
+      if (this.#isClosed) return;
+      this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
+      this.#lookAt(index, nowMs);
+    }
   }
 
   /** Takes an index, because the look at a scope may have replaced the record of a step inside. */
@@ -155,13 +181,23 @@ export class OpenSteps {
     const { index, dueMs } = step;
     if (plan.kind === 'step' || plan.kind === 'call') {
       if (dueMs !== undefined && dueMs > nowMs) this.#agenda.keep(step);
-      else if (!this.attempts.open.has(index)) this.#attempt(step, plan);
+      else if (!this.attempts.open.has(index)) this.#lookAtDue(step, plan, nowMs);
       return;
     }
     const isMet = plan.kind === 'until' && this.#checkCondition(step, plan.condition);
     if (this.#isClosed) return;
     if (!isMet && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step);
     else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: isMet }) });
+  }
+
+  #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
+    if (this.#compensations?.holds(step)) {
+      this.#shieldTimeouts!.delay(step, 'siblings');
+      return;
+    }
+    this.#attempt(step, plan);
+    if (this.attempts.open.has(step.index)) this.#shieldTimeouts?.endDelay(step, nowMs);
+    else this.#shieldTimeouts?.delay(step, 'queue');
   }
 
   /** Prepares the attempt of a step that is due, unless the step is held or must wait for a permit. */
@@ -220,6 +256,7 @@ export class OpenSteps {
       this.#agenda.keep(scope);
       return;
     }
+    if (this.#shieldTimeouts?.extends(scope, nowMs)) return;
     // A stuck run checks no conditions, so one of them may have been met long before this deadline.
     for (const step of this.#run.openStepsIn(scope.index)) {
       const plan = this.body.waits.get(step.index)?.plan;

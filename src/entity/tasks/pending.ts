@@ -1,4 +1,7 @@
 /** The promises that a *body*, the user's function of a task, gets for its steps and scopes. */
+import type { StoredTask } from '../../storage/stored-tasks.ts';
+
+export type Rules = StoredTask['rules'];
 
 /** A promise that knows whether the body has ever asked for its result. */
 export class WaitPromise extends Promise<unknown> {
@@ -10,15 +13,28 @@ export class WaitPromise extends Promise<unknown> {
     return Promise;
   }
 
+  /** Whether the body has asked for the result. A `catch()` counts only once its own promise is awaited. */
   isAwaited = false;
-  /** False if the body has at most called `catch()`. */
-  isValueWanted = false;
+  /** Whether the body has awaited the promise, or has called its `catch()`. */
+  isHandled = false;
+  /** In a run without `rules`, `catch()` awaits the step. That decides where the run's scopes end. */
+  rules: Rules;
+  /** Set if a `catch()` of that promise has returned this one. */
+  #source: WaitPromise | undefined;
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise
   override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
-    this.isAwaited = true;
-    this.isValueWanted ||= typeof handlers[0] === 'function';
-    return super.then(...handlers) as Promise<A | B>;
+    const next = super.then(...handlers) as Promise<A | B>;
+    this.isHandled = true;
+    if (typeof handlers[0] === 'function' || this.rules === undefined) {
+      for (let one: WaitPromise | undefined = this; one !== undefined; one = one.#source)
+        one.isAwaited = true;
+      return next;
+    }
+    const caught = new WaitPromise((resolve) => resolve(next));
+    caught.rules = this.rules;
+    caught.#source = this;
+    return caught as Promise<A | B>;
   }
 }
 
@@ -36,18 +52,19 @@ export class Pending {
   resolve!: (value: unknown) => void;
   #reject!: (error: unknown) => void;
 
-  constructor(given: number, outer: Pending | undefined) {
+  constructor(given: number, outer: Pending | undefined, rules: Rules) {
     this.given = given;
     this.outer = outer;
     this.promise = new WaitPromise((resolve, reject) => {
       this.resolve = resolve;
       this.#reject = reject;
     });
+    this.promise.rules = rules;
   }
 
   reject(error: unknown): void {
     // A step may fail while the body still awaits another one, which must be no unhandled rejection.
-    // The `then` of a `WaitPromise` would set `isAwaited`, so this uses that of `Promise`.
+    // The `then` of a `WaitPromise` would set `isHandled`, so this uses that of `Promise`.
     Promise.prototype.then.call(this.promise, undefined, ignore);
     this.#reject(error);
   }

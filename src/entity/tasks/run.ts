@@ -56,6 +56,8 @@ export class Run {
   /** How many scopes with `shield` are open, and when one has last ended. */
   openShields = 0;
   lastShieldEndMs = 0;
+  /** Set from when the timeout of a scope resumes the stuck run until the body has been replayed. */
+  resumesForTimeout = false;
   #head: Head;
   #needsWrite = false;
   /** Whether a child has started since the last commit point. */

@@ -39,6 +39,8 @@ export type ScopeEvent =
   | { readonly type: 'throw' }
   /** The waits inside get the run's cancellation. Only the scopes remember that, because it comes once. */
   | { readonly type: 'throw for run' }
+  /** The timeout begins anew. */
+  | { readonly type: 'restart'; readonly nowMs: number }
   /** A deploy has put a new scope around this one. */
   | { readonly type: 'wrap'; readonly scope: number }
   | { readonly type: 'end'; readonly end: StepEnd };
@@ -51,6 +53,7 @@ const SCOPE_EVENTS: Readonly<Record<ScopeEvent['type'], readonly ScopePhase[]>> 
   'keep result': ['open', 'cancelling'],
   throw: ['cancelling'],
   'throw for run': NOT_ENDED,
+  restart: ['open'],
   wrap: NOT_ENDED,
   end: NOT_ENDED,
 };
@@ -72,6 +75,11 @@ export function nextScope(scope: StepRecord, event: ScopeEvent): StepRecord {
     case 'throw for run':
       assert(!scope.isShield, 'the cancellation of a run reaches no shield');
       return { ...without(scope, 'dueMs'), cancel: { isThrown: true, isOfRun: true } };
+    case 'restart': {
+      assert(scope.dueMs !== undefined, 'only a scope with a timeout begins anew');
+      const { timeoutMs = scope.dueMs - scope.beganMs } = scope;
+      return { ...scope, timeoutMs, dueMs: event.nowMs + timeoutMs };
+    }
     case 'wrap':
       return { ...scope, scope: event.scope };
     case 'end':

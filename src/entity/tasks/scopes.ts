@@ -20,7 +20,7 @@ import { ReplyError } from '../../errors.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tasks.ts';
 import { type Cause, isCancellation } from './cancellation.ts';
 import type { Plan } from './definition.ts';
-import { hasLostRace, Pending } from './pending.ts';
+import { hasLostRace, Pending, type Rules } from './pending.ts';
 import { hasAttempts } from './step-machine.ts';
 import { endingErrorOf } from './unawaited.ts';
 
@@ -38,8 +38,8 @@ export class Wait extends Pending {
   readonly plan: Plan;
   readonly scope: Scope | undefined;
 
-  constructor(given: number, scope: Scope | undefined, plan: Plan) {
-    super(given, scope?.pending);
+  constructor(given: number, scope: Scope | undefined, plan: Plan, rules: Rules) {
+    super(given, scope?.pending, rules);
     this.plan = plan;
     this.scope = scope;
   }
@@ -71,6 +71,8 @@ export class Scope {
   wrapsOldSteps = false;
   /** The steps that wait to get this scope's cancellation, by index. `cancelled-steps.ts` keeps this set. */
   readonly parked = new Set<number>();
+  /** Whether it is a compensation whose steps may not begin yet (`compensations.ts`). */
+  awaitsSiblings = false;
   /** Whether this scope's own deadline has cancelled a wait. */
   hasTimedOut = false;
   /** A cancellation from outside that a wait inside has thrown. `isLate`: after the end of the function. */

@@ -127,11 +127,12 @@ function* droppedStarts(analysis: Analysis): Findings {
 }
 
 function* unscopedBranches({ source, values, flow, bodies }: Analysis): Findings {
-  const effects = source.calls.filter(
-    (call) => bodies.hasEffect(call) || values.calls(call, `${SELF}.outbox`),
-  );
-  const compensations = bodies.recoveries.filter(({ code }) =>
-    effects.some((effect) => flow.runsIn(effect, code)),
+  const sends = source.calls.filter((call) => values.calls(call, `${SELF}.outbox`));
+  // The steps and calls in a shield wait for the other branches, but an update runs at once.
+  const compensations = bodies.recoveries.filter(
+    ({ code }) =>
+      bodies.waitsIn(code, bodies.isShield).some(bodies.hasEffect) ||
+      sends.some((send) => flow.runsIn(send, code)),
   );
   for (const call of source.calls) {
     if (!values.calls(call, 'Promise.race', 'Promise.any', 'Promise.all') || !flow.isIn(call, 'body'))

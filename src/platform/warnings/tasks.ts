@@ -87,9 +87,9 @@ export const TASK_WARNINGS = {
   // ---- Steps, waits and updates ----
 
   /**
-   * A body or the function of a scope has returned while one of its steps was open, so that step was aborted.
-   * That is harmless if the step has lost a race. Otherwise await it: write `await Promise.all(items.map(…))`
-   * instead of `forEach(async …)`.
+   * A body has returned while one of its steps was open, so that step was aborted. That is harmless if the
+   * step has lost a race. Otherwise await it: write `await Promise.all(items.map(…))` instead of
+   * `forEach(async …)`.
    */
   STEP_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**

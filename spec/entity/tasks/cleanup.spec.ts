@@ -1,0 +1,211 @@
+/** Cleanup comes last, and gets its time. */
+import { describe, expect, it, vi } from 'vitest';
+import { Run } from '../../../src/entity/tasks/run.ts';
+import { ReplyError } from '../../../src/index.ts';
+import { type Faults, HOUR, One, play, SHIELD } from './sagas.ts';
+import { type Any, MINUTE, SECOND } from './world.ts';
+
+function check(title: string, story: string, body: (c: Any) => unknown, faults: Faults = {}) {
+  it(title, async () => expect((await play(body, faults)).story).toBe(story));
+}
+
+const shieldFor = (timeout: number) => ({ shield: true, timeout });
+
+describe('a shield that begins at an error', () => {
+  const release = (c: Any) => c.scope('undo', () => c.work('release'), SHIELD);
+  const saga =
+    (book: (c: Any) => unknown, fail = (c: Any) => c.refuse('flight', SECOND), undo = release) =>
+    (c: Any) =>
+      Promise.all([book(c), fail(c)]).catch(() => undo(c));
+  const room = (c: Any) => c.work('room', 9 * SECOND);
+  const chain = (c: Any) => c.work('quote', 2 * SECOND).then(() => room(c));
+
+  check('waits for a step beside the failed one', 'room release done', saga(room));
+  check('waits for the later steps of a branch', 'quote room release done', saga(chain));
+  check('still waits after a crash', 'quote room release done', saga(chain), { crash: 5 * SECOND });
+  check(
+    'waits for a call',
+    'ok release done',
+    saga((c) => c.tell(c.supplier().order(3 * SECOND))),
+  );
+  check(
+    'waits for a step between its attempts',
+    'room release done',
+    saga((c) =>
+      c
+        .step('try', ({ attempt }: Any) => attempt > 3 || Promise.reject(new Error('503')))
+        .then(() => room(c)),
+    ),
+  );
+  check(
+    'waits for another shield',
+    'quote room release done',
+    saga((c) => c.scope('both', () => chain(c), SHIELD)),
+  );
+  check(
+    'waits after the error of a scope',
+    'room release done',
+    saga(room, (c) => c.scope('fly', () => c.sleep('never', HOUR), { timeout: SECOND })),
+  );
+  check(
+    'waits after the error of an update',
+    'room release done',
+    saga(room, async (c) =>
+      c.update('check', () => {
+        throw new ReplyError('no');
+      }),
+    ),
+  );
+  check(
+    'does not wait for a sleep or a child',
+    'release undo-slow done',
+    saga((c) => Promise.all([c.sleep('long', HOUR), c.child('slow', HOUR)])),
+  );
+  check(
+    'waits for the running step of a cancelled run, and for no later one',
+    'quote release done',
+    saga(chain),
+    {
+      cancel: 1_500,
+    },
+  );
+  check('does not wait for another such shield', 'room a b done', (c) =>
+    Promise.all([
+      room(c),
+      ...['a', 'b'].map((name) =>
+        c.refuse(`try ${name}`, SECOND).catch(() => c.scope(name, () => c.work(name), SHIELD)),
+      ),
+    ]),
+  );
+  check(
+    'keeps its time, and that of the scopes inside, while it waits',
+    'room a b done',
+    saga(room, undefined, (c) => {
+      const undo = () => c.work('a', 2_500).then(() => c.work('b'));
+      return c.scope('undo', () => c.scope('inner', undo, { timeout: 3_100 }), shieldFor(3_200));
+    }),
+  );
+  check(
+    'lets a step go first that a deploy has inserted',
+    'added room release done',
+    saga(room, undefined, (c) => {
+      const undo = async () => {
+        if (c.isNew) await c.work('added', 0, { oldRuns: 'run' });
+        await c.work('release');
+      };
+      return c.scope('undo', undo, SHIELD);
+    }),
+    { deploy: 3 * SECOND },
+  );
+});
+
+check('a shield that follows no error runs beside other steps', 'transfer room done', (c) =>
+  Promise.all([
+    c.work('room', 9 * SECOND),
+    c
+      .refuse('first', SECOND)
+      .catch(() => c.sleep('pause', SECOND))
+      .then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
+  ]),
+);
+
+describe('the timeout of a shield', () => {
+  const OUTAGE = { crash: 2 * SECOND, downMs: MINUTE };
+  const transfer =
+    (first: (c: Any) => Promise<unknown>, options: object = shieldFor(10 * SECOND)) =>
+    (c: Any) =>
+      c.tell(c.scope('both', () => first(c).then(() => c.work('credit')), options));
+  const debit = (c: Any) => c.work('debit', 3 * SECOND);
+
+  check('begins anew after a crash during a step', 'debit credit ok done', transfer(debit), OUTAGE);
+  check(
+    'begins anew after an outage during a sleep',
+    'credit ok done',
+    transfer((c) => c.sleep('pause', 3 * SECOND)),
+    OUTAGE,
+  );
+  check(
+    'begins anew after an outage between two attempts',
+    'credit ok done',
+    transfer((c) => c.step('debit', ({ attempt }: Any) => attempt > 3 || Promise.reject(new Error('503')))),
+    OUTAGE,
+  );
+  check('begins anew when a step leaves the queue of its limiter', 'other debit credit ok done', (c) =>
+    Promise.all([
+      c.work('other', 29 * SECOND, { limiter: One('1') }),
+      transfer(() => c.work('debit', 3 * SECOND, { limiter: One('1') }))(c),
+    ]),
+  );
+  check(
+    'keeps its length when it begins anew, whatever the new code says',
+    'debit ScopeTimeout done',
+    (c) => transfer(() => c.work('debit', 11 * SECOND), shieldFor(c.isNew ? HOUR : 10 * SECOND))(c),
+    { deploy: 2 * SECOND, crash: 9 * SECOND },
+  );
+  check(
+    'comes if an outage has delayed nothing',
+    'ScopeTimeout done',
+    transfer((c) => c.sleep('long', 20 * SECOND)),
+    OUTAGE,
+  );
+  check(
+    'comes for a step with a limiter that keeps failing',
+    'ScopeTimeout done',
+    transfer(
+      (c) =>
+        c.step('debit', ({ attempt }: Any) => attempt > 5 || Promise.reject(new Error('503')), {
+          limiter: One('1'),
+        }),
+      shieldFor(17 * SECOND),
+    ),
+  );
+  check(
+    'ends a shield that is stuck at a step without attempts',
+    'ScopeTimeout done',
+    transfer((c) => c.fail('debit'), shieldFor(MINUTE)),
+  );
+  check(
+    'is the only one that begins anew',
+    'debit ScopeTimeout done',
+    transfer(debit, { timeout: 10 * SECOND }),
+    OUTAGE,
+  );
+});
+
+describe('a step with only a catch()', () => {
+  const work = (c: Any) => {
+    c.fail('mail').catch(() => {});
+    return c.work('save');
+  };
+
+  check('keeps its retries after the body has returned', 'save stuck', work);
+  check('keeps its retries after its scope has returned', 'save stuck', (c) => c.scope('s', () => work(c)));
+  check('still loses a race', 'save done', (c) =>
+    c.scope('s', () =>
+      Promise.race([
+        c
+          .fail('mail')
+          .catch(() => {})
+          .catch(() => {}),
+        c.work('save'),
+      ]),
+    ),
+  );
+
+  it('has handled its error, and needs no line in the log', async () => {
+    const body = (c: Any) => {
+      c.refuse('mail', SECOND).catch(() => c.say('caught'));
+      return c.work('save');
+    };
+    expect(await play(body)).toMatchObject({ story: 'save caught done', codes: [] });
+  });
+
+  it('is still cancelled by its scope in a run of 0.3.0, whose replay depends on that', async () => {
+    const { begin } = Run;
+    using _ = vi
+      .spyOn(Run, 'begin')
+      .mockImplementation((task, { rules: _, ...run }, nowMs) => begin(task, run, nowMs));
+    const body = (c: Any) => c.scope('s', () => work(c)).then(() => c.work('later', MINUTE));
+    expect((await play(body, { crash: 9 * SECOND })).story).toBe('save later done');
+  });
+});
