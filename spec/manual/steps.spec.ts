@@ -108,7 +108,7 @@ it('one bad address does not stop the newsletter', async () => {
   expect(await job.read()).toEqual({ status: 'done', state: { bounced: ['bad'] } });
 });
 
-it('the body can use plain data from a step, but not an instance of a class', async () => {
+it('the body can use plain data from a step, and the plain fields of an instance of a class', async () => {
   class Result {
     rows = [{ id: 7 }];
   }
@@ -123,7 +123,7 @@ it('the body can use plain data from a step, but not an instance of a class', as
     return (await step('whole result', () => db.query())).rows;
   });
   await job.restart();
-  expect(await job.read()).toEqual({ status: 'stuck', state: { id: 7 } });
+  expect(await job.read()).toEqual({ status: 'done', state: { id: 7 } });
   expect(db.query).toHaveBeenCalledTimes(2);
 });
 

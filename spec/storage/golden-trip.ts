@@ -30,7 +30,9 @@ const LARGE_ARGUMENT = 'a'.repeat(1_100);
 const LARGE_STATE = 's'.repeat(2_100);
 
 class Unstorable {
-  readonly rows = 1;
+  get rows(): number {
+    return 1;
+  }
 }
 
 const STATE = { isOpen: false, keys: {} as Record<string, string>, result: undefined as unknown };

@@ -124,7 +124,15 @@ describe('a failed attempt', () => {
 
 describe('a result that cannot be stored', () => {
   class Rows {
-    count = 7;
+    get count() {
+      return 7;
+    }
+  }
+  class QueryResult {
+    rows = [{ id: 7 }];
+    _id = 'a';
+    _password = 'hunter2';
+    parse = String;
   }
   const cycle: Any = {};
   cycle.self = cycle;
@@ -153,7 +161,53 @@ describe('a result that cannot be stored', () => {
     await job.deploy(program);
     await job.advance(2 * MINUTE);
     expect([count, (await job.look()).status]).toEqual([1, 'done']);
-    expect(job.lines).toEqual([expect.stringContaining('[STEP_RESULT_NOT_STORED]')]);
+    expect(job.lines).toEqual([]);
+  });
+
+  it.each<[string, unknown, (got: Any) => unknown, unknown]>([
+    ['an instance', new QueryResult(), ({ rows, _id }) => [rows.pop(), _id], [{ id: 7 }, 'a']],
+    ['an object with a function', { id: 7, close() {} }, (got) => 'id' in got && got.id, 7],
+    ['a pair of rows and columns', [[{ id: 7 }], [new Rows()]], ([rows]) => rows, [{ id: 7 }]],
+    ['a match', /b/.exec('ab'), (got) => [got.index, got.map(String)], [1, ['b']]],
+  ])('keeps its plain fields, also for a replay: %s', async (_, value, use, expected) => {
+    let count = 0;
+    const seen: unknown[] = [];
+    const program: Program = async ({ step, sleep }) => {
+      seen.push(use(await step('insert', () => ++count && value)));
+      await sleep('rest', MINUTE);
+    };
+    using job = await world(program);
+    await job.call('start');
+    await job.advance(SECOND);
+    expect(JSON.stringify(await job.stored())).not.toContain('hunter2');
+    await job.deploy(program);
+    await job.advance(2 * MINUTE);
+    expect([count, seen, (await job.look()).status]).toEqual([1, [expected, expected], 'done']);
+  });
+
+  it.each<[string, unknown, (got: Any) => unknown]>([
+    ['for its field "parse"', new QueryResult(), (got) => got.parse],
+    ['for its field "_password"', new QueryResult(), (got) => got._password],
+    ['for its field "1"', [1, new Rows()], (got) => [...got]],
+    ['as a whole', [1, new Rows()], (got) => got.map(String)],
+    ['as a whole', new QueryResult(), (got) => ({ ...got })],
+  ])('makes the run stuck if the body uses it %s', async (part, value, use) => {
+    using job = await world(async ({ step }) => void use(await step('read', () => value)));
+    await expect(job.call('result')).rejects.toThrow(`uses the result of "read" ${part}`);
+  });
+
+  it('needs no repeat of its step once a deploy uses only its plain fields', async () => {
+    let count = 0;
+    const reading =
+      (field: string): Program =>
+      async ({ step }) =>
+        void (await step('insert', () => ++count && new QueryResult()))[field];
+    using job = await world(reading('parse'));
+    await expect(job.call('result')).rejects.toThrow('is stuck');
+    await job.deploy(reading('rows'));
+    await job.look();
+    await job.advance(SECOND);
+    expect([count, (await job.look()).status]).toEqual([1, 'done']);
   });
 
   it.each<[string, (got: Any, context: Any) => unknown]>([

@@ -673,7 +673,7 @@ describe('a deploy', () => {
         const result = await c.scope('s', () => c.step('read', () => (c.isNew ? { id: 7 } : new WeakMap())));
         await c.sleep('z', SECOND).then(() => c.say(result.id));
       },
-      { ...faults, deploy: MINUTE, retry: 2 * MINUTE, logs: ['STEP_RESULT_NOT_STORED', 'TASK_STUCK'] },
+      { ...faults, deploy: MINUTE, retry: 2 * MINUTE, logs: ['TASK_STUCK'] },
     );
 });
 

@@ -330,10 +330,11 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyAgain(value as ReplyParts));
   }
 
-  /** Returns a proxy in place of a result that could not be stored. Any use of it makes the run stuck. */
-  #standInFor(label: string, { why, isArray }: Unstored): object {
-    return standIn(isArray, () => {
-      const text = `the run uses the result of "${label}", which is done, but could not be stored. Let the step return plain data, and then repeat it with \`beamish tasks retry\`: ${why}`;
+  /** Returns a proxy in place of a result that could not be stored. Only its plain fields may be used. */
+  #standInFor(label: string, unstored: Unstored): object {
+    return standIn(unstored, (field) => {
+      const part = field === undefined ? 'as a whole' : `for its field ${show(field)}`;
+      const text = `the run uses the result of "${label}" ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, and repeat it with \`beamish tasks retry\`: ${unstored.why}`;
       const error = new TypeError(text);
       const user = currentOrigin();
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its

@@ -163,8 +163,9 @@ export interface TaskContext<State> {
    *
    * Only plain data is stored as its result. An instance of a class is not plain data, and neither is an
    * object that contains one, such as a `Decimal`. The result objects of `pg`, Kysely, Drizzle and `fetch`
-   * can be such instances. With such a result, the step is done, and any use of that result makes the run
-   * stuck.
+   * can be such instances. Of such a result, the own fields that are plain data are stored, such as `rows`,
+   * but of those that begin with `_` only `_id`. The step is done, and any other use of the result makes the
+   * run stuck.
    *
    * A `Response` with a status of 400 or more is a failed attempt, even inside an array. If the storage
    * backend refuses a result twice in a row, for example for its size, the attempt has failed.

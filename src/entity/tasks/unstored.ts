@@ -1,14 +1,16 @@
 /**
  * The result of a step that cannot be stored, such as the result of `pg` or `fetch`.
  *
- * The step has had its effect, so it is done, and is recorded without its result. Most tasks ignore such a
- * result. The task's function gets a *stand-in*, in the first process and in each replay. Any use of the
- * stand-in makes the run stuck, so that it waits for an operator.
+ * The step has had its effect, so it is done, and is recorded with the plain fields of its result, such as
+ * `rows`. The task's function gets a *stand-in* with those fields, in the first process and in each replay.
+ * Any other use of the stand-in makes the run stuck, so that it waits for an operator.
  */
-import { inspect } from 'node:util';
+import { inspect, types } from 'node:util';
 import { BeamishError, messageOf } from '../../errors.ts';
 import type { Unstored } from '../../storage/stored-tasks.ts';
+import { copyAgain } from '../../term/copy.ts';
 import { short } from '../outbox/retry.ts';
+import { storable } from '../state/shadow.ts';
 import { type Result, returned } from './results.ts';
 
 export const whyUnstorable = (cause: unknown): string =>
@@ -19,23 +21,57 @@ export function resultOfStep(value: unknown): Result {
   try {
     return returned(value);
   } catch (cause) {
-    const unstored: Unstored = { why: whyUnstorable(cause), isArray: Array.isArray(value) };
+    const fields = plainFieldsOf(value);
+    const unstored: Unstored = {
+      why: whyUnstorable(cause),
+      isArray: Array.isArray(value),
+      ...(fields && { fields }),
+    };
     return { outcome: 'value', value: unstored, isUnstored: true };
   }
 }
 
-/** @param onUse - must throw */
-export function standIn(isArray: boolean, onUse: () => never): object {
-  // No trap sees `Array.isArray`, so the target must give the right answer. And each `await` reads `then`.
+/** Such a field may have a client's credentials. `_id` is the key of a document in MongoDB. */
+const isPrivate = (name: string): boolean => name.startsWith('_') && name !== '_id';
+
+/** This calls no getter of the value, because that may consume a stream or make a query. */
+function plainFieldsOf(value: unknown): Unstored['fields'] {
+  if (typeof value !== 'object' || value === null || types.isProxy(value) || ArrayBuffer.isView(value))
+    return undefined;
+  const fields: Record<string, unknown> = {};
+  for (const [name, field] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
+    if (!('value' in field) || isPrivate(name)) continue;
+    try {
+      fields[name] = storable(field.value, name);
+    } catch {
+      // The stand-in refuses this field.
+    }
+  }
+  return Object.keys(fields).length > 0 ? fields : undefined;
+}
+
+/** @param onUse - must throw. It gets the name of the field, if the code reads one */
+export function standIn({ isArray, fields }: Unstored, onUse: (field?: string) => never): object {
+  const kept = copyAgain(fields ?? {});
+  const has = (name: string | symbol): boolean => Object.hasOwn(kept, name);
+  // No trap sees `Array.isArray`, so the target must give the right answer.
   const target = Object.assign(isArray ? [] : {}, {
     [inspect.custom]: () => '[a result that was not stored]',
   });
   return new Proxy(target, {
-    get: (_, name) => (name === 'then' ? undefined : onUse()),
-    has: onUse,
-    ownKeys: onUse,
-    getPrototypeOf: onUse,
-    getOwnPropertyDescriptor: onUse,
+    get(_, name) {
+      if (has(name)) return kept[name as string];
+      // Each `await` reads `then`.
+      if (name === 'then') return undefined;
+      // The methods of an array read its items through these traps, as in `const [rows] = result`.
+      if (isArray && has('length') && Object.hasOwn(Array.prototype, name))
+        return Reflect.get(Array.prototype, name);
+      return onUse(typeof name === 'string' ? name : undefined);
+    },
+    has: (_, name) => has(name) || onUse(),
+    ownKeys: () => onUse(),
+    getPrototypeOf: () => onUse(),
+    getOwnPropertyDescriptor: () => onUse(),
   });
 }
 

@@ -30,13 +30,6 @@ export const TASK_WARNINGS = {
    */
   STEP_HANGS: ['warn', 'process', 'hour'],
   /**
-   * A step has returned a value that cannot be stored, such as the result of `pg` or `fetch`. The step is
-   * done, and is not repeated. If the run uses that value, the run is stuck, and only `beamish tasks retry`
-   * repeats the step. Return nothing, or the plain data that you need, as in `async () => (await
-   * db.query(…)).rows`.
-   */
-  STEP_RESULT_NOT_STORED: ['warn', 'process', 'hour'],
-  /**
    * The storage has runs, sends or alarms that are ten minutes overdue, and no connected node hosts their
    * entity. Most likely, a deploy has dropped or renamed the entity. Host it again until its work has ended,
    * or copy its keys to the new name. If the work is no longer wanted, remove those keys with `beamish
