@@ -1,8 +1,7 @@
 /** Cleanup comes last, and gets its time. */
-import { describe, expect, it, vi } from 'vitest';
-import { Run } from '../../../src/entity/tasks/run.ts';
+import { describe, expect, it } from 'vitest';
 import { ReplyError } from '../../../src/index.ts';
-import { type Faults, HOUR, One, play, SHIELD } from './sagas.ts';
+import { beginByOldRules, type Faults, HOUR, One, play, SHIELD } from './sagas.ts';
 import { type Any, MINUTE, SECOND } from './world.ts';
 
 function check(title: string, story: string, body: (c: Any) => unknown, faults: Faults = {}) {
@@ -201,10 +200,7 @@ describe('a step with only a catch()', () => {
   });
 
   it('is still cancelled by its scope in a run of 0.3.0, whose replay depends on that', async () => {
-    const { begin } = Run;
-    using _ = vi
-      .spyOn(Run, 'begin')
-      .mockImplementation((task, { rules: _, ...run }, nowMs) => begin(task, run, nowMs));
+    using _ = beginByOldRules();
     const body = (c: Any) => c.scope('s', () => work(c)).then(() => c.work('later', MINUTE));
     expect((await play(body, { crash: 9 * SECOND })).story).toBe('save later done');
   });

@@ -473,7 +473,7 @@ describe('ordinary mistakes', () => {
     return [outcome?.message ?? outcome, ...w.log];
   }
 
-  it('a refusal that nobody awaits makes a call stuck, and is logged for a step', async () => {
+  it('a refusal that nobody awaits makes the run stuck', async () => {
     const forgets = (begin: Any) => async (context: Any) => {
       begin(context);
       await context.sleep('rest', 1_000);
@@ -482,10 +482,6 @@ describe('ordinary mistakes', () => {
     expect((await outcomeOf(forgets(({ call }: Any) => call('pay', Bank('1')).refuse())))[0]).toMatch(
       /stuck.*"pay" has failed, and the body has never awaited it.*no funds/,
     );
-    expect(await outcomeOf(forgets(({ step }: Any) => step('pay', refuse)))).toEqual([
-      'paid',
-      expect.stringMatching(/is done, but "pay" has failed.*no funds/),
-    ]);
     const late = async ({ call, sleep: rest }: Any) => {
       const paid = call('pay', Bank('1')).refuse();
       await rest('rest', 1_000);

@@ -1,11 +1,21 @@
 /** Short words for the bodies in the tests of scopes, and a way to run such a body through faults. */
+import { vi } from 'vitest';
 import { ClusterTasks, type RetryReport } from '../../../src/entity/operations/cluster-tasks.ts';
+import { Run } from '../../../src/entity/tasks/run.ts';
 import { entity, limiter, memory, ReplyError, TaskCancelledError } from '../../../src/index.ts';
 import { type Any, MINUTE, SECOND, world } from './world.ts';
 
 export const HOUR = 60 * MINUTE;
 export const SHIELD = { shield: true };
 export const One = limiter('one', { concurrency: 1 });
+
+/** Until the result is disposed, new runs are stored like those of 0.3.0, without `rules`. */
+export function beginByOldRules() {
+  const { begin } = Run;
+  return vi
+    .spyOn(Run, 'begin')
+    .mockImplementation((task, { rules: _, ...run }, nowMs) => begin(task, run, nowMs));
+}
 
 /** When each fault comes, in milliseconds after the start. After the deploy, the body gets `isNew`. */
 export interface Faults {

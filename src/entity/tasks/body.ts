@@ -16,8 +16,8 @@
  * code breaks a rule, the body gets a `problem`, and the run becomes *stuck*, until an operator or new code
  * resumes it. The code never sees that as an error that it could catch: its waits just do not end.
  *
- * A body may forget an `await`. When it returns, `unawaited.ts` looks for errors that it has never seen: that
- * of a `call` is a problem, and that of a `step` is logged.
+ * A body may forget an `await`. When it returns, `unawaited.ts` looks for errors that it has never seen,
+ * which are a problem too.
  */
 import { strict as assert } from 'node:assert';
 import {
@@ -297,7 +297,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   #reject(step: StepRecord, pending: Pending, error: unknown): void {
-    this.#unawaited.stepFailed(step, pending.promise, error);
+    this.#unawaited.stepFailed(step, pending.promise, error, this.#order.given);
     pending.reject(error);
   }
 
@@ -358,7 +358,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (this.problem === undefined && this.end?.error === undefined) this.#checkMissedErrors();
   }
 
-  /** For a body that is over and has returned a value: that value counts unless a `call` failed unseen. */
+  /** For a body that is over and has returned a value: that value counts unless a step failed unseen. */
   #checkMissedErrors(): void {
     const missed = this.#unawaited.reportMissed(this.#owner, this.#run);
     if (missed === undefined) this.#phase = 'done';

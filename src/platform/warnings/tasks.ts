@@ -86,8 +86,9 @@ export const TASK_WARNINGS = {
    */
   STEP_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
-   * A run is done, although a step or an async function of its body has failed while nothing awaited it. So
-   * the body may have missed that error. Add `await` or `catch()`, or use `Promise.allSettled()`.
+   * A run is done, although an async function of its body has failed while nothing awaited it, or a step
+   * beside one whose error the body has caught. So the body may have missed that error. Add `await` or
+   * `catch()`, or use `Promise.allSettled()`.
    */
   STEP_ERROR_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
