@@ -1,12 +1,22 @@
 /** A table of sends that fails or hangs. `postgres/sends.system.spec.ts` has a real server. */
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { KeyBudget } from '../../src/entity/host/key-budget.ts';
+import { DeathWatch } from '../../src/entity/key/deaths/watch.ts';
 import { Inbox } from '../../src/entity/outbox/inbox.ts';
 import { entity, memory } from '../../src/index.ts';
 import { runtimeOf } from '../../src/node.ts';
 import type { Take, TakenSend } from '../../src/storage/inbox.ts';
 import { SendsTable } from '../../src/storage/postgres/inbox.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+
+const watchOn = (system) =>
+  new DeathWatch(
+    system,
+    undefined,
+    'own 1',
+    () => [],
+    () => false,
+  );
 
 it('after a renewal without an answer, the look for sends moves to the pool until it works', async () => {
   const look = { entities: ['order'], isSlow: false };
@@ -39,7 +49,7 @@ it('an entity whose sends cannot be taken holds back no other, and is tried agai
   };
   const budget = { admits: () => true };
   const host = { system, budget, isEnding: false, isSingleton: () => false };
-  const inbox = new Inbox(host, () => ({ take }) as never);
+  const inbox = new Inbox(host, () => ({ take }) as never, watchOn(system));
   for (let renewals = 0; renewals < 2; renewals += 1) {
     inbox.due(['broken', 'order']);
     await cluster.advance(1_000);
@@ -67,7 +77,7 @@ it('a host delivers a backlog without further renewals, and goes on as soon as i
     return { sends: page.map((lane) => sendOf(lane, nowMs)), after: page[count - 1] };
   });
   const host = { system, budget: KeyBudget.prototype, isEnding: false, isSingleton: () => false };
-  new Inbox(host, () => ({ take }) as never).due(['job']);
+  new Inbox(host, () => ({ take }) as never, watchOn(system)).due(['job']);
   await cluster.advance(5_000);
   take.mockClear();
   await cluster.advance(5_000);
@@ -75,4 +85,27 @@ it('a host delivers a backlog without further renewals, and goes on as soon as i
   admits.mockReturnValue(true);
   await cluster.advance(5_000);
   expect(lanes.size).toBe(0);
+});
+
+it('a send that succeeds needs no write for its mark, and one that has failed loses its mark after a minute', async () => {
+  await using cluster = new SimCluster();
+  const Job = entity('job', { state: {}, storage: memory() }, () => ({
+    quick: () => {},
+    fail: () => Promise.reject(new Error('a bug')),
+  }));
+  const system = runtimeOf(await cluster.start('a@a.sim', { entities: [Job], log: 'silent' })).processes;
+  const sends = ['quick', 'fail'].map((method) => ({
+    ...{ lane: method, number: 1, id: method, to: `job/${method}`, method, args: [] },
+    ...{ sentMs: 0, sinceMs: system.clock.wallMs(), isFirst: true, bytes: 1 },
+  }));
+  const take = vi.fn(async (_: Take) => ({ sends: sends.splice(0), after: undefined }));
+  const stored = (field) => take.mock.calls.flatMap(([request]) => request[field]);
+  const host = { system, budget: { admits: () => true }, isEnding: false, isSingleton: () => false };
+  const inbox = new Inbox(host, () => ({ take }) as never, watchOn(system));
+  inbox.due(['job']);
+  await cluster.advance(59_000);
+  expect([stored('outcomes').length, stored('marks')]).toEqual([2, []]);
+  await cluster.advance(2_000);
+  expect(stored('marks')).toMatchObject([{ id: 'fail', marks: [] }]);
+  expect(inbox.isIdle).toBe(true);
 });

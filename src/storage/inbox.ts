@@ -13,6 +13,9 @@ export const INBOX_TASK = 'inbox:sql';
 /** The tools count at most this many sends behind a failed one, because the count reads each row. */
 export const MAX_COUNTED_SENDS = 1_000;
 
+/** The `stuck.host` of a send that keeps crashing the OS process. No start of a node tries it again. */
+export const EVERY_HOST = '*';
+
 export interface InboxSend extends StoredSend {
   readonly id: string;
   /** These two identify the row. */
@@ -28,6 +31,13 @@ export interface TakenSend extends InboxSend {
   readonly bytes: number;
   /** Why the send cannot be delivered as it was written. */
   readonly flaw?: string | undefined;
+  /** The marks that it had. If it had none, `take` has stored the mark of this host. */
+  readonly marks?: readonly string[] | undefined;
+}
+
+/** The marks by which a send counts crashes (`../entity/outbox/inbox-trials.ts`). */
+export interface InboxMarks extends Pick<InboxSend, 'to' | 'lane' | 'number' | 'id'> {
+  readonly marks: readonly string[];
 }
 
 export interface FailedSend extends InboxSend {
@@ -44,6 +54,8 @@ export interface Take {
   readonly entity: string;
   /** The outcomes of earlier attempts. They are stored first. */
   readonly outcomes: readonly InboxChange[];
+  /** They replace the stored marks, also before the search. The last ones for a send count. */
+  readonly marks: readonly InboxMarks[];
   /** Only the lanes after this one are searched. Empty for all. */
   readonly after: string;
   /** The lanes whose heads this host attempts now. */

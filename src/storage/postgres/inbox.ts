@@ -48,7 +48,8 @@ interface SendRow
 }
 
 interface Taken {
-  readonly sends: readonly (SendRow & { readonly args: string; readonly context: string })[];
+  readonly sends: readonly (SendRow &
+    Pick<TakenSend, 'marks'> & { readonly args: string; readonly context: string })[];
   readonly after: string | null;
   readonly revives: boolean;
 }
@@ -179,6 +180,11 @@ export class SendsTable implements InboxTable {
       run: this.#run,
       readsTagged: true,
       outcomes: outcomes.map((outcome) => changeOf(outcome, true, nowMs)),
+      marks: [
+        ...new Map(
+          take.marks.map(({ lane, number, id, marks }) => [id, { lane, number, id, marks }]),
+        ).values(),
+      ],
       busy: busy.join(),
       revives: this.#reviving.delete(entity),
       holds: this.#holding.delete(entity) ? HOLDS : 0,

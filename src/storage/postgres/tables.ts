@@ -168,6 +168,7 @@ export const LASTVAL = 'beamish_lastval';
  * `entity_sends` has a row for each send until its receiver has committed it. `lane` is the shard of its key
  * in two bytes, and then a hash of the entity and the key. `number` gives the order in a lane. `id` is the
  * idempotency key, and `since` is the time of the first attempt that may have committed, on a node's clock.
+ * `marks` names the starts of nodes that have attempted the send, and may have crashed.
  *
  * | The send | `turn` | `due` | `stuck_at` |
  * |---|---|---|---|
@@ -175,6 +176,7 @@ export const LASTVAL = 'beamish_lastval';
  * | is *held* behind a send that has failed | | | |
  * | waits for a retry | | the time | |
  * | has no retries left. `stuck_by` names the start of the node | | infinity | set |
+ * | keeps crashing the OS process. `stuck_by` is `*` | | | set |
  * | was refused | | | set |
  *
  * `turn` is a column of its own, so that no plan can search for ready sends by the primary key.
@@ -197,6 +199,7 @@ CREATE TABLE ${schema}.entity_sends (
   due timestamptz,
   stuck_at timestamptz,
   stuck_by text,
+  marks text[],
   PRIMARY KEY (lane, number)
 );
 CREATE INDEX entity_sends_ready ON ${schema}.entity_sends (entity, turn) WHERE turn IS NOT NULL;

@@ -64,14 +64,23 @@ export class DeathCounts {
   /** Set by `close` and `ended`. No trial opens afterwards. */
   #isClosed = false;
 
-  /** @param store - writes `stored()`, also while a handler runs. It never rejects */
-  constructor(watch: DeathWatch, fullKey: string, store: () => Promise<unknown>, stored: StoredDeaths = []) {
+  /**
+   * @param store - writes `stored()`, also while a handler runs. It never rejects
+   * @param isOfProcess - false for the counts of a send from SQL, which are apart from those of its key
+   */
+  constructor(
+    watch: DeathWatch,
+    fullKey: string,
+    store: () => Promise<unknown>,
+    stored: StoredDeaths = [],
+    isOfProcess = true,
+  ) {
     this.#watch = watch;
     this.#fullKey = fullKey;
     this.#store = store;
     // If the key's last process has crashed on this node, `ended` has left its counts here, because its work
     // may still run. Take over each trial whose mark is still the last stored one, and end the others.
-    const earlier = watch.crashed.get(fullKey) as DeathCounts | undefined;
+    const earlier = isOfProcess ? (watch.crashed.get(fullKey) as DeathCounts | undefined) : undefined;
     for (const [id, marks] of unpacked(stored)) {
       if (earlier !== undefined && marks.at(-1) === watch.mark && earlier.#trials.has(id))
         this.#takeOver(earlier, id, marks);

@@ -118,6 +118,7 @@ ALTER TABLE ${schema}.states ADD expiry double precision, ADD inline smallint,
   ADD running integer, ADD queued integer, ADD has_slot boolean;
 ALTER TABLE ${schema}.absent ADD expiry double precision, ADD inline smallint;
 ALTER TABLE ${schema}.hosts ADD version integer;
+ALTER TABLE ${schema}.entity_sends ADD marks text[];
 IF NOT EXISTS (SELECT FROM ${schema}.states) THEN
   CREATE INDEX ${inlineExpiryIndex(schema, 'states')};
   CREATE INDEX ${dueIndex(schema)};
@@ -145,5 +146,5 @@ export const EARLIER_MIGRATIONS = [
   { version: 6, sql: version6, alters: ['states'] },
   { version: 7, alters: [] },
   { version: 8, sql: version8, alters: ['hosts'] },
-  { version: 9, sql: version9, alters: ['states', 'absent', 'hosts'] },
+  { version: 9, sql: version9, alters: ['states', 'absent', 'hosts', 'entity_sends'] },
 ] as const;
