@@ -572,8 +572,9 @@ BEGIN
   IF deleted < jsonb_array_length(changes) THEN
     UPDATE entity_sends s SET id = c."nextId", since = c."sinceMs", failures = c.failures, error = c.error,
       turn = CASE WHEN c."pauseMs" IS NULL AND NOT c."isStuck" THEN s.lane END,
-      due = CASE WHEN c.host IS NULL THEN now() + c."pauseMs" * interval '1 ms' ELSE 'infinity' END,
-      stuck_at = CASE WHEN c."isStuck" THEN now() END, stuck_by = c.host
+      due = CASE WHEN c.host IS NULL THEN now() + c."pauseMs" * interval '1 ms'
+        WHEN c.host <> '*' THEN 'infinity' END,
+      stuck_at = CASE WHEN c."isStuck" THEN now() END, stuck_by = c.host, marks = CASE WHEN c.ready THEN s.marks END
     FROM jsonb_to_recordset(changes) c (lane text, number bigint, id text, ready boolean,
   "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text) WHERE c.failures IS NOT NULL AND s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id AND (s.turn IS NOT NULL) = c.ready;
     GET DIAGNOSTICS updated = ROW_COUNT;
@@ -598,6 +599,7 @@ DECLARE
   lead bigint;
   delivering bigint[];
   holds integer := r->'holds';
+  mark text[] := CASE WHEN r->'marks' IS NOT NULL THEN ARRAY[r->>'host'] END;
   revived integer := 0;
   retried tid[];
   taken tid[];
@@ -606,6 +608,10 @@ DECLARE
   sends jsonb;
 BEGIN
   IF r->'outcomes' <> '[]' THEN PERFORM settle_sends(r->'outcomes'); END IF;
+  IF r->'marks' <> '[]' THEN
+    UPDATE entity_sends s SET marks = nullif(c.marks, '{}')
+    FROM jsonb_to_recordset(r->'marks') c (lane text, number bigint, id text, marks text[]) WHERE s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id;
+  END IF;
   SELECT min(id) FILTER (WHERE run = r->>'run'), (SELECT min(id) FROM "golden9".hosts
   WHERE delivers AND (SELECT true FROM "golden9".shards WHERE host = id LIMIT 1)), array_agg(id) FILTER (WHERE delivers)
   INTO own, lead, delivering FROM hosts;
@@ -653,11 +659,12 @@ BEGIN
       WHERE h.ctid = ANY (failed) LIMIT holds));
   END IF;
   IF taken IS NOT NULL THEN
-    WITH begun AS (UPDATE entity_sends SET since = (r->'nowMs')::float8 WHERE ctid = ANY (taken) AND since IS NULL)
+    WITH begun AS (UPDATE entity_sends SET since = coalesce(since, (r->'nowMs')::float8), marks = coalesce(marks, mark)
+      WHERE ctid = ANY (taken) AND (since IS NULL OR marks IS NULL))
     SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
-  'atMs', s.stuck_at, 'host', s.stuck_by)) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
+  'atMs', s.stuck_at, 'host', s.stuck_by, 'marks', s.marks)) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
       'context', coalesce(s.context->>'$beamish:json', s.context::text)))
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;
@@ -981,7 +988,8 @@ CREATE TABLE golden9.entity_sends (
     error text,
     due timestamp with time zone,
     stuck_at timestamp with time zone,
-    stuck_by text
+    stuck_by text,
+    marks text[]
 );
 
 ALTER TABLE golden9.entity_sends ALTER COLUMN number ADD GENERATED ALWAYS AS IDENTITY (
@@ -1106,7 +1114,7 @@ COPY golden9.beamish_version (version, compatible_with, salt) FROM stdin;
 COPY golden9.entity_rows (number, key, bytes) FROM stdin;
 \.
 
-COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by) FROM stdin;
+COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks) FROM stdin;
 \.
 
 COPY golden9.entity_tables (number, id, table_id) FROM stdin;
