@@ -56,7 +56,7 @@ export interface NodeView {
       entity: string,
       key: string,
       task: string,
-      rerun: { run: string | undefined; isForced: boolean },
+      rerun: { run: string | undefined; isForced: boolean; seen: string | undefined },
     ): Promise<unknown>;
     counts(): Promise<unknown>;
     readonly inbox: { entities(): Promise<unknown> };
@@ -145,10 +145,18 @@ function taskFunctions(view: NodeView) {
           oneOf(COMMANDS, command),
           run === undefined ? run : text(run),
         ),
-    rerunTask: (entity: unknown, key: unknown, task: unknown, isForced: unknown, run?: unknown) =>
+    rerunTask: (
+      entity: unknown,
+      key: unknown,
+      task: unknown,
+      isForced: unknown,
+      run?: unknown,
+      seen?: unknown,
+    ) =>
       view.tasks().rerun(text(entity), text(key), text(task), {
         run: run === undefined ? run : text(run),
         isForced: isForced === true,
+        seen: seen === undefined ? seen : text(seen),
       }),
     limiters: (only: unknown, limit: unknown) => view.limiters(text(only), count(limit)),
     sendEntities: () => view.tasks().inbox.entities(),

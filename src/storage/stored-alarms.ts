@@ -10,13 +10,16 @@ export interface SavedAlarms {
   readonly moreAlarms?: readonly (readonly [name: string, atMs: number])[];
   /** The alarms that repeat. Each name is written as JSON. */
   readonly schedules?: readonly (readonly [name: string, cron: string, timeZone: string])[];
+  /** Only with `state`: the random id of each alarm. Each name is written as JSON. */
+  readonly alarmIds?: readonly (readonly [name: string, id: string])[];
 }
 
 /** Returns these fields alone. */
-export const alarmsIn = ({ alarms, moreAlarms, schedules }: SavedAlarms): SavedAlarms => ({
+export const alarmsIn = ({ alarms, moreAlarms, schedules, alarmIds }: SavedAlarms): SavedAlarms => ({
   alarms,
   ...(moreAlarms && { moreAlarms }),
   ...(schedules && { schedules }),
+  ...(alarmIds && { alarmIds }),
 });
 
 export function firstAlarm({ alarms, moreAlarms }: SavedAlarms): number | undefined {
@@ -35,6 +38,7 @@ export function entriesOf({ alarms, moreAlarms = [] }: SavedAlarms): Entry[] {
 export function toSaved(
   entries: readonly Entry[],
   schedules: NonNullable<SavedAlarms['schedules']>,
+  alarmIds: NonNullable<SavedAlarms['alarmIds']> = [],
 ): SavedAlarms {
   const alarms = new Map<string, number>();
   const moreAlarms: Entry[] = [];
@@ -46,6 +50,7 @@ export function toSaved(
     alarms: Object.fromEntries(alarms),
     ...(moreAlarms.length > 0 && { moreAlarms }),
     ...(schedules.length > 0 && { schedules }),
+    ...(alarmIds.length > 0 && { alarmIds }),
   };
 }
 
@@ -59,10 +64,16 @@ export function mergeAlarms(mine: SavedAlarms, theirs: SavedAlarms): SavedAlarms
   const [ourMs, otherMs] = [new Map(ours.toReversed()), new Map(others.toReversed())];
   const isOurs = (name: string): boolean =>
     !otherMs.has(name) || (ourMs.has(name) && ourMs.get(name)! >= otherMs.get(name)!);
-  const schedulesOf = ({ schedules = [] }: SavedAlarms, areOurs: boolean) =>
-    schedules.filter(([name]) => isOurs(JSON.parse(name)) === areOurs);
+  const chosen = <Item extends readonly [string, ...unknown[]]>(
+    our: readonly Item[] = [],
+    other: readonly Item[] = [],
+  ): Item[] => [
+    ...our.filter(([name]) => isOurs(JSON.parse(name))),
+    ...other.filter(([name]) => !isOurs(JSON.parse(name))),
+  ];
   return toSaved(
     [...ours.filter(([name]) => isOurs(name)), ...others.filter(([name]) => !isOurs(name))],
-    [...schedulesOf(mine, true), ...schedulesOf(theirs, false)],
+    chosen(mine.schedules, theirs.schedules),
+    chosen(mine.alarmIds, theirs.alarmIds),
   );
 }

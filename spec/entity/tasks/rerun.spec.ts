@@ -1,7 +1,7 @@
 /** `node.tasks()`, the task option `keepInput`, and reruns. */
 import { describe, expect, it } from 'vitest';
 import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
-import { repeatedBy } from '../../../src/entity/tasks/history.ts';
+import { repeatedBy } from '../../../src/entity/tasks/repeats.ts';
 import { entity, entityAt, hosts, memory, ReplyError, withContext } from '../../../src/index.ts';
 import { activeContext } from '../../../src/platform/call-context.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
@@ -202,7 +202,8 @@ describe('a rerun', () => {
     await w.start('1', true);
     const first = await w.failed();
     await w.start('1', false);
-    await w.run(first.rerun({ force: true }));
+    await expect(w.run(first.rerun())).rejects.toMatchObject({ data: { steps: ['charge'] } });
+    expect(await w.run(first.rerun({ force: true }))).toBe(true);
     await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject({ data: { steps: ['charge'] } });
   });
 
@@ -255,22 +256,43 @@ describe('a rerun', () => {
     });
   });
 
-  it('needs force if a step was still running when the run failed', async () => {
-    const charge = () => new Promise(() => {});
-    await using w = await world(({ step }: Any) =>
-      Promise.all([step('charge', charge), step('ship', declineCard)]),
-    );
+  it('with force is refused once if a run has charged since the row was listed', async () => {
+    let charges = 0;
+    const body = async ({ step }: Any) => {
+      await step('charge', () => (charges += 1));
+      await step('ship', declineCard);
+    };
+    await using w = await world(body);
     await w.start('1');
-    await expect(w.run((await w.failed()).rerun())).rejects.toMatchObject({ data: { steps: ['charge'] } });
+    const row = await w.failed();
+    await w.start('1');
+    const refusal = {
+      code: 'RerunNeedsForce',
+      message: expect.stringMatching(/runs have changed.*"charge"/),
+    };
+    await expect(w.run(row.rerun({ force: true }))).rejects.toMatchObject(refusal);
+    expect([charges, await w.run(row.rerun({ force: true })), charges]).toEqual([2, true, 3]);
   });
 
-  it('is possible after a cancellation', async () => {
-    await using w = await world(({ sleep }: Any) => sleep('rest', DAY));
+  it.each([
+    ['rethrows', (error: Error) => error],
+    ['wraps', () => new ReplyError('not shipped', { code: 'NotShipped' })],
+  ])('needs force if the body %s its cancellation', async (_, errorFor) => {
+    await using w = await world(async ({ sleep }: Any) => {
+      try {
+        await sleep('rest', DAY);
+      } catch (error) {
+        throw errorFor(error as Error);
+      }
+    });
     await w.start('1');
-    const [row] = await w.list();
-    await expect(w.run(row!.rerun())).rejects.toMatchObject({ code: 'RerunImpossible' });
-    await w.run(row!.cancel());
-    expect([(await w.failed()).code, await w.run(row!.rerun())]).toEqual(['TaskCancelledError', true]);
+    const [open] = await w.list();
+    await expect(w.run(open!.rerun())).rejects.toMatchObject({ code: 'RerunImpossible' });
+    await w.run(open!.cancel());
+    const row = await w.failed();
+    expect(row.code).toBe('TaskCancelledError');
+    await expect(w.run(row.rerun())).rejects.toMatchObject({ code: 'RerunNeedsForce', data: { steps: [] } });
+    expect(await w.run(row.rerun({ force: true }))).toBe(true);
   });
 
   it('needs keepInput, without which the arguments are not stored', async () => {
@@ -292,5 +314,101 @@ describe('a rerun', () => {
   it('cannot be combined with keep: 0', async () => {
     await using w = await world(() => {}, { keepInput: true, keep: 0 });
     await expect(w.start('1')).rejects.toThrow(/keep.*at least 1, because keepInput/);
+  });
+});
+
+describe('a step whose outcome is unknown', () => {
+  const OPTIONS = { keepInput: true, retries: 0, onExhausted: 'throw' };
+  const hang = () => new Promise(() => {});
+  const loseAnswer = (): never => {
+    throw new Error('504');
+  };
+
+  /** The body gets `charge(answer)`, a step whose service has charged before it answers. */
+  async function shop(body: Any) {
+    const keys: string[] = [];
+    const charge = (step: Any) => (answer: Any) =>
+      step('charge', ({ idempotencyKey }: Any) => {
+        keys.push(idempotencyKey);
+        return answer();
+      });
+    const w = await world(
+      (context: Any, ...args: Any[]) => body({ ...context, charge: charge(context.step) }, ...args),
+      OPTIONS,
+    );
+    const rerun = async (force = false) => {
+      await w.cluster.advance(2 * SECOND);
+      return await w.run((await w.failed()).rerun({ force })).catch(({ data }) => data.steps);
+    };
+    return { ...w, rerun, charges: () => [keys.length, new Set(keys).size] };
+  }
+
+  it.each<[string, Any]>([
+    ['has no retries left', ({ charge }: Any) => charge(loseAnswer)],
+    ['still runs', ({ charge, step }: Any) => Promise.all([charge(hang), step('ship', declineCard)])],
+    ['follows a sleep', ({ charge, sleep }: Any) => sleep('rest', 1).then(() => charge(loseAnswer))],
+    [
+      'is cancelled by a timeout',
+      ({ charge, scope }: Any) =>
+        scope('pay', () => charge(() => new Promise((_, fail) => setTimeout(fail, SECOND))), {
+          timeout: 500,
+        }),
+    ],
+  ])('keeps its key in each rerun, also after a restart, if it %s', async (_, body) => {
+    await using w = await shop(body);
+    await w.start('1');
+    expect(await w.rerun()).toBe(true);
+    await w.cluster.advance(2 * SECOND);
+    w.cluster.crash(HOST);
+    await w.cluster.restart(HOST);
+    await w.cluster.advance(5 * SECOND);
+    expect([await w.rerun(), w.charges()]).toEqual([true, [3, 1]]);
+  });
+
+  it('keeps its key with force, and through a rerun that fails before it', async () => {
+    let quotes = 0;
+    await using w = await shop(async ({ charge, step }: Any) => {
+      await step('quote', () => (++quotes === 2 ? loseAnswer() : 5));
+      await charge(loseAnswer);
+    });
+    await w.start('1');
+    expect([await w.rerun(), await w.rerun(true), await w.rerun(true)]).toEqual([['quote'], true, true]);
+    expect(w.charges()).toEqual([2, 1]);
+  });
+
+  it('gets a new key once the service has refused the kept one', async () => {
+    const answers = [loseAnswer, declineCard, () => 1];
+    await using w = await shop(({ charge }: Any) => charge(answers.shift()));
+    await w.start('1');
+    expect([await w.rerun(), await w.rerun(), w.charges()]).toEqual([true, true, [3, 2]]);
+  });
+
+  it.each<[string, Any]>([
+    ['its error', ({ charge }: Any) => charge(loseAnswer).catch(() => {})],
+    ['a race', ({ charge, sleep }: Any) => Promise.race([charge(hang), sleep('patience', 10)])],
+  ])('needs force and gets a new key if a refund may have followed %s', async (_, pay) => {
+    await using w = await shop(async (context: Any) => {
+      await pay(context);
+      await context.step('refund', loseAnswer);
+    });
+    await w.start('1');
+    expect([await w.rerun(), await w.rerun(true), w.charges()]).toEqual([['charge'], true, [2, 2]]);
+  });
+
+  it('makes the reruns of other runs need force, because they have other keys', async () => {
+    await using w = await shop(({ charge }: Any, isLost: boolean) =>
+      charge(isLost ? loseAnswer : declineCard),
+    );
+    await w.start('1', false);
+    const first = await w.failed();
+    await w.start('1', true);
+    await expect(w.run(first.rerun())).rejects.toMatchObject({ data: { steps: ['charge'] } });
+    await w.start('1', false);
+    expect(await w.rerun()).toEqual(['charge']);
+  });
+
+  it('needs force in a run that 0.3.0 has ended', () => {
+    const failed = { error: '504', input: { args: [] }, past: [['charge', 'step', 0, 0, 1, 'exhausted']] };
+    expect(repeatedBy(failed as Any, [failed] as Any, [], true)?.steps).toEqual(['charge']);
   });
 });

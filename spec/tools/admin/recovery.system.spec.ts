@@ -78,7 +78,7 @@ it(
     await press('Close');
     await press('order/1043');
     await press('Rerun and repeat steps');
-    expect(await panel.getByRole('alert').innerText()).toContain('succeeded, or were under way: "charge"');
+    expect(await panel.getByRole('alert').innerText()).toContain('succeeded, or may have: "charge"');
     await checkLooks(page);
     await press('No');
     const wish = { entity: 'order', key: '1043', task: 'fulfil', force: false };

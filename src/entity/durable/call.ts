@@ -121,6 +121,10 @@ export class Call implements MethodCall {
     };
   }
 
+  cause(): string | undefined {
+    return this.#keyed?.durable && this.#keyed.id;
+  }
+
   /** Whether anybody gets the answer. */
   get isAwaited(): boolean {
     return this.#caller !== undefined && this.#sender !== 'outbox';

@@ -21,6 +21,8 @@ export interface AlarmsOwner {
   pace(work: () => void): void;
   /** How long an alarm must wait because its handler has failed. Infinity if it waits for `restart`. */
   pauseMs(name: string): number;
+  /** Returns a random id. Undefined if the key has no `state`, and so neither tasks nor an outbox. */
+  newId(): string | undefined;
 }
 
 export class Alarms {
@@ -35,6 +37,8 @@ export class Alarms {
    */
   readonly #due = new Map<string, number>();
   readonly #schedules = new Map<string, Schedule>();
+  /** An alarm keeps its id only while its times advance, so an id and a time never fire together twice. */
+  readonly #ids = new Map<string, string>();
   /** The alarm whose handler runs. */
   #ringing: string | undefined;
   #timer: TimerHandle | undefined;
@@ -51,6 +55,17 @@ export class Alarms {
   /** When the alarm of this name is or was due. Undefined if there is none. */
   timeOf(name: string): number | undefined {
     return this.#due.get(name) ?? this.#next.get(name);
+  }
+
+  /** Names this one time of the alarm. Undefined if it has no id, as when 0.3.0 has set it. */
+  causeOf(name: string): string | undefined {
+    const id = this.#ids.get(name);
+    return id && `${id} ${this.timeOf(name)}`;
+  }
+
+  renewId(name: string): void {
+    const id = this.#owner.newId();
+    if (id !== undefined) this.#ids.set(name, id);
   }
 
   /** The time until the next alarm rings. Undefined if there is none. */
@@ -72,7 +87,8 @@ export class Alarms {
     return this.#next.size + this.#due.size;
   }
 
-  load({ alarms, moreAlarms = [], schedules = [] }: SavedAlarms): void {
+  load({ alarms, moreAlarms = [], schedules = [], alarmIds = [] }: SavedAlarms): void {
+    for (const [name, id] of alarmIds) this.#ids.set(JSON.parse(name), id);
     for (const [name, cron, timeZone] of schedules) this.#schedules.set(JSON.parse(name), { cron, timeZone });
     const nowMs = this.#clock.wallMs();
     const more = moreAlarms.map(([name, atMs]) => [JSON.parse(name) as string, atMs] as const);
@@ -86,7 +102,8 @@ export class Alarms {
       this.#schedules,
       ([name, { cron, timeZone }]) => [JSON.stringify(name), cron, timeZone] as const,
     );
-    return toSaved([...this.#next, ...this.#due], schedules);
+    const ids = Array.from(this.#ids, ([name, id]) => [JSON.stringify(name), id] as const);
+    return toSaved([...this.#next, ...this.#due], schedules, ids);
   }
 
   repeats(name: string): boolean {
@@ -116,6 +133,9 @@ export class Alarms {
     if (isSchedule(at)) this.#schedules.set(name, at);
     else this.#schedules.delete(name);
     const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
+    const lastMs = this.timeOf(name) ?? Number.POSITIVE_INFINITY;
+    if (atMs === undefined) this.#ids.delete(name);
+    else if (atMs < lastMs || (atMs === lastMs && name === this.#ringing)) this.renewId(name);
     if (!isNext) this.#due.delete(name);
     if (atMs === undefined) this.#next.delete(name);
     else this.#next.set(name, atMs);
@@ -142,6 +162,8 @@ export class Alarms {
     const nextMs = schedule && nextTime(schedule, Math.max(this.#clock.wallMs(), this.#due.get(name) ?? 0));
     if (nextMs === undefined) this.#schedules.delete(name);
     else this.#next.set(name, nextMs);
+    if (!this.#next.has(name)) this.#ids.delete(name);
+    else if (!this.#ids.has(name)) this.renewId(name);
     this.#ringing = undefined;
     this.#due.delete(name);
     this.restart();
@@ -161,6 +183,7 @@ export class Alarms {
 
   clear(): void {
     this.#schedules.clear();
+    this.#ids.clear();
     this.#next.clear();
     this.#due.clear();
     this.#ringing = undefined;

@@ -25,6 +25,8 @@ export interface AlarmRunner {
   ring(name: string): unknown;
   /** Stores a change of the alarms that no handler has made. */
   storeAlarms(): Promise<void>;
+  /** Whether the handler can start runs and fill an outbox, whose ids come from that of the alarm. */
+  readonly needsAlarmIds?: boolean;
 }
 
 export class KeyAlarms {
@@ -65,6 +67,14 @@ export class KeyAlarms {
   /** Returns false if the alarm is not due any more. */
   begin(name: string): boolean {
     return this.#alarms!.begin(name);
+  }
+
+  causeOf(name: string): string | undefined {
+    return this.#alarms!.causeOf(name);
+  }
+
+  renewId(name: string): void {
+    if (this.has(name)) this.#alarms!.renewId(name);
   }
 
   /**
@@ -164,6 +174,10 @@ export class KeyAlarms {
       clock: this.#system.clock,
       ring: (name) => this.#life.process.post(new Due(() => this.#ringOrWait(name), true)),
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
+      newId: () =>
+        this.#kind.needsAlarmIds
+          ? Buffer.from(this.#system.random.bytes(12)).toString('base64url')
+          : undefined,
       pauseMs: (name) =>
         this.#deaths.holds(name)
           ? Number.POSITIVE_INFINITY

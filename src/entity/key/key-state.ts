@@ -35,8 +35,10 @@ export interface TaskCommanded {
 export interface Rerun {
   /** The id of the failed run. Undefined means the task's last run. */
   readonly run: string | undefined;
-  /** Whether the new run may repeat steps that had succeeded. */
+  /** Whether the new run may repeat steps that had succeeded, or the work of a cancelled run. */
   readonly isForced: boolean;
+  /** The `versionOfRuns` that the operator has seen. The force covers no other. */
+  readonly seen?: string | undefined;
 }
 
 export interface RerunOutcome {
@@ -48,9 +50,13 @@ export interface RerunOutcome {
     | 'no input'
     | 'rerun before'
     | 'busy'
-    | 'needs force';
-  /** Set with `needs force`. */
+    | 'needs force'
+    | 'cancelled'
+    | 'changed';
+  /** What the rerun would repeat. Always set with `needs force`. */
   readonly succeeded?: Succeeded;
+  /** Set if a forced rerun with this value would start. */
+  readonly seen?: string;
 }
 
 export interface KeyState {

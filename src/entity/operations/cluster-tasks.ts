@@ -325,8 +325,9 @@ export class ClusterTasks {
   }
 
   /** Resolves when the new run is durable. */
-  rerun(id: TaskId, { run, isForced }: Rerun): Promise<RerunOutcome> {
-    return this.#askOwner(id, 'rerunTask', [isForced, ...(run === undefined ? [] : [run])]);
+  rerun(id: TaskId, { run, isForced, seen }: Rerun): Promise<RerunOutcome> {
+    const more = run === undefined ? [] : seen === undefined ? [run] : [run, seen];
+    return this.#askOwner(id, 'rerunTask', [isForced, ...more]);
   }
 
   async #askOwner<T>({ entity, key, task }: TaskId, fn: string, more: readonly unknown[]): Promise<T> {

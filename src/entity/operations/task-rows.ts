@@ -1,6 +1,7 @@
 /** `node.tasks()`: the list of `cluster-tasks.ts` in pages of rows, whose methods send its commands. */
 import { checkBoolean, checkInteger, checkOneOf, checkOptions, checkText } from '../../checks.ts';
 import { ReplyError } from '../../errors.ts';
+import { versionOfRuns } from '../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../key/key-state.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
@@ -65,17 +66,17 @@ export interface ListedTask {
   cancel(options?: { readonly force?: boolean | undefined }): Promise<boolean>;
   /**
    * Starts a new run with the input of this failed one, which needs the task option `keepInput`. The new run
-   * repeats all steps under new idempotency keys. With `overlap: 'replace'`, a rerun cancels an open run.
+   * repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has
+   * run, which may have undone it. All others get new keys. With `overlap: 'replace'`, a rerun cancels an
+   * open run.
    *
    * Each failed run can be rerun once. If the new run fails too, you can rerun the new run. Resolves with
    * false if this run was rerun before, or if the option `overlap` skips the new run.
    *
-   * A cancelled run counts as failed, with the `code` `TaskCancelledError`. A step that has failed, or that a
-   * timeout or a cancellation has stopped, needs no `force`, although it may have had its effect.
-   *
-   * @throws ReplyError with the code `RerunNeedsForce` if a step, call or update had succeeded, or a step or
-   *   child was under way at the run's end, in this run or in another run of the same task and key, unless
-   *   `force` is set. `data.steps` names the first 20 of them
+   * @throws ReplyError with the code `RerunNeedsForce` if the run was cancelled, or if a step, call or update
+   *   that has succeeded or may have would get a new key. Without `overlap: 'queue'`, the task's later runs
+   *   count too, and the failed ones directly before. `data.steps` names the first 20 such steps. `force`
+   *   overrides this, unless the task's runs have changed since this row was listed, or last threw this error
    * @throws ReplyError with the code `RerunImpossible` if the run has not failed, or its input was not kept
    */
   rerun(options?: { readonly force?: boolean | undefined }): Promise<boolean>;
@@ -124,6 +125,7 @@ const isForced = (options: { readonly force?: boolean | undefined } = {}): boole
 function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: string): ListedTask {
   const send = async (command: TaskCommand): Promise<boolean> =>
     (await (await connect()).command(row, command, row.run)).isApplied;
+  let seen = row.run && versionOfRuns({ run: row.run, status: row.status });
   return {
     ...row,
     key: unescaped(row.key),
@@ -132,13 +134,15 @@ function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: strin
     retry: () => send('retry'),
     cancel: async (options) => await send(isForced(options) ? 'end' : 'cancel'),
     rerun: async (options) => {
-      const result = await (await connect()).rerun(row, { run: row.run, isForced: isForced(options) });
+      const result = await (await connect()).rerun(row, { run: row.run, isForced: isForced(options), seen });
       const { outcome, succeeded } = result;
       if (outcome === 'started' || outcome === 'rerun before' || outcome === 'busy')
         return outcome === 'started';
       const text = `the task "${row.task}" of ${addressText(row)} ${rerunText(result)}`;
-      if (succeeded === undefined) throw new ReplyError(text, { code: 'RerunImpossible' });
-      const data = { steps: succeeded.steps };
+      if (succeeded === undefined && result.seen === undefined)
+        throw new ReplyError(text, { code: 'RerunImpossible' });
+      seen = result.seen;
+      const data = { steps: succeeded?.steps ?? [] };
       throw new ReplyError(`${text}. To rerun it anyway, pass { force: true }`, {
         code: 'RerunNeedsForce',
         data,

@@ -126,6 +126,8 @@ const NO_RERUN = {
     'cannot be rerun, because its input was not kept. For later runs, give the task { keepInput: true }',
   'rerun before': 'was rerun before. Look at its later runs',
   busy: 'was not rerun, because another run has not ended',
+  cancelled: 'was not rerun, because somebody has cancelled that run',
+  changed: 'was not rerun, because its runs have changed since they were shown',
 } as const;
 
 /** Returns `"charge", "reserve" and 3 more`. */
@@ -135,8 +137,9 @@ export const succeededText = ({ steps, count }: Succeeded): string =>
 /** Like `outcomeText`, for a rerun. */
 export function rerunText({ outcome, succeeded }: RerunOutcome): string {
   if (outcome === 'started') return 'has a new run with the input of the failed one';
-  if (outcome !== 'needs force') return NO_RERUN[outcome];
-  return `was not rerun, because the new run would repeat what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded!)}`;
+  if (succeeded === undefined) return NO_RERUN[outcome as keyof typeof NO_RERUN];
+  const why = outcome === 'needs force' ? 'was not rerun, because' : `${NO_RERUN[outcome]}, and`;
+  return `${why} the new run would repeat what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded)}`;
 }
 
 /** Says why a rerun of many runs leaves this one out. Somebody has wanted a cancelled run to end. */
@@ -170,7 +173,7 @@ export function bulkLines({ changed, skipped, needsForce, failed }: BulkReport, 
     `${command === 'rerun' ? 'Reran' : 'Cancelled'} ${runs(changed)}.`,
     ...Object.entries(skipped).map(([why, count]) => `Skipped ${runs(count)}: ${why}.`),
     ...named(
-      `Skipped ${runs(needsForce.length)} in which steps had succeeded or were under way, also counting other runs of the same key. Check each, and rerun it by itself:`,
+      `Skipped ${runs(needsForce.length)} in which steps have succeeded or may have, also counting other runs of the same key. Check each, and rerun it by itself:`,
       needsForce.map((one) => `${addressText(one)} ${one.task}: ${succeededText(one.succeeded)}`),
     ),
     ...named(

@@ -36,6 +36,8 @@ export interface Handler {
   readonly begun?: ReceiptMaker | undefined;
   /** The step or the stream whose `self.commit()` this handler is. */
   readonly step?: Origin | undefined;
+  /** Names the stored work that has led to the code that runs now, if any: see `ids.ts`. */
+  cause?(): string | undefined;
 }
 
 /** Is told of each run, in this order. */

@@ -9,20 +9,17 @@ import {
   kindOf,
   labelOf,
   type PastStep,
-  type StepRecord,
-  type Succeeded,
 } from '../../storage/stored-tasks.ts';
 import type { Feeds } from '../state/feeds.ts';
 import { DEFAULT_KEEP, type TaskCode } from './definition.ts';
 import type { PastRun } from './interface.ts';
+import { effectsOf, repeatsOf } from './repeats.ts';
 import type { Run } from './run.ts';
 import type { Head } from './run-machine.ts';
-import { hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
+import { hasAttempts } from './step-machine.ts';
 
 /** The history has the last steps of each run, up to this many. */
 const KEPT_STEPS = 50;
-/** A kept input names this many of the steps that have succeeded. */
-const NAMED_STEPS = 20;
 
 /**
  * Adds a run to the history. Call this only during a commit.
@@ -67,68 +64,11 @@ export function remember(
   else feeds.append(historyOf(name), ended, keep);
 }
 
-/** Whether a step has had its effect, or may have had one without an outcome in the record. */
-function mayHaveEffect(step: StepRecord): boolean {
-  // A step with `unstored` has succeeded before, and is open again because its result was not stored.
-  if (step.unstored !== undefined || step.hadChild || mayHaveChild(step)) return true;
-  // The end of the run has aborted this step, as after an error beside it in `Promise.all`.
-  if (step.end === undefined) return mayBeInterrupted(step);
-  return (hasAttempts(step.kind) || step.kind === 'update') && step.end.outcome === 'value';
-}
-
 /** @param earlier - the history before this run */
-function inputOf(
-  { head: { run, args, context }, steps }: Run,
-  earlier: readonly EndedRun[],
-  isQueue: boolean,
-): KeptInput {
-  // This run may have failed before it repeated all effects of the failure that it followed. Those effects
-  // remain, and the history may soon forget that failure.
-  const followed = earlier.filter(
-    (one) => one.rerunAs === run || (!isQueue && one === earlier.at(-1) && one.error !== undefined),
-  );
-  const succeeded = unite([
-    ...followed.map((one) => repeatedBy(one, earlier, [], isQueue)),
-    effectsOf(steps),
-  ]);
-  return { args, ...(context && { context }), ...(succeeded && { succeeded }) };
+function inputOf(run: Run, earlier: readonly EndedRun[], isQueue: boolean): KeptInput {
+  const { args, context } = run.head;
+  return { args, ...(context && { context }), ...repeatsOf(run, earlier, isQueue) };
 }
-
-/**
- * Returns what a rerun of a failed run would repeat.
- * @param history - the ended runs, with `failed` among them
- * @param open - the steps of the task's open run
- * @param isQueue - whether each run of the task has work of its own. Otherwise each later run may have done
- *   the work of the failed one
- */
-export function repeatedBy(
-  failed: EndedRun,
-  history: readonly EndedRun[],
-  open: readonly StepRecord[],
-  isQueue: boolean,
-): Succeeded | undefined {
-  if (isQueue) return failed.input?.succeeded;
-  return unite([...history.slice(history.indexOf(failed)).map(effectsOfEnded), effectsOf(open)]);
-}
-
-/** A run that has ended on a node without `keepInput` has only its last steps. */
-function effectsOfEnded({ input, succeeded, past }: EndedRun): Succeeded | undefined {
-  const hasActed = ([, kind, , , , outcome]: PastStep): boolean =>
-    (hasAttempts(kind) || kind === 'update') && outcome === 'value';
-  return input?.succeeded ?? succeeded ?? succeededOf(past.filter(hasActed).map(([label]) => label));
-}
-
-const effectsOf = (records: readonly StepRecord[]): Succeeded | undefined =>
-  succeededOf(records.filter(mayHaveEffect).map(labelOf));
-
-function unite(all: readonly (Succeeded | undefined)[]): Succeeded | undefined {
-  const steps = [...new Set(all.flatMap((one) => one?.steps ?? []))];
-  return succeededOf(steps, Math.max(steps.length, ...all.map((one) => one?.count ?? 0)));
-}
-
-/** Returns undefined if nothing has succeeded. */
-const succeededOf = (steps: readonly string[], count = steps.length): Succeeded | undefined =>
-  count === 0 ? undefined : { steps: steps.slice(0, NAMED_STEPS), count };
 
 /** The oldest run comes first. Do not change the runs. */
 export const endedRuns = (feeds: Feeds, task: string): EndedRun[] =>

@@ -29,7 +29,7 @@
  * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`). A `call()` is a step that
  * its receiver commits once. If the receiver's method returns a run, that run is a child (`children.ts`,
  * `child-messages.ts`). Ended runs go to the history (`history.ts`), from which an operator can start a
- * failed one anew (`rerun.ts`).
+ * failed one anew (`rerun.ts`, `repeats.ts`).
  *
  * **A scope** (`scopes.ts`, `scope-machine.ts`) owns the steps that begin in its function. At its timeout or
  * its end, it cancels them in the same way as `cancel()` does for the whole run (`cancelled-steps.ts`). A

@@ -147,7 +147,10 @@ export interface StepContext {
    * already aborted.
    */
   readonly signal: AbortSignal;
-  /** The same in each attempt, and another for each step and run. It has under 50 ASCII characters. */
+  /**
+   * The same in each attempt, and another for each step and run. A rerun keeps it if the step's outcome is
+   * unknown. It has under 50 ASCII characters.
+   */
   readonly idempotencyKey: string;
 }
 
@@ -308,7 +311,7 @@ export interface TaskContext<State> {
 
 /** A run that has ended. Times are milliseconds since 1970. */
 export interface PastRun {
-  /** The idempotency keys of its steps begin with it. */
+  /** The idempotency keys of its steps begin with it, except those that a rerun has kept. */
   readonly id: string;
   /** An uncaught cancellation is a failure. */
   readonly status: 'done' | 'failed';
@@ -333,8 +336,7 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * Begins or queues a run, as the option `overlap` says. Returns false if it skips the run. To let the new
    * run wait instead, use `overlap: 'queue'`.
    *
-   * A cancelled run's own `start()` returns false until the body has got its `TaskCancelledError`, and while
-   * another run waits to replace it.
+   * A cancelled run cannot start its successor: its own `start()` returns false.
    *
    * @throws EncodeError if an argument is not plain data
    */

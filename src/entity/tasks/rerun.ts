@@ -1,18 +1,21 @@
 /**
- * Starts a new run with the input of a failed one, which the option `keepInput` has kept in the history. The
- * new run has its own id, so all its steps get new idempotency keys, and repeat their effects.
+ * Starts a new run with the input of a failed one, which the option `keepInput` has kept in the history.
+ * `repeats.ts` says which steps keep their idempotency keys, and which would repeat their effects.
  */
+import { versionOfRuns } from '../../storage/stored-tasks.ts';
 import type { Rerun, RerunOutcome } from '../key/key-state.ts';
+import { idFrom } from '../state/ids.ts';
 import type { TaskChanges } from './changes.ts';
-import { endedRuns, markRerun, repeatedBy } from './history.ts';
+import { endedRuns, markRerun } from './history.ts';
+import { repeatedBy } from './repeats.ts';
 import type { Task } from './task.ts';
-import { MAX_QUEUED, newRunId } from './task-api.ts';
+import { MAX_QUEUED } from './task-api.ts';
 
 /** Adds the rerun to the changes of the running handler, unless the outcome says why not. */
 export function addRerun(
   task: Task | undefined,
   changes: TaskChanges,
-  { run, isForced }: Rerun,
+  { run, isForced, seen }: Rerun,
 ): RerunOutcome {
   if (task?.code === undefined) return { outcome: 'no task' };
   const { code, name, owner } = task;
@@ -23,10 +26,20 @@ export function addRerun(
   if (failed.input === undefined) return { outcome: 'no input' };
   if (failed.rerunAs !== undefined) return { outcome: 'rerun before' };
   if (!task.hasEnded && (code.overlap === 'skip' || task.queued >= MAX_QUEUED)) return { outcome: 'busy' };
-  const { args, context } = failed.input;
-  const succeeded = repeatedBy(failed, runs, task.run?.steps ?? [], code.overlap === 'queue');
-  if (succeeded !== undefined && !isForced) return { outcome: 'needs force', succeeded };
-  const next = { run: newRunId(owner.system), args, ...(code.keepsContext && context && { context }) };
+  const { args, context, keys } = failed.input;
+  const { head, steps } = task.run!;
+  const succeeded = repeatedBy(failed, runs, steps, code.overlap === 'queue');
+  const refusal = { ...(succeeded && { succeeded }), seen: versionOfRuns(head, steps.length) };
+  if (!isForced && failed.code === 'TaskCancelledError') return { outcome: 'cancelled', ...refusal };
+  if (!isForced && succeeded !== undefined) return { outcome: 'needs force', ...refusal };
+  if (isForced && seen !== undefined && seen !== refusal.seen) return { outcome: 'changed', ...refusal };
+  const next = {
+    // If a restore takes the rerun back, the next rerun has the same idempotency keys.
+    run: idFrom(`rerun ${failed.run}`).toString('hex'),
+    args,
+    ...(keys !== undefined && keys.length > 0 && { keys }),
+    ...(code.keepsContext && context && { context }),
+  };
   changes.add(task, () => {
     markRerun(owner.parts.feeds, name, failed.run, next.run);
     task.start(next);

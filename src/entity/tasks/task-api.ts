@@ -14,10 +14,11 @@
 import { checkName, show, wrongOption } from '../../checks.ts';
 import { ExitError, LimitError, OptionsError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
-import { type ProcessSystem, QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
+import { QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
 import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
 import { currentOrigin } from '../key/origins.ts';
 import { traceOf } from '../outbox/delivery.ts';
+import { newId } from '../state/ids.ts';
 import { storable } from '../state/shadow.ts';
 import { busyError, isCall, type MethodCall, type StartedRun } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
@@ -31,8 +32,6 @@ import { isStepOf } from './step-keys.ts';
 import type { Task } from './task.ts';
 
 export const MAX_QUEUED = 10_000;
-
-export const newRunId = ({ random }: ProcessSystem): string => Buffer.from(random.bytes(16)).toString('hex');
 
 type Status = Pick<TaskApi, 'status' | 'error'>;
 /** What a run takes from the code that starts it. */
@@ -161,18 +160,12 @@ function request(
   return isPossible;
 }
 
-/**
- * Whether a cancelled run is starting its own successor, which would make the cancellation vanish. A run that
- * has got the error may restart itself on purpose, but not in place of the run that waits to replace it.
- */
-function wouldOutliveCancellation(task: Task): boolean {
-  const { run, steps, code, queued } = task;
+/** Whether a cancelled run is starting its own successor, which would make the cancellation vanish. */
+function wouldOutliveCancellation({ run, steps, owner }: Task): boolean {
   if (steps === undefined || run!.cancelPhase === 'none') return false;
-  const { handlers } = task.owner.parts;
-  const origin = handlers.running?.step ?? currentOrigin();
-  const isOwnCall = isCall(handlers.running) && handlers.running.callingRun === run!.head.run;
-  const isOwnCode = steps.body.isUpdating || isStepOf(run!.head, origin) || isOwnCall;
-  return isOwnCode && (run!.cancelPhase === 'requested' || (code!.overlap === 'replace' && queued > 0));
+  const { running } = owner.parts.handlers;
+  const isOwnCall = isCall(running) && running.callingRun === run!.head.run;
+  return steps.body.isUpdating || isStepOf(run!.head, running?.step ?? currentOrigin()) || isOwnCall;
 }
 
 function readStatus({ views, access, life, tasks }: DeclaringKey, name: string): Status {
@@ -231,10 +224,10 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
  * @param call - set for `run()`, whose caller waits for the outcome
  */
 function addStart(task: Task, changes: TaskChanges, input: Input, call?: MethodCall): StartedRun | undefined {
-  const { system, parts } = task.owner;
+  const { parts } = task.owner;
   parts.transaction.refuseIfRemoving(`start the task "${task.name}"`);
   const queued = queuedAfterStart(task, changes);
-  const run = newRunId(system);
+  const run = newId(parts, task.name, input.args).toString('hex');
   const [caller, started] = call?.startsRun(task.name, run) ?? [];
   if (caller !== undefined && wouldDeadlock(task, changes, caller)) {
     // `startsRun` has noted this run, but a method that catches the error need not return it.

@@ -70,7 +70,9 @@ export function failureOf(
   error: Error,
   label: string | undefined,
 ): RunEnd & { readonly stack: string | undefined } {
-  const code = isCancellation(error) ? 'TaskCancelledError' : codeOf(error)?.toString();
+  // The tools know a cancelled run by this code, also if its body has wrapped the cancellation.
+  const isCancelled = run.cancelPhase !== 'none' || isCancellation(error);
+  const code = isCancelled ? 'TaskCancelledError' : codeOf(error)?.toString();
   return { error: short(messageOf(error)), code, step: label, stack: stackOfFailure(run, error, label) };
 }
 

@@ -73,7 +73,7 @@ const OWN_FLAGS = {
   force: {
     type: 'boolean',
     short: 'f',
-    help: 'cancel: end the run at once, so that it cannot compensate; rerun: repeat steps that had succeeded',
+    help: 'cancel: end the run at once, so that it cannot compensate; rerun: repeat steps that had succeeded, or a cancelled run',
   },
 } as const satisfies Record<string, Flag>;
 
@@ -162,7 +162,7 @@ export const tasks: Command = {
     'TASK may be left out if the key has only one task that has not ended.',
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     'retry ENTITY --all refuses a run that is stuck at a cancelled call, because that call may have committed.',
-    'rerun repeats all steps under new idempotency keys. If a step had succeeded or was under way, in that run or in another run of the same task and key, rerun names it, and needs --force.',
+    'rerun repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has run. A cancelled run needs --force. So does a step that could have its effect twice, in that run or in another run of the same task and key.',
     'rerun ENTITY --all never forces: it lists the runs that need --force. It skips cancelled runs, and exits with 1 if one of the others cannot be rerun.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
     "With overlap: 'replace', cancel without --force also drops the run that waits.",
@@ -355,7 +355,9 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
   const result = await cluster.rerun(id, { run: id.run, isForced: input.on('force') });
   const line = `task ${printable(task)} of ${printable(addressText(id))} ${printable(rerunText(result))}`;
   if (result.outcome !== 'started')
-    throw new Error(`${line}${result.succeeded ? '. If that does no harm, add --force' : ''}`);
+    throw new Error(
+      `${line}${(result.succeeded ?? result.seen) ? '. If that does no harm, add --force' : ''}`,
+    );
   print(input, io, id, () => [line]);
 }
 

@@ -136,8 +136,9 @@ export function taskActions(
     'cancel-task': (wish) => send(wish, checkBoolean('force', wish.force as boolean) ? 'end' : 'cancel'),
     'rerun-task': async (wish): Promise<TaskAnswer> => {
       const [id, isForced] = [idOf(wish), checkBoolean('force', wish.force as boolean)];
+      const seen = wish.seen === undefined ? undefined : checkText('seen', wish.seen as string, 'a text');
       log(`reruns ${titleOf(id)}${isForced ? ', although steps had succeeded' : ''}`);
-      const result = await (await tasks()).rerun(id, { run: id.run, isForced });
+      const result = await (await tasks()).rerun(id, { run: id.run, isForced, seen });
       const outcome = `The task ${rerunText(result)}.`;
       if (result.outcome === 'started') return { outcome };
       log(`has not changed ${titleOf(id)}`);

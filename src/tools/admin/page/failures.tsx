@@ -13,7 +13,7 @@ import { clipped, countText, dateText, plural } from './text.ts';
 
 const REST_OF_MINUTE_MS = 59_999;
 const WARNING =
-  'Each run starts again with its input, under new idempotency keys. Runs in which a step had succeeded are left out, and named afterwards. A step that has timed out may have had its effect too, and runs again.';
+  'Each run starts again with its input. A step whose outcome is unknown keeps its idempotency key. Runs that could have an effect twice are left out, and named afterwards.';
 
 export function Failures({ canWrite, open }: { readonly canWrite: boolean; readonly open: OpenProcess }) {
   const [typed, setTyped] = useState({ entity: '', match: '', since: '', until: '' });

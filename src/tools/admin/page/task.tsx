@@ -12,6 +12,7 @@ import {
   succeededText,
   tookText,
 } from '../../../entity/operations/task-text.ts';
+import { versionOfRuns } from '../../../storage/stored-tasks.ts';
 import type { KeyTasks, StepRow, TaskAnswer } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
@@ -260,26 +261,32 @@ function Step({
   );
 }
 
-const LATER_RUN = 'A later run of this task has had effects, such as a charge, which this rerun may repeat. ';
+const LATER_RUN =
+  'A later run of this task has had effects or may have, such as a charge, which this rerun may repeat. ';
+const CANCELLED = 'Somebody has cancelled this run. ';
 const OTHER_RUN = "Another run is open. With overlap: 'replace', a rerun cancels that run. ";
 
 /** Only a question that says what had succeeded leads to a forced rerun. */
 function rerunOf(
-  { entity, key, task, status, endedRuns = [] }: Timeline,
-  { run, startedAt, succeeded }: RunRow,
+  { entity, key, task, status, run: last, stepCount, endedRuns = [] }: Timeline,
+  { run, startedAt, code, succeeded }: RunRow,
 ): Change {
   const later = endedRuns.filter((one) => one.startedAt > startedAt);
-  const hasLaterEffects = later.some((one) => one.error === undefined || one.succeeded);
-  const force = succeeded !== undefined || hasLaterEffects;
+  const hasLaterEffects = later.some((one) => one.error === undefined || one.succeeded || one.doubtful);
+  const isCancelled = code === 'TaskCancelledError';
+  const force = succeeded !== undefined || hasLaterEffects || isCancelled;
+  const seen = versionOfRuns({ run: last, status }, stepCount);
   return {
     label: succeeded ? 'Rerun and repeat steps' : 'Rerun',
     warning:
+      (isCancelled ? CANCELLED : '') +
       (hasEnded({ status }) ? '' : OTHER_RUN) +
       (hasLaterEffects ? LATER_RUN : '') +
       (succeeded
-        ? `These steps have already succeeded, or were under way: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
-        : 'A new run starts with this input, under new idempotency keys. No step of this run had succeeded, but one that has timed out or was cancelled may have had its effect.'),
-    run: async () => (await change<TaskAnswer>('rerun-task', { entity, key, task, run, force })).outcome,
+        ? `These steps have already succeeded, or may have: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
+        : 'A new run starts with this input. No step of this run had succeeded, and one whose outcome is unknown keeps its idempotency key.'),
+    run: async () =>
+      (await change<TaskAnswer>('rerun-task', { entity, key, task, run, force, seen })).outcome,
   };
 }
 

@@ -1,0 +1,138 @@
+/**
+ * What a rerun would repeat, and which idempotency keys it keeps. It needs `force` if it could have an effect
+ * a second time.
+ *
+ * A step is *doubtful* if its function may have run, and has given neither a result nor a `ReplyError`. The
+ * rerun gives such a step the same key, so the service has its effect once. But a later step may have undone
+ * that effect, and the old key would then do nothing. A refused step gets a new key, because the service
+ * would repeat its refusal. So does each `call()`: the end of its run has settled its outcome.
+ */
+import type { KeptKeys } from '../../storage/stored-sends.ts';
+import {
+  type EndedRun,
+  type KeptInput,
+  labelOf,
+  type PastStep,
+  type StepRecord,
+  type Succeeded,
+} from '../../storage/stored-tasks.ts';
+import type { Run } from './run.ts';
+import { hasNamedKeys, stepKeyOf } from './step-keys.ts';
+import { hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
+
+/** A kept input names this many of the steps that a rerun would repeat. */
+const NAMED_STEPS = 20;
+/** Each write of a rerun has its kept keys. Further doubtful steps get new ones. */
+const MAX_KEYS = 1_000;
+
+const isUnknown = (outcome: PastStep[5]): boolean =>
+  outcome === 'open' || outcome === 'exhausted' || outcome === 'cancelled';
+
+function isDoubtful(step: StepRecord): boolean {
+  if (step.kind !== 'step' || step.unstored !== undefined) return false;
+  return step.end ? isUnknown(step.end.outcome) : mayBeInterrupted(step) || step.failures !== undefined;
+}
+
+function hasActed(step: StepRecord): boolean {
+  // A step with `unstored` has succeeded before, and is open again because its result was not stored.
+  if (step.unstored !== undefined || step.hadChild || mayHaveChild(step)) return true;
+  return (hasAttempts(step.kind) || step.kind === 'update') && step.end?.outcome === 'value';
+}
+
+/** Returns the steps that have had their effect, or may have. */
+export const effectsOf = (steps: readonly StepRecord[]): Succeeded | undefined =>
+  named(steps.filter((step) => hasActed(step) || isDoubtful(step)).map(labelOf));
+
+function keysToKeep({ head, steps }: Run): KeptKeys {
+  if (!hasNamedKeys(head)) return [];
+  // The body had got this many results when it began its last step or call.
+  let given = 0;
+  for (const step of steps)
+    if (hasAttempts(step.kind) && step.end?.outcome !== 'skipped') given = Math.max(given, step.given);
+  // After an error or the end of a wait, as in a race, the body may have given up on the steps under way.
+  let lastError = -1;
+  let lastWait = -1;
+  for (const { kind, end } of steps) {
+    if (end === undefined || end.order >= given || end.outcome === 'skipped') continue;
+    if (end.outcome !== 'value') lastError = Math.max(lastError, end.order);
+    else if (kind === 'sleep' || kind === 'until') lastWait = Math.max(lastWait, end.order);
+  }
+  const keys = new Map(lastError < 0 ? head.keys?.map(([label, key]) => [key, label]) : []);
+  for (const step of steps) {
+    if (step.kind !== 'step' && step.kind !== 'unstored') continue;
+    const key = stepKeyOf(head, step);
+    if (isDoubtful(step) && step.given > Math.max(lastError, lastWait)) keys.set(key, labelOf(step));
+    else if (isDoubtful(step) || hasActed(step) || step.end?.outcome === 'error') keys.delete(key);
+  }
+  return Array.from(keys, ([key, label]) => [label, key] as const).slice(0, MAX_KEYS);
+}
+
+/**
+ * Returns what the rerun of a run that fails now must know.
+ * @param earlier - the history before this run
+ */
+export function repeatsOf(
+  run: Run,
+  earlier: readonly EndedRun[],
+  isQueue: boolean,
+): Pick<KeptInput, 'succeeded' | 'keys'> {
+  const { head, steps } = run;
+  const keys = keysToKeep(run);
+  const kept = new Set(keys.map(([label]) => label));
+  const refused = new Set(steps.filter(({ end }) => end?.outcome === 'error').map(labelOf));
+  // This run may have failed before it repeated all effects of the failure that it followed. Those effects
+  // remain, and the history may soon forget that failure.
+  const followed = earlier.filter(
+    (one) => one.rerunAs === head.run || (!isQueue && one === earlier.at(-1) && one.error !== undefined),
+  );
+  const succeeded = unite([
+    ...followed.map((one) => repeatedBy(one, earlier, [], isQueue)),
+    ...followed.map((one) => (one.rerunAs === head.run ? undefined : doubtsOf(one))),
+    effectsOf(steps.filter((step) => hasActed(step) || !kept.has(labelOf(step)))),
+    named((head.keys ?? []).flatMap(([label]) => (kept.has(label) || refused.has(label) ? [] : label))),
+  ]);
+  return { keys, ...(succeeded && { succeeded }) };
+}
+
+/**
+ * Returns what a rerun of a failed run would repeat under new idempotency keys.
+ * @param history - the ended runs, with `failed` among them
+ * @param open - the steps of the task's open run
+ * @param isQueue - whether each run of the task has work of its own. Otherwise each later run may have done
+ *   the work of the failed one
+ */
+export function repeatedBy(
+  failed: EndedRun,
+  history: readonly EndedRun[],
+  open: readonly StepRecord[],
+  isQueue: boolean,
+): Succeeded | undefined {
+  if (isQueue) return effectsOfEnded(failed);
+  const later = history.slice(history.indexOf(failed) + 1);
+  return unite([
+    effectsOfEnded(failed),
+    ...later.flatMap((one) => [effectsOfEnded(one), doubtsOf(one)]),
+    effectsOf(open),
+  ]);
+}
+
+/** Returns the doubtful steps of an ended run that would keep their keys in its own rerun. */
+export const doubtsOf = ({ input }: EndedRun): Succeeded | undefined =>
+  named(input?.keys?.map(([label]) => label) ?? []);
+
+/** Returns its other steps that may have had an effect. Without kept keys, only the last ones tell. */
+export function effectsOfEnded({ input, succeeded, past }: EndedRun): Succeeded | undefined {
+  if (input?.keys !== undefined) return input.succeeded;
+  const mayHaveActed = ([, kind, , , , outcome]: PastStep): boolean =>
+    outcome === 'value' ? hasAttempts(kind) || kind === 'update' : kind === 'step' && isUnknown(outcome);
+  return unite([input?.succeeded ?? succeeded, named(past.filter(mayHaveActed).map(([label]) => label))]);
+}
+
+function unite(all: readonly (Succeeded | undefined)[]): Succeeded | undefined {
+  const steps = [...new Set(all.flatMap((one) => one?.steps ?? []))];
+  return named(steps, Math.max(steps.length, ...all.map((one) => one?.count ?? 0)));
+}
+
+/** Returns undefined for no steps. */
+const named = (steps: readonly string[], count = steps.length): Succeeded | undefined =>
+  count === 0 ? undefined : { steps: steps.slice(0, NAMED_STEPS), count };
