@@ -16,15 +16,10 @@ async function start(cluster: SimCluster, error: Error) {
     },
     get: () => self.state.count,
   }));
-  const Flow = entity('flow', { state: {} }, (self) => {
-    const task = self.task('add', async ({ call }) => call('add', Count('k')).add());
-    return { run: () => task.run() };
-  });
-  const node = await cluster.start('a', { entities: [Count, Flow], storage: memory() });
+  const node = await cluster.start('a', { entities: [Count], storage: memory() });
   const add = () => cluster.run(node.client(Count('k'), { idempotencyKey: 'once' }).add());
   return {
     add,
-    run: () => cluster.run(node.call(Flow('k'), 'run')),
     get: () => cluster.run(node.call(Count('k'), 'get')),
   };
 }
@@ -44,10 +39,4 @@ it('the repetition gets the same ReplyError', async () => {
   await cluster.advance(1_000);
   await expect(add()).rejects.toThrow('sold out');
   expect(await get()).toBe(0);
-});
-
-it('the call() of a task succeeds only with its change', async () => {
-  await using cluster = new SimCluster({ seed: 1 });
-  const { run, get } = await start(cluster, new Error('not now'));
-  expect([await run(), await get()]).toEqual(['added', 1]);
 });

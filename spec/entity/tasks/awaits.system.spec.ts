@@ -6,11 +6,11 @@ import { type Any, warnings } from './world.ts';
 const refuse = () => Promise.reject(new ReplyError('no funds'));
 
 /** Returns the answer of the method, and the log. */
-async function outcomeOf(body: Any, method = (task: Any, _state: Any) => task.run(), options: Any = {}) {
+async function outcomeOf(body: Any, method = (task: Any) => task.run(), options: Any = {}) {
   const { log, lines } = warnings();
   const Job = entity('job', { state: {} }, (self) => {
     const task = self.task('main', body);
-    return { go: () => method(task, self.state) };
+    return { go: () => method(task) };
   });
   const node = await startNode({ entities: [Job], storage: memory(), log, ...options });
   try {
@@ -30,11 +30,6 @@ describe('await task.run()', () => {
   );
 
   it.each([{}, { aroundCall }])('is logged with its line: %o', async (options) => {
-    const changes = async (task: Any, state: Any) => {
-      const result = await task.run();
-      state.isWritten = true;
-      return result;
-    };
     const catches = async (task: Any) => {
       try {
         return await task.run();
@@ -42,8 +37,7 @@ describe('await task.run()', () => {
         return 'declined';
       }
     };
-    for (const method of [changes, catches])
-      expect(await outcomeOf(body, method, options)).toEqual(['result', LINE]);
+    expect(await outcomeOf(body, catches, options)).toEqual(['result', LINE]);
   });
 
   it.each([{}, { aroundCall }])('differs from the return of an async function: %o', async (options) => {

@@ -24,16 +24,13 @@ async function shop({
       await (self.state.labels === hangsAt ? new Promise(() => {}) : pause(ms));
       printed.count = ++self.state.labels;
     },
-    never: () => self.deferReply(),
   }));
   const Order = entity('order', { state: {} }, (self) => {
-    const task = self.task('print', (context, method: 'print') =>
-      context.call('print', Printer('p'), call)[method](),
-    );
+    const task = self.task('print', (context) => context.call('print', Printer('p'), call).print());
     return {
       idle: () => {},
       send: () => self.outbox(Printer('p')).print(),
-      call: (method = 'print') => task.start(method as 'print'),
+      call: () => task.start(),
     };
   });
   const [printed, codes] = [{ count: 0 }, new Set<string>()];
@@ -108,15 +105,6 @@ describe('senders become stuck', () => {
       await w.cluster.run(w.order(`other ${key}`).idle()).then(() => w.cluster.advance(20 * SECOND));
     expect(await w.stuck()).toBe(1);
   });
-
-  it('if the receiver answers others, and never gives their deferred reply', async () => {
-    using w = await shop({ call: { retries: 1 } });
-    await w.cluster.run(w.order('deferred').call('never'));
-    await w.cluster.advance(SECOND);
-    await w.burst(60, 'send');
-    await w.cluster.advance(110 * SECOND);
-    expect(await w.stuck()).toBe(1);
-  });
 });
 
 it('a call whose body handles its own timeout does not wait for a busy receiver', async () => {
@@ -189,21 +177,4 @@ it('a call that keeps ending its OS process makes its run stuck', async () => {
     5,
     { status: 'stuck', error: expect.stringContaining('died 5 times') },
   ]);
-});
-
-it('deferred replies count as progress of a busy receiver', async () => {
-  const Slow = entity('slow', { state: {} }, (self) => ({
-    async print() {
-      await job.pause(2_000);
-      const deferred = self.deferReply();
-      deferred.reply(true);
-      return deferred;
-    },
-  }));
-  const program = ({ call }) =>
-    Promise.all(Array.from({ length: 30 }, () => call('print', Slow('1'), { retries: 0 }).print()));
-  using job = await world(program, { more: [Slow] });
-  await job.call('start');
-  await job.advance(180_000);
-  expect(await job.look()).toMatchObject({ status: 'done' });
 });

@@ -1,6 +1,6 @@
 /** Mistakes that would lose work in silence, each beside the correct code that looks like it. */
 import { describe, expect, it } from 'vitest';
-import { entity, memory, ReplyError } from '../../../src/index.ts';
+import { entity, ReplyError } from '../../../src/index.ts';
 import { explore } from '../../../src/testing/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
@@ -73,61 +73,6 @@ describe('a timestamp as a duration', () => {
 });
 
 describe('a skipped start beside a healthy run', () => {
-  const waits: Program = ({ sleep }) => sleep('long', DAY);
-  const OTHER = line(/"main" of job\/1 is skipped.*other arguments.*overlap: 'queue'/);
-
-  /** Runs a function as the handler of an alarm. */
-  async function inAlarm(w, code) {
-    await w.run((self, task) => {
-      self.onAlarm(() => code(task));
-      self.alarm({ in: 0 });
-    });
-    await w.advance(SECOND / 10);
-  }
-
-  it.each([
-    ['is logged in an alarm if its arguments differ', [{ month: 1 }], [{ month: 2 }], [OTHER]],
-    ['is not logged if they are equal', [{ at: new Date(0), note: undefined }], undefined, []],
-    ['is not logged without arguments', [], undefined, []],
-  ])('%s', async (_, first, second, lines) => {
-    using w = await world(waits, LOGGED);
-    await w.call('start', ...first);
-    await w.deploy(waits, 'stop');
-    await inAlarm(w, (task) => task.start(...(second ?? first)));
-    expect(w.lines).toEqual(lines);
-  });
-
-  it('is logged behind a start of the same handler', async () => {
-    using w = await world(waits, LOGGED);
-    await inAlarm(w, (task) => [task.start(1), task.start(2)]);
-    expect(w.lines).toEqual([OTHER]);
-  });
-
-  it('is logged in a cast', async () => {
-    using w = await world(waits, LOGGED);
-    await w.call('start', 1);
-    w.node.cast(entity('job', { state: {} }, () => ({ start(_: number) {} }))('1'), 'start', 2);
-    await w.advance(SECOND);
-    expect(w.lines).toEqual([OTHER]);
-  });
-
-  it('is logged in a send of the outbox', async () => {
-    const Job = entity('job', { state: {} }, () => ({ start(_: number) {} }));
-    const Sender = entity('sender', { state: {} }, (self) => ({
-      send: () => void self.outbox(Job('1')).start(2),
-    }));
-    using w = await world(waits, { ...LOGGED, more: [Sender.with({ storage: memory() })] });
-    await w.call('start', 1);
-    await w.cluster.run(w.node.call(Sender('1'), 'send'));
-    await w.advance(SECOND);
-    expect(w.lines).toEqual([OTHER]);
-  });
-
-  it('is not logged in a method, which can tell its caller', async () => {
-    using w = await world(waits, LOGGED);
-    expect([await w.call('start', 1), await w.call('start', 2), w.lines]).toEqual([true, false, []]);
-  });
-
   it('is logged if it comes from the run itself', async () => {
     let main: Any;
     using w = await world(({ update }) => update('again', () => main.start()), LOGGED);

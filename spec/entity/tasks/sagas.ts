@@ -79,12 +79,6 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
       ship: (ms: number) => ship.run(ms),
       order: (ms: number) => w.pause(ms).then(() => ++self.state.orders),
       crash: () => Promise.reject(new Error('bug')),
-      defer(orders: number, replyMs?: number) {
-        self.state.orders += orders;
-        const deferred = self.deferReply();
-        if (replyMs !== undefined) void w.pause(replyMs).then(() => deferred.reply(orders));
-        return deferred;
-      },
       async crashLate() {
         self.state.orders++;
         await self.save();

@@ -1,6 +1,7 @@
-/** The starts of a task that are refused. */
+/** The starts of a task that are refused, and the methods that could not keep their promise. */
 import { describe, expect, it } from 'vitest';
-import { type Any, DAY, SECOND, world } from './world.ts';
+import { entity, entityAt } from '../../../src/index.ts';
+import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 describe('a cancelled run', () => {
   it.each(['queue', 'replace'])("with overlap: '%s' cannot start its successor", async (overlap) => {
@@ -27,4 +28,137 @@ describe('a cancelled run', () => {
     await w.advance(3 * DAY);
     expect([starts, w.done, (await w.look()).status]).toEqual([[false, false], [], 'failed']);
   });
+});
+
+describe('a start with other arguments than those of the open run', () => {
+  const send: Program = async ({ sleep, step, effect }, text) => {
+    await sleep('rest', 3 * SECOND);
+    await step('send', effect(text));
+  };
+
+  it('throws TaskBusy to a caller, who can repeat the call under its idempotency key', async () => {
+    using w = await world(send);
+    const job: Any = w.node.client(entityAt('job', '1'), { idempotencyKey: 'invoice' });
+    await w.call('start', 'welcome');
+    const refusal = { code: 'TaskBusy', message: expect.stringContaining("overlap: 'queue'") };
+    await expect(w.cluster.run(job.start('invoice'))).rejects.toMatchObject(refusal);
+    await w.advance(MINUTE);
+    expect(await w.cluster.run(job.start('invoice'))).toBe(true);
+  });
+
+  it('undoes a handler that has started that run itself', async () => {
+    using w = await world(send);
+    await expect(w.run((_, task) => [task.start('a'), task.start('b')])).rejects.toThrow(/other arguments/);
+    expect((await w.look()).status).toBe('idle');
+  });
+
+  it('differs from one with equal arguments, also after a restart', async () => {
+    const args = [{ at: new Date(0), note: undefined, tags: new Map([[1, -0]]) }, Buffer.from('a'), 1n];
+    using w = await world(({ sleep }) => sleep('rest', DAY));
+    await w.call('start', ...args);
+    await w.deploy(({ sleep }) => sleep('rest', DAY));
+    expect(await w.call('start', ...args)).toBe(false);
+  });
+
+  it("is skipped with an explicit overlap: 'skip'", async () => {
+    using w = await world(send, { options: { overlap: 'skip' }, nodeOptions: {} });
+    expect([await w.call('start', 'a'), await w.call('start', 'b'), w.lines]).toEqual([true, false, []]);
+  });
+
+  it('is retried if a stored message or an alarm makes it', async () => {
+    const Sender = entity('sender', { state: {} }, (self: Any) => ({
+      send: () => void self.outbox(entityAt('job', '1')).start('invoice'),
+    }));
+    using w = await world(send, { more: [Sender] });
+    await w.call('start', 'welcome');
+    await w.cluster.run(w.node.client(Sender('1')).send());
+    await w.advance(10 * MINUTE);
+    await w.run((self, task) => {
+      task.start('reminder');
+      self.onAlarm(() => task.start('last reminder'));
+      self.alarm({ in: 0 });
+    });
+    await w.advance(MINUTE);
+    expect(w.done).toEqual(['welcome', 'invoice', 'reminder', 'last reminder']);
+  });
+
+  it('makes a run stuck if its update makes it', async () => {
+    let task: Any;
+    using w = await world(({ update }) => update('next', () => task.start(2)));
+    await w.run((_, main) => {
+      task = main;
+      main.start(1);
+    });
+    await w.advance(SECOND);
+    expect(await w.look()).toMatchObject({
+      status: 'stuck',
+      error: expect.stringContaining('other arguments'),
+    });
+  });
+
+  it('is skipped in the setup and in a cron alarm', async () => {
+    const starts: boolean[] = [];
+    const Poller = entity('poller', { state: {} }, (self: Any) => {
+      const poll = self.task('poll', ({ sleep }: Any) => sleep('rest', DAY));
+      starts.push(poll.start(1), poll.start(2));
+      self.onAlarm(() => starts.push(poll.start(3)));
+      return { plan: () => self.alarm({ cron: '* * * * *' }) };
+    });
+    using w = await world(send, { more: [Poller] });
+    await w.cluster.run(w.node.client(Poller('1')).plan());
+    await w.advance(MINUTE);
+    expect(starts).toEqual([true, false, false]);
+  });
+});
+
+describe('a method that has awaited run()', () => {
+  it.each<[string, (self: Any, task: Any) => unknown]>([
+    ['changes the state', (self) => (self.state.isPaid = true)],
+    ['saves a change', (self) => Object.assign(self.state, { isPaid: true }) && self.save()],
+    ['changes a table', (self) => self.table('paid').set('ada', true)],
+    ['uses the outbox', (self) => self.outbox(entityAt('job', '2')).start()],
+    ['sets an alarm', (self) => self.alarm({ in: DAY })],
+    ['removes its key', (self) => self.remove()],
+  ])('fails if it then %s', async (_, change) => {
+    using w = await world(({ step, effect }) => step('charge', effect('charge')));
+    const method = async (self: Any, task: Any) => {
+      const receipt = await task.run();
+      await change(self, task);
+      return receipt;
+    };
+    await expect(w.run(method)).rejects.toThrow(/after await of run\(\) of the task "main".*update\(\)/);
+    await w.advance(SECOND);
+    expect([await w.look(), w.done]).toEqual([{ status: 'idle', state: {} }, []]);
+  });
+
+  it('keeps its earlier changes', async () => {
+    using w = await world(({ step, effect }) => step('charge', effect('charge')));
+    const method = async (self: Any, task: Any) => {
+      self.state.items = [{ name: 'tea' }];
+      self.table('orders').set('ada', 1);
+      return await task.run();
+    };
+    expect([await w.run(method), (await w.look()).state]).toEqual(['charge', { items: [{ name: 'tea' }] }]);
+  });
+});
+
+it('deferReply() throws in a method that a task has called, and in no other', async () => {
+  const Stock = entity('stock', { state: {} }, (self: Any) => ({
+    reserve: () => self.deferReply().reply('yours'),
+  }));
+  using w = await world(({ call }) => call('reserve', Stock('tea'), { retries: 0 }).reserve(), {
+    more: [Stock],
+  });
+  await w.call('start');
+  await w.advance(SECOND);
+  expect(await w.look()).toMatchObject({
+    status: 'stuck',
+    error: expect.stringMatching(/deferReply.*task\.run/),
+  });
+  expect(await w.cluster.run(w.node.client(Stock('tea')).reserve())).toBe('yours');
+});
+
+it.each(['start', 'run'])('a handler fails if it calls %s() and then removes its key', async (how) => {
+  using w = await world(({ sleep }) => sleep('rest', DAY));
+  await expect(w.run((self, task) => [task[how](), self.remove()][0])).rejects.toThrow(/would never run/);
 });

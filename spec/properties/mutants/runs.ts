@@ -105,7 +105,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a skip behind a stuck run is not logged',
     API,
-    '() => warnIfBlocked(task, changes) || warnIfLost(task, changes, input.args),',
+    '() => warnIfBlocked(task, changes) || warnIfOwn(task),',
     '() => {},',
     'a stuck run fails its caller, and a skip behind it is logged',
   ),

@@ -47,6 +47,7 @@ import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
 import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/receipts.ts';
+import { capture, isEqual, type Shadow } from '../state/shadow.ts';
 import { type MethodCall, StartedRun } from '../tasks/callers.ts';
 import { STARTED } from '../tasks/children.ts';
 import { copyAnswer } from './answer-check.ts';
@@ -79,7 +80,7 @@ export class Call implements MethodCall {
   readonly kind = 'call';
   /** The name of the method, for warnings. */
   method = '';
-  /** What `task.run()` has thrown because its task was busy. */
+  /** What `run()` or `start()` has thrown because its task was busy. */
   busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
@@ -100,6 +101,8 @@ export class Call implements MethodCall {
   #deferredReply: Deferred | undefined;
   /** What `task.run()` has returned last. If it `isUndone`, the method counts as having started no run. */
   #run: StartedRun | undefined;
+  /** The state when the method awaited `#run`. */
+  #sealed: Shadow | undefined;
   /** Whether a commit point in the middle of the handler had a change or an output. Only for a warning. */
   #hasCommitted = false;
   /** Why the answer was refused. */
@@ -116,6 +119,7 @@ export class Call implements MethodCall {
   /** Makes the receipt for a commit point before the answer, which says only that the call has begun. */
   get begun(): Handler['begun'] {
     return (hasChanged) => {
+      this.#checkSealedState();
       this.#hasCommitted ||= hasChanged || this.#owner.parts.gate.held > 0;
       return this.#keyed?.receipt(hasChanged);
     };
@@ -123,6 +127,26 @@ export class Call implements MethodCall {
 
   cause(): string | undefined {
     return this.#keyed?.durable && this.#keyed.id;
+  }
+
+  seal(): void {
+    const { transaction } = this.#owner.parts;
+    this.#sealed ??= capture(transaction.value, transaction.shadow, 'self.state');
+  }
+
+  /** Code after `await task.run()` expects the outcome of a run that has not even begun. */
+  checkChange(what: string): void {
+    if (this.#sealed !== undefined && !this.#run!.isUndone)
+      throw new TypeError(
+        `the method cannot ${what} after await of run() of the task "${this.#run!.task}", which does not wait for the run. Write return task.run(…), and move that change into an update() of the task`,
+      );
+  }
+
+  #checkSealedState(): void {
+    const sealed = this.#sealed;
+    if (sealed === undefined) return;
+    const { value } = this.#owner.parts.transaction;
+    if (!isEqual(sealed, capture(value, sealed, 'self.state'))) this.checkChange('change self.state');
   }
 
   /** Whether anybody gets the answer. */
@@ -155,6 +179,7 @@ export class Call implements MethodCall {
     const caller = this.isAwaited
       ? (this.#keyed?.asCaller() ?? { ticket: id, call: '', keepMs: RESULT_MS })
       : undefined;
+    this.#sealed = undefined;
     this.#run = new StartedRun(caller?.ticket, task);
     return [caller, this.#run];
   }
@@ -169,6 +194,7 @@ export class Call implements MethodCall {
     // The repetition of a send or call has no `keyed`, and is answered from its receipt.
     const sender = keyed && this.#sender;
     if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);
+    this.#checkSealedState();
     if (sender !== undefined && isStream(result))
       throw new TypeError('the method returns a stream, which neither the outbox nor call() can read');
     let value: unknown;
@@ -216,15 +242,6 @@ export class Call implements MethodCall {
       per: this.method,
       what: `has changed or sent something in ${this.method}(), whose stream resumes. That method runs again after each move or lost connection, and may then repeat the change`,
       cure: `Let ${this.method}() only return the stream, and make the change in another method`,
-    });
-  }
-
-  #warnOfLateReply(): void {
-    warn(this.#owner.parts.life, {
-      code: 'CANCELLED_CALL_ANSWERED',
-      per: this.method,
-      what: `has changed its state and given the deferred reply of ${this.method}(), but the calling run has cancelled that call, and counts it as not committed`,
-      cure: `If the change belongs to that call, undo the change, and let ${this.method}() return task.run() instead`,
     });
   }
 
@@ -365,6 +382,10 @@ export class Call implements MethodCall {
    * undone, the call goes on waiting.
    */
   defer(): Deferred {
+    if (this.#sender === 'parent')
+      throw new TypeError(
+        `${this.method}() cannot use self.deferReply(), because a task has called it, and a restart or a cancellation would lose that reply. Return task.run() of a task that has { overlap: 'queue' }, and waits with until()`,
+      );
     // A send counts as delivered when its handler has committed, so its deferred reply does nothing.
     return this.#sender === 'outbox'
       ? { from: undefined, reply: () => {}, fail: () => {} }
@@ -389,7 +410,6 @@ export class Call implements MethodCall {
           // anything, its commit point is not durable yet, so the gate is `writing`. An unrelated write
           // counts too, which only costs a needless receipt.
           const mayHaveChanged = parts.gate.phase === 'writing';
-          if (keyed.isWithdrawn && mayHaveChanged && 'value' in outcome) this.#warnOfLateReply();
           this.#record(outcome, mayHaveChanged);
           unanswered.end(keyed.id);
         },

@@ -69,6 +69,10 @@ export class KeyAlarms {
     return this.#alarms!.begin(name);
   }
 
+  repeats(name: string): boolean {
+    return this.#alarms!.repeats(name);
+  }
+
   causeOf(name: string): string | undefined {
     return this.#alarms!.causeOf(name);
   }

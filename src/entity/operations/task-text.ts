@@ -173,7 +173,7 @@ export function bulkLines({ changed, skipped, needsForce, failed }: BulkReport, 
     `${command === 'rerun' ? 'Reran' : 'Cancelled'} ${runs(changed)}.`,
     ...Object.entries(skipped).map(([why, count]) => `Skipped ${runs(count)}: ${why}.`),
     ...named(
-      `Skipped ${runs(needsForce.length)} in which steps have succeeded or may have, also counting other runs of the same key. Check each, and rerun it by itself:`,
+      `Skipped ${runs(needsForce.length)} in which steps had succeeded or may have, also counting other runs of the same key. Check each, and rerun it by itself:`,
       needsForce.map((one) => `${addressText(one)} ${one.task}: ${succeededText(one.succeeded)}`),
     ),
     ...named(

@@ -25,9 +25,10 @@ export type HandlersPhase = 'idle' | 'running' | 'awaiting' | 'closed';
 export interface Handler {
   /**
    * - `call`: a call, a cast or a message.
+   * - `cron`: an alarm with a schedule.
    * - `turn`: a task goes on. A turn awaits no code of the user, and has only one commit point.
    */
-  readonly kind?: 'setup' | 'call' | 'turn' | 'onStop' | undefined;
+  readonly kind?: 'setup' | 'call' | 'cron' | 'turn' | 'onStop' | undefined;
   /** Must make the commit point. If it throws, the handler counts as failed. */
   returned(value: unknown): unknown;
   /** Called after the undo. */
@@ -38,6 +39,10 @@ export interface Handler {
   readonly step?: Origin | undefined;
   /** Names the stored work that has led to the code that runs now, if any: see `ids.ts`. */
   cause?(): string | undefined;
+  /** Called when a method awaits `task.run()`. From then on, it must change nothing. */
+  seal?(): void;
+  /** Throws after `seal`. @param what - continues "the method cannot" */
+  checkChange?(what: string): void;
 }
 
 /** Is told of each run, in this order. */

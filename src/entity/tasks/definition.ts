@@ -32,6 +32,8 @@ export interface TaskCode {
   /** The option `context`. */
   readonly keepsContext: boolean;
   readonly overlap: NonNullable<TaskOptions['overlap']>;
+  /** Set without the option `overlap`: a start that would lose its arguments is refused, and not skipped. */
+  readonly refusesOthers: boolean;
   readonly keep: number;
   readonly keepInput: boolean;
   readonly perNode: number | undefined;
@@ -92,6 +94,7 @@ export function codeOf(name: string, body: TaskCode['body'], options: TaskOption
     name,
     retry: retryOf(options, DEFAULT_RETRY),
     overlap: checkOneOf('overlap', options.overlap ?? 'skip', ['skip', 'queue', 'replace']),
+    refusesOthers: options.overlap === undefined,
     keep: checkInteger('keep', options.keep ?? DEFAULT_KEEP, 0, MAX_KEEP),
     keepInput,
     perNode: hasLimit ? checkInteger('perNode', perNode, 1, Number.MAX_SAFE_INTEGER) : undefined,

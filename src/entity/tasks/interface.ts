@@ -55,7 +55,8 @@ export interface TaskOptions extends RetryOptions {
    * - `'replace'`: the run is cancelled, and the new one begins when it has ended. A run that still waits for
    *   that counts as cancelled too.
    *
-   * @default 'skip'
+   * The default is like `'skip'`, but a `start()` with other arguments than those of the open run throws
+   * `TaskBusy` too, except in the setup and in a cron alarm.
    */
   readonly overlap?: 'skip' | 'queue' | 'replace' | undefined;
   /** How many ended runs stay for `runs()` and the tools, from 0 to 1,000. @default 10 */
@@ -338,6 +339,9 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    *
    * A cancelled run cannot start its successor: its own `start()` returns false.
    *
+   * @throws ReplyError with the code `TaskBusy` if the task has no `overlap`, and its open run has other
+   *   arguments. Where no caller waits, it is an ordinary error: a stored message or an alarm is retried, and
+   *   an `update` makes its run stuck
    * @throws EncodeError if an argument is not plain data
    */
   start(...args: Args): boolean;
@@ -357,7 +361,7 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * that leaves cancels nothing. A repetition with the same `idempotencyKey` waits for the same run, and the
    * key ages from its end. Without a key, the result stays for ten minutes.
    *
-   * @throws TypeError outside of a method
+   * @throws TypeError outside of a method. A change after an `await` of this value fails the method too
    */
   run(...args: Args): TaskRun<Result>;
   /**

@@ -4,19 +4,15 @@
  * yet. A run is *open* until it has ended, and *stuck* while it waits for an operator or for new code. With
  * `overlap: 'skip'`, the default, a start is *skipped* if the task has an open run.
  */
-import { isDeepStrictEqual } from 'node:util';
 import type { WarningCode } from '../../platform/logger.ts';
 import type { Life } from '../key/life.ts';
 import { here, warn } from '../key/warnings.ts';
 import { DEFAULT_POLICY } from '../outbox/retry.ts';
 import type { KeyParts } from '../state/index.ts';
-import { isCall } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
 import type { Task } from './task.ts';
 
 export const TWO_METHODS = 'Start it in one method, and return self.latest(() => task.status) from another';
-const USE_QUEUE =
-  "To run it afterwards, give the task { overlap: 'queue' }. To drop it, check the task's status first";
 const USE_TOOL = '`beamish tasks` can retry or cancel it';
 
 /** @param text - continues the name of the task */
@@ -52,20 +48,11 @@ function whyUnhealthy(task: Task, changes: TaskChanges): string | undefined {
   return `the step "${name}" of its last run has failed ${failures} times. ${USE_TOOL}: ${error}`;
 }
 
-/**
- * Called for a skipped start. Warns if that loses work: the start comes from an `update` of the open run
- * itself, or has other arguments than that run. Equal arguments are ordinary, for example after a double
- * click.
- */
-export function warnIfLost(task: Task, changes: TaskChanges, args: readonly unknown[]): void {
-  const { running } = task.owner.parts.handlers;
-  // `start()` returns false, and a method whose caller waits can pass that on.
-  if (isCall(running) && running.isAwaited) return;
-  const log = (why: string): void =>
-    logStart(task, 'TASK_START_SKIPPED', `is skipped, because ${why}. ${USE_QUEUE}`);
-  if (task.steps?.body.isUpdating) log('it comes from the run itself');
-  else if (!isDeepStrictEqual(args, (changes.lastStartOf(task) ?? task.run!.head).args))
-    log('a run with other arguments has not ended');
+/** Called for a skipped start. Warns if it comes from an `update` of the open run. */
+export function warnIfOwn(task: Task): void {
+  const text =
+    "is skipped, because it comes from the run itself. To run it afterwards, give the task { overlap: 'queue' }";
+  if (task.steps?.body.isUpdating) logStart(task, 'TASK_START_SKIPPED', text);
 }
 
 export function warnOfAwaitedRun(life: Life, task: string): void {
@@ -78,14 +65,13 @@ export function warnOfAwaitedRun(life: Life, task: string): void {
   });
 }
 
-/** Called for `self.remove()`. The caller of a `run()` gets a cancellation, so that start is not lost. */
+/** Called for `self.remove()`. */
 export function refuseRemovedStarts(life: Life, changes: TaskChanges): void {
-  // Only the start of a `run()` has `started`.
-  for (const { task, started } of changes.starts)
-    if (started === undefined)
-      throw new TypeError(
-        `${life.fullKey} cannot be removed, because the task "${task.name}" that it has just started would never run. Call self.remove() in the last update() of that new run`,
-      );
+  const [start] = changes.starts;
+  if (start !== undefined)
+    throw new TypeError(
+      `${life.fullKey} cannot be removed, because the task "${start.task.name}" that it has just started would never run. Call self.remove() in the last update() of that new run`,
+    );
 }
 
 /**

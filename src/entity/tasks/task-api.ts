@@ -11,8 +11,9 @@
  *
  * `task.code` is always set here. Only a stored task that the program no longer defines lacks it.
  */
+import { isDeepStrictEqual } from 'node:util';
 import { checkName, show, wrongOption } from '../../checks.ts';
-import { ExitError, LimitError, OptionsError } from '../../errors.ts';
+import { ExitError, LimitError, OptionsError, ReplyError } from '../../errors.ts';
 import { activeContext, contextText } from '../../platform/call-context.ts';
 import { QUEUES_BEHIND_ANCESTOR } from '../../process/index.ts';
 import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
@@ -27,7 +28,7 @@ import { codeOf, type TaskCode } from './definition.ts';
 import { pastRuns } from './history.ts';
 import type { Task as TaskApi, TaskOptions } from './interface.ts';
 import type { TaskParts } from './owner.ts';
-import { TWO_METHODS, warnIfBlocked, warnIfLost, warnOfAwaitedRun } from './start-warnings.ts';
+import { TWO_METHODS, warnIfBlocked, warnIfOwn, warnOfAwaitedRun } from './start-warnings.ts';
 import { isStepOf } from './step-keys.ts';
 import type { Task } from './task.ts';
 
@@ -121,13 +122,14 @@ class TaskHandle implements TaskApi<unknown[]> {
     const { task, changes } = this.#use();
     const input = inputOf(task, args);
     if (wouldOutliveCancellation(task)) return false;
+    refuseOtherArguments(task, changes, input);
     return request(
       task,
       'start',
       this.#code.overlap !== 'skip' || !changes.isOpen(task),
       () => addStart(task, changes, input),
       // At most one warning: `warnIfBlocked` returns whether it has warned.
-      () => warnIfBlocked(task, changes) || warnIfLost(task, changes, input.args),
+      () => warnIfBlocked(task, changes) || warnIfOwn(task),
     );
   };
 
@@ -166,6 +168,25 @@ function wouldOutliveCancellation({ run, steps, owner }: Task): boolean {
   const { running } = owner.parts.handlers;
   const isOwnCall = isCall(running) && running.callingRun === run!.head.run;
   return steps.body.isUpdating || isStepOf(run!.head, running?.step ?? currentOrigin()) || isOwnCall;
+}
+
+/**
+ * Throws if skipping a start would lose work. Equal arguments are ordinary, as after a double click. The
+ * setup and a cron alarm come again by themselves, and their arguments often have the time.
+ */
+function refuseOtherArguments(task: Task, changes: TaskChanges, { args }: Input): void {
+  const { access, handlers, fullKey } = task.owner.parts;
+  const { running } = handlers;
+  if (!task.code!.refusesOthers || !changes.isOpen(task) || running === undefined || !access.isHandler)
+    return;
+  if (running.kind === 'setup' || running.kind === 'cron') return;
+  if (isDeepStrictEqual(args, (changes.lastStartOf(task) ?? task.run!.head).args)) return;
+  warnIfBlocked(task, changes);
+  const text = `the task "${task.name}" of ${fullKey} cannot start, because a run with other arguments has not ended. Try again later, or give the task { overlap: 'queue' }. To drop such a start, write { overlap: 'skip' }`;
+  // A `ReplyError` is a final answer, which would drop a stored message, and would not make a run stuck.
+  if (!(isCall(running) && running.isAwaited)) throw Object.assign(new Error(text), { code: 'TaskBusy' });
+  running.busyError = new ReplyError(text, { code: 'TaskBusy' });
+  throw running.busyError;
 }
 
 function readStatus({ views, access, life, tasks }: DeclaringKey, name: string): Status {
@@ -214,7 +235,9 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
   const started = addStart(task, changes, input, call)!;
   // The result is no promise, so a method that awaits it does not wait for the run.
   started.onAwait = () => {
-    if (handlers.running === call) warnOfAwaitedRun(life, task.name);
+    if (handlers.running !== call) return;
+    call.seal?.();
+    warnOfAwaitedRun(life, task.name);
   };
   return started;
 }

@@ -55,9 +55,8 @@ export const TASK_WARNINGS = {
    */
   TASK_START_BLOCKED: ['warn', 'process', 'minute'],
   /**
-   * A `start()` was skipped, because a run with other arguments has not ended, or because the run itself has
-   * called it. To run it afterwards, give the task `overlap: 'queue'`. To drop it without this warning, check
-   * the task's status first.
+   * A run has called `start()` of its own task, which is skipped because that run has not ended. To run it
+   * afterwards, give the task `overlap: 'queue'`.
    */
   TASK_START_SKIPPED: ['warn', 'process', 'minute'],
   /**
@@ -195,13 +194,6 @@ export const TASK_WARNINGS = {
    * `beamish tasks cancel --force` ends the run without the answer.
    */
   CALL_AWAITS_CONFIRMATION: ['warn', 'process', 'hour'],
-  /**
-   * A method has deferred its reply without changing anything, so the calling run could cancel that `call()`
-   * or give it up. The entity has now given the reply together with a change of its state. If that change
-   * belongs to the call, such as a reserved item, the run knows nothing of the change. Undo the change, and
-   * let the method return `task.run()` of a task that has `overlap: 'queue'` and waits with `until`.
-   */
-  CANCELLED_CALL_ANSWERED: ['warn', 'process', 'minute'],
   /**
    * A run has ended after the error of one step, and so cancels a child run that may be half done.
    * `Promise.all()` has this effect. Unless you want it, let all children end, for example with

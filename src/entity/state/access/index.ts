@@ -161,6 +161,7 @@ export class Access implements HandlerWatcher {
     const { life, handlers, views } = this.owner;
     views?.refuseInSelect();
     if (this.isHandler) {
+      handlers.running?.checkChange?.(what);
       if (handlers.phase !== 'closed') change();
     } else if (!this.refuses(`tries to ${what}`))
       throw new ReadOnlyError(
@@ -183,6 +184,7 @@ export class Access implements HandlerWatcher {
     if (!this.#isInOpenHandler) return this.commit(() => void this.alarm(name, at));
     const { transaction, handlers, alarmChanges } = this.owner;
     this.#checkNotRemoved();
+    handlers.running!.checkChange?.('set an alarm');
     if (at !== undefined) transaction.refuseIfRemoving('set an alarm');
     alarmChanges.set(name, at, handlers.running!.kind === 'setup');
     return Promise.resolve();
@@ -193,6 +195,7 @@ export class Access implements HandlerWatcher {
     if (!this.#isInOpenHandler) return this.commit(() => void this.remove());
     const { transaction, handlers } = this.owner;
     this.#checkNotRemoved();
+    handlers.running!.checkChange?.('remove its key');
     // The next setup would do the same, without end.
     if (handlers.running!.kind !== 'setup' || transaction.existence !== 'new') transaction.remove();
     return Promise.resolve();
