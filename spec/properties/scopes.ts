@@ -207,11 +207,13 @@ export async function scopesOwnTheirWork(seed: number): Promise<void> {
       assert(!(notes[`end ${id}`]?.tick < tick), say(`after the end of the scope ${id}`));
     if (what === 'succeeds') assert(!notes[`end ${part.id}`]?.text.startsWith('throws'), say('but throws'));
     if (what === 'succeeds' || (what !== 'begins' && !isUndisturbed)) continue;
-    for (const { id, ms } of part.timeouts)
-      assert(
-        !(notes[`begin ${id}`]?.atMs + ms + SLACK_MS < atMs),
-        say(`after the timeout of the scope ${id}`),
-      );
+    for (const { id, ms, mayRestart } of part.timeouts) {
+      // In a shield, a timeout begins anew after a crash, and when a compensation stops waiting.
+      if (mayRestart && !isUndisturbed) continue;
+      const first = world.events.find((event) => event.part.scopes.includes(id));
+      const sinceMs = mayRestart && notes[`begin ${id}`] ? first.atMs : notes[`begin ${id}`]?.atMs;
+      assert(!(sinceMs + ms + SLACK_MS < atMs), say(`after the timeout of the scope ${id}`));
+    }
     assert(!(part.obeysCancel && cancelledMs + SLACK_MS < atMs), say('after cancel()'));
   }
 }

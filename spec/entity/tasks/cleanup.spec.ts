@@ -23,6 +23,21 @@ describe('a shield that begins at an error', () => {
   check('waits for the later steps of a branch', 'quote room release done', saga(chain));
   check('still waits after a crash', 'quote room release done', saga(chain), { crash: 5 * SECOND });
   check(
+    'waits inside of another one, also after a crash',
+    'quote room release done',
+    saga(
+      (c) => c.work('quote', 2 * SECOND),
+      undefined,
+      (c) => c.scope('outer', () => saga(room)(c), SHIELD),
+    ),
+    { crash: 5 * SECOND },
+  );
+  check(
+    'begins inside of another one',
+    'room release done',
+    saga(room, undefined, (c) => c.scope('outer', () => release(c), SHIELD)),
+  );
+  check(
     'waits for a call',
     'ok release done',
     saga((c) => c.tell(c.supplier().order(3 * SECOND))),
@@ -162,6 +177,26 @@ describe('the timeout of a shield', () => {
     'ends a shield that is stuck at a step without attempts',
     'ScopeTimeout done',
     transfer((c) => c.fail('debit'), shieldFor(MINUTE)),
+  );
+  const hang = (c: Any, options = {}) =>
+    c.step(
+      'hang',
+      ({ signal }: Any) => new Promise((_, reject) => signal.addEventListener('abort', reject)),
+      options,
+    );
+  check(
+    'aborts a step that hangs with the permit for which another one waits',
+    'ScopeTimeout done',
+    transfer((c) => Promise.all([hang(c, { limiter: One('1') }), c.work('debit', 0, { limiter: One('1') })])),
+  );
+  check(
+    'cancels a step for which a compensation inside waits',
+    'release ScopeTimeout done',
+    transfer((c) =>
+      Promise.all([c.step('room', () => Promise.reject(new Error('503'))), c.refuse('flight', SECOND)]).catch(
+        () => c.scope('undo', () => c.work('release'), SHIELD),
+      ),
+    ),
   );
   check(
     'is the only one that begins anew',

@@ -7,7 +7,9 @@ export interface Place {
   /** The scopes around it, including those of the parent runs. */
   readonly scopes: readonly number[];
   /** The scopes of its own run whose timeouts reach it. */
-  readonly timeouts: readonly { readonly id: number; readonly ms: number }[];
+  readonly timeouts: readonly { readonly id: number; readonly ms: number; readonly mayRestart: boolean }[];
+  /** Whether it is in a shield of its own run. */
+  readonly isShielded: boolean;
   /** Whether a timeout or `cancel()` will surely reach it, so that it may wait for ever. */
   readonly isBounded: boolean;
   /** Whether nothing may cancel it: it is in a shield, with no timeout and no sibling in between. */
@@ -44,10 +46,12 @@ export function programOf(random: SeededRandom, isCancelled: boolean): Part[] {
   const scope = (place: Place, depth: number, shield = random.chance(0.15)): Part =>
     add(place, (id) => {
       const timeout = random.chance(shield ? 0.2 : 0.45) ? pick(random, [...TIMES, 3_000, 8_000]) : Infinity;
-      const own = timeout === Infinity ? [] : [{ id, ms: timeout }];
+      const isShielded = shield || place.isShielded;
+      const own = timeout === Infinity ? [] : [{ id, ms: timeout, mayRestart: isShielded }];
       const inside = {
         scopes: [...place.scopes, id],
         timeouts: [...(shield ? [] : place.timeouts), ...own],
+        isShielded,
         isBounded: own.length > 0 || (place.isBounded && !shield),
         isSafe: own.length === 0 && (shield || place.isSafe),
         obeysCancel: place.obeysCancel && !shield,
@@ -107,14 +111,24 @@ export function programOf(random: SeededRandom, isCancelled: boolean): Part[] {
         return { type, part: part(place, depth - 1), cleanup: scope(place, depth - 3, true) };
       if (type === 'sequence') return { type, parts: several(place) };
       if (type === 'child')
-        return { type, part: body({ ...place, timeouts: [], obeysCancel: false }, depth - 2) };
+        return {
+          type,
+          part: body({ ...place, timeouts: [], isShielded: false, obeysCancel: false }, depth - 2),
+        };
       return {
         type: pick(random, ['all', 'all', 'race', 'any', 'allSettled']),
         parts: several({ ...place, isSafe: false }),
       };
     });
   };
-  const top = { scopes: [], timeouts: [], isBounded: isCancelled, isSafe: !isCancelled, obeysCancel: true };
+  const top = {
+    scopes: [],
+    timeouts: [],
+    isShielded: false,
+    isBounded: isCancelled,
+    isSafe: !isCancelled,
+    obeysCancel: true,
+  };
   scope(top, random.between(4, 6), false);
   return all;
 }

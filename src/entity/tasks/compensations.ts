@@ -12,7 +12,7 @@ import type { Body } from './body.ts';
 import { hasUnknownOutcome } from './cancelled-steps.ts';
 import type { Run } from './run.ts';
 import { cancellerOf } from './scope-machine.ts';
-import { findOutwards, type Scope } from './scopes.ts';
+import type { Scope } from './scopes.ts';
 import { awaitsChild, hasAttempts } from './step-machine.ts';
 
 export class Compensations {
@@ -30,14 +30,17 @@ export class Compensations {
     this.#attempts = attempts;
   }
 
-  /** Returns whether a step that is due must wait for `release`. Call this only during a commit. */
-  holds(step: StepRecord): boolean {
+  /**
+   * Holds a step that is due until `release`, if it must wait. Then returns the index of its compensation.
+   * Call this only during a commit.
+   */
+  hold(step: StepRecord): number | undefined {
     // The siblings of a step that a deploy has inserted wait for that step.
     const compensation = step.isInserted ? undefined : this.#waitingAround(step.index);
-    if (compensation === undefined) return false;
+    if (compensation === undefined) return undefined;
     this.#held.set(step.index, compensation);
     this.#attempts.held.postponeIfNew(step);
-    return true;
+    return compensation.record.index;
   }
 
   /** Returns the indexes of the held steps that may begin now. */
@@ -45,15 +48,17 @@ export class Compensations {
     // A branch may begin another step when it gets its result.
     if (this.#held.size === 0 || this.#body.canGoOn || this.#hasSiblings()) return [];
     const indexes = [...this.#held.keys()];
-    for (const compensation of this.#held.values())
-      for (let scope: Scope | undefined = compensation; scope !== undefined; scope = scope.outer)
-        scope.awaitsSiblings = false;
+    for (const compensation of this.#held.values()) compensation.awaitsSiblings = false;
     this.#held.clear();
     return indexes;
   }
 
+  /** Returns the outermost one. When that has begun, its steps are siblings of a compensation inside. */
   #waitingAround(index: number): Scope | undefined {
-    return findOutwards(this.#body.waits.get(index)?.scope, (scope) => scope.awaitsSiblings);
+    let waiting: Scope | undefined;
+    for (let scope = this.#body.waits.get(index)?.scope; scope !== undefined; scope = scope.outer)
+      if (scope.awaitsSiblings) waiting = scope;
+    return waiting;
   }
 
   #hasSiblings(): boolean {

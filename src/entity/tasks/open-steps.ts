@@ -159,11 +159,13 @@ export class OpenSteps {
   }
 
   #beginCompensations(compensations: Compensations, nowMs: number): void {
-    for (const index of compensations.release()) {
-      if (this.#isClosed) return;
-      this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
-      this.#lookAt(index, nowMs);
-    }
+    // A released step is held again if it is in a further compensation.
+    for (let freed = compensations.release(); freed.length > 0; freed = compensations.release())
+      for (const index of freed) {
+        if (this.#isClosed) return;
+        this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
+        this.#lookAt(index, nowMs);
+      }
   }
 
   /** Takes an index, because the look at a scope may have replaced the record of a step inside. */
@@ -191,8 +193,9 @@ export class OpenSteps {
   }
 
   #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
-    if (this.#compensations?.holds(step)) {
-      this.#shieldTimeouts!.delay(step, 'siblings');
+    const compensation = this.#compensations?.hold(step);
+    if (compensation !== undefined) {
+      this.#shieldTimeouts!.delay(step, compensation);
       return;
     }
     this.#attempt(step, plan);
@@ -256,7 +259,7 @@ export class OpenSteps {
       this.#agenda.keep(scope);
       return;
     }
-    if (this.#shieldTimeouts?.extends(scope, nowMs)) return;
+    if (this.#shieldTimeouts?.extends(scope, nowMs, (index) => this.attempts.runningMs(index))) return;
     // A stuck run checks no conditions, so one of them may have been met long before this deadline.
     for (const step of this.#run.openStepsIn(scope.index)) {
       const plan = this.body.waits.get(step.index)?.plan;

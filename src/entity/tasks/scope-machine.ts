@@ -27,6 +27,9 @@ export function scopePhaseOf({ end, cancel }: StepRecord): ScopePhase {
   return cancel === undefined ? 'open' : cancel.isThrown ? 'cancelled' : 'cancelling';
 }
 
+/** Returns the length of the timeout of a scope that has a `dueMs`. */
+export const timeoutOf = ({ timeoutMs, dueMs, beganMs }: StepRecord): number => timeoutMs ?? dueMs! - beganMs;
+
 export type ScopeEvent =
   /** The deadline has come, or the function has thrown while steps inside are open. */
   | { readonly type: 'cancel' }
@@ -77,7 +80,7 @@ export function nextScope(scope: StepRecord, event: ScopeEvent): StepRecord {
       return { ...without(scope, 'dueMs'), cancel: { isThrown: true, isOfRun: true } };
     case 'restart': {
       assert(scope.dueMs !== undefined, 'only a scope with a timeout begins anew');
-      const { timeoutMs = scope.dueMs - scope.beganMs } = scope;
+      const timeoutMs = timeoutOf(scope);
       return { ...scope, timeoutMs, dueMs: event.nowMs + timeoutMs };
     }
     case 'wrap':

@@ -7,11 +7,18 @@
  */
 import type { StepRecord } from '../../storage/stored-tasks.ts';
 import type { Run } from './run.ts';
-import { isCancelled, isShielded, scopeAround } from './scope-machine.ts';
+import { isCancelled, isShielded, scopeAround, timeoutOf } from './scope-machine.ts';
 import { awaitsChild, hasAttempts, isFailing, phaseOf } from './step-machine.ts';
 
-/** `siblings` hold up a whole compensation, and so restart the scopes inside of the shield too. */
-export type Delay = 'queue' | 'siblings';
+/** A queue, or the index of the compensation that waits for its siblings. */
+export type Delay = 'queue' | number;
+
+/** Siblings hold up a whole compensation with the scopes inside, and may belong to a shield further out. */
+function restartsBy(delay: Delay | undefined, scope: StepRecord): boolean {
+  // With a timeout of 0, the next deadline would be due at once, again and again.
+  if (delay === undefined || (scope.dueMs ?? scope.beganMs) === scope.beganMs) return false;
+  return delay === 'queue' ? scope.isShield === true : scope.index >= delay;
+}
 
 export class ShieldTimeouts {
   readonly #run: Run;
@@ -55,23 +62,21 @@ export class ShieldTimeouts {
     // Each retry asks its limiter again, so a step that keeps failing would never time out.
     if (delay === undefined || step.failures !== undefined) return;
     for (let scope = scopeAround(this.#run, step); scope !== undefined; scope = scopeAround(this.#run, scope))
-      if (this.#restartsBy(delay, scope)) this.#restart(scope.index, nowMs);
+      if (restartsBy(delay, scope)) this.#restart(scope.index, nowMs);
   }
 
-  /** Called at the deadline of a scope. Returns whether its timeout has begun anew instead. */
-  extends(scope: StepRecord, nowMs: number): boolean {
+  /**
+   * Called at the deadline of a scope. Returns whether its timeout has begun anew instead.
+   * @param runningMs - returns for how long the attempt of a step has run
+   */
+  extends(scope: StepRecord, nowMs: number, runningMs: (index: number) => number): boolean {
     const run = this.#run;
-    const isDelayed = (step: StepRecord): boolean =>
-      this.#restartsBy(this.#delayed.get(step.index), scope) && !isCancelled(run, step);
-    if (this.#delayed.size === 0 || !run.openStepsIn(scope.index).some(isDelayed)) return false;
+    const steps = run.openStepsIn(scope.index).filter((step) => !isCancelled(run, step));
+    if (!steps.some(({ index }) => restartsBy(this.#delayed.get(index), scope))) return false;
+    // A step that hangs may have the very permit or slot for which the others wait.
+    if (steps.some(({ index }) => runningMs(index) >= timeoutOf(scope))) return false;
     this.#restart(scope.index, nowMs);
     return true;
-  }
-
-  #restartsBy(delay: Delay | undefined, scope: StepRecord): boolean {
-    // With a timeout of 0, the next deadline would be due at once, again and again.
-    if (delay === undefined || (scope.dueMs ?? scope.beganMs) === scope.beganMs) return false;
-    return delay === 'siblings' ? isShielded(this.#run, scope) : scope.isShield === true;
   }
 
   #restart(index: number, nowMs: number): void {
