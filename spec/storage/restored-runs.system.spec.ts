@@ -82,6 +82,6 @@ it.each(['step', 'call', 'child'] as const)('a %s pays each customer once despit
   expect(await paidAfterRestore(how)).toEqual(['ada', 'ben']),
 );
 
-it('a child that began after the backup pays again if its key is restored too, as the manual warns', async () => {
-  expect((await paidAfterRestore('child', true)).sort()).toEqual(['ada', 'ada', 'ben']);
+it('a child that began after the backup pays once if its key is restored too', async () => {
+  expect((await paidAfterRestore('child', true)).sort()).toEqual(['ada', 'ben']);
 });

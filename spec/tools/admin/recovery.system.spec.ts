@@ -105,6 +105,19 @@ it('the question before a rerun says that a later run has paid the order', SLOW,
   expect(await panel.getByRole('alert').innerText()).toContain('A later run of this task has had effects');
 });
 
+it('a confirmed rerun is refused if another run has ended while the question was open', SLOW, async () => {
+  const node = await start();
+  await store.place(node, { 1043: 'ship' });
+  const { press, panel } = await visit(node, '#failures');
+  await press('order/1043');
+  await press('Rerun and repeat steps');
+  store.world.isFixed = true;
+  await node.client(store.Order('1043')).place('ship', 'tea');
+  await press('Yes, rerun and repeat steps');
+  await panel.getByText('its runs have changed since they were shown').waitFor();
+  expect(store.world.charged).toEqual(['1043', '1043']);
+});
+
 it('the page reruns selected runs or all that it has shown, and forces none', SLOW, async () => {
   const node = await start();
   await store.place(node, { a: 'charge', b: 'ship', c: 'charge', d: 'charge', e: 'ship' });
