@@ -72,7 +72,8 @@ describe('the acknowledgement of a send', () => {
     await test.w.call('set', 'other', 1);
     expect(await test.isInOutbox()).toBe(false);
     await test.w.advance(MINUTE);
-    expect(test.w.disk.writes).toBe(writes + 1);
+    // The other one releases the receiver's receipt.
+    expect(test.w.disk.writes).toBe(writes + 2);
   });
 
   it('is stored alone within a second', async () => {

@@ -7,24 +7,29 @@ import { Tuple } from '../../term/tuple.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
 import type { Outbox } from '../outbox/index.ts';
+import type { HeldReceipts } from './held-receipts.ts';
 import type { OwnParts } from './own-methods.ts';
 
 /**
- * @param parts - the key. Unlike `outbox`, a read of `usedOutbox` does not create an outbox
  * @param id - the only run or send to change. System messages have the id '', and undefined means any
  */
 export function commandTask(
-  parts: OwnParts & { readonly usedOutbox: Outbox | undefined },
+  parts: OwnParts & { readonly usedHeld: HeldReceipts | undefined },
   name: string,
   command: TaskCommand,
   id?: string,
 ): Promise<TaskCommanded | undefined> {
   const runOfTask = () => parts.tasks?.named(name)?.run?.head;
-  const current = () => parts.usedOutbox?.stored().find((entry) => entry.name === name) ?? runOfTask();
+  const entryIn = (part: Outbox | HeldReceipts | undefined) =>
+    part?.stored().find((one) => one.name === name);
+  const current = () => entryIn(parts.usedOutbox) ?? entryIn(parts.usedHeld) ?? runOfTask();
   return runCommand(parts, () => {
     const runBefore = runOfTask()?.run;
     const isApplied =
-      parts.tasks?.command(name, command, id) || parts.usedOutbox?.command(name, command, id) || false;
+      parts.tasks?.command(name, command, id) ||
+      parts.usedOutbox?.command(name, command, id) ||
+      parts.usedHeld?.command(name, command) ||
+      false;
     // The run or send that the operator saw is gone, or is no longer the current one.
     const isLate = !isApplied && id !== undefined && id !== current()?.run;
     return () => {

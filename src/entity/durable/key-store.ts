@@ -101,7 +101,8 @@ export class KeyStore implements Written, RowsOwner {
    * Whether the key has only receipts, its process is about to leave, and the sweep can delete such a key.
    */
   #isLeftToSweep({ lists }: Envelope): boolean {
-    if (!lists?.isAbsent || lists.tasks || lists.tables || lists.receiptsUntilMs === 0) return false;
+    if (!lists?.isAbsent || lists.tasks || lists.tables || lists.kept || lists.receiptsUntilMs === 0)
+      return false;
     const leaves = this.#key.transaction.isRemoved || !this.#key.hasSetup;
     return leaves && abilitiesOf(this.life.definition.options.storage).sweeper?.deletesFinished === true;
   }

@@ -6,17 +6,34 @@
 import type { Method } from '../../actor/behaviour.ts';
 import { AWAIT_RUN, methodOf, PendingCall } from '../../process/index.ts';
 import { GRANTED, LIMITER_MESSAGES } from '../limiters/index.ts';
-import type { SystemMessages } from '../outbox/index.ts';
-import { CHILD_MESSAGES, CHILD_METHODS } from '../tasks/child-messages.ts';
+import type { Outbox, SystemMessages } from '../outbox/index.ts';
+import type { Writer } from '../state/writer.ts';
+import { CHILD_MESSAGES, CHILD_METHODS, isOpenCall } from '../tasks/child-messages.ts';
 import { onGranted } from '../tasks/grants.ts';
 import type { Tasks } from '../tasks/index.ts';
 import type { TaskParts } from '../tasks/owner.ts';
+import { MAY_REPEAT, type Question } from './held-receipts.ts';
 
 /** The key on which these handlers work. */
 export interface OwnParts extends TaskParts {
   /** Undefined unless the code or the storage has a task. */
   readonly tasks: Tasks | undefined;
   useTasks(): Tasks;
+  /** Unlike `outbox`, a read of this does not create an outbox. */
+  readonly usedOutbox: Outbox | undefined;
+  readonly store: { readonly writer: Writer };
+}
+
+function mayRepeat(
+  { usedOutbox, tasks, store }: OwnParts,
+  to: string,
+  questions: readonly Question[],
+): string[] {
+  // The answer must wait until the storage knows of each outcome that it is based on.
+  store.writer.flushSoon();
+  const isOpen = ({ id, step }: Question): boolean =>
+    step === undefined ? usedOutbox?.nextIdTo(to) === id : isOpenCall(tasks, id, ...step);
+  return questions.filter(isOpen).map(({ id }) => id);
 }
 
 /** The outbox's rules for these messages, by the name of the method. */
@@ -29,6 +46,7 @@ export const SYSTEM_MESSAGES: SystemMessages = new Map(
  *
  * - `AWAIT_RUN`: a client waits for the outcome of a task's run.
  * - `GRANTED`: a limiter gives a step its permit.
+ * - `MAY_REPEAT`: a receiver asks whether it must still hold the receipts of this key's messages.
  * - `CHILD_METHODS`: the messages between a run and a run in another key that it has called, its *child*.
  *
  * The methods of a limiter are not here, because they need the limiter's setup.
@@ -36,6 +54,7 @@ export const SYSTEM_MESSAGES: SystemMessages = new Map(
 const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) => unknown>> = {
   [AWAIT_RUN]: ({ callers }, callId: string) => callers.follow(String(callId)),
   [GRANTED]: onGranted,
+  [MAY_REPEAT]: mayRepeat,
   ...CHILD_METHODS,
 };
 

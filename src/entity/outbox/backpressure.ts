@@ -18,11 +18,10 @@ import {
   addressOf,
   type Caller,
   MAILBOX_FULL,
-  Once,
   type ProcessSystem,
   type Progress,
 } from '../../process/index.ts';
-import { DELIVERY_MS, type Delivery, deliver, type Message } from './delivery.ts';
+import { DELIVERY_MS, type Delivery, deliver, type Message, receiptIdOf } from './delivery.ts';
 
 /** A key that has answered no call for this long counts as hung. */
 const HUNG_MS = 120_000;
@@ -128,8 +127,8 @@ export function waitInLine(
 ): Promise<unknown> {
   const { clock } = system;
   const { signal, sinceMs, timeout = DELIVERY_MS } = delivery;
-  // `deliver` gives each call this id, and the receiver lists its deferred calls by it.
-  const id = Once.idOf('durable', delivery.id);
+  // The receiver lists its deferred calls by this id.
+  const id = receiptIdOf(delivery.id);
   const startMs = clock.nowMs();
 
   /** Makes a call with a long timeout. Rejects with `first` itself if the line gives that call up. */

@@ -1,7 +1,8 @@
 /**
  * One attempt to deliver a send of the outbox, or a `call()` of a task. Both are calls with an idempotency
- * key (`id`), which the receiver remembers for a limited time. So they also say since when an earlier attempt
- * may have committed (`sinceMs`), and the receiver refuses a call that it may have forgotten.
+ * key (`id`), whose receipt the receiver holds for the sender (`../durable/held-receipts.ts`). A host of 0.3.0
+ * keeps it only for a limited time. So a message that such a host may have got says since when (`sinceMs`),
+ * and the receiver refuses it if it may have forgotten it.
  *
  * This file also makes the objects whose methods create such messages (`methodsAt`).
  */
@@ -18,6 +19,7 @@ import {
   OWN_METHOD,
   type ProcessSystem,
 } from '../../process/index.ts';
+import type { StoredSend } from '../../storage/stored-sends.ts';
 import { storable } from '../state/shadow.ts';
 
 /** The timeout of one attempt, which is longer than a failover. */
@@ -31,7 +33,9 @@ export interface Message {
 }
 
 /** The options of one attempt. `Durable` adds `sinceMs`, and for a `call()` the `parent` step that waits. */
-export interface Delivery extends Durable {
+export interface Delivery extends Omit<Durable, 'held'> {
+  /** The sender for which the receiver holds the receipt. */
+  readonly heldFor?: string | undefined;
   /** The idempotency key. */
   readonly id: string;
   /** In milliseconds. @default DELIVERY_MS */
@@ -54,6 +58,15 @@ export const callerOn = (system: ProcessSystem): Caller => ({
   pendingCalls: undefined,
 });
 
+/** Returns what a sender stores before the first attempt of a message. */
+export const firstAttempt = ({ clock, router }: ProcessSystem): Pick<StoredSend, 'sinceMs' | 'isHeld'> => ({
+  sinceMs: clock.wallMs(),
+  ...(router!.holdsReceipts && { isHeld: true }),
+});
+
+/** Returns the id under which the receiver knows the message with this idempotency key. */
+export const receiptIdOf = (id: string): string => Once.idOf('durable', id);
+
 /** Makes one attempt, and resolves with the receiver's answer. */
 export function deliver(
   system: ProcessSystem,
@@ -73,13 +86,13 @@ function callReceiver(
   system: ProcessSystem,
   caller: Caller,
   { to, method, args }: Message,
-  { id, timeout = DELIVERY_MS, waitMs = timeout, signal, ...durable }: Delivery,
+  { id, timeout = DELIVERY_MS, waitMs = timeout, signal, heldFor, ...durable }: Delivery,
 ): Promise<unknown> {
   // The receiver remembers an explicit key for its `idempotencyTtl`.
   const isExplicit = true;
   // A `Once` is the idempotency key of a call. The prefix 'durable' keeps our keys apart from the user's.
   const once = Once.of('durable', id, isExplicit, timeout, system.clock.nowMs());
-  once.durable = durable;
+  once.durable = heldFor ? { ...durable, held: { sender: heldFor, atMs: system.clock.wallMs() } } : durable;
   return system.ask(caller, addressOf(to), method, args, {
     once,
     timeout: waitMs,

@@ -35,6 +35,11 @@ export class Lanes {
     return this.#lanes.get(to)?.sends.size ?? 0;
   }
 
+  firstSend(to: string): number | undefined {
+    const lane = this.#lanes.get(to);
+    return lane && firstOf(lane.sends);
+  }
+
   /** Put the message into `messages` first. Add the sends to one receiver in the order of their numbers. */
   add(number: number, message: StoredSend): void {
     const { to } = message;

@@ -42,12 +42,12 @@ export function afterFailure(
   message: StoredSend,
   { error, isFirst, nowMs, host }: FailedAttempt,
 ): StoredSend | undefined {
-  const { sinceMs, asker, ...rest } = message;
+  const { sinceMs, isHeld, asker, ...rest } = message;
   const failures = (message.failures ?? 0) + 1;
   if (message.isOptional && isExhausted(OPTIONAL_POLICY, failures)) return undefined;
   const failed: StoredSend = {
     ...rest,
-    ...(sinceMs !== undefined && mayBeCommitted(error, isFirst) && { sinceMs }),
+    ...(sinceMs !== undefined && mayBeCommitted(error, isFirst) && { sinceMs, ...(isHeld && { isHeld }) }),
     ...(asker && failures < ASKER_FAILURES && { asker }),
     failures,
     error: textOf(error),
@@ -66,8 +66,9 @@ export const isStuckOn = (host: string, { stuck }: StoredSend): boolean =>
 
 /** Returns the message after `beamish tasks retry`, with all its attempts again. */
 export function afterRetry(message: StoredSend, newId: () => string): StoredSend {
-  const { failures: _, error: __, dueMs: ___, stuck, sinceMs, ...rest } = message;
+  const { failures: _, error: __, dueMs: ___, stuck, ...retried } = message;
+  const { sinceMs, isHeld, ...unsent } = retried;
   const wasRefused = stuck !== undefined && stuck.host === undefined;
   // The receiver remembers its refusal under the old idempotency key.
-  return wasRefused ? { ...rest, id: newId() } : { ...rest, ...(sinceMs && { sinceMs }) };
+  return wasRefused ? { ...unsent, id: newId() } : retried;
 }

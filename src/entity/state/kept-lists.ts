@@ -1,9 +1,9 @@
 /**
  * Lists that a process has whole in memory, and whose changes cost the same however long they are: the
- * outbox, and the queues of tasks. `../../storage/stored-sends.ts` has their stored form.
+ * outbox, held receipts, and queues of tasks. `../../storage/stored-sends.ts` has their stored form.
  *
- * The first few entries of a list are stored in the key's *head*, which is the value that each write replaces
- * whole. The others are rows of a hidden table, and are written only when they change.
+ * A new entry is stored in the key's *head*, which is the value that each write replaces whole. A commit point
+ * leaves a few there. The others become rows of a hidden table, and are written only when they change.
  *
  * The lists have no undo: the next commit point stores each change.
  */
@@ -30,6 +30,7 @@ export class KeptList<T> {
   readonly #inHead = new Set<number>();
   /** The rows that have changed since the last commit point. */
   readonly #changed = new Set<number>();
+  #mayOverflow = false;
 
   constructor(name: string) {
     this.#name = name;
@@ -49,8 +50,8 @@ export class KeptList<T> {
   }
 
   set(number: number, value: T): void {
-    const isNew = !this.entries.has(number);
-    if (isNew && this.#inHead.size < HEAD_ENTRIES && weightOf(value) <= HEAD_WEIGHT) this.#inHead.add(number);
+    if (!this.entries.has(number)) this.#inHead.add(number);
+    this.#mayOverflow ||= this.#inHead.size > HEAD_ENTRIES || weightOf(value) > HEAD_WEIGHT;
     this.#put(number, value);
     if (!this.#inHead.has(number)) this.#changed.add(number);
   }
@@ -61,7 +62,24 @@ export class KeptList<T> {
     if (!this.#inHead.delete(number)) this.#changed.add(number);
   }
 
+  /** Whether the head has far more entries than it should. */
+  get isHeadFull(): boolean {
+    return this.#inHead.size > 4 * HEAD_ENTRIES;
+  }
+
+  #spill(): void {
+    let room = HEAD_ENTRIES;
+    this.#mayOverflow = false;
+    for (const number of this.#inHead)
+      if (room > 0 && weightOf(this.entries.get(number)) <= HEAD_WEIGHT) room -= 1;
+      else {
+        this.#inHead.delete(number);
+        this.#changed.add(number);
+      }
+  }
+
   commit(rows: () => Rows): void {
+    if (this.#mayOverflow) this.#spill();
     if (this.#changed.size === 0) return;
     if (this.entries.size === this.#inHead.size) rows().clear(this.#name);
     else

@@ -1,4 +1,5 @@
 /** What one key with `state` offers to the layers above: the outbox, limiters and tasks. */
+
 import type { Receipt } from '../../storage/appended.ts';
 import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
 import type { StateOwner } from '../key/life.ts';
@@ -6,7 +7,7 @@ import type { Access } from './access/index.ts';
 import type { AccessOwner } from './access/owner.ts';
 import type { Feeds } from './feeds.ts';
 import type { KeptLists } from './kept-lists.ts';
-import type { Unanswered } from './receipts.ts';
+import type { NewReceipt, Unanswered } from './receipts.ts';
 
 export interface KeyParts extends AccessOwner {
   readonly owner: StateOwner;
@@ -22,7 +23,7 @@ export interface KeyParts extends AccessOwner {
   /** In milliseconds since 1970. */
   readonly nowMs: number;
   /** Asks for a write of the last commit point, and of this receipt. That does not make the key exist. */
-  write(receipt?: Receipt): void;
+  write(receipt?: NewReceipt): void;
   /**
    * Like `write`, for the news that a message has arrived. No output waits for that change, which goes with
    * the key's next write, or alone after a moment. A crash before that repeats the message, like a lost

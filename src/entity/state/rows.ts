@@ -19,7 +19,7 @@ import type { Lists } from '../../storage/envelope.ts';
 import type { Bounds, Ordered } from '../../storage/key-order.ts';
 import type { RowPage, RowRange, StoredRow } from '../../storage/rows.ts';
 import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../storage/sorted-map.ts';
-import { OUTBOX } from '../../storage/stored-sends.ts';
+import { outlivesKey } from '../../storage/stored-sends.ts';
 import type { Life } from '../key/life.ts';
 import { type Change, DELETED, type Listing, merged, pageOf, type Row, rowsIn } from './row-pages.ts';
 import type { Part } from './transaction.ts';
@@ -78,7 +78,7 @@ export class Rows implements Part {
   /** The reads of the storage that have not ended. */
   readonly #reads = new Map<Promise<unknown>, Read>();
   #readCount = 0;
-  /** Whether a table other than the outbox may have changed. That asks for its own writes. */
+  /** Whether a table may have changed that goes with the key. The others ask for their own writes. */
   #changesKey = false;
   /** About the bytes of the changes since the last commit point, and of those from the last `take` to it. */
   readonly #bytes = { live: 0, committed: 0 };
@@ -127,14 +127,14 @@ export class Rows implements Part {
   clear(name: string): void {
     if (valueAt(this.#live, name) === undefined) return;
     this.#live = without(this.#live, name);
-    this.#changesKey ||= name !== OUTBOX;
+    this.#changesKey ||= !outlivesKey(name);
   }
 
   #change(name: string, table: Table, key: Ordered, change: Change): void {
     const changes = withValue(table.changes, key, change);
     this.#live = withValue(this.#live, name, { ...table, changes, version: ++this.#versions });
     this.#bytes.live += key.length / 2;
-    this.#changesKey ||= name !== OUTBOX;
+    this.#changesKey ||= !outlivesKey(name);
   }
 
   #newTable(name: string): Table {
@@ -216,8 +216,9 @@ export class Rows implements Part {
 
   /** Called when the removal of the key is committed. */
   removed(): void {
-    const outbox = valueAt(this.#committed, OUTBOX);
-    this.#live = this.#committed = outbox && withValue(undefined, OUTBOX, outbox);
+    for (const { key: name } of entriesIn(this.#committed))
+      if (!outlivesKey(name)) this.#committed = without(this.#committed, name);
+    this.#live = this.#committed;
   }
 
   // ---- Writes ----

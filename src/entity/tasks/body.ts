@@ -498,7 +498,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #wait(name: string, plan: Plan, options: AddedOptions, ms?: number): Promise<unknown> {
     const step = this.#visit(plan.kind, name, options, ms);
     // A replayed call must not get the recorded answer of another receiver.
-    if (step && plan.kind === 'call' && hasOtherReceiver(this.#owner.parts, step, plan.to))
+    if (step && plan.kind === 'call' && hasOtherReceiver(step, plan.to))
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
     const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan, this.#run.head.rules);

@@ -16,12 +16,12 @@
  * is stuck. The body gets no error, not even a cancellation, because the child may have done its work.
  */
 import { ReplyError } from '../../errors.ts';
-import { addressOf, Once, OWN_METHOD } from '../../process/index.ts';
+import { OWN_METHOD } from '../../process/index.ts';
 import type { Parent } from '../../storage/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { atom } from '../../term/atom.ts';
 import { isOfLoad, waitInLine } from '../outbox/backpressure.ts';
-import { callerOn, deliver } from '../outbox/delivery.ts';
+import { callerOn, deliver, receiptIdOf } from '../outbox/delivery.ts';
 import type { SendingParts } from '../outbox/index.ts';
 import { kindOfFailure } from '../outbox/retry.ts';
 import type { CallPlan } from './definition.ts';
@@ -37,7 +37,7 @@ import { awaitsChild, phaseOf } from './step-machine.ts';
 /** The answer to a `call()` whose method has returned a run. */
 export const STARTED = atom('$beamish:started');
 
-/** System messages to a child's key, both with the arguments `(callId, parent, sinceMs)`. */
+/** System messages to a child's key, both with the arguments `(callId, parent, sinceMs, isSure)`. */
 export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
 export const ASK_CHILD = `${OWN_METHOD}child`;
 
@@ -55,8 +55,7 @@ const idempotencyKeyOf = (head: Head, step: StepRecord): string =>
   `${stepKeyOf(head, step)}${step.refusals === undefined ? '' : `-${step.refusals}`}`;
 
 /** Returns the id under which the receiver knows the call. */
-export const callIdOf = (head: Head, step: StepRecord): string =>
-  Once.idOf('durable', idempotencyKeyOf(head, step));
+export const callIdOf = (head: Head, step: StepRecord): string => receiptIdOf(idempotencyKeyOf(head, step));
 
 function parentOf(address: string, { name, run }: Head, { index }: StepRecord): Parent {
   return { address, task: name, run, index, ancestors: [] };
@@ -76,6 +75,7 @@ export function attemptOfCall(
   const delivery = {
     id: idempotencyKeyOf(head, step),
     sinceMs: step.sinceMs!,
+    heldFor: step.isHeld && fullKey,
     parent: { ...parentOf(fullKey, head, step), ancestors, ...(awaitedUntilMs && { awaitedUntilMs }) },
     timeout: plan.retry.timeout,
   };
@@ -110,16 +110,10 @@ export function attemptOfCall(
 export const otherReceiver = (step: StepRecord, to: string): string =>
   `"${labelOf(step)}" may have called ${step.to}, and the code now calls ${to}. Keep the old call until the old runs have ended. In a loop, name each call after its item`;
 
-/**
- * Whether a replayed call would get the result of another receiver. A key of a renamed entity is the same
- * receiver: nobody hosts its old address any more.
- */
-export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: string): boolean {
+/** Whether a replayed call would get the result of another receiver. */
+export function hasOtherReceiver(step: StepRecord, to: string): boolean {
   const hasAnswer = awaitsChild(step) || step.end?.outcome === 'value' || step.end?.outcome === 'error';
-  if (!hasAnswer || step.to === undefined || step.to === to) return false;
-  const recorded = addressOf(step.to);
-  // A node that runs entities has a router.
-  return recorded.key !== addressOf(to).key || !life.process.system.router!.lacksHost(recorded);
+  return hasAnswer && step.to !== undefined && step.to !== to;
 }
 
 /**
@@ -129,6 +123,9 @@ export function hasOtherReceiver({ life }: TaskParts, step: StepRecord, to: stri
 const sinceOfQuestion = (step: StepRecord): number =>
   step.hadChild ? Number.MIN_SAFE_INTEGER : step.sinceMs!;
 
+/** Whether a receiver without a receipt has surely not committed the call, however old that is. */
+const isSure = ({ isHeld, hadChild }: StepRecord): boolean => isHeld === true && !hadChild;
+
 /**
  * Cancels the child of a call, or makes the receiver refuse that call if it has not arrived yet.
  * @param awaits - whether the step goes on waiting, for the child's outcome or a confirmation
@@ -136,7 +133,12 @@ const sinceOfQuestion = (step: StepRecord): number =>
 export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, awaits: boolean): void {
   const parent = awaits ? parentOf(parts.fullKey, head, step) : null;
   const sinceMs = awaits ? sinceOfQuestion(step) : step.sinceMs;
-  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [callIdOf(head, step), parent, sinceMs]);
+  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [
+    callIdOf(head, step),
+    parent,
+    sinceMs,
+    isSure(step),
+  ]);
 }
 
 /**
@@ -165,7 +167,12 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): v
   if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
   // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
   const method = step.givesUp || isCancelled(run, step) ? CANCEL_CHILD : ASK_CHILD;
-  const args = [callIdOf(run.head, step), parentOf(fullKey, run.head, step), sinceOfQuestion(step)];
+  const args = [
+    callIdOf(run.head, step),
+    parentOf(fullKey, run.head, step),
+    sinceOfQuestion(step),
+    isSure(step),
+  ];
   // The outbox may drop the question after a few failures, because the run will ask again.
   const isOptional = true;
   outbox.addSystemMessage(step.to!, method, args, isOptional);

@@ -29,12 +29,6 @@ export const KEY_WARNINGS = {
    */
   COMMITTED_MESSAGE_LOST: ['error', 'process', 'always'],
   /**
-   * A key runs a method for a send or call that was first tried over a day ago. If `idempotencyTtl` was
-   * shorter at that time, the key may have committed the call and forgotten it. If you have raised that
-   * option since, check whether the change was made twice. Otherwise there is nothing to do.
-   */
-  OLD_CALL_MAY_REPEAT: ['warn', 'process', 'hour'],
-  /**
    * A stream that a method has returned has thrown an error that is not a `ReplyError`. The stream ends with
    * an error for its reader, and the key goes on. Fix the error, whose stack is in the line.
    */

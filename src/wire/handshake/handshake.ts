@@ -19,7 +19,7 @@
  */
 import { HandshakeError, messageOf } from '../../errors.ts';
 import { DistFlag, type DistFlags, hasFlag } from './flags.ts';
-import type { Extension, HandshakeVersion, StatusWord } from './messages.ts';
+import { Capability, type Extension, type HandshakeVersion, roleOf, type StatusWord } from './messages.ts';
 
 export interface PeerNode {
   readonly name: string;
@@ -118,6 +118,12 @@ export function mustEncrypt(own: Extension | undefined, peer: Extension | undefi
   if (own?.route === undefined || peer?.route === undefined) return false;
   return own.route === '' || own.route !== peer.route;
 }
+
+/** True also for a node that runs no keys. */
+export const holdsReceipts = (peer: PeerNode): boolean =>
+  peer.capabilities === undefined ||
+  can(peer, Capability.RECEIPTS) ||
+  roleOf(peer.capabilities) === 'no host';
 
 /** @param capability - a bit of `Capability` */
 export const can = (peer: PeerNode, capability: number): boolean =>

@@ -403,6 +403,10 @@ export class Router implements AddressRouter {
     return this.#queues.size > 0 && this.#queues.has(fullKey(entity, key));
   }
 
+  get holdsReceipts(): boolean {
+    return this.#core.options.holdsReceipts();
+  }
+
   lacksHost({ entity }: EntityAddress): boolean {
     const { routes, hosted, machine, upkeep } = this.#core;
     const hasHosts = (): boolean => machine.detector.view(upkeep.nowMs(), machine.isHost) !== undefined;

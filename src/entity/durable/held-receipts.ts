@@ -1,0 +1,278 @@
+/**
+ * The receipts that one key *holds*: they stay, whatever the clock says, for as long as their senders may
+ * repeat the message. A sender is an outbox, a task's `call()`, or the table of the sends from SQL.
+ *
+ * The receiver asks, and the sender only answers. So a sender stores nothing for a release, and no way in
+ * which a message ends, such as a tool or a restored backup, can leave a receipt behind. The first question
+ * comes when the sender has usually stored the outcome, and a further one whenever the wait has doubled. A
+ * release rides on the next write, and the receipt then stays for `idempotencyTtl`, against late copies.
+ *
+ * A held receipt is also stored like any other, so this list matters only after that one has expired.
+ */
+import type { TimerHandle } from '../../platform/clock.ts';
+import { addressOf, type Caller, OWN_METHOD } from '../../process/index.ts';
+import type { Receipt } from '../../storage/appended.ts';
+import { INBOX_TASK } from '../../storage/inbox.ts';
+import { type HeldReceipt, type Holder, taskOfReceipts } from '../../storage/stored-sends.ts';
+import { earliest, type StoredTask } from '../../storage/stored-tasks.ts';
+import type { TaskCommand } from '../key/key-state.ts';
+import { Due } from '../key/own-messages.ts';
+import { callerOn, DELIVERY_MS } from '../outbox/delivery.ts';
+import { textOf } from '../outbox/retry.ts';
+import type { KeyParts, WorkingPart } from '../state/index.ts';
+import type { KeptList } from '../state/kept-lists.ts';
+import { DAY_MS, type Receipts, SKEW_MS } from '../state/receipts.ts';
+
+/** To a sender: `(receiver, questions)`. It answers with the ids of the messages that it may still repeat. */
+export const MAY_REPEAT = `${OWN_METHOD}repeats`;
+export type Question = Pick<Holder, 'step'> & { readonly id: string };
+
+/** Longer than a sender takes to write that its message has arrived. */
+const FIRST_PAUSE_MS = 1_000;
+/** The stored time of the next question is a multiple of this, so that few writes change an index. */
+const STORED_STEP_MS = 600_000;
+/** The tools list a sender whose receipt has been held for so long, and at most so many senders. */
+const SHOWN_AFTER_MS = 3_600_000;
+const MAX_SHOWN = 20;
+const MAX_QUESTIONS = 1_000;
+
+interface Sender {
+  /** The numbers of its receipts in the list, oldest first. */
+  readonly numbers: Set<number>;
+  /** When it is asked next. Undefined while a question is under way. */
+  asksMs: number | undefined;
+  /** Why the last question got no answer. */
+  error?: string | undefined;
+}
+
+export class HeldReceipts implements WorkingPart {
+  readonly weight = 0;
+  readonly isStuck = false;
+  hasRun = false;
+  readonly #parts: KeyParts & { readonly receipts: Receipts };
+  readonly #list: KeptList<HeldReceipt>;
+  readonly #numbers = new Map<string, number>();
+  /** By address. */
+  readonly #senders = new Map<string, Sender>();
+  readonly #caller: Caller;
+  #questions = 0;
+  /** The earliest `asksMs`, or an earlier time. */
+  wakeMs: number | undefined;
+  #timer: TimerHandle;
+  readonly #changes: (() => void)[] = [];
+  #needsWrite = false;
+  #isClosed = false;
+
+  constructor(parts: KeyParts & { readonly receipts: Receipts }, list: KeptList<HeldReceipt>) {
+    this.#parts = parts;
+    this.#list = list;
+    this.#caller = callerOn(parts.life.process.system);
+    for (const [number, receipt] of list.entries) this.#note(number, receipt, parts.nowMs);
+  }
+
+  find(id: string): Receipt | undefined {
+    const held = this.#list.entries.get(this.#numbers.get(id) ?? -1);
+    return held && { ...held.receipt, untilMs: Infinity };
+  }
+
+  /** The caller asks for the write. */
+  add(receipt: Receipt, holder: Holder): void {
+    const { nowMs } = this.#parts;
+    const [number, held] = [this.#list.next, { receipt, sinceMs: nowMs, ...holder }];
+    this.#list.set(number, held);
+    this.#note(number, held, nowMs + FIRST_PAUSE_MS);
+    // Only a commit point moves entries out of the head, and a call that is refused makes none.
+    if (this.#list.isHeadFull) this.#handle(() => {});
+  }
+
+  #note(number: number, { receipt: { id }, sender: address }: HeldReceipt, asksMs: number): void {
+    // A later receipt of a call, such as its answer, takes the place of the earlier one.
+    if (this.#numbers.has(id)) this.#delete(this.#numbers.get(id)!);
+    this.#numbers.set(id, number);
+    const sender = this.#senders.getOrInsertComputed(address, () => ({ numbers: new Set(), asksMs }));
+    sender.numbers.add(number);
+    if (sender.asksMs !== undefined) this.#plan(sender, Math.min(sender.asksMs, asksMs));
+  }
+
+  #delete(number: number): void {
+    const { receipt, sender: address } = this.#list.entries.get(number)!;
+    const { numbers } = this.#senders.get(address)!;
+    this.#list.delete(number);
+    this.#numbers.delete(receipt.id);
+    if (numbers.delete(number) && numbers.size === 0) this.#senders.delete(address);
+  }
+
+  #release(number: number): void {
+    const { nowMs, receipts } = this.#parts;
+    const { receipt, sinceMs } = this.#list.entries.get(number)!;
+    this.#delete(number);
+    // After a short hold, the receipt that is stored already stays long enough.
+    if (nowMs > sinceMs + SKEW_MS) receipts.add({ ...receipt, untilMs: nowMs + receipt.untilMs - sinceMs });
+  }
+
+  // ---- Questions ----
+
+  #plan(sender: Sender, asksMs: number): void {
+    sender.asksMs = asksMs;
+    if (asksMs >= (this.wakeMs ?? Infinity)) return;
+    this.wakeMs = asksMs;
+    this.restartTimer();
+  }
+
+  restartTimer(): void {
+    const { clock } = this.#parts.life.process.system;
+    clock.clearTimeout(this.#timer);
+    if (this.wakeMs === undefined || this.#isClosed) return;
+    this.#timer = clock.setTimeout(() => this.#askDue(), Math.max(0, this.wakeMs - this.#parts.nowMs));
+  }
+
+  #askDue(): void {
+    const { nowMs } = this.#parts;
+    let nextMs: number | undefined;
+    for (const [address, sender] of this.#senders) {
+      const { asksMs = Infinity } = sender;
+      if (asksMs <= nowMs && this.#questions < MAX_QUESTIONS) void this.#ask(address, sender);
+      else nextMs = earliest(nextMs, sender.asksMs);
+    }
+    // The senders that fall due until then are asked together, and their releases share a write.
+    this.wakeMs = nextMs && Math.max(nextMs, nowMs + FIRST_PAUSE_MS);
+    this.restartTimer();
+  }
+
+  async #ask(address: string, sender: Sender): Promise<void> {
+    const numbers = [...sender.numbers];
+    const questions = numbers.map((number): Question => {
+      const { receipt, step } = this.#get(number);
+      return { id: receipt.id, ...(step && { step }) };
+    });
+    let kept: readonly string[] = questions.map(({ id }) => id);
+    sender.asksMs = undefined;
+    this.#questions += 1;
+    try {
+      kept = await this.#send(address, questions);
+      sender.error = undefined;
+    } catch (error) {
+      sender.error = textOf(error);
+    }
+    this.#handle(() => {
+      const keptIds = new Set(kept);
+      for (const number of numbers)
+        if (sender.numbers.has(number) && !keptIds.has(this.#get(number).receipt.id)) this.#release(number);
+      this.#questions -= 1;
+      this.#answered(sender);
+    });
+  }
+
+  #send(address: string, questions: readonly Question[]): Promise<string[]> {
+    const { life, owner, fullKey } = this.#parts;
+    if (address === INBOX_TASK) return owner.idsOfSqlSends(fullKey);
+    const options = { timeout: DELIVERY_MS };
+    return life.process.system.ask(
+      this.#caller,
+      addressOf(address),
+      MAY_REPEAT,
+      [fullKey, questions],
+      options,
+    ) as Promise<string[]>;
+  }
+
+  #answered(sender: Sender): void {
+    const { nowMs } = this.#parts;
+    let sinceMs = -Infinity;
+    for (const number of sender.numbers) sinceMs = this.#get(number).sinceMs;
+    if (sender.numbers.size > 0)
+      this.#plan(sender, nowMs + Math.min(DAY_MS, Math.max(FIRST_PAUSE_MS, nowMs - sinceMs)));
+    else if (this.#senders.size === 0) this.wakeMs = undefined;
+    this.#needsWrite = true;
+  }
+
+  #get(number: number): HeldReceipt {
+    return this.#list.entries.get(number)!;
+  }
+
+  /** Runs `change` as a handler of the key. The changes that wait for that share one commit point. */
+  #handle(change: () => void): void {
+    if (this.#isClosed || this.#changes.push(change) > 1) return;
+    const changeAll = (): void => {
+      for (const one of this.#changes.splice(0)) one();
+    };
+    this.#parts.life.process.post(new Due(() => this.#parts.handlers.run(changeAll)));
+  }
+
+  // ---- Commit points. The list has no undo ----
+
+  readonly hasChanges = false;
+
+  savepoint(): () => void {
+    return () => {};
+  }
+
+  undo(): void {}
+
+  commit(): boolean {
+    return false;
+  }
+
+  committed(): void {
+    this.hasRun = true;
+    if (this.#needsWrite) this.#parts.writeSoon();
+    this.#needsWrite = false;
+  }
+
+  // ---- For the storage and the tools ----
+
+  /** When a process must ask, if this one ends without notice. Undefined if nothing is held. */
+  get storedWakeMs(): number | undefined {
+    if (this.#senders.size === 0) return undefined;
+    const asksMs = Math.max(this.wakeMs ?? 0, this.#parts.nowMs);
+    return (Math.floor(asksMs / STORED_STEP_MS) + 1) * STORED_STEP_MS;
+  }
+
+  /** Returns an entry in the form of a task for each sender whose receipts have been held for long. */
+  stored(): StoredTask[] {
+    const entries = new Map<string, StoredTask>();
+    for (const { sender, sinceMs } of this.#list.entries.values()) {
+      if (sinceMs > this.#parts.nowMs - SHOWN_AFTER_MS || entries.size === MAX_SHOWN) break;
+      const { numbers, error = 'it may still repeat its message' } = this.#senders.get(sender)!;
+      entries.getOrInsert(sender, {
+        name: taskOfReceipts(sender),
+        isOutbox: true,
+        run: '',
+        status: 'waiting',
+        startedMs: sinceMs,
+        queued: numbers.size - 1,
+        error: `holds receipts for ${sender}: ${error}`,
+        args: [],
+        steps: [],
+      });
+    }
+    return [...entries.values()];
+  }
+
+  /** `retry` asks the sender now, and the other commands release its receipts. */
+  command(entry: string, command: TaskCommand): boolean {
+    const [, sender] = this.#senders.entries().find(([address]) => taskOfReceipts(address) === entry) ?? [];
+    if (sender === undefined) return false;
+    if (command !== 'retry') for (const number of sender.numbers) this.#release(number);
+    else if (sender.asksMs !== undefined) this.#plan(sender, this.#parts.nowMs);
+    this.#parts.write();
+    return true;
+  }
+
+  // ---- The end of the process ----
+
+  /** A process without the user's setup would otherwise leave before its first question. */
+  get isWorking(): boolean {
+    return this.#questions > 0 || (this.wakeMs ?? Infinity) <= this.#parts.nowMs;
+  }
+
+  close(): void {
+    const { system } = this.#parts.life.process;
+    this.#isClosed = true;
+    system.clock.clearTimeout(this.#timer);
+    // The next process asks those again whose answers this one will not get.
+    if (this.#questions > 0) this.wakeMs = this.#parts.nowMs;
+    if (this.#caller.pendingCalls !== undefined)
+      system.calls.pending.rejectAllOf(this.#caller, this.#parts.lostError());
+  }
+}
