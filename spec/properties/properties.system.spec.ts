@@ -30,6 +30,7 @@ const SEEDS: Readonly<Record<string, number>> = {
   onlyDurableStatesShow: 80,
   tablesAreSortedMaps: 40,
   tasksCompose: 40,
+  bankBalances: 100,
   limitsHold: 40,
   deploysRepeatNothing: 8,
   scopesOwnTheirWork: 300,

@@ -3,6 +3,7 @@
  * cluster through random faults, and rejects if the statement is false. `properties.system.spec.ts` runs them with many seeds.
  * `mutants.deep.spec.ts` puts bugs into the code and checks that the statements become false.
  */
+
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { gossip, hosts } from '../../src/index.ts';
@@ -32,6 +33,7 @@ import {
 } from '../entity/plans.ts';
 import { arbitratedReadsAreFresh } from './arbiter.ts';
 import { noticingAssertions } from './assertions.ts';
+import { bankBalances } from './bank.ts';
 import { assert, names, randomOf, replayOf, simulate, strategyOf, TICK_MS } from './common.ts';
 import { tasksCompose } from './compose.ts';
 import { nodeEventsAlternate, oneConnectionPerPair } from './connections.ts';
@@ -508,6 +510,7 @@ export const PROPERTIES = noticingAssertions({
   onlyDurableStatesShow,
   tablesAreSortedMaps,
   tasksCompose,
+  bankBalances,
   limitsHold,
   lostPermitsEnd,
   deploysRepeatNothing,

@@ -1,4 +1,5 @@
 /** Runs with results, queues, children, the outbox and history, each in its ordinary use. */
+
 import { describe, expect, it, vi } from 'vitest';
 import { Run } from '../../../src/entity/tasks/run.ts';
 import {
@@ -13,6 +14,7 @@ import {
 import { runtimeOf } from '../../../src/node.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { type Any, sleep } from '../state/lab.ts';
+import { withOldHost } from './old-host.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'web@web.sim'];
 const HOUR = 3_600_000;
@@ -258,7 +260,8 @@ describe('call()', () => {
     return Object.assign(w, { Bank, Parent, paid });
   }
 
-  it('stays refused as too old when a deploy raises idempotencyTtl', async () => {
+  it('that an old host may have got stays refused as too old when a deploy raises idempotencyTtl', async () => {
+    withOldHost();
     await using w = await lostPayment({ idempotencyTtl: 600_000 });
     const { Bank, Parent, paid } = w;
     await w.cluster.advance(HOUR);
@@ -279,24 +282,17 @@ describe('call()', () => {
     expect(paid.count).toBe(2);
   });
 
-  it.each([
-    [2, 1],
-    [30, 2],
-  ])(
-    'is logged if it may commit twice because idempotencyTtl was raised after %i hours',
-    async (hours, runs) => {
-      await using w = await lostPayment();
-      const { Bank, Parent, paid } = w;
-      await w.cluster.advance(2_000);
-      for (const name of NAMES.slice(1)) await w.cluster.stop(name);
-      await w.cluster.advance(hours * HOUR);
-      const entities = [Parent, Bank.with({ idempotencyTtl: 100 * HOUR })];
-      await w.cluster.start('c@c.sim', { entities, storage: w.storage });
-      await w.cluster.advance(60_000);
-      expect(paid.count).toBe(runs);
-      expect(/warn .*bank\/1 runs pay\(\).*commits twice/.test(w.cluster.timeline.toString())).toBe(runs > 1);
-    },
-  );
+  it('commits once if idempotencyTtl is raised during an outage of 30 hours', async () => {
+    await using w = await lostPayment();
+    const { Bank, Parent, paid } = w;
+    await w.cluster.advance(2_000);
+    for (const name of NAMES.slice(1)) await w.cluster.stop(name);
+    await w.cluster.advance(30 * HOUR);
+    const entities = [Parent, Bank.with({ idempotencyTtl: 100 * HOUR })];
+    await w.cluster.start('c@c.sim', { entities, storage: w.storage });
+    await w.cluster.advance(60_000);
+    expect(paid.count).toBe(1);
+  });
 
   it('cancels a child that its method has committed before it refuses', async () => {
     const Child = entity('child', { state: {} }, (self) => {

@@ -1,6 +1,7 @@
 /** A cancellation or a failure is final, and a task acts on no stale fact. */
-import { describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { entity, TaskCancelledError } from '../../../src/index.ts';
+import { withOldHost } from './old-host.ts';
 import { HOUR, play } from './sagas.ts';
 import { type Any, DAY, MINUTE, SECOND, world } from './world.ts';
 
@@ -99,7 +100,8 @@ describe('a call that gives up', () => {
     );
   });
 
-  it('is stuck if its receiver may have forgotten it', async () => {
+  it('is stuck if an old host may have forgotten it', async () => {
+    withOldHost();
     const { story, codes } = await play((c) => c.tell(c.supplier(ONCE).order(9 * SECOND)), {
       crash: 2 * SECOND,
       downMs: 2 * DAY,
@@ -108,7 +110,8 @@ describe('a call that gives up', () => {
   });
 });
 
-describe('a cancelled call that its receiver may have forgotten', () => {
+describe('a cancelled call that an old host may have forgotten', () => {
+  beforeEach(withOldHost);
   const transfer = (c: Any) => c.tell(c.supplier().order(9 * SECOND));
   const faults = { crash: 2 * SECOND, downMs: 2 * DAY, cancel: 2 * DAY + MINUTE };
 

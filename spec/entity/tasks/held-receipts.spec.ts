@@ -1,0 +1,231 @@
+/** A message commits once, however long it waits. `../../properties/bank.ts` mixes the faults. */
+import { serialize } from 'node:v8';
+import { describe, expect, it, onTestFinished } from 'vitest';
+import { entity, hosts, memory, states } from '../../../src/index.ts';
+import { simulate } from '../../properties/common.ts';
+import { SEED } from '../../support/seeds.ts';
+import { type Any, DAY, MINUTE, SECOND } from './world.ts';
+
+const HOUR = 60 * MINUTE;
+const WAYS = ['outbox', 'call', 'child'];
+
+/** The senders and the receivers have a node and a storage each. */
+async function bank(options = {}) {
+  const cluster = simulate(SEED, { latencyMs: 1, record: false });
+  onTestFinished(() => cluster.dispose());
+  const seen = {
+    hasBug: false,
+    onSave: undefined as Any,
+    heads: new Map<string, Any>(),
+    bytes: [] as number[],
+  };
+  const Account = entity('account', { state: { deposits: 0 }, ...options }, (self) => {
+    const clear = self.task('clear', ({ update }) => update('add', (state) => ++state.deposits));
+    return {
+      deposit() {
+        if (seen.hasBug) throw new Error('a bug');
+        return ++self.state.deposits;
+      },
+      clear: () => clear.run(),
+      close: () => self.remove(),
+      deposits: () => self.state.deposits,
+    };
+  });
+  const Order = entity('order', { state: { outcome: '' } }, (self) => {
+    const pay = self.task('pay', async ({ call, update }: Any, method) => {
+      const outcome = await call('pay', Account('ada'))
+        [method]()
+        .catch(({ code }) => code);
+      update('note', (state) => (state.outcome = outcome));
+    });
+    return {
+      outbox: (method = 'deposit') => void self.outbox(Account('ada'))[method](),
+      call: () => void pay.start('deposit'),
+      child: () => void pay.start('clear'),
+      cancel: () => void pay.cancel(),
+      outcome: () => self.state.outcome,
+    };
+  });
+  const [orders, accounts] = [memory(), memory()];
+  const { save } = accounts;
+  accounts.save = async (key, value: Any, ...rest) => {
+    await save.call(accounts, key, value, ...rest);
+    seen.heads.set(key, value);
+    seen.bytes.push(serialize({ ...value, rows: [], receipts: [] }).length);
+    await seen.onSave?.(value);
+  };
+  const discovery = hosts(['a@a.sim', 'b@b.sim']);
+  const start = (name: string, one: Any, storage) =>
+    cluster.start(name, { entities: [one], storage, discovery, log: 'silent' });
+  const w = {
+    cluster,
+    seen,
+    accounts,
+    Account,
+    Order,
+    sender: undefined as Any,
+    receiver: undefined as Any,
+    async startSender(storage = orders) {
+      w.sender = await start('a@a.sim', Order, storage);
+    },
+    async startReceiver() {
+      w.receiver = await start('b@b.sim', Account, accounts);
+    },
+    order: (key = '1'): Any => w.sender.client(Order(key)),
+    deposits: () => cluster.run(w.receiver.client(Account('ada')).deposits()),
+    isHeld: () => seen.heads.get('account/ada').asksMs !== undefined,
+    /** The sender's node dies when the receiver has written the deposit. */
+    async sendInDoubt(way: string) {
+      seen.onSave = ({ state }) => {
+        if (state?.deposits === 0) return;
+        seen.onSave = undefined;
+        cluster.crash('a@a.sim');
+      };
+      w.order()
+        [way]()
+        .catch(() => {});
+      await cluster.advance(5 * SECOND);
+      expect(seen.onSave).toBeUndefined();
+    },
+    async outage(ms: number) {
+      cluster.crash('b@b.sim');
+      await cluster.advance(ms);
+      await w.startReceiver();
+      // Any write lets the storage delete what has expired.
+      await cluster.advance(MINUTE);
+    },
+  };
+  await w.startReceiver();
+  await w.startSender();
+  await cluster.advance(5 * SECOND);
+  return w;
+}
+
+describe.each(WAYS)('a message by %s', (way) => {
+  it('commits once after an outage of a week, and needs no operator', async () => {
+    const w = await bank();
+    await w.sendInDoubt(way);
+    await w.outage(7 * DAY);
+    await w.startSender();
+    await w.cluster.advance(MINUTE);
+    expect(await w.deposits()).toBe(1);
+    expect(await w.cluster.run(w.sender.tasks(w.Order))).toEqual([]);
+    await w.outage(2 * DAY);
+    expect(w.isHeld()).toBe(false);
+  });
+
+  it('is released within seconds', async () => {
+    const w = await bank();
+    await w.cluster.run(w.order()[way]());
+    await w.cluster.advance(500);
+    expect(w.isHeld()).toBe(true);
+    await w.cluster.advance(3 * SECOND);
+    expect(w.isHeld()).toBe(false);
+  });
+});
+
+it('a message that a bug has refused for days arrives after the fix', async () => {
+  const w = await bank();
+  w.seen.hasBug = true;
+  await w.cluster.run(w.order().outbox());
+  await w.cluster.advance(10 * MINUTE);
+  await w.cluster.stop('a@a.sim');
+  await w.outage(3 * DAY);
+  w.seen.hasBug = false;
+  await w.startSender();
+  await w.cluster.advance(MINUTE);
+  expect(await w.deposits()).toBe(1);
+});
+
+it.each([
+  ['has committed gives its result', false, 1],
+  ['has not committed throws', true, 'TaskCancelledError'],
+])('after days, a cancelled call that %s', async (_, hasBug, outcome) => {
+  const w = await bank();
+  w.seen.hasBug = hasBug;
+  if (hasBug) {
+    await w.cluster.run(w.order().call());
+    await w.cluster.advance(5 * SECOND);
+    w.cluster.crash('a@a.sim');
+  } else await w.sendInDoubt('call');
+  w.cluster.crash('b@b.sim');
+  await w.cluster.advance(3 * DAY);
+  await w.startSender();
+  await w.cluster.advance(10 * SECOND);
+  await w.cluster.run(w.order().cancel());
+  await w.startReceiver();
+  await w.cluster.advance(5 * MINUTE);
+  expect(await w.cluster.run(w.order().outcome())).toBe(outcome);
+});
+
+it('the tools list the receipts of a vanished sender, and delete them, also of a removed key', async () => {
+  const w = await bank();
+  for (let n = 0; n < 20; n += 1) await w.cluster.run(w.order(`old ${n}`).outbox());
+  await w.cluster.advance(5 * SECOND);
+  await w.cluster.run(w.receiver.client(w.Account('ada')).close());
+  await w.cluster.advance(SECOND);
+  await w.sendInDoubt('outbox');
+  expect(await w.cluster.run(w.receiver.tasks(w.Account))).toEqual([]);
+  await w.outage(2 * HOUR);
+  const rows: Any = await w.cluster.run(w.receiver.tasks(w.Account));
+  expect(rows).toMatchObject([{ key: 'ada', task: 'receipts:order/1', status: 'waiting' }]);
+  expect(await w.cluster.run(rows[0].cancel())).toBe(true);
+  expect(w.isHeld()).toBe(false);
+  expect(await w.cluster.run(w.receiver.tasks(w.Account))).toEqual([]);
+});
+
+it('a sender that has lost its storage releases the receipt', async () => {
+  const w = await bank();
+  await w.sendInDoubt('outbox');
+  await w.startSender(memory());
+  await w.cluster.advance(5 * MINUTE);
+  expect(w.isHeld()).toBe(false);
+});
+
+it('a key that a message has removed keeps the receipt, and then leaves the storage', async () => {
+  const w = await bank({ idempotencyTtl: HOUR });
+  await w.cluster.run(w.receiver.client(w.Account('ada')).deposit());
+  w.seen.onSave = () => {
+    w.seen.onSave = undefined;
+    w.cluster.crash('a@a.sim');
+  };
+  w.order()
+    .outbox('close')
+    .catch(() => {});
+  await w.cluster.advance(5 * SECOND);
+  await w.outage(3 * DAY);
+  await w.cluster.run(w.receiver.client(w.Account('ada')).deposit());
+  await w.startSender();
+  await w.cluster.advance(MINUTE);
+  expect(await w.deposits()).toBe(1);
+  await w.cluster.run(w.receiver.client(w.Account('ada')).close());
+  await w.outage(2 * DAY);
+  await w.outage(DAY);
+  expect((await w.accounts.open('account/ada')).state).toBeUndefined();
+});
+
+it('the receipts of many senders are rows, outlast a copy, and all go', async () => {
+  const w = await bank();
+  const keys = Array.from({ length: 300 }, (_, n) => String(n));
+  w.seen.onSave = ({ state }) => {
+    if (state.deposits < keys.length) return;
+    w.seen.onSave = undefined;
+    w.cluster.crash('a@a.sim');
+  };
+  for (const key of keys)
+    w.order(key)
+      .outbox()
+      .catch(() => {});
+  await w.cluster.advance(5 * SECOND);
+  expect(Math.max(...w.seen.bytes)).toBeLessThan(3_000);
+  await w.outage(3 * DAY);
+  const copy = memory();
+  await w.cluster.run(states(w.accounts).copy(copy));
+  expect(((await copy.open('account/ada')).state as Any).rows.length).toBeGreaterThan(200);
+  await w.startSender();
+  await w.cluster.advance(MINUTE);
+  expect(await w.deposits()).toBe(keys.length);
+  await w.outage(2 * DAY);
+  expect(w.seen.heads.get('account/ada')).not.toHaveProperty('tables');
+  expect(w.isHeld()).toBe(false);
+});
