@@ -351,7 +351,7 @@ export const RUN_RULES = {
     assert.deepEqual(await w.run(w.client(Bank('1')).amounts()), [2]);
   },
 
-  async 'a receiver refuses a send and a call that it may have forgotten'(seed) {
+  async 'a send and a call commit once, however long their sender is away'(seed) {
     const Bank = bank();
     const [Shop, Payer] = [shop(Bank), withTask('payer', ({ call }) => call('pay', Bank('1')).add(2))];
     using w = await world(seed, [[Shop, Payer], [Bank]]);
@@ -364,8 +364,7 @@ export const RUN_RULES = {
       await w.cluster.advance(MINUTE);
     }
     assert.deepEqual(await w.run(w.client(Bank('1')).amounts()), [1, 2]);
-    w.logs(/the send of add from shop\/1 to bank\/1 is stuck/);
-    w.logs(/the task "task" of payer\/1 is stuck/);
+    for (const sender of [Shop, Payer]) assert.deepEqual(await w.run(w.cluster.node(A).tasks(sender)), []);
   },
 
   async 'a refusal by middleware is retried, and does not reach the body'(seed) {

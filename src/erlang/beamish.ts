@@ -72,7 +72,7 @@ export interface NodeView {
 }
 
 const STATUSES = ['running', 'waiting', 'stuck', 'failed'] as const;
-const COMMANDS = ['retry', 'cancel', 'end'] as const;
+const COMMANDS = ['retry', 'repeat', 'confirm', 'cancel', 'end'] as const;
 type Status = (typeof STATUSES)[number];
 type Command = (typeof COMMANDS)[number];
 

@@ -65,6 +65,8 @@ export interface Take {
   readonly retries: number;
   readonly bytes: number;
   readonly nowMs: number;
+  /** Whether the receivers hold the receipts of the sends that get their first attempt now. */
+  readonly isHeld: boolean;
   /** Names this start of the node. It gives one more attempt to the sends that another start has given up. */
   readonly host: string;
 }
@@ -88,6 +90,8 @@ export interface InboxCounts {
 export interface InboxTable {
   /** Returns heads that this host must attempt. `after` is undefined if the search has reached the end. */
   take(request: Take): Promise<{ readonly sends: readonly TakenSend[]; readonly after: string | undefined }>;
+  /** Returns the ids of the heads of these keys that may have reached their receivers. */
+  attemptedIds(keys: readonly (readonly [entity: string, key: string])[]): Promise<string[]>;
   /** Carries out an operator's command. Returns false if the send is under way, or has changed. */
   command(change: InboxChange): Promise<boolean>;
   /** Returns the first failed send of each key, in the order of the keys' code points. */

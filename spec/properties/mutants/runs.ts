@@ -176,8 +176,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'each attempt of a send has a new idempotency key',
     OUTBOX,
-    '{ id, sinceMs: sinceMs! }',
-    '{ id: this.#newId(), sinceMs: sinceMs! }',
+    '{ id, sinceMs: sinceMs!,',
+    '{ id: this.#newId(), sinceMs: sinceMs!,',
     1,
   ),
   mutant(
@@ -205,7 +205,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a removed key does not deliver its outbox',
     'entity/durable/committed-state.ts',
-    'if (isAsked || key.usedOutbox !== undefined) return true;',
+    'if (isAsked || key.working.length > 0) return true;',
     'if (isAsked) return true;',
     1,
   ),
@@ -233,8 +233,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'the retry of a refused send has the old idempotency key',
     MESSAGE_CHANGES,
-    '{ ...rest, id: newId() }',
-    'rest',
+    '{ ...unsent, id: newId() }',
+    'unsent',
     'a refused send waits for an operator, whose retry has a new idempotency key',
   ),
   mutant(
@@ -357,11 +357,11 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'a call that would queue behind its grandparent is stuck',
   ),
   mutant(
-    'a receiver runs what it may have forgotten',
-    ACTOR,
-    'if (keyed.mayBeForgotten(receipt))',
-    'if (false)',
-    'a receiver refuses a send and a call that it may have forgotten',
+    'a receipt expires while its sender is away',
+    'entity/durable/durable-key.ts',
+    'this.#useHeld().add(plain, heldFor);',
+    '',
+    'a send and a call commit once, however long their sender is away',
   ),
   mutant(
     'a stale process takes the outcome of a child',

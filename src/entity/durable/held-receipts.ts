@@ -11,11 +11,11 @@
  */
 import type { TimerHandle } from '../../platform/clock.ts';
 import { addressOf, type Caller, OWN_METHOD } from '../../process/index.ts';
-import type { Receipt } from '../../storage/appended.ts';
+import type { HeldReceipt, Receipt } from '../../storage/appended.ts';
 import { INBOX_TASK } from '../../storage/inbox.ts';
-import { type HeldReceipt, type Holder, taskOfReceipts } from '../../storage/stored-sends.ts';
+import { type Holder, taskOfReceipts } from '../../storage/stored-sends.ts';
 import { earliest, type StoredTask } from '../../storage/stored-tasks.ts';
-import type { TaskCommand } from '../key/key-state.ts';
+import { isRetry, type TaskCommand } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
 import { callerOn, DELIVERY_MS } from '../outbox/delivery.ts';
 import { textOf } from '../outbox/retry.ts';
@@ -165,7 +165,11 @@ export class HeldReceipts implements WorkingPart {
 
   #send(address: string, questions: readonly Question[]): Promise<string[]> {
     const { life, owner, fullKey } = this.#parts;
-    if (address === INBOX_TASK) return owner.idsOfSqlSends(fullKey);
+    if (address === INBOX_TASK)
+      return owner.sqlSendsAmong(
+        life.key,
+        questions.map(({ id }) => id),
+      );
     const options = { timeout: DELIVERY_MS };
     return life.process.system.ask(
       this.#caller,
@@ -253,7 +257,7 @@ export class HeldReceipts implements WorkingPart {
   command(entry: string, command: TaskCommand): boolean {
     const [, sender] = this.#senders.entries().find(([address]) => taskOfReceipts(address) === entry) ?? [];
     if (sender === undefined) return false;
-    if (command !== 'retry') for (const number of sender.numbers) this.#release(number);
+    if (!isRetry(command)) for (const number of sender.numbers) this.#release(number);
     else if (sender.asksMs !== undefined) this.#plan(sender, this.#parts.nowMs);
     this.#parts.write();
     return true;

@@ -29,7 +29,7 @@ import { Tuple, tuple } from '../../term/tuple.ts';
 import { CommittedState } from '../durable/index.ts';
 import type { Definition } from '../key/definition.ts';
 import { type KeyEvent, type KeyMachine, LEAVES, type Leave } from '../key/key-machine.ts';
-import type { KeyState, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { isRetry, type KeyState, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
 import type { StateOwner } from '../key/life.ts';
 import type { NewerKeys } from '../key/newer-keys.ts';
 import type { Origin } from '../key/origins.ts';
@@ -420,7 +420,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
       const stopListening = process.system.whenEnded(process, (reason) =>
         reject(new Error(`the process of ${fullKey} has ended (${describeReason(reason)}). Try again`)),
       );
-      const rings = command === 'retry';
+      const rings = isRetry(command);
       const skipped = () => (state.alarms.has(name) ? 'waiting' : 'failed');
       const answer = (isApplied: boolean): void =>
         resolve({ isApplied, status: isApplied && !rings ? skipped() : 'running', isAlarm: true });

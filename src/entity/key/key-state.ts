@@ -15,8 +15,13 @@ import type { Leave } from './key-machine.ts';
 import type { Origin } from './origins.ts';
 import type { Waiter } from './steps.ts';
 
-/** What `beamish tasks` does. `end` fails a run without its body. */
-export type TaskCommand = 'retry' | 'cancel' | 'end';
+/**
+ * What `beamish tasks` does. `repeat` is `retry --force`, and `confirm` is `retry --committed`. `end` is
+ * `cancel --force`, which fails a run without its body.
+ */
+export type TaskCommand = 'retry' | 'repeat' | 'confirm' | 'cancel' | 'end';
+
+export const isRetry = (command: TaskCommand): boolean => command === 'retry' || command === 'repeat';
 
 export interface TaskCommanded {
   readonly isApplied: boolean;

@@ -98,15 +98,6 @@ const statusesIn = (part: Cursor['part'], statuses: readonly ListedStatus[]): Li
 
 const nodesOf = ({ nodes, withStuckAlarms }: Hosts): string[] => [...new Set([...nodes, ...withStuckAlarms])];
 
-/** Whether a run is stuck at a call during a cancellation. A retry says that this call has had no effect. */
-const isAtCancelledCall = ({ awaits, isCancelled, scopes = [] }: TaskRow): boolean =>
-  awaits === true && (isCancelled || scopes.some(({ isCancelling }) => isCancelling));
-
-const notInBulk = (row: TaskRow): Error =>
-  new Error(
-    `${addressText(row)} was not changed, because it is being cancelled, and its call may have committed in ${row.to}. Check that key. If the call has had no effect, retry this run alone. Otherwise cancel it by force`,
-  );
-
 /** An object serves one command or request, because it asks only once who hosts what. */
 export class ClusterTasks {
   readonly #asker: Asker;
@@ -374,8 +365,7 @@ export class ClusterTasks {
       });
       await inParallel(queue, async (row) => {
         const id = { entity, key: row.key, task: row.task };
-        const retried = isAtCancelledCall(row) ? Promise.reject(notInBulk(row)) : this.command(id, 'retry');
-        await retried.then(
+        await this.command(id, 'retry').then(
           ({ isApplied }) => (report[isApplied ? 'retried' : 'unchanged'] += 1),
           (error) => report.failed.push({ ...id, error: messageOf(error) }),
         );

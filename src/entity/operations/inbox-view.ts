@@ -7,7 +7,7 @@ import { addressOf } from '../../process/index.ts';
 import { type FailedQuery, type FailedSend, INBOX_TASK, type InboxCounts } from '../../storage/inbox.ts';
 import { byCodePoint } from '../../storage/sorted-keys.ts';
 import type { StoredTask } from '../../storage/stored-tasks.ts';
-import type { TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { isRetry, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
 import { afterRetry } from '../outbox/message-changes.ts';
 import { entryOfFailed } from '../outbox/summary.ts';
 import type { Host } from './host.ts';
@@ -80,7 +80,7 @@ export class InboxView {
     if (id !== undefined && id !== found?.send.id) return { ...result, isLate: true };
     if (found === undefined) return result;
     const newId = (): string => Buffer.from(this.#host.system.random.bytes(16)).toString('base64url');
-    const next = command === 'retry' ? afterRetry(found.send, newId) : undefined;
+    const next = isRetry(command) ? afterRetry(found.send, command === 'repeat', newId) : undefined;
     const isApplied = await found.table.command([found.send, next]);
     return isApplied ? { ...result, isApplied } : { ...result, status: 'running', isLate: true };
   }

@@ -1,6 +1,6 @@
 /** `node.tasks()`: the list of `cluster-tasks.ts` in pages of rows, whose methods send its commands. */
 import { checkBoolean, checkInteger, checkOneOf, checkOptions, checkText } from '../../checks.ts';
-import { ReplyError } from '../../errors.ts';
+import { OptionsError, ReplyError } from '../../errors.ts';
 import { versionOfRuns } from '../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../key/key-state.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
@@ -30,8 +30,8 @@ export interface ListedTask {
   /** Empty for a singleton. */
   readonly key: string;
   /**
-   * The name of the task. Failed sends are `outbox:ENTITY/KEY` or `inbox:sql`, and a stuck alarm is
-   * `alarm:NAME`.
+   * The name of the task. Failed sends are `outbox:ENTITY/KEY` or `inbox:sql`, a stuck alarm is
+   * `alarm:NAME`, and receipts that were held for over an hour are `receipts:SENDER`.
    */
   readonly task: string;
   /** As `status` of a `Task`. Runs that are done are not listed. */
@@ -57,8 +57,14 @@ export interface ListedTask {
   /**
    * Continues a stuck run, or starts the next attempt of a failing step now. The steps keep their idempotency
    * keys. Resolves with false if there is nothing to retry.
+   *
+   * A retry never repeats a finished step, or a call or send that may have committed. If you have checked the
+   * receiver, pass `force` to repeat it. Or pass `committed`, and the `call()` returns undefined.
    */
-  retry(): Promise<boolean>;
+  retry(options?: {
+    readonly force?: boolean | undefined;
+    readonly committed?: boolean | undefined;
+  }): Promise<boolean>;
   /**
    * Cancels the run, as `cancel()` of its `Task` does. With `force`, the run ends at once, and cannot
    * compensate. Resolves with false if nothing has changed.
@@ -122,6 +128,14 @@ async function restOfKey(
 const isForced = (options: { readonly force?: boolean | undefined } = {}): boolean =>
   checkBoolean('force', checkOptions('', options, ['force']).force ?? false);
 
+export function retryCommand(options: Parameters<ListedTask['retry']>[0] = {}): TaskCommand {
+  const { force = false, committed = false } = checkOptions('', options, ['force', 'committed']);
+  if (!checkBoolean('committed', committed)) return checkBoolean('force', force) ? 'repeat' : 'retry';
+  if (force)
+    throw new OptionsError('force', 'force repeats a call, and committed goes on after it. Pass only one');
+  return 'confirm';
+}
+
 function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: string): ListedTask {
   const send = async (command: TaskCommand): Promise<boolean> =>
     (await (await connect()).command(row, command, row.run)).isApplied;
@@ -131,7 +145,7 @@ function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: strin
     key: unescaped(row.key),
     status: row.status as ListedStatus,
     cursor,
-    retry: () => send('retry'),
+    retry: async (options) => await send(retryCommand(options)),
     cancel: async (options) => await send(isForced(options) ? 'end' : 'cancel'),
     rerun: async (options) => {
       const result = await (await connect()).rerun(row, { run: row.run, isForced: isForced(options), seen });

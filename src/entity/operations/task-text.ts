@@ -1,9 +1,9 @@
 /** The words for tasks that `node.tasks()`, the command line and the page of the dashboard share. */
 
 import { INBOX_TASK, MAX_COUNTED_SENDS } from '../../storage/inbox.ts';
-import { OTHER_SENDS } from '../../storage/stored-sends.ts';
+import { OTHER_SENDS, taskOfReceipts } from '../../storage/stored-sends.ts';
 import type { Succeeded } from '../../storage/stored-tasks.ts';
-import type { RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { isRetry, type RerunOutcome, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
 import type { ScopeRow, ScopeState, StepRow, TaskRow } from './task-view.ts';
 
 const UNITS = [
@@ -103,18 +103,22 @@ export function outcomeText(
   { isApplied, status, isAlarm, isOutbox, isLate, isNextRun }: TaskCommanded,
 ): string {
   if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
-  if (isOutbox && isApplied) return command === 'retry' ? 'was retried' : 'has dropped its first send';
+  if (isOutbox && isApplied && isRetry(command)) return 'was retried';
+  if (isOutbox && isApplied)
+    return task.startsWith(taskOfReceipts('')) ? 'was released' : 'has dropped its first send';
   if (isOutbox && command !== 'retry' && isOtherSends({ task }))
     return 'stands for all other receivers. To drop a send, name its receiver: outbox:ENTITY/KEY';
   if (isOutbox) return 'has no failed send now';
   if (isAlarm && !isApplied) return 'is no longer stuck';
-  if (isAlarm && command !== 'retry')
+  if (isAlarm && !isRetry(command))
     return `was skipped. The alarm ${status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;
+  if (isApplied && command === 'confirm') return `goes on after its call. Its status is ${status}`;
   if (isApplied)
-    return `was ${command === 'retry' ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run has begun, and' : 'status'} is ${status}`;
+    return `was ${isRetry(command) ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run has begun, and' : 'status'} is ${status}`;
   if (status === 'idle') return 'was never started';
   if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;
-  return command === 'retry'
+  if (command === 'confirm') return `is ${status}, and not stuck at a call that may have committed`;
+  return isRetry(command)
     ? `is ${status}, and has no failed step to retry`
     : `was cancelled already, and is ${status}`;
 }

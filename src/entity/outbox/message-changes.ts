@@ -45,9 +45,11 @@ export function afterFailure(
   const { sinceMs, isHeld, asker, ...rest } = message;
   const failures = (message.failures ?? 0) + 1;
   if (message.isOptional && isExhausted(OPTIONAL_POLICY, failures)) return undefined;
+  // The method's own refusal is an outcome, so the receiver has not committed the send.
+  const mayHaveCommitted = mayBeCommitted(error, isFirst) && kindOfFailure(error) !== 'answered';
   const failed: StoredSend = {
     ...rest,
-    ...(sinceMs !== undefined && mayBeCommitted(error, isFirst) && { sinceMs, ...(isHeld && { isHeld }) }),
+    ...(sinceMs !== undefined && mayHaveCommitted && { sinceMs, ...(isHeld && { isHeld }) }),
     ...(asker && failures < ASKER_FAILURES && { asker }),
     failures,
     error: textOf(error),
@@ -64,11 +66,13 @@ export function afterFailure(
 export const isStuckOn = (host: string, { stuck }: StoredSend): boolean =>
   stuck !== undefined && (stuck.host ?? host) === host;
 
-/** Returns the message after `beamish tasks retry`, with all its attempts again. */
-export function afterRetry(message: StoredSend, newId: () => string): StoredSend {
+/**
+ * Returns the message after `beamish tasks retry`, with all its attempts again. A refused send needs a new
+ * idempotency key, because its receiver remembers the refusal. If it may have committed, that takes force.
+ */
+export function afterRetry(message: StoredSend, isForced: boolean, newId: () => string): StoredSend {
   const { failures: _, error: __, dueMs: ___, stuck, ...retried } = message;
   const { sinceMs, isHeld, ...unsent } = retried;
   const wasRefused = stuck !== undefined && stuck.host === undefined;
-  // The receiver remembers its refusal under the old idempotency key.
-  return wasRefused ? { ...unsent, id: newId() } : retried;
+  return wasRefused && (isForced || sinceMs === undefined) ? { ...unsent, id: newId() } : retried;
 }

@@ -179,8 +179,8 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): v
 }
 
 /**
- * For `beamish tasks retry`: repeats each call whose receiver has said that no outcome will come. A cancelled
- * call gets its cancellation instead, but only if the run is stuck at that call.
+ * For `beamish tasks retry --force`: repeats each call whose receiver has said that no outcome will come. A
+ * cancelled call gets its cancellation instead, but only if the run is stuck at that call.
  */
 export function retryLostChildren(run: Run, nowMs: number): void {
   const lost = Array.from(run.children, (index) => run.steps[index]!).filter(

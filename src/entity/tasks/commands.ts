@@ -1,9 +1,11 @@
-/**
- * What the commands of `beamish tasks` and the dashboard do to a task: `retry`, `cancel`, and `end` by force.
- */
+/** What the commands of `beamish tasks` and the dashboard do to a task. */
+
+import { labelOf } from '../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../key/key-state.ts';
 import { cancelled } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
+import { takeOutcome } from './child-messages.ts';
+import { mayHaveChild } from './step-machine.ts';
 import type { Task } from './task.ts';
 
 /**
@@ -16,9 +18,16 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
   if (runId !== undefined && runId !== head.run) return false;
   switch (command) {
     case 'retry':
+    case 'repeat':
       if (!task.canRetry) return false;
-      changes.add(task, () => task.retry());
+      changes.add(task, () => task.retry(command === 'repeat'));
       return true;
+    case 'confirm': {
+      const step = task.run!.openSteps().find((one) => mayHaveChild(one) && labelOf(one) === head.step);
+      if (step === undefined || head.status !== 'stuck') return false;
+      changes.add(task, () => takeOutcome(task, step, { outcome: 'value' }));
+      return true;
+    }
     case 'cancel':
       // A second cancellation would drop the run that waits to replace the named one.
       if ((runId !== undefined && cancelPhase !== 'none') || !changes.canCancel(task)) return false;

@@ -4,6 +4,7 @@
  * Each renewal of the lease also looks for due sends, because `LISTEN` fails behind PgBouncer. If that look
  * fails or is slow, it moves to the pool, where it delays no lease, until it works again.
  */
+import { hash } from 'node:crypto';
 import { messageOf } from '../../errors.ts';
 import {
   type FailedQuery,
@@ -17,7 +18,7 @@ import {
   type Take,
   type TakenSend,
 } from '../inbox.ts';
-import { fullKey } from '../shards.ts';
+import { fullKey, shardOfFullKey } from '../shards.ts';
 import { toText } from './columns.ts';
 import type { Database } from './database.ts';
 import { type Failure, LOCKED } from './failure.ts';
@@ -49,7 +50,11 @@ interface SendRow
 
 interface Taken {
   readonly sends: readonly (SendRow &
-    Pick<TakenSend, 'marks'> & { readonly args: string; readonly context: string })[];
+    Pick<TakenSend, 'marks'> & {
+      readonly args: string;
+      readonly context: string;
+      readonly isHeld: boolean | null;
+    })[];
   readonly after: string | null;
   readonly revives: boolean;
 }
@@ -65,6 +70,11 @@ function sendOf({ entity, key, sentMs, dueMs, atMs, host, ...row }: SendRow): In
   };
 }
 
+/** In hexadecimal digits, as `check_send` computes it. */
+const laneOf = (entity: string, key: string): string =>
+  shardOfFullKey(fullKey(entity, key)).toString(16).padStart(4, '0') +
+  hash('sha256', `${entity}/${key}`).slice(0, 28);
+
 /** Returns the arguments of a send, or why it cannot be delivered. */
 function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'flaw'> {
   const changed = changedNumberIn(args) ?? changedNumberIn(context);
@@ -77,11 +87,12 @@ function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'fla
   }
 }
 
-function takenOf({ args, context, ...row }: Taken['sends'][number], nowMs: number): TakenSend {
+function takenOf({ args, context, isHeld, ...row }: Taken['sends'][number], nowMs: number): TakenSend {
   return {
     ...sendOf(row),
     ...contentOf(args, context),
     ...(context !== '{}' && { context }),
+    ...(isHeld && { isHeld }),
     sinceMs: row.sinceMs ?? nowMs,
     isFirst: row.sinceMs === undefined,
     bytes: row.key.length + args.length + context.length,
@@ -195,6 +206,15 @@ export class SendsTable implements InboxTable {
     });
     if (revives) this.#reviving.add(entity);
     return { sends: sends.map((row) => takenOf(row, nowMs)), after: after ?? undefined };
+  }
+
+  async attemptedIds(keys: readonly (readonly [entity: string, key: string])[]): Promise<string[]> {
+    const rows = await this.#database.byIndex<{ id: string }>(
+      `SELECT id FROM string_to_table($1, ',') wanted, LATERAL (SELECT id, since FROM ${this.#database.schema}.entity_sends
+        WHERE lane = decode(wanted, 'hex') ORDER BY number LIMIT 1) head WHERE since IS NOT NULL`,
+      [keys.map(([entity, key]) => laneOf(entity, key)).join()],
+    );
+    return rows.map(({ id }) => id);
   }
 
   async idleMs(): Promise<number> {

@@ -1,5 +1,7 @@
 /** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
 
+import type { TaskCommand } from '../../entity/operations/cluster-tasks.ts';
+import { retryCommand } from '../../entity/operations/task-rows.ts';
 import { tidy } from '../../settings.ts';
 import { Inspector } from '../inspect/index.ts';
 import {
@@ -73,8 +75,9 @@ const OWN_FLAGS = {
   force: {
     type: 'boolean',
     short: 'f',
-    help: 'cancel: end the run at once, so that it cannot compensate; rerun: repeat steps that had succeeded, or a cancelled run',
+    help: 'cancel: end the run at once, so that it cannot compensate; retry, rerun: repeat what may have had its effect, or a cancelled run',
   },
+  committed: { type: 'boolean', help: 'retry: the call at which the run is stuck has committed, so go on' },
 } as const satisfies Record<string, Flag>;
 
 interface Context {
@@ -122,9 +125,9 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   retry: {
     ...ONE_TASK,
     summary: 'continues a stuck task, starts the next attempt of a step now, or asks its limiter again',
-    flags: [],
+    flags: ['force', 'committed'],
     bulkFlags: ['all'],
-    run: (context) => (context.input.on('all') ? retryAll(context) : change(context, 'retry')),
+    run: (context) => (context.input.on('all') ? retryAll(context) : retry(context)),
   },
   rerun: {
     ...ONE_TASK,
@@ -314,13 +317,22 @@ async function chosen(
   return choices[0] ?? all[0]!;
 }
 
-async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Promise<void> {
-  const { input, io, cluster, args } = context;
-  const [address = '', name] = args;
-  if (command === 'retry' && cluster.hasKeys(address))
+function retry(context: Context): Promise<void> {
+  const {
+    input,
+    cluster,
+    args: [address = ''],
+  } = context;
+  if (cluster.hasKeys(address))
     throw new UsageError(
       `tasks: to retry all stuck tasks of ${address}, add --all. Or name a key: ${address}/42`,
     );
+  return change(context, retryCommand({ force: input.on('force'), committed: input.on('committed') }));
+}
+
+async function change(context: Context, command: TaskCommand): Promise<void> {
+  const { input, io, cluster, args } = context;
+  const [address = '', name] = args;
   const { entity, key, task, queued } = await chosen(cluster, address, name, command);
   const result = await cluster.command({ entity, key, task }, command);
   const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(task, command, result)}`;
@@ -331,7 +343,7 @@ async function change(context: Context, command: 'retry' | 'cancel' | 'end'): Pr
     !result.isAlarm &&
     !result.isOutbox;
   if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
-  const hasNext = queued && command !== 'retry' && !result.isOutbox;
+  const hasNext = queued && (command === 'cancel' || command === 'end') && !result.isOutbox;
   const next = `Look again before the next cancel, which may hit a run that was queued${command === 'cancel' ? ". With overlap: 'replace', that run is dropped already" : ''}`;
   print(input, io, { entity, key, task, status: result.status }, () => (hasNext ? [line, next] : [line]));
 }
