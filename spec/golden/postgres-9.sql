@@ -600,6 +600,7 @@ DECLARE
   delivering bigint[];
   holds integer := r->'holds';
   mark text[] := CASE WHEN r->'marks' IS NOT NULL THEN ARRAY[r->>'host'] END;
+  held boolean := (r->'isHeld')::boolean AND (SELECT true FROM shards WHERE entity = wanted LIMIT 1);
   revived integer := 0;
   retried tid[];
   taken tid[];
@@ -659,13 +660,14 @@ BEGIN
       WHERE h.ctid = ANY (failed) LIMIT holds));
   END IF;
   IF taken IS NOT NULL THEN
-    WITH begun AS (UPDATE entity_sends SET since = coalesce(since, (r->'nowMs')::float8), marks = coalesce(marks, mark)
+    WITH begun AS (UPDATE entity_sends SET since = coalesce(since, (r->'nowMs')::float8), marks = coalesce(marks, mark),
+        is_held = CASE WHEN since IS NULL THEN held ELSE is_held END
       WHERE ctid = ANY (taken) AND (since IS NULL OR marks IS NULL))
     SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
   'atMs', s.stuck_at, 'host', s.stuck_by, 'marks', s.marks)) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
-      'context', coalesce(s.context->>'$beamish:json', s.context::text)))
+      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', CASE WHEN s.since IS NULL THEN held ELSE s.is_held END))
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;
   RETURN jsonb_build_object('sends', coalesce(sends, '[]'), 'after', encode(last, 'hex'), 'revives', revived = 1000);
@@ -989,7 +991,8 @@ CREATE TABLE golden9.entity_sends (
     due timestamp with time zone,
     stuck_at timestamp with time zone,
     stuck_by text,
-    marks text[]
+    marks text[],
+    is_held boolean
 );
 
 ALTER TABLE golden9.entity_sends ALTER COLUMN number ADD GENERATED ALWAYS AS IDENTITY (
@@ -1114,7 +1117,7 @@ COPY golden9.beamish_version (version, compatible_with, salt) FROM stdin;
 COPY golden9.entity_rows (number, key, bytes) FROM stdin;
 \.
 
-COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks) FROM stdin;
+COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks, is_held) FROM stdin;
 \.
 
 COPY golden9.entity_tables (number, id, table_id) FROM stdin;

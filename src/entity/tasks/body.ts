@@ -334,7 +334,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #standInFor(label: string, unstored: Unstored): object {
     return standIn(unstored, (field) => {
       const part = field === undefined ? 'as a whole' : `for its field ${show(field)}`;
-      const text = `the run uses the result of "${label}" ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, and repeat it with \`beamish tasks retry\`: ${unstored.why}`;
+      const text = `the run uses the result of "${label}" ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, and repeat it with \`beamish tasks retry --force\`: ${unstored.why}`;
       const error = new TypeError(text);
       const user = currentOrigin();
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its

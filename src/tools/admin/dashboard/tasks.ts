@@ -22,7 +22,6 @@ import {
   rerunText,
   SCANNED_KEYS,
   STATUSES,
-  type TaskCommand,
   UNFINISHED,
   whyNoBulkRerun,
 } from '../../inspect/tasks.ts';
@@ -121,7 +120,7 @@ export function taskActions(
     for (const id of ids) log(`${command}s ${titleOf(id)}`);
     return await changeMany(await tasks(), command, [ids]);
   };
-  const send = async (wish: Wish, command: TaskCommand): Promise<TaskAnswer> => {
+  const send = async (wish: Wish, command: keyof typeof VERBS): Promise<TaskAnswer> => {
     const id = idOf(wish);
     const title = titleOf(id);
     log(`${VERBS[command]} ${title}`);

@@ -308,11 +308,19 @@ function changesOf(details: Timeline): readonly Change[] {
         run: send('cancel-task', { force: false }),
       },
     ];
+  if (details.isOutbox && task.startsWith('receipts:'))
+    return [
+      {
+        label: 'Release the receipts',
+        warning: 'If their sender returns after idempotencyTtl, its messages can commit twice.',
+        run: send('cancel-task', { force: false }),
+      },
+    ];
   const canRetry = status === 'stuck' || ((kind === 'step' || kind === 'call') && dueAt !== undefined);
   if (details.isOutbox) {
     const warning = isOtherSends(details)
       ? 'All failed sends of this key are sent again now.'
-      : 'The first send is sent again now. If its receiver may have committed it long ago, look there first.';
+      : 'The first send is sent again now.';
     const drop = {
       label: 'Drop the send',
       warning: 'The first send is deleted, and not sent again. The later ones go on.',
