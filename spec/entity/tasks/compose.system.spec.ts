@@ -277,7 +277,7 @@ describe('call()', () => {
     const entities = [Bank.with({ idempotencyTtl: 100 * HOUR })];
     await w.cluster.start('b@b.sim', { entities, storage: w.storage, discovery: hosts(NAMES) });
     expect(await afterRestart()).toEqual(refused);
-    await w.run(runtimeOf(w.cluster.node('a@a.sim')).entities.tasks.command('parent', '1', 'task', 'retry'));
+    await w.run(runtimeOf(w.cluster.node('a@a.sim')).entities.tasks.command('parent', '1', 'task', 'repeat'));
     await w.cluster.advance(5_000);
     expect(paid.count).toBe(2);
   });

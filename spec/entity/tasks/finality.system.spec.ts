@@ -120,8 +120,8 @@ describe('a cancelled call that an old host may have forgotten', () => {
     expect([story, codes]).toEqual(['stuck', ['TASK_STUCK', 'CANCELLED_CHILD_MISSING']]);
   });
 
-  it('throws the cancellation after a retry, and does not run the method', async () => {
-    const { story } = await play(transfer, { ...faults, retry: 2 * DAY + HOUR });
+  it('throws the cancellation after a forced retry, and does not run the method', async () => {
+    const { story } = await play(transfer, { ...faults, repeat: 2 * DAY + HOUR });
     expect(story).toBe('TaskCancelledError done');
   });
 });
@@ -135,37 +135,38 @@ describe('a call whose method has committed without an answer', () => {
     expect(lines).toContainEqual(expect.stringMatching(/supplier\/plain has committed/));
   });
 
-  it('is stuck if it is cancelled, until a retry', async () => {
+  it('is stuck if it is cancelled, until an operator says how it has ended', async () => {
     const body = (c: Any) => c.tell(c.supplier().crashLate());
     const { story, codes } = await play(body, { cancel: 5 * SECOND });
     expect(story).toBe('stuck');
     expect(codes).toContain('CANCELLED_CHILD_MISSING');
-    expect((await play(body, { cancel: 5 * SECOND, retry: HOUR })).story).toBe('TaskCancelledError done');
+    const after = async (command: string) =>
+      (await play(body, { cancel: 5 * SECOND, [command]: HOUR })).story;
+    expect(await after('retry')).toBe('stuck');
+    expect(await after('repeat')).toBe('TaskCancelledError done');
+    expect(await after('confirm')).toBe('ok done');
   });
 
-  it('is left alone by a retry of all stuck tasks if it is cancelled, also by a timeout', async () => {
+  it('stays stuck after a retry of all stuck tasks if it is cancelled, also by a timeout', async () => {
     const order = (c: Any) => c.supplier().crashLate();
     const timed = (c: Any) => c.scope('order', () => order(c), { timeout: 2 * SECOND });
-    const error = expect.stringMatching(/^job\/1 was not changed.*may have committed in supplier\/plain/);
-    const left = { story: 'stuck', report: { retried: 0, failed: [{ key: '1', error }] } };
+    const left = { story: 'stuck', report: { retried: 1 } };
     expect(await play((c) => c.tell(order(c)), { cancel: SECOND, retryAll: HOUR })).toMatchObject(left);
     expect(await play((c) => c.tell(timed(c)), { retryAll: HOUR })).toMatchObject(left);
-    const { report } = await play((c) => c.tell(c.supplier(ONCE).crashLate()), { retryAll: HOUR });
-    expect(report).toEqual({ retried: 1, unchanged: 0, failed: [] });
   });
 
   it('stays stuck after a retry that was meant for another call', async () => {
     const order = (c: Any, options?: object) => c.supplier(options).crashLate();
     const two = (c: Any) => Promise.all([c.tell(order(c)), c.tell(order(c))]);
-    expect((await play(two, { cancel: SECOND, retry: HOUR })).story).toBe('stuck');
-    expect((await play(two, { cancel: SECOND, retry: HOUR, retryAgain: 2 * HOUR })).story).toBe(
+    expect((await play(two, { cancel: SECOND, repeat: HOUR })).story).toBe('stuck');
+    expect((await play(two, { cancel: SECOND, repeat: HOUR, repeatAgain: 2 * HOUR })).story).toBe(
       'TaskCancelledError TaskCancelledError done',
     );
   });
 
-  it('tells the operator that a retry runs the method again', async () => {
+  it('tells the operator how to go on', async () => {
     const { story, lines } = await play((c) => c.tell(c.supplier().crashLate()));
     expect(story).toBe('stuck');
-    expect(lines.at(-1)).toMatch(/left no answer.*`beamish tasks retry`.* runs the method again/);
+    expect(lines.at(-1)).toMatch(/left no answer.*retry --committed.*--force runs the method again/);
   });
 });

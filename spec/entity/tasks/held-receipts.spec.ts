@@ -26,6 +26,11 @@ async function bank(options = {}) {
         if (seen.hasBug) throw new Error('a bug');
         return ++self.state.deposits;
       },
+      async saveAndFail() {
+        self.state.deposits += 1;
+        await self.save();
+        throw new Error('a bug');
+      },
       clear: () => clear.run(),
       close: () => self.remove(),
       deposits: () => self.state.deposits,
@@ -40,7 +45,7 @@ async function bank(options = {}) {
     });
     return {
       outbox: (method = 'deposit') => void self.outbox(Account('ada'))[method](),
-      call: () => void pay.start('deposit'),
+      call: (method = 'deposit') => void pay.start(method),
       child: () => void pay.start('clear'),
       cancel: () => void pay.cancel(),
       outcome: () => self.state.outcome,
@@ -158,7 +163,28 @@ it.each([
   expect(await w.cluster.run(w.order().outcome())).toBe(outcome);
 });
 
-it('the tools list the receipts of a vanished sender, and delete them, also of a removed key', async () => {
+it.each(['outbox', 'call'])(
+  'only force repeats a message by %s that has saved and then failed',
+  async (way) => {
+    const w = await bank();
+    const retry = async (options?: object) => {
+      await w.cluster.advance(MINUTE);
+      const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
+      expect(row.error).toMatch(/has committed changes/);
+      expect(await w.cluster.run(row.retry(options))).toBe(true);
+      await w.cluster.advance(MINUTE);
+      return [await w.deposits(), (await w.cluster.run<Any>(w.sender.tasks(w.Order))).length];
+    };
+    await w.cluster.run(w.order()[way]('saveAndFail'));
+    expect(await retry()).toEqual([1, 1]);
+    await w.outage(3 * DAY);
+    expect(await retry()).toEqual([1, 1]);
+    expect(await retry({ force: true })).toEqual([2, 1]);
+    expect(await retry({ committed: true })).toEqual([2, 0]);
+  },
+);
+
+it('the tools list only the receipts that a vanished sender has left, and delete them', async () => {
   const w = await bank();
   for (let n = 0; n < 20; n += 1) await w.cluster.run(w.order(`old ${n}`).outbox());
   await w.cluster.advance(5 * SECOND);

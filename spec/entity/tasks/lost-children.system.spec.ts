@@ -65,6 +65,7 @@ async function world({
     ...{ cluster, log, seen, stored, start, after },
     cancel: () => cluster.run(client().cancel()),
     retry: () => command('retry'),
+    force: () => command('repeat'),
     force: () => command('end'),
     async restart(name: string, options?: Any, meanwhile?: () => Promise<unknown>) {
       await cluster.stop(name);
@@ -76,7 +77,7 @@ async function world({
   };
 }
 
-it('a parent whose children were removed by a tool is stuck, and only a retry runs them again', async () => {
+it('a parent whose children were removed by a tool is stuck, and only force runs them again', async () => {
   await using w = await world({ keys: ['1', '2', '3'] });
   await w.restart(CHILDREN, {}, () => states(w.stored[CHILDREN]).remove('child', { all: true }));
   expect(await w.after(HOUR)).toMatch(
@@ -86,6 +87,8 @@ it('a parent whose children were removed by a tool is stuck, and only a retry ru
   await w.restart(PARENTS);
   expect([await w.after(MINUTE), w.seen.calls]).toEqual([expect.stringMatching(/^stuck/), 3]);
   await w.retry();
+  expect([await w.after(HOUR), w.seen.calls]).toEqual([expect.stringMatching(/^stuck/), 3]);
+  await w.force();
   expect([await w.after(HOUR), w.seen.calls, w.seen.results.length]).toEqual(['done: undefined', 6, 3]);
 });
 
@@ -99,7 +102,7 @@ it('a retry finds a child that was restored meanwhile', async () => {
 });
 
 it.each([
-  ['retry', /^done/, 2],
+  ['force', /^done/, 2],
   ['force', /^failed/, 1],
 ] as const)(
   'a parent from a backup, whose child has ended since, is stuck until %s',
@@ -135,7 +138,7 @@ it('a retry for another failure runs no lost child again', async () => {
 });
 
 it.each([
-  ['retry', /^failed: the task "work" was cancelled/],
+  ['force', /^failed: the task "work" was cancelled/],
   ['force', /^failed: .*--force/],
 ] as const)('a parent whose child is lost stays stuck after cancel(), until %s', async (how, end) => {
   await using w = await world();

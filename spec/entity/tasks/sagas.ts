@@ -23,7 +23,10 @@ export interface Faults {
   crash?: number;
   deploy?: number;
   retry?: number;
-  retryAgain?: number;
+  /** `retry --force`, and `retry --committed`. */
+  repeat?: number;
+  repeatAgain?: number;
+  confirm?: number;
   retryAll?: number;
   /** How long the node is down in the crash. */
   downMs?: number;
@@ -98,7 +101,8 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
     await w.advance(Math.max(0, startMs + atMs - w.cluster.nowMs));
     isNew ||= fault === 'deploy';
     if (fault === 'cancel') await w.call('cancel');
-    else if (fault === 'retry' || fault === 'retryAgain') await w.command('retry');
+    else if (fault === 'retry' || fault === 'confirm') await w.command(fault);
+    else if (fault === 'repeat' || fault === 'repeatAgain') await w.command('repeat');
     else if (fault === 'retryAll') report = await w.cluster.run(retryAll());
     else await w.deploy(program, 'crash', downMs);
     if (fault === 'deploy') await w.look();

@@ -667,13 +667,13 @@ describe('a deploy', () => {
     'of a cancelled run': { cancel: 30 * SECOND },
   }))
     check(
-      `and a retry repeat a step with an unstored result ${when}`,
+      `and a forced retry repeat a step with an unstored result ${when}`,
       '7 done',
       async (c) => {
         const result = await c.scope('s', () => c.step('read', () => (c.isNew ? { id: 7 } : new WeakMap())));
         await c.sleep('z', SECOND).then(() => c.say(result.id));
       },
-      { ...faults, deploy: MINUTE, retry: 2 * MINUTE, logs: ['TASK_STUCK'] },
+      { ...faults, deploy: MINUTE, repeat: 2 * MINUTE, logs: ['TASK_STUCK'] },
     );
 });
 

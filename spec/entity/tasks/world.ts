@@ -98,7 +98,7 @@ export async function world(
     run: (code: (self: Any, task: Any) => unknown) => cluster.run(call('run', handlers.push(code) - 1)),
     look: () => cluster.run(call('look')),
     advance: (ms: number) => cluster.advance(ms),
-    command: (command: 'retry' | 'cancel' | 'end', key = '1') =>
+    command: (command: 'retry' | 'repeat' | 'confirm' | 'cancel' | 'end', key = '1') =>
       cluster.run(runtimeOf(node).entities.tasks.command('job', key, 'main', command)),
     stored: async (): Promise<Any> => (await cluster.run(runtimeOf(node).entities.search.read('job', '1')))!,
     deploy: async (program: Program | undefined, how: 'crash' | 'stop' = 'crash', downMs = 0) => {
