@@ -666,7 +666,7 @@ BEGIN
     SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
-  'atMs', s.stuck_at, 'host', s.stuck_by, 'marks', s.marks)) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
+  'atMs', s.stuck_at, 'host', s.stuck_by, 'marks', s.marks, 'isHeld', nullif(s.is_held, false))) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
       'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', CASE WHEN s.since IS NULL THEN held ELSE s.is_held END))
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;

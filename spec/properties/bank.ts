@@ -122,7 +122,7 @@ export const bankBalances: Property = async (seed) => {
   let nodes: Node[] = [];
   /** The power fails just after so many further writes. */
   let writesLeft = Infinity;
-  const held = new Map<string, boolean>();
+  const keys = new Set<string>();
 
   const crashAll = (): void => {
     for (const { name } of nodes.splice(0)) cluster.crash(name);
@@ -133,14 +133,10 @@ export const bankBalances: Property = async (seed) => {
       ...real,
       async save(key, value: Any, ...rest) {
         await real.save(key, value, ...rest);
-        held.set(key, value?.asksMs !== undefined);
+        keys.add(key);
         if (--writesLeft !== 0) return;
         crashAll();
         await new Promise(() => {});
-      },
-      remove: async (key, ...rest) => {
-        await real.remove(key, ...rest);
-        held.delete(key);
       },
     };
     writesLeft = Infinity;
@@ -202,6 +198,8 @@ export const bankBalances: Property = async (seed) => {
   );
   const plans = await cluster.run(nodes[0]!.tasks(Plan));
   assert(billsAtCancel < 0 || plans.length === 0, () => 'a cancelled subscription goes on');
-  const holding = [...held].flatMap(([key, isHeld]) => (isHeld ? key : []));
-  assert(holding.length === 0, () => `receipts are held in ${holding}`);
+  for (const key of keys) {
+    const { state }: Any = await disk.open(key);
+    assert(state?.asksMs === undefined && state?.kept === undefined, () => `${key} holds receipts`);
+  }
 };

@@ -293,7 +293,7 @@ export async function fillTrips(nodes: Nodes, storageOf: () => Storage): Promise
     await at(address).cancel();
   }
   await reaches('trip/reopened', { status: 'stuck' });
-  await (await rowOf('trip/reopened')).retry();
+  await (await rowOf('trip/reopened')).retry({ force: true });
   await reaches('trip/failed', { status: 'failed' });
   const first = await rowOf('trip/failed');
   await first.rerun({ force: true });
@@ -388,7 +388,7 @@ export async function expectGoldenTrips(
     await expect
       .poll(() => at('trip/used').look(), SOON)
       .toMatchObject({ status: 'stuck', result: undefined });
-    await expect.poll(() => used!.retry(), SOON).toBe(true);
+    await expect.poll(() => used!.retry({ force: true }), SOON).toBe(true);
 
     const [failed] = await node.tasks(Trip, { status: 'failed' });
     expect(failed).toMatchObject({ key: 'failed', step: 'charge', code: 'DECLINED' });

@@ -227,7 +227,7 @@ describe('a result that cannot be stored', () => {
     ],
     ['a condition', (got, { until }) => until('enough', () => got.count > 0)],
     ['the caller', (got) => got],
-  ])('makes the run stuck if %s uses it, and only a retry repeats the step', async (_, use) => {
+  ])('makes the run stuck if %s uses it, and only a forced retry repeats the step', async (_, use) => {
     let count = 0;
     const returning =
       (value: unknown): Program =>
@@ -240,8 +240,11 @@ describe('a result that cannot be stored', () => {
     await expect(job.call('result')).rejects.toThrow('uses the result of "read"');
     await job.deploy(returning({ count: 7 }));
     await job.advance(MINUTE);
-    expect([count, (await job.look()).status]).toEqual([1, 'stuck']);
     await job.command('retry');
+    await job.advance(MINUTE);
+    expect([count, (await job.look()).status]).toEqual([1, 'stuck']);
+    expect((await job.look()).error).toContain('beamish tasks retry --force');
+    await job.command('repeat');
     await job.advance(MINUTE);
     expect([count, job.done.length, (await job.look()).status]).toEqual([2, 12, 'done']);
   });

@@ -43,7 +43,12 @@ async function bank(options = {}) {
         .catch(({ code }) => code);
       update('note', (state) => (state.outcome = outcome));
     });
+    const race = self.task('race', ({ call, sleep }: Any) =>
+      Promise.race([call('pay', Account('ada')).deposit(), sleep('patience', MINUTE)]),
+    );
     return {
+      race: () => void race.start(),
+      raceStatus: () => race.status,
       outbox: (method = 'deposit') => void self.outbox(Account('ada'))[method](),
       call: (method = 'deposit') => void pay.start(method),
       child: () => void pay.start('clear'),
@@ -183,6 +188,21 @@ it.each(['outbox', 'call'])(
     expect(await retry({ committed: true })).toEqual([2, 0]);
   },
 );
+
+it('a run does not end while the outcome of a call is unknown', async () => {
+  const w = await bank();
+  w.seen.onSave = () => {
+    w.seen.onSave = undefined;
+    w.cluster.crash('b@b.sim');
+    return new Promise(() => {});
+  };
+  await w.cluster.run(w.order().race());
+  await w.cluster.advance(5 * MINUTE);
+  expect(await w.cluster.run(w.order().raceStatus())).toBe('waiting');
+  await w.startReceiver();
+  await w.cluster.advance(5 * MINUTE);
+  expect([await w.cluster.run(w.order().raceStatus()), await w.deposits()]).toEqual(['done', 1]);
+});
 
 it('the tools list only the receipts that a vanished sender has left, and delete them', async () => {
   const w = await bank();

@@ -65,7 +65,7 @@ async function world({
     ...{ cluster, log, seen, stored, start, after },
     cancel: () => cluster.run(client().cancel()),
     retry: () => command('retry'),
-    force: () => command('repeat'),
+    repeat: () => command('repeat'),
     force: () => command('end'),
     async restart(name: string, options?: Any, meanwhile?: () => Promise<unknown>) {
       await cluster.stop(name);
@@ -88,7 +88,7 @@ it('a parent whose children were removed by a tool is stuck, and only force runs
   expect([await w.after(MINUTE), w.seen.calls]).toEqual([expect.stringMatching(/^stuck/), 3]);
   await w.retry();
   expect([await w.after(HOUR), w.seen.calls]).toEqual([expect.stringMatching(/^stuck/), 3]);
-  await w.force();
+  await w.repeat();
   expect([await w.after(HOUR), w.seen.calls, w.seen.results.length]).toEqual(['done: undefined', 6, 3]);
 });
 
@@ -102,7 +102,7 @@ it('a retry finds a child that was restored meanwhile', async () => {
 });
 
 it.each([
-  ['force', /^done/, 2],
+  ['repeat', /^done/, 2],
   ['force', /^failed/, 1],
 ] as const)(
   'a parent from a backup, whose child has ended since, is stuck until %s',
@@ -138,7 +138,7 @@ it('a retry for another failure runs no lost child again', async () => {
 });
 
 it.each([
-  ['force', /^failed: the task "work" was cancelled/],
+  ['repeat', /^failed: the task "work" was cancelled/],
   ['force', /^failed: .*--force/],
 ] as const)('a parent whose child is lost stays stuck after cancel(), until %s', async (how, end) => {
   await using w = await world();

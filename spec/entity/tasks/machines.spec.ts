@@ -75,9 +75,15 @@ describe('the step machine', () => {
     expect(mayBeInterrupted(repeated)).toBe(true);
   });
 
-  it('a retry gives a call a new idempotency key only if the receiver has refused the old one', () => {
-    const retried = (isRefused: boolean) =>
-      after(begin('call'), CALL, { ...FAILURE, sinceMs: 2, isRefused }, { type: 'retry attempt', nowMs: 3 });
+  it('only force gives a call a new idempotency key, and only if the receiver has refused the old one', () => {
+    const retried = (isRefused: boolean, isForced = true) =>
+      after(
+        begin('call'),
+        CALL,
+        { ...FAILURE, sinceMs: 2, isRefused },
+        { type: 'retry attempt', nowMs: 3, isForced },
+      );
+    expect(retried(true, false)).not.toHaveProperty('refusals');
     expect(retried(false)).toMatchObject({ sinceMs: 2, forgiven: 1, dueMs: 3 });
     expect(retried(false)).not.toHaveProperty('refusals');
     expect(retried(true)).toMatchObject({ refusals: 1 });

@@ -9,7 +9,7 @@ describe('a run', () => {
   it('begins once, and again with new idempotency keys after its end', async () => {
     using w = await world(({ step, effect }, what) => step('a', effect(what, 100)));
     expect((await w.look()).status).toBe('idle');
-    expect([await w.call('start', 'one'), await w.call('start', 'two')]).toEqual([true, false]);
+    expect([await w.call('start', 'one'), await w.call('start', 'one')]).toEqual([true, false]);
     expect((await w.look()).status).toBe('running');
     await w.advance(SECOND);
     expect((await w.look()).status).toBe('done');

@@ -177,7 +177,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'each attempt of a send has a new idempotency key',
     OUTBOX,
     '{ id, sinceMs: sinceMs!,',
-    '{ id: this.#newId(), sinceMs: sinceMs!,',
+    '{ id: String(Math.random()), sinceMs: sinceMs!,',
     1,
   ),
   mutant(
@@ -233,8 +233,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'the retry of a refused send has the old idempotency key',
     MESSAGE_CHANGES,
-    '{ ...unsent, id: newId() }',
-    'unsent',
+    'if (!wasRefused || (mayHaveCommitted && !isForced)) return retried;',
+    'return retried;',
     'a refused send waits for an operator, whose retry has a new idempotency key',
   ),
   mutant(

@@ -118,5 +118,5 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
     'if (false) cancelChild(',
     6,
   ),
-  mutant('a run ends before its open scopes', 'body', 'this.scopes.open.size === 0 && ', '', 19),
+  mutant('a run ends before its open scopes', 'body', '!this.scopes?.open.size && ', '', 19),
 ];

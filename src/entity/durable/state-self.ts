@@ -265,8 +265,8 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * long as the receiver answers other calls.
    *
    * A send is stuck if the receiver throws a `ReplyError`, or after ten retries. It then holds back the later
-   * sends to that receiver, until `beamish tasks` retries or drops it. It is stuck too if the receiver may
-   * have committed it longer ago than its `idempotencyTtl`. A process holds all its waiting sends in memory.
+   * sends to that receiver, until `beamish tasks` retries or drops it. A process holds all its waiting sends
+   * in memory.
    *
    * In `beamish tasks`, `outbox:*` stands for the sends that are under way, and for failing receivers beyond
    * the first 20. That list and the metrics include the sends of a removed key only if they are stuck.

@@ -79,8 +79,7 @@ export class InboxView {
     const result = { isApplied: false, status: 'idle', isOutbox: true } as const;
     if (id !== undefined && id !== found?.send.id) return { ...result, isLate: true };
     if (found === undefined) return result;
-    const newId = (): string => Buffer.from(this.#host.system.random.bytes(16)).toString('base64url');
-    const next = isRetry(command) ? afterRetry(found.send, command === 'repeat', newId) : undefined;
+    const next = isRetry(command) ? afterRetry(found.send, command === 'repeat') : undefined;
     const isApplied = await found.table.command([found.send, next]);
     return isApplied ? { ...result, isApplied } : { ...result, status: 'running', isLate: true };
   }

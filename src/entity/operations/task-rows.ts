@@ -128,7 +128,7 @@ async function restOfKey(
 const isForced = (options: { readonly force?: boolean | undefined } = {}): boolean =>
   checkBoolean('force', checkOptions('', options, ['force']).force ?? false);
 
-export function retryCommand(options: Parameters<ListedTask['retry']>[0] = {}): TaskCommand {
+function retryCommand(options: Parameters<ListedTask['retry']>[0] = {}): TaskCommand {
   const { force = false, committed = false } = checkOptions('', options, ['force', 'committed']);
   if (!checkBoolean('committed', committed)) return checkBoolean('force', force) ? 'repeat' : 'retry';
   if (force)

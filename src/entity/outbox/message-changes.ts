@@ -9,7 +9,9 @@
  * A *system message* is one of Beamish's own, and is retried without end unless it is optional. It has an
  * `asker` if its receiver has asked for it after a failure.
  */
+import { saysCommitted } from '../../storage/earlier/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';
+import { idFrom } from '../state/ids.ts';
 import { isSend } from './lanes.ts';
 import {
   DEFAULT_POLICY,
@@ -70,9 +72,12 @@ export const isStuckOn = (host: string, { stuck }: StoredSend): boolean =>
  * Returns the message after `beamish tasks retry`, with all its attempts again. A refused send needs a new
  * idempotency key, because its receiver remembers the refusal. If it may have committed, that takes force.
  */
-export function afterRetry(message: StoredSend, isForced: boolean, newId: () => string): StoredSend {
+export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
   const { failures: _, error: __, dueMs: ___, stuck, ...retried } = message;
   const { sinceMs, isHeld, ...unsent } = retried;
   const wasRefused = stuck !== undefined && stuck.host === undefined;
-  return wasRefused && (isForced || sinceMs === undefined) ? { ...unsent, id: newId() } : retried;
+  const mayHaveCommitted = sinceMs !== undefined && (isHeld || saysCommitted(message.error));
+  if (!wasRefused || (mayHaveCommitted && !isForced)) return retried;
+  // After a restore, the same retry gives the same key.
+  return { ...unsent, id: idFrom(`retry ${message.id}`).toString('base64url') };
 }

@@ -53,7 +53,7 @@ import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
 import { type Scope, Scopes, Wait } from './scopes.ts';
 import { isStepOf } from './step-keys.ts';
-import { hasAttempts } from './step-machine.ts';
+import { hasAttempts, mayHaveChild } from './step-machine.ts';
 import { stepFailedError } from './thrown.ts';
 import { endingErrorOf, UnawaitedSteps } from './unawaited.ts';
 import { standIn } from './unstored.ts';
@@ -164,16 +164,24 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   get isOver(): boolean {
     if (this.end === undefined) return false;
     // After `self.remove()`, the open scopes end anyway.
-    if (this.scopes === undefined || this.#owner.parts.transaction.isRemoving) return this.#areStepsOver;
+    if (this.#owner.parts.transaction.isRemoving) return this.#areStepsOver;
     if (this.#run.head.isClosing) return this.waits.size === 0 && !this.canGoOn;
-    return this.scopes.open.size === 0 && this.#areStepsOver;
+    return !this.scopes?.open.size && this.#areStepsOver && !this.#hasDoubtfulCall;
   }
 
-  /** Whether only open scopes keep the run from ending. It must then close, so that they can clean up. */
+  /**
+   * Whether only open scopes or doubtful calls keep the run from ending. It must then close, so that the
+   * scopes can clean up, and the receivers say how the calls have ended.
+   */
   get mustClose(): boolean {
-    const { scopes } = this;
-    if (scopes === undefined || scopes.leaving !== undefined || this.#run.head.isClosing) return false;
+    if (this.end === undefined || this.scopes?.leaving !== undefined || this.#run.head.isClosing)
+      return false;
     return !this.isOver && this.#areStepsOver;
+  }
+
+  /** Whether the receiver of an open call may have committed it, and has not said so. */
+  get #hasDoubtfulCall(): boolean {
+    return this.waits.size > 0 && this.#run.openSteps().some((step) => mayHaveChild(step) && !step.hadChild);
   }
 
   /**

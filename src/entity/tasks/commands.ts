@@ -2,9 +2,9 @@
 
 import { labelOf } from '../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../key/key-state.ts';
+import { takeOutcome } from './call-outcome.ts';
 import { cancelled } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
-import { takeOutcome } from './child-messages.ts';
 import { mayHaveChild } from './step-machine.ts';
 import type { Task } from './task.ts';
 

@@ -206,8 +206,8 @@ export interface TaskContext<State> {
    *
    * A child that is stuck keeps its parent waiting. A parent checks that its children still exist after an
    * hour, and then at least daily. The parent is stuck if a child is gone, or cannot deliver its result. A
-   * call is stuck if its run would be queued behind one that waits for it, or if the receiver may have
-   * committed it longer ago than its `idempotencyTtl`.
+   * call is stuck if its run would be queued behind one that waits for it, or if its method has called
+   * `self.save()` and then failed. A run does not end before it knows whether its calls have committed.
    *
    * A call that gives up with `onExhausted: 'throw'` first asks its receiver. If the call has committed after
    * all, it returns the result. So a `StepFailedError` means that the method has not committed, or that its

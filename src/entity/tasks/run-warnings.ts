@@ -56,7 +56,6 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
     logFailed(owner, run, error, body.thrownBy);
   else if (body.scopes !== undefined && run.cancelPhase === 'none') logEscaped(owner, run, error);
   else logCancelled(owner, run, body);
-  logOpenCall(owner, run);
   logOpenChild(owner, run);
 }
 
@@ -161,15 +160,6 @@ function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thr
   }
   const text = `${ended}, after an error of "${labelOf(failed)}". If that step compensates, this is not done, and Beamish will not repeat the step. Put it into scope(name, fn, { shield: true })`;
   warnOfRun(owner, run, 'COMPENSATION_CANCELLED', text, hiddenAt);
-}
-
-/** The end of a run cancels a child, but cannot take back the change of a plain method. */
-function logOpenCall(owner: TaskOwner, run: Run): void {
-  // `mayHaveChild`: the receiver may have committed the call. `awaitsChild`: it has answered with a child.
-  const step = run.openSteps().find((one) => mayHaveChild(one) && !awaitsChild(one));
-  if (step === undefined) return;
-  const text = `has ended while its call "${labelOf(step)}" had no answer, and ${step.to} may have committed it. If that matters, put the calls into a scope(), or use Promise.allSettled`;
-  warnOfRun(owner, run, 'CALL_OUTCOME_UNKNOWN', text, step);
 }
 
 /** Warns if a sibling's error cancels a child. A child that has lost a race to a later winner is ordinary. */

@@ -182,12 +182,6 @@ export const TASK_WARNINGS = {
   // ---- Calls and child runs ----
 
   /**
-   * A run has ended while one of its `call()` steps had no answer. The receiver may have committed that call,
-   * and nothing takes it back. If that matters, put the calls into a `scope()`, which waits for their
-   * answers.
-   */
-  CALL_OUTCOME_UNKNOWN: ['warn', 'process', 'minute'],
-  /**
    * A `call()` was cancelled or has no retries left, and its receiver does not say how the call has ended.
    * The run waits for that answer, because a compensation could otherwise undo what never happened. Start a
    * node that hosts the receiver, end the method that blocks it, or let the method give its deferred reply.
@@ -207,16 +201,16 @@ export const TASK_WARNINGS = {
   CHILD_UNREACHABLE: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because the receiver of its `call()` has no record of that call or its child run. That
-   * key was removed by a tool, was not copied to a new storage, or has forgotten the call after its
-   * `idempotencyTtl`. Or one of the two keys comes from a backup. The call may have had its effect. Restore
-   * the key, or run `beamish tasks retry`, which runs the methods of all such calls again.
+   * key was removed by a tool, or was not copied, or one of the two keys comes from a backup. The call may
+   * have had its effect. Restore the key and retry. Otherwise `beamish tasks retry --committed` goes on after
+   * the call, and `--force` runs the methods of all such calls again.
    */
   CHILD_RUN_MISSING: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because its child has ended, and the child's key no longer has the outcome. The outcome
-   * was dropped by force, or the parent's key comes from a backup or an older copy. Or a `call()` has no
-   * retries left, and its method has committed without an answer. `beamish tasks retry` runs the methods of
-   * all such calls again. If the work must not happen twice, use `beamish tasks cancel --force` instead.
+   * was dropped by force, or the parent's key comes from a backup. Or a `call()` has no retries left, and its
+   * method has committed without an answer. `beamish tasks retry --committed` goes on after the call, and
+   * `--force` runs the methods of all such calls again.
    */
   CHILD_OUTCOME_MISSING: ['warn', 'process', 'minute'],
   /**
@@ -226,12 +220,9 @@ export const TASK_WARNINGS = {
    */
   CHILD_OUTCOME_UNDELIVERABLE: ['warn', 'process', 'minute'],
   /**
-   * A run is stuck, because the receiver of a cancelled `call()` cannot say how that call has ended. The call
-   * is older than the receiver's `idempotencyTtl`, its child run is lost, or its method has committed and
-   * then failed or deferred its reply. Check the receiver. If the call has had no effect,
-   * `beamish tasks retry` lets the cancellation go on, so the body can compensate. Otherwise
-   * `beamish tasks cancel --force` ends the run without compensation, and you must finish or undo its work by
-   * hand. `beamish tasks retry --all` leaves such a run alone.
+   * A run is stuck, because the receiver of a cancelled `call()` cannot say how that call has ended. Its
+   * child run is lost, or its method has saved and then failed. Check the receiver. If the call has had its
+   * effect, run `beamish tasks retry --committed`. Otherwise `--force` lets the cancellation go on.
    */
   CANCELLED_CHILD_MISSING: ['warn', 'process', 'minute'],
 
@@ -240,8 +231,7 @@ export const TASK_WARNINGS = {
   /**
    * Beamish no longer retries a message of the outbox, and later messages to that receiver wait behind it.
    * The receiver has refused the message, or its retries have failed. Fix the cause, and use
-   * `beamish tasks retry`, or drop the message with `beamish tasks cancel`. If the message is older than the
-   * receiver's `idempotencyTtl`, first check whether it has already arrived.
+   * `beamish tasks retry`, or drop the message with `beamish tasks cancel`.
    */
   OUTBOX_MESSAGE_STUCK: ['warn', 'process', 'minute'],
   /**

@@ -30,3 +30,10 @@ export const positionalStepKey = (run: string, index: number): string => `${run}
  * above the default can have left more events than the default.
  */
 export const unstoredKeep = (events: readonly unknown[]): number => events.length;
+
+/**
+ * Whether the error of a refused send says that its receiver may have committed it. A send without held
+ * receipts has no other sign, because 0.3.0 keeps `sinceMs` also after a refusal by the method.
+ */
+export const saysCommitted = (error = ''): boolean =>
+  /may have committed it|has committed changes/.test(error);

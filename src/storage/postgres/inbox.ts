@@ -39,7 +39,7 @@ export interface Look {
 
 /** A row as `SEND_JSON` gives it. */
 interface SendRow
-  extends Pick<InboxSend, 'method' | 'id' | 'lane' | 'number' | 'sinceMs' | 'failures' | 'error'> {
+  extends Pick<InboxSend, 'method' | 'id' | 'lane' | 'number' | 'sinceMs' | 'isHeld' | 'failures' | 'error'> {
   readonly entity: string;
   readonly key: string;
   readonly sentMs: string;
@@ -49,7 +49,7 @@ interface SendRow
 }
 
 interface Taken {
-  readonly sends: readonly (SendRow &
+  readonly sends: readonly (Omit<SendRow, 'isHeld'> &
     Pick<TakenSend, 'marks'> & {
       readonly args: string;
       readonly context: string;

@@ -1,7 +1,5 @@
 /** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
 
-import type { TaskCommand } from '../../entity/operations/cluster-tasks.ts';
-import { retryCommand } from '../../entity/operations/task-rows.ts';
 import { tidy } from '../../settings.ts';
 import { Inspector } from '../inspect/index.ts';
 import {
@@ -327,10 +325,13 @@ function retry(context: Context): Promise<void> {
     throw new UsageError(
       `tasks: to retry all stuck tasks of ${address}, add --all. Or name a key: ${address}/42`,
     );
-  return change(context, retryCommand({ force: input.on('force'), committed: input.on('committed') }));
+  if (!input.on('committed')) return change(context, input.on('force') ? 'repeat' : 'retry');
+  if (input.on('force'))
+    throw new UsageError('tasks: --force repeats a call, and --committed goes on after it. Give only one');
+  return change(context, 'confirm');
 }
 
-async function change(context: Context, command: TaskCommand): Promise<void> {
+async function change(context: Context, command: Parameters<ClusterTasks['command']>[1]): Promise<void> {
   const { input, io, cluster, args } = context;
   const [address = '', name] = args;
   const { entity, key, task, queued } = await chosen(cluster, address, name, command);

@@ -83,6 +83,8 @@ async function* linksOf(lists: Lists, value: Value): AsyncGenerator<Link> {
       const waits = `waits in "${labelOf(step)}" for`;
       if (step.sinceMs !== undefined)
         yield { to: step.to!, isMutual: true, verb: `${waits} a call or child in` };
+      else if (step.to !== undefined && (step.end?.outcome === 'value' || step.end?.outcome === 'error'))
+        yield { to: step.to, isMutual: false, verb: `must replay "${labelOf(step)}", which has called` };
       if (step.asksMs !== undefined)
         yield { to: step.limiter!, isMutual: true, verb: `${waits} a permit of` };
     }
@@ -100,7 +102,7 @@ async function* linksOf(lists: Lists, value: Value): AsyncGenerator<Link> {
 const keptTables = ({ tables = [] }: Lists): NonNullable<Lists['tables']> =>
   tables.filter(({ name }) => name.startsWith(KEPT));
 
-/** Yields the sends and the queued runs, from the head and from rows. */
+/** Yields the entries of all kept lists, from the head and from rows. */
 async function* keptEntries(
   lists: Lists,
   readRows: Value['rows'],
