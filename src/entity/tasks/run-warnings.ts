@@ -21,7 +21,7 @@ import type { TaskOwner } from './owner.ts';
 import type { Problem } from './results.ts';
 import type { Run } from './run.ts';
 import { isShielded } from './scope-machine.ts';
-import { awaitsChild, hasAttempts, mayHaveChild } from './step-machine.ts';
+import { awaitsChild, hasAttempts } from './step-machine.ts';
 
 /** A cleanup may take so long without a warning. */
 const CLEANUP_MS = 600_000;
