@@ -45,6 +45,30 @@ const trial = (keyOf: (idempotencyKey: string) => string) => () => {
   return { ...rest, check: () => expect(charges.size).toBe(1) };
 };
 
+it('a long outage finds the service that forgets idempotency keys, and repeats no message', async () => {
+  const payout = (remembersMs: number) => () => {
+    const charges: number[] = [];
+    const bank = remote({
+      charge: () =>
+        void (charges.some((atMs) => Date.now() - atMs < remembersMs) || charges.push(Date.now())),
+    });
+    const Ledger = entity('ledger', { state: { lines: 0 } }, (self) => ({
+      add: () => ++self.state.lines,
+      lines: () => self.state.lines,
+    }));
+    const { status: _, ...rest } = job(async ({ step, sleep, call }) => {
+      await sleep('first', 60_000);
+      await Promise.all([step('charge', () => bank.charge()), call('book', Ledger('1')).add()]);
+    });
+    const check = async (node: Node) =>
+      expect([charges.length, await node.client(Ledger('1'), PATIENT).lines()]).toEqual([1, 1]);
+    return { ...rest, entities: [...rest.entities, Ledger], check };
+  };
+  const options = { ...ONE_SEED, search: 'basic', outageMs: 3 * DAY } as const;
+  expect((await explore(payout(Infinity), options)).outages).toContain('ledger: a change of the state');
+  expect((await failureOf(explore(payout(DAY), options))).message).toContain('a long outage begins after');
+});
+
 it('the check waits for a task of two weeks, and the result says what was reached', {
   tags: 'slow',
 }, async () => {

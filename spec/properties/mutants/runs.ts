@@ -31,7 +31,35 @@ const mutant = (
     : { caughtBy: by, seeds: 1 }),
 });
 
+const inBank = (bug: string, file: string, find: string, replace: string, likelySeed: number): Mutant => ({
+  ...{ bug, file, find, replace, likelySeed },
+  caughtBy: 'bankBalances',
+  seeds: 100,
+});
+
 export const RUN_MUTANTS: readonly Mutant[] = [
+  inBank(
+    'the bank holds no receipt',
+    'entity/durable/durable-key.ts',
+    'this.#useHeld().add(plain, heldFor);',
+    '',
+    1,
+  ),
+  inBank(
+    'a receipt is never released',
+    'entity/durable/own-methods.ts',
+    'questions.filter(isOpen)',
+    'questions',
+    1,
+  ),
+  inBank('no id comes from its cause', 'entity/state/ids.ts', 'if (cause === undefined) return', 'return', 1),
+  inBank(
+    'a cancelled run starts its successor',
+    API,
+    "steps === undefined || run!.cancelPhase === 'none'",
+    'true',
+    1,
+  ),
   mutant(
     'a method may keep its run to itself',
     'entity/durable/call.ts',

@@ -21,7 +21,7 @@ import { callerOn, DELIVERY_MS } from '../outbox/delivery.ts';
 import { textOf } from '../outbox/retry.ts';
 import type { KeyParts, WorkingPart } from '../state/index.ts';
 import type { KeptList } from '../state/kept-lists.ts';
-import { DAY_MS, type Receipts, SKEW_MS } from '../state/receipts.ts';
+import { type Receipts, SKEW_MS } from '../state/receipts.ts';
 
 /** To a sender: `(receiver, questions)`. It answers with the ids of the messages that it may still repeat. */
 export const MAY_REPEAT = `${OWN_METHOD}repeats`;
@@ -29,6 +29,7 @@ export type Question = Pick<Holder, 'step'> & { readonly id: string };
 
 /** Longer than a sender takes to write that its message has arrived. */
 const FIRST_PAUSE_MS = 1_000;
+const LONGEST_PAUSE_MS = 3_600_000;
 /** The stored time of the next question is a multiple of this, so that few writes change an index. */
 const STORED_STEP_MS = 600_000;
 /** The tools list a sender whose receipt has been held for so long, and at most so many senders. */
@@ -37,8 +38,10 @@ const MAX_SHOWN = 20;
 const MAX_QUESTIONS = 1_000;
 
 interface Sender {
-  /** The numbers of its receipts in the list, oldest first. */
+  /** The numbers of its receipts in the list. */
   readonly numbers: Set<number>;
+  /** When its last message has come. */
+  heardMs: number;
   /** When it is asked next. Undefined while a question is under way. */
   asksMs: number | undefined;
   /** Why the last question got no answer. */
@@ -70,9 +73,12 @@ export class HeldReceipts implements WorkingPart {
     for (const [number, receipt] of list.entries) this.#note(number, receipt, parts.nowMs);
   }
 
+  /** A sender that needs its receipt is about to learn the outcome, so it is asked again soon. */
   find(id: string): Receipt | undefined {
     const held = this.#list.entries.get(this.#numbers.get(id) ?? -1);
-    return held && { ...held.receipt, untilMs: Infinity };
+    if (held === undefined) return undefined;
+    this.#heardOf(this.#senders.get(held.sender)!, this.#parts.nowMs, this.#parts.nowMs + FIRST_PAUSE_MS);
+    return { ...held.receipt, untilMs: Infinity };
   }
 
   /** The caller asks for the write. */
@@ -85,12 +91,21 @@ export class HeldReceipts implements WorkingPart {
     if (this.#list.isHeadFull) this.#handle(() => {});
   }
 
-  #note(number: number, { receipt: { id }, sender: address }: HeldReceipt, asksMs: number): void {
+  #note(number: number, { receipt: { id }, sender: address, sinceMs }: HeldReceipt, asksMs: number): void {
     // A later receipt of a call, such as its answer, takes the place of the earlier one.
     if (this.#numbers.has(id)) this.#delete(this.#numbers.get(id)!);
     this.#numbers.set(id, number);
-    const sender = this.#senders.getOrInsertComputed(address, () => ({ numbers: new Set(), asksMs }));
+    const sender = this.#senders.getOrInsertComputed(address, () => ({
+      numbers: new Set(),
+      heardMs: sinceMs,
+      asksMs,
+    }));
     sender.numbers.add(number);
+    this.#heardOf(sender, sinceMs, asksMs);
+  }
+
+  #heardOf(sender: Sender, heardMs: number, asksMs: number): void {
+    sender.heardMs = heardMs;
     if (sender.asksMs !== undefined) this.#plan(sender, Math.min(sender.asksMs, asksMs));
   }
 
@@ -182,10 +197,11 @@ export class HeldReceipts implements WorkingPart {
 
   #answered(sender: Sender): void {
     const { nowMs } = this.#parts;
-    let sinceMs = -Infinity;
-    for (const number of sender.numbers) sinceMs = this.#get(number).sinceMs;
     if (sender.numbers.size > 0)
-      this.#plan(sender, nowMs + Math.min(DAY_MS, Math.max(FIRST_PAUSE_MS, nowMs - sinceMs)));
+      this.#plan(
+        sender,
+        nowMs + Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, nowMs - sender.heardMs)),
+      );
     else if (this.#senders.size === 0) this.wakeMs = undefined;
     this.#needsWrite = true;
   }

@@ -58,6 +58,11 @@ export interface ExploreOptions {
    */
   readonly crashPoints?: boolean;
   /**
+   * Adds a run for each crash point that follows the end of the client: all nodes crash there, and stay down
+   * for so many virtual milliseconds. The timeouts of your tasks pass meanwhile. @default none
+   */
+  readonly outageMs?: number;
+  /**
    * `basic` tries less: requests, answers and sends get no faults of their own, random faults are short and
    * begin with the client, and the default storage is `memory()`. @default 'full'
    */
@@ -88,6 +93,7 @@ const KNOWN: readonly (keyof ExploreOptions)[] = [
   'recoverMs',
   'withinMs',
   'crashPoints',
+  'outageMs',
   'search',
   'allowStuck',
   'strict',
@@ -240,6 +246,7 @@ async function search(
     withinMs: checkMs('withinMs', withinMs),
     recoverMs: checkMs('recoverMs', recoverMs),
     allowStuck: checkBoolean('allowStuck', allowStuck),
+    outageMs: options.outageMs === undefined ? undefined : checkMs('outageMs', options.outageMs),
   };
   const { faults } = checkPlanOptions({ faults: options.faults ?? EXPLORED_FAULTS });
   const refused = faults.find((fault) => fault === 'deploy' || fault === 'join');
@@ -332,6 +339,8 @@ async function search(
   }
   const reached = describeExplored(points);
   if (reached !== undefined) progress.tell(reached);
+  if (script.outageMs !== undefined && points.explored.outages.length === 0)
+    progress.tell('outageMs was not tested, because no crash point follows the end of the client');
   if (hasDeploy && points.explored.crashPoints.length === 0) {
     const why =
       crashPoints === false

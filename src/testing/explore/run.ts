@@ -42,6 +42,7 @@ export interface Script {
   readonly withinMs: number;
   readonly recoverMs: number;
   readonly allowStuck: boolean;
+  readonly outageMs?: number | undefined;
   /** The file of the test. */
   readonly file: string | undefined;
   /** Writes the page of the run into this file. */
@@ -311,7 +312,7 @@ class Run {
     this.#tell('crash_point', describePoint(fault, write));
     if (fault === 'rollingDeploy' || fault === 'crashAndDeploy')
       for (const name of world.deployed) outdated.add(name);
-    const writerFirst = [...new Set([write.member, ...outdated])];
+    const writerFirst = [...new Set([write.member, ...(fault === 'outage' ? world.names : outdated)])];
     const start = (name: string): Promise<unknown> =>
       outdated.delete(name) ? world.startNext(cluster, name) : cluster.restart(name);
     if (fault === 'rollingDeploy')
@@ -322,7 +323,7 @@ class Run {
       }
     else {
       for (const name of writerFirst) if (cluster.isAlive(name)) cluster.crash(name, { silently: false });
-      await cluster.advance(RESTART_MS);
+      await cluster.advance(fault === 'outage' ? this.#script.outageMs! : RESTART_MS);
       for (const name of writerFirst) await start(name);
     }
     const stuck = (): Error | undefined => this.#watch.findStuck();

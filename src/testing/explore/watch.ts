@@ -21,12 +21,13 @@ import type { Sends } from './sends.ts';
  * - `rollingDeploy`: the nodes stop and start with the next release, one after the other. So old and new code
  *   run side by side, but the task goes on meanwhile.
  * - `crashAndDeploy`: all nodes crash and start with the next release, which so finds exactly this write.
+ * - `outage`: all nodes crash when the write has landed, and stay down for the option `outageMs`.
  */
 export const POINT_FAULTS = ['crashBefore', 'crashAfter', 'rollingDeploy', 'crashAndDeploy'] as const;
 
 export interface Point {
   /** With `randomFaults`, the steps of the run's plan begin at this write. */
-  readonly fault: (typeof POINT_FAULTS)[number] | 'randomFaults';
+  readonly fault: (typeof POINT_FAULTS)[number] | 'outage' | 'randomFaults';
   /** The position of the write among all writes since the client has begun. */
   readonly write: number;
 }
@@ -38,6 +39,7 @@ export interface Write {
   /** What it stores: `charge ended, webhook began`. */
   readonly content: string;
   readonly atMs: number;
+  readonly isAfterClient: boolean;
 }
 
 /** A write with more events names only the first ones. */
@@ -145,7 +147,8 @@ export class Watch implements EntityWatcher {
     this.#unwritten.delete(key);
     if (!this.members.includes(member)) return;
     if (events.length > NAMED_EVENTS) events.splice(NAMED_EVENTS, events.length, '…');
-    const write = { key, member, content: events.join(', '), atMs: this.#clock.nowMs() };
+    const isAfterClient = this.#answers.hasClientEnded;
+    const write = { key, member, content: events.join(', '), atMs: this.#clock.nowMs(), isAfterClient };
     this.#lastWrite.set(key, this.writes.push(write) - 1);
   }
 
@@ -188,6 +191,8 @@ export function describePoint(fault: Point['fault'], { key, member, content }: W
       return `a rolling deploy begins after ${write}`;
     case 'crashAndDeploy':
       return `the nodes crash after ${write}, and start with the next release`;
+    case 'outage':
+      return `a long outage begins after ${write}`;
     case 'randomFaults':
       return write;
   }
