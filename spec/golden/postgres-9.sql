@@ -661,13 +661,13 @@ BEGIN
   END IF;
   IF taken IS NOT NULL THEN
     WITH begun AS (UPDATE entity_sends SET since = coalesce(since, (r->'nowMs')::float8), marks = coalesce(marks, mark),
-        is_held = CASE WHEN since IS NULL THEN held ELSE is_held END
-      WHERE ctid = ANY (taken) AND (since IS NULL OR marks IS NULL))
+        is_held = held AND (since IS NULL OR is_held)
+      WHERE ctid = ANY (taken) AND (since IS NULL OR marks IS NULL OR is_held AND held IS NOT TRUE))
     SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
   'atMs', s.stuck_at, 'host', s.stuck_by, 'marks', s.marks, 'isHeld', nullif(s.is_held, false))) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
-      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', CASE WHEN s.since IS NULL THEN held ELSE s.is_held END))
+      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', held AND (s.since IS NULL OR s.is_held)))
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;
   RETURN jsonb_build_object('sends', coalesce(sends, '[]'), 'after', encode(last, 'hex'), 'revives', revived = 1000);

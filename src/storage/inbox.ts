@@ -71,6 +71,8 @@ export interface Take {
   readonly host: string;
 }
 
+export type SendPlace = readonly [entity: string, key: string, number: number];
+
 export interface FailedQuery {
   readonly entity: string;
   readonly key?: string;
@@ -90,8 +92,8 @@ export interface InboxCounts {
 export interface InboxTable {
   /** Returns heads that this host must attempt. `after` is undefined if the search has reached the end. */
   take(request: Take): Promise<{ readonly sends: readonly TakenSend[]; readonly after: string | undefined }>;
-  /** Returns the ids of the heads of these keys that may have reached their receivers. */
-  attemptedIds(keys: readonly (readonly [entity: string, key: string])[]): Promise<string[]>;
+  /** Returns the ids of those of these sends that are still there, and may have reached their receivers. */
+  attemptedIds(sends: readonly SendPlace[]): Promise<string[]>;
   /** Carries out an operator's command. Returns false if the send is under way, or has changed. */
   command(change: InboxChange): Promise<boolean>;
   /** Returns the first failed send of each key, in the order of the keys' code points. */

@@ -1,9 +1,10 @@
 /** A message commits once, however long it waits. `../../properties/bank.ts` mixes the faults. */
 import { serialize } from 'node:v8';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { entity, hosts, memory, states } from '../../../src/index.ts';
+import { entity, hosts, memory, ReplyError, states } from '../../../src/index.ts';
 import { simulate } from '../../properties/common.ts';
 import { SEED } from '../../support/seeds.ts';
+import { controlled } from '../controlled.ts';
 import { type Any, DAY, MINUTE, SECOND } from './world.ts';
 
 const HOUR = 60 * MINUTE;
@@ -25,6 +26,11 @@ async function bank(options = {}) {
       deposit() {
         if (seen.hasBug) throw new Error('a bug');
         return ++self.state.deposits;
+      },
+      async saveAndRefuse() {
+        self.state.deposits += 1;
+        await self.save();
+        throw new ReplyError('closed');
       },
       async saveAndFail() {
         self.state.deposits += 1;
@@ -168,26 +174,27 @@ it.each([
   expect(await w.cluster.run(w.order().outcome())).toBe(outcome);
 });
 
-it.each(['outbox', 'call'])(
-  'only force repeats a message by %s that has saved and then failed',
-  async (way) => {
-    const w = await bank();
-    const retry = async (options?: object) => {
-      await w.cluster.advance(MINUTE);
-      const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
-      expect(row.error).toMatch(/has committed changes/);
-      expect(await w.cluster.run(row.retry(options))).toBe(true);
-      await w.cluster.advance(MINUTE);
-      return [await w.deposits(), (await w.cluster.run<Any>(w.sender.tasks(w.Order))).length];
-    };
-    await w.cluster.run(w.order()[way]('saveAndFail'));
-    expect(await retry()).toEqual([1, 1]);
-    await w.outage(3 * DAY);
-    expect(await retry()).toEqual([1, 1]);
-    expect(await retry({ force: true })).toEqual([2, 1]);
-    expect(await retry({ committed: true })).toEqual([2, 0]);
-  },
-);
+it.each([
+  ['outbox', 'saveAndFail'],
+  ['outbox', 'saveAndRefuse'],
+  ['call', 'saveAndFail'],
+])('only force repeats a message by %s whose method is %s', async (way, method) => {
+  const w = await bank();
+  const retry = async (options?: object) => {
+    await w.cluster.advance(MINUTE);
+    const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
+    expect(row.error).toMatch(/has committed changes/);
+    expect(await w.cluster.run(row.retry(options))).toBe(true);
+    await w.cluster.advance(MINUTE);
+    return [await w.deposits(), (await w.cluster.run<Any>(w.sender.tasks(w.Order))).length];
+  };
+  await w.cluster.run(w.order()[way](method));
+  expect(await retry()).toEqual([1, 1]);
+  await w.outage(3 * DAY);
+  expect(await retry()).toEqual([1, 1]);
+  expect(await retry({ force: true })).toEqual([2, 1]);
+  expect(await retry({ committed: true })).toEqual([2, 0]);
+});
 
 it('a run does not end while the outcome of a call is unknown', async () => {
   const w = await bank();
@@ -215,7 +222,9 @@ it('the tools list only the receipts that a vanished sender has left, and delete
   await w.outage(2 * HOUR);
   const rows: Any = await w.cluster.run(w.receiver.tasks(w.Account));
   expect(rows).toMatchObject([{ key: 'ada', task: 'receipts:order/1', status: 'waiting' }]);
-  expect(await w.cluster.run(rows[0].cancel())).toBe(true);
+  expect(await w.cluster.run(rows[0].cancel())).toBe(false);
+  expect(await w.cluster.run(rows[0].retry({ committed: true }))).toBe(false);
+  expect(await w.cluster.run(rows[0].cancel({ force: true }))).toBe(true);
   expect(w.isHeld()).toBe(false);
   expect(await w.cluster.run(w.receiver.tasks(w.Account))).toEqual([]);
 });
@@ -274,4 +283,37 @@ it('the receipts of many senders are rows, outlast a copy, and all go', async ()
   await w.outage(2 * DAY);
   expect(w.seen.heads.get('account/ada')).not.toHaveProperty('tables');
   expect(w.isHeld()).toBe(false);
+});
+
+it('two removed keys that hold receipts for each other rest', async () => {
+  using cluster = simulate(SEED, { record: false });
+  const disk = controlled();
+  const Pair: Any = entity('pair', { state: { n: 0 } }, (self) => ({
+    send: (to) => void self.outbox(Pair(to)).fail(),
+    async fail() {
+      self.state.n += 1;
+      await self.save();
+      throw new Error('a bug');
+    },
+    close: () => self.remove(),
+  }));
+  const node = await cluster.start('a@a.sim', { entities: [Pair], storage: disk.storage, log: 'silent' });
+  const [x, y]: Any = [node.client(Pair('x')), node.client(Pair('y'))];
+  await cluster.run(Promise.all([x.send('y'), y.send('x')]));
+  await cluster.advance(3 * SECOND);
+  await cluster.run(Promise.all([x.close(), y.close()]));
+  await cluster.advance(3 * HOUR);
+  expect(disk.writes).toBeLessThan(100);
+});
+
+it('a receiver with the option merge refuses what it may have forgotten', async () => {
+  const w = await bank({ merge: (mine) => mine });
+  await w.sendInDoubt('outbox');
+  await w.outage(3 * DAY);
+  await w.startSender();
+  await w.cluster.advance(MINUTE);
+  const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
+  await w.cluster.run(row.retry());
+  await w.cluster.advance(MINUTE);
+  expect([await w.deposits(), w.isHeld()]).toEqual([1, false]);
 });

@@ -5,7 +5,7 @@ import { mayBeInterrupted, nextStep, phaseOf, STEP_EVENTS } from '../../../src/e
 
 const begin = (kind: string) => ({ index: 0, kind, name: 'pay', count: 1, beganMs: 1, given: 0 });
 const FAILURE = { type: 'failure', error: 'down', retryAtMs: 9, isLost: false, isRefused: false };
-const CALL = { type: 'call', to: 'bank/1', first: { sinceMs: 2 } };
+const CALL = { type: 'call', to: 'bank/1', attempted: { sinceMs: 2 } };
 const REQUEST = { type: 'request permit', limiter: 'quota/a', nowMs: 2 };
 const END = { type: 'end', end: { order: 0, atMs: 5, outcome: 'value' } };
 const after = (step, ...events) => events.reduce((last, event) => nextStep(Object.freeze(last), event), step);

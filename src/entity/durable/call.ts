@@ -283,6 +283,9 @@ export class Call implements MethodCall {
   thrown(error: unknown): undefined {
     const keyed = this.#keyed;
     const { parts } = this.#owner;
+    // The retry of a refused send has a new idempotency key, and would repeat what the method has saved.
+    if (error instanceof ReplyError && keyed?.hasBegun && this.#sender === 'outbox')
+      return this.thrown(new Error(`the method has saved, and then refused: ${error.message}`));
     const isAnswer = error instanceof ReplyError;
     // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
     // never tried again after a refusal, and a late duplicate of it must start no run.

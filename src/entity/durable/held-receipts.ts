@@ -13,22 +13,24 @@ import type { TimerHandle } from '../../platform/clock.ts';
 import { addressOf, type Caller, OWN_METHOD } from '../../process/index.ts';
 import type { HeldReceipt, Receipt } from '../../storage/appended.ts';
 import { INBOX_TASK } from '../../storage/inbox.ts';
-import { type Holder, taskOfReceipts } from '../../storage/stored-sends.ts';
+import { type Holder, type Question, taskOfReceipts } from '../../storage/stored-sends.ts';
 import { earliest, type StoredTask } from '../../storage/stored-tasks.ts';
 import { isRetry, type TaskCommand } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
 import { callerOn, DELIVERY_MS } from '../outbox/delivery.ts';
 import { textOf } from '../outbox/retry.ts';
+import { BEAT_MS } from '../placement/failure-detector.ts';
 import type { KeyParts, WorkingPart } from '../state/index.ts';
 import type { KeptList } from '../state/kept-lists.ts';
 import { type Receipts, SKEW_MS } from '../state/receipts.ts';
 
 /** To a sender: `(receiver, questions)`. It answers with the ids of the messages that it may still repeat. */
 export const MAY_REPEAT = `${OWN_METHOD}repeats`;
-export type Question = Pick<Holder, 'step'> & { readonly id: string };
 
 /** Longer than a sender takes to write that its message has arrived. */
 const FIRST_PAUSE_MS = 1_000;
+/** A new process asks soon about a receipt of this age, and otherwise at the stored time. */
+const YOUNG_MS = 10_000;
 const LONGEST_PAUSE_MS = 3_600_000;
 /** The stored time of the next question is a multiple of this, so that few writes change an index. */
 const STORED_STEP_MS = 600_000;
@@ -59,6 +61,8 @@ export class HeldReceipts implements WorkingPart {
   readonly #senders = new Map<string, Sender>();
   readonly #caller: Caller;
   #questions = 0;
+  /** Whether `MAX_QUESTIONS` has held back a question that is due. */
+  #hasBacklog = false;
   /** The earliest `asksMs`, or an earlier time. */
   wakeMs: number | undefined;
   #timer: TimerHandle;
@@ -66,11 +70,19 @@ export class HeldReceipts implements WorkingPart {
   #needsWrite = false;
   #isClosed = false;
 
-  constructor(parts: KeyParts & { readonly receipts: Receipts }, list: KeptList<HeldReceipt>) {
+  /** @param storedWakeMs - as the last process has stored it */
+  constructor(
+    parts: KeyParts & { readonly receipts: Receipts },
+    list: KeptList<HeldReceipt>,
+    storedWakeMs = 0,
+  ) {
     this.#parts = parts;
     this.#list = list;
     this.#caller = callerOn(parts.life.process.system);
-    for (const [number, receipt] of list.entries) this.#note(number, receipt, parts.nowMs);
+    // A question starts its key. If each start asked at once, two keys could keep starting each other.
+    const soonMs = parts.nowMs + FIRST_PAUSE_MS;
+    for (const [number, held] of list.entries)
+      this.#note(number, held, soonMs < held.sinceMs + YOUNG_MS ? soonMs : Math.max(soonMs, storedWakeMs));
   }
 
   /** A sender that needs its receipt is about to learn the outcome, so it is asked again soon. */
@@ -149,6 +161,7 @@ export class HeldReceipts implements WorkingPart {
       if (asksMs <= nowMs && this.#questions < MAX_QUESTIONS) void this.#ask(address, sender);
       else nextMs = earliest(nextMs, sender.asksMs);
     }
+    this.#hasBacklog = nextMs !== undefined && nextMs <= nowMs;
     // The senders that fall due until then are asked together, and their releases share a write.
     this.wakeMs = nextMs && Math.max(nextMs, nowMs + FIRST_PAUSE_MS);
     this.restartTimer();
@@ -157,8 +170,8 @@ export class HeldReceipts implements WorkingPart {
   async #ask(address: string, sender: Sender): Promise<void> {
     const numbers = [...sender.numbers];
     const questions = numbers.map((number): Question => {
-      const { receipt, step } = this.#get(number);
-      return { id: receipt.id, ...(step && { step }) };
+      const { receipt, sender: _, sinceMs: __, ...place } = this.#get(number);
+      return { id: receipt.id, ...place };
     });
     let kept: readonly string[] = questions.map(({ id }) => id);
     sender.asksMs = undefined;
@@ -175,16 +188,13 @@ export class HeldReceipts implements WorkingPart {
         if (sender.numbers.has(number) && !keptIds.has(this.#get(number).receipt.id)) this.#release(number);
       this.#questions -= 1;
       this.#answered(sender);
+      if (this.#hasBacklog && this.#questions <= MAX_QUESTIONS / 2) this.#askDue();
     });
   }
 
   #send(address: string, questions: readonly Question[]): Promise<string[]> {
     const { life, owner, fullKey } = this.#parts;
-    if (address === INBOX_TASK)
-      return owner.sqlSendsAmong(
-        life.key,
-        questions.map(({ id }) => id),
-      );
+    if (address === INBOX_TASK) return owner.sqlSendsAmong(life.key, questions);
     const options = { timeout: DELIVERY_MS };
     return life.process.system.ask(
       this.#caller,
@@ -244,8 +254,7 @@ export class HeldReceipts implements WorkingPart {
   /** When a process must ask, if this one ends without notice. Undefined if nothing is held. */
   get storedWakeMs(): number | undefined {
     if (this.#senders.size === 0) return undefined;
-    const asksMs = Math.max(this.wakeMs ?? 0, this.#parts.nowMs);
-    return (Math.floor(asksMs / STORED_STEP_MS) + 1) * STORED_STEP_MS;
+    return Math.ceil(Math.max(this.wakeMs ?? 0, this.#parts.nowMs) / STORED_STEP_MS) * STORED_STEP_MS;
   }
 
   /** Returns an entry in the form of a task for each sender whose receipts have been held for long. */
@@ -269,11 +278,13 @@ export class HeldReceipts implements WorkingPart {
     return [...entries.values()];
   }
 
-  /** `retry` asks the sender now, and the other commands release its receipts. */
+  /** A retry asks the sender now, and `cancel --force` releases the receipts that were shown. */
   command(entry: string, command: TaskCommand): boolean {
     const [, sender] = this.#senders.entries().find(([address]) => taskOfReceipts(address) === entry) ?? [];
-    if (sender === undefined) return false;
-    if (!isRetry(command)) for (const number of sender.numbers) this.#release(number);
+    if (sender === undefined || !(command === 'end' || isRetry(command))) return false;
+    const isShown = (number: number): boolean =>
+      this.#get(number).sinceMs <= this.#parts.nowMs - SHOWN_AFTER_MS;
+    if (command === 'end') for (const number of [...sender.numbers].filter(isShown)) this.#release(number);
     else if (sender.asksMs !== undefined) this.#plan(sender, this.#parts.nowMs);
     this.#parts.write();
     return true;
@@ -281,9 +292,9 @@ export class HeldReceipts implements WorkingPart {
 
   // ---- The end of the process ----
 
-  /** A process without the user's setup would otherwise leave before its first question. */
+  /** A process stays for a question that is due soon. The host starts it up to one heartbeat early. */
   get isWorking(): boolean {
-    return this.#questions > 0 || (this.wakeMs ?? Infinity) <= this.#parts.nowMs;
+    return this.#questions > 0 || (this.wakeMs ?? Infinity) <= this.#parts.nowMs + FIRST_PAUSE_MS + BEAT_MS;
   }
 
   close(): void {

@@ -107,7 +107,7 @@ export class KeyStore implements Written, RowsOwner {
     return leaves && abilitiesOf(this.life.definition.options.storage).sweeper?.deletesFinished === true;
   }
 
-  /** Returns the earliest of this time and those at which the tasks and the outbox need a process. */
+  /** Returns the earliest of this time and those at which the working parts need a process. */
   withWakesOfParts(atMs: number | undefined): number | undefined {
     return this.#key.working.reduce((first, { wakeMs }) => earliest(first, wakeMs), atMs);
   }

@@ -3,8 +3,10 @@
  * must know to send them. The handlers run like any other. But the middleware `aroundCall` does not see them,
  * and a key that does not exist answers them without running the user's setup, which could create it.
  */
+
 import type { Method } from '../../actor/behaviour.ts';
 import { AWAIT_RUN, methodOf, PendingCall } from '../../process/index.ts';
+import type { Question } from '../../storage/stored-sends.ts';
 import { GRANTED, LIMITER_MESSAGES } from '../limiters/index.ts';
 import type { Outbox, SystemMessages } from '../outbox/index.ts';
 import type { Writer } from '../state/writer.ts';
@@ -12,7 +14,7 @@ import { CHILD_MESSAGES, CHILD_METHODS, isOpenCall } from '../tasks/child-messag
 import { onGranted } from '../tasks/grants.ts';
 import type { Tasks } from '../tasks/index.ts';
 import type { TaskParts } from '../tasks/owner.ts';
-import { MAY_REPEAT, type Question } from './held-receipts.ts';
+import { MAY_REPEAT } from './held-receipts.ts';
 
 /** The key on which these handlers work. */
 export interface OwnParts extends TaskParts {

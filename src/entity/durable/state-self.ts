@@ -203,9 +203,9 @@ export class StateSelf<State extends object = object> extends EntitySelf<State> 
    * it returned or whose promise it never used, and for all steps after a cancellation. An async helper that
    * fails before it is awaited causes no unhandled rejection, except before Bun 1.5.
    *
-   * **Crash loops.** When a Node.js process dies, Beamish counts a crash against each unfinished step and
-   * alarm that began in the minute before. The count is cleared when that work succeeds, or runs for a minute
-   * without a crash. The crash count decides how the step or alarm begins again:
+   * **Crash loops.** When a Node.js process dies, Beamish counts a crash against each unfinished step,
+   * alarm and send from SQL that began in the minute before. The count is cleared when that work succeeds, or
+   * runs for a minute without a crash. The crash count decides how the work begins again:
    *
    * - Two crashes: of n such steps and alarms, √n begin together. The next group follows when they have
    *   succeeded, or after a minute.

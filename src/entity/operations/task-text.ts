@@ -22,6 +22,8 @@ export const hasEnded = ({ status }: Pick<TaskCommanded, 'status'>): boolean =>
 export const isOtherSends = ({ task }: Pick<TaskRow, 'task'>): boolean => task === OTHER_SENDS;
 
 /** Whether the row is the run of a task, and not a send or an alarm. */
+export const isReceipts = ({ task }: Pick<TaskRow, 'task'>): boolean => task.startsWith(taskOfReceipts(''));
+
 export const isRun = ({ isOutbox, isAlarm }: TaskRow): boolean => !isOutbox && !isAlarm;
 
 const queuedText = ({ task, queued }: TaskRow): string =>
@@ -104,11 +106,16 @@ export function outcomeText(
 ): string {
   if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
   if (isOutbox && isApplied && isRetry(command)) return 'was retried';
+  if (isOutbox && isReceipts({ task }))
+    return isApplied
+      ? 'was released'
+      : 'was not released, because its messages could then commit twice. If its sender is gone for good, cancel it with --force';
   if (isOutbox && isApplied)
-    return task.startsWith(taskOfReceipts('')) ? 'was released' : 'has dropped its first send';
+    return command === 'confirm' ? 'counts its first send as delivered' : 'has dropped its first send';
   if (isOutbox && command !== 'retry' && isOtherSends({ task }))
-    return 'stands for all other receivers. To drop a send, name its receiver: outbox:ENTITY/KEY';
+    return 'stands for all other receivers. Name the receiver of one send: outbox:ENTITY/KEY';
   if (isOutbox) return 'has no failed send now';
+  if (isAlarm && command === 'confirm') return 'is an alarm, which can be retried or cancelled';
   if (isAlarm && !isApplied) return 'is no longer stuck';
   if (isAlarm && !isRetry(command))
     return `was skipped. The alarm ${status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;
@@ -117,7 +124,7 @@ export function outcomeText(
     return `was ${isRetry(command) ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run has begun, and' : 'status'} is ${status}`;
   if (status === 'idle') return 'was never started';
   if (status === 'done' || status === 'failed') return `has ended already, with the status ${status}`;
-  if (command === 'confirm') return `is ${status}, and not stuck at a call that may have committed`;
+  if (command === 'confirm') return 'is not stuck at a call that may have committed';
   return isRetry(command)
     ? `is ${status}, and has no failed step to retry`
     : `was cancelled already, and is ${status}`;

@@ -19,7 +19,7 @@ import {
   OWN_METHOD,
   type ProcessSystem,
 } from '../../process/index.ts';
-import type { StoredSend } from '../../storage/stored-sends.ts';
+import type { Holder, StoredSend } from '../../storage/stored-sends.ts';
 import { storable } from '../state/shadow.ts';
 
 /** The timeout of one attempt, which is longer than a failover. */
@@ -35,7 +35,7 @@ export interface Message {
 /** The options of one attempt. `Durable` adds `sinceMs`, and for a `call()` the `parent` step that waits. */
 export interface Delivery extends Omit<Durable, 'held'> {
   /** The sender for which the receiver holds the receipt. */
-  readonly heldFor?: string | undefined;
+  readonly heldFor?: Holder | undefined;
   /** The idempotency key. */
   readonly id: string;
   /** In milliseconds. @default DELIVERY_MS */
@@ -58,11 +58,20 @@ export const callerOn = (system: ProcessSystem): Caller => ({
   pendingCalls: undefined,
 });
 
-/** Returns what a sender stores before the first attempt of a message. */
-export const firstAttempt = ({ clock, router }: ProcessSystem): Pick<StoredSend, 'sinceMs' | 'isHeld'> => ({
-  sinceMs: clock.wallMs(),
-  ...(router!.holdsReceipts && { isHeld: true }),
-});
+type Attempted = Pick<StoredSend, 'sinceMs' | 'isHeld'>;
+
+/**
+ * Returns what a sender stores before an attempt of a message, or undefined if that is stored already. One
+ * attempt that may reach a host of 0.3.0 is enough to end the hold.
+ */
+export function beforeAttempt(
+  { clock, router }: ProcessSystem,
+  { sinceMs, isHeld }: Attempted,
+): Attempted | undefined {
+  if (sinceMs === undefined)
+    return { sinceMs: clock.wallMs(), ...(router!.holdsReceipts && { isHeld: true }) };
+  return isHeld && !router!.holdsReceipts ? { sinceMs } : undefined;
+}
 
 /** Returns the id under which the receiver knows the message with this idempotency key. */
 export const receiptIdOf = (id: string): string => Once.idOf('durable', id);
@@ -92,7 +101,7 @@ function callReceiver(
   const isExplicit = true;
   // A `Once` is the idempotency key of a call. The prefix 'durable' keeps our keys apart from the user's.
   const once = Once.of('durable', id, isExplicit, timeout, system.clock.nowMs());
-  once.durable = heldFor ? { ...durable, held: { sender: heldFor, atMs: system.clock.wallMs() } } : durable;
+  once.durable = heldFor ? { ...durable, held: { holder: heldFor, atMs: system.clock.wallMs() } } : durable;
   return system.ask(caller, addressOf(to), method, args, {
     once,
     timeout: waitMs,

@@ -17,7 +17,7 @@
  */
 import { ReplyError } from '../../errors.ts';
 import { OWN_METHOD } from '../../process/index.ts';
-import type { Parent } from '../../storage/stored-sends.ts';
+import { holderFor, type Parent } from '../../storage/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { atom } from '../../term/atom.ts';
 import { isOfLoad, waitInLine } from '../outbox/backpressure.ts';
@@ -75,7 +75,7 @@ export function attemptOfCall(
   const delivery = {
     id: idempotencyKeyOf(head, step),
     sinceMs: step.sinceMs!,
-    heldFor: step.isHeld && fullKey,
+    heldFor: step.isHeld && holderFor(parentOf(fullKey, head, step)),
     parent: { ...parentOf(fullKey, head, step), ancestors, ...(awaitedUntilMs && { awaitedUntilMs }) },
     timeout: plan.retry.timeout,
   };

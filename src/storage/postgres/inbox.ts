@@ -15,6 +15,7 @@ import {
   type InboxSend,
   type InboxTable,
   MAX_COUNTED_SENDS,
+  type SendPlace,
   type Take,
   type TakenSend,
 } from '../inbox.ts';
@@ -208,11 +209,12 @@ export class SendsTable implements InboxTable {
     return { sends: sends.map((row) => takenOf(row, nowMs)), after: after ?? undefined };
   }
 
-  async attemptedIds(keys: readonly (readonly [entity: string, key: string])[]): Promise<string[]> {
+  async attemptedIds(sends: readonly SendPlace[]): Promise<string[]> {
     const rows = await this.#database.byIndex<{ id: string }>(
-      `SELECT id FROM string_to_table($1, ',') wanted, LATERAL (SELECT id, since FROM ${this.#database.schema}.entity_sends
-        WHERE lane = decode(wanted, 'hex') ORDER BY number LIMIT 1) head WHERE since IS NOT NULL`,
-      [keys.map(([entity, key]) => laneOf(entity, key)).join()],
+      `SELECT id FROM jsonb_to_recordset($1::text::jsonb) c (lane text, number bigint), LATERAL (
+        SELECT id, since FROM ${this.#database.schema}.entity_sends
+        WHERE lane = decode(c.lane, 'hex') AND number = c.number LIMIT 1) s WHERE since IS NOT NULL`,
+      [JSON.stringify(sends.map(([entity, key, number]) => ({ lane: laneOf(entity, key), number })))],
     );
     return rows.map(({ id }) => id);
   }

@@ -12,6 +12,7 @@ import {
   findFailures,
   hasEnded,
   isOtherSends,
+  isReceipts,
   isRun,
   type ListedStatus,
   outcomeText,
@@ -303,7 +304,7 @@ async function chosen(
     const found = all.find((one) => one.task === name || (isOtherSends(one) && name.startsWith('outbox:')));
     return found ? { ...found, task: name } : (await cluster.timelines(address, name, 0))[0]!;
   }
-  const own = all.filter((one) => !isOtherSends(one));
+  const own = all.filter((one) => !isOtherSends(one) && !isReceipts(one));
   const unfinished = own.filter((one) => !hasEnded(one));
   // A cancel that comes too late for its task must not drop a send, or skip an alarm.
   const choices =
@@ -312,7 +313,9 @@ async function chosen(
     throw new UsageError(
       `tasks: ${address} has several tasks. Name one of them: ${choices.map(({ task }) => task).join(', ')}`,
     );
-  return choices[0] ?? all[0]!;
+  if (own.length === 0 && isReceipts(all[0]!))
+    throw new UsageError(`tasks: ${address} has no task. To release receipts, name them: ${all[0]!.task}`);
+  return choices[0] ?? own[0] ?? all[0]!;
 }
 
 function retry(context: Context): Promise<void> {

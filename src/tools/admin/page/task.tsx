@@ -5,6 +5,7 @@ import {
   durationText,
   hasEnded,
   isOtherSends,
+  isReceipts,
   nextText,
   scopeNamer,
   statusText,
@@ -308,12 +309,12 @@ function changesOf(details: Timeline): readonly Change[] {
         run: send('cancel-task', { force: false }),
       },
     ];
-  if (details.isOutbox && task.startsWith('receipts:'))
+  if (details.isOutbox && isReceipts(details))
     return [
       {
         label: 'Release the receipts',
         warning: 'If their sender returns after idempotencyTtl, its messages can commit twice.',
-        run: send('cancel-task', { force: false }),
+        run: send('cancel-task', { force: true }),
       },
     ];
   const canRetry = status === 'stuck' || ((kind === 'step' || kind === 'call') && dueAt !== undefined);
