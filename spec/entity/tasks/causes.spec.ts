@@ -78,6 +78,20 @@ describe('after a restore, a charge has the same idempotency key', () => {
         return { go: () => self.alarm({ in: HOUR }) };
       },
     ],
+    [
+      'the alarm of an update',
+      (self, pay) => {
+        self.onAlarm(() => pay.start());
+        return later(self, ({ update }) => update('due', () => void self.alarm(PAST)));
+      },
+    ],
+    [
+      'the alarm of an alarm',
+      (self, pay) => {
+        self.onAlarm((name: string) => (name === 'pay' ? pay.start() : self.alarm(PAST, 'pay')));
+        return { go: () => self.alarm({ in: HOUR }) };
+      },
+    ],
   ])('if %s has caused it', async (_, program) => {
     await using w = await world(program);
     await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
@@ -127,6 +141,21 @@ describe('new work has a new idempotency key', () => {
       await w.cluster.advance(MINUTE);
     }
     expect(new Set(w.keys).size).toBe(3);
+  });
+
+  it('if each update of a run sets an alarm to the same time', async () => {
+    await using w = await world((self, pay) => {
+      self.onAlarm(() => pay.start());
+      return later(self, async ({ update, sleep }) => {
+        for (let times = 0; times < 2; times += 1) {
+          update('due', () => void self.alarm(PAST));
+          await sleep('rest', MINUTE);
+        }
+      });
+    });
+    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.advance(2 * HOUR);
+    expect(new Set(w.keys).size).toBe(2);
   });
 
   it('if an alarm is repeated after its handler has saved and then failed', async () => {

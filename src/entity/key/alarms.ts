@@ -63,8 +63,7 @@ export class Alarms {
     return id && `${id} ${this.timeOf(name)}`;
   }
 
-  renewId(name: string): void {
-    const id = this.#owner.newId();
+  renewId(name: string, id = this.#owner.newId()): void {
     if (id !== undefined) this.#ids.set(name, id);
   }
 
@@ -126,8 +125,9 @@ export class Alarms {
   /**
    * Replaces the alarm of this name, even if it is due. But its own handler and the setup only plan the next
    * one: the handler may still fail, and the setup also runs when the process starts for that alarm.
+   * @param id - takes the place of a random one, if the alarm needs a new id
    */
-  set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
+  set(name: string, at: AlarmTime | undefined, isSetup: boolean, id?: string): void {
     const atMs =
       typeof at !== 'object' ? at : isSchedule(at) ? nextTime(at, this.#clock.wallMs()) : at.delayEndsMs;
     if (isSchedule(at)) this.#schedules.set(name, at);
@@ -135,7 +135,7 @@ export class Alarms {
     const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
     const lastMs = this.timeOf(name) ?? Number.POSITIVE_INFINITY;
     if (atMs === undefined) this.#ids.delete(name);
-    else if (atMs < lastMs || (atMs === lastMs && name === this.#ringing)) this.renewId(name);
+    else if (atMs < lastMs || (atMs === lastMs && name === this.#ringing)) this.renewId(name, id);
     if (!isNext) this.#due.delete(name);
     if (atMs === undefined) this.#next.delete(name);
     else this.#next.set(name, atMs);

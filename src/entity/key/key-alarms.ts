@@ -16,6 +16,7 @@ import { warn } from './warnings.ts';
 
 /** To fire this many takes seconds, and twice as many four times as long. */
 const MANY_ALARMS = 1_000;
+const ID_BYTES = 12;
 
 export type AlarmHandler = (name: string, details: { readonly attempt: number }) => unknown;
 
@@ -180,7 +181,7 @@ export class KeyAlarms {
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       newId: () =>
         this.#kind.needsAlarmIds
-          ? Buffer.from(this.#system.random.bytes(12)).toString('base64url')
+          ? Buffer.from(this.#system.random.bytes(ID_BYTES)).toString('base64url')
           : undefined,
       pauseMs: (name) =>
         this.#deaths.holds(name)
@@ -190,7 +191,8 @@ export class KeyAlarms {
     return this.#alarms;
   }
 
-  set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
+  /** @param causedId - from the cause of the handler that sets the alarm (`../state/ids.ts`) */
+  set(name: string, at: AlarmTime | undefined, isSetup: boolean, causedId?: Buffer): void {
     const alarms = this.#makeAlarms();
     if (alarms.ignores(name, at, isSetup)) return;
     // The setup and the handler run again after a failure. They must not shorten the pause.
@@ -208,7 +210,7 @@ export class KeyAlarms {
         what: `has more than ${MANY_ALARMS} alarms, and each write of the key stores all of them`,
         cure: 'Keep the times in a table, and set one alarm for the earliest',
       });
-    alarms.set(name, at, isSetup);
+    alarms.set(name, at, isSetup, causedId?.toString('base64url', 0, ID_BYTES));
     // A postponed alarm must not hold back other suspects of a crash loop, or count as begun.
     const { counts } = this.#deaths;
     if (counts?.has({ alarm: name }) && !this.#isDue(name)) {

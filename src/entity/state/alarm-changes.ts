@@ -20,8 +20,8 @@ export class AlarmChanges implements Part {
     this.#changes.push(change);
   }
 
-  set(name: string, at: AlarmTime | undefined, isSetup: boolean): void {
-    this.#add(() => this.#alarms.set(name, at, isSetup));
+  set(name: string, at: AlarmTime | undefined, isSetup: boolean, causedId?: Buffer): void {
+    this.#add(() => this.#alarms.set(name, at, isSetup, causedId));
   }
 
   /** For an alarm whose handler has succeeded. */

@@ -19,6 +19,7 @@ import { strictChecksOf } from '../../key/strict-hooks.ts';
 import { here, warn } from '../../key/warnings.ts';
 import type { Output } from '../gate.ts';
 import { type HandlerWatcher, LONG_WAIT_MS } from '../handlers.ts';
+import { causedId } from '../ids.ts';
 import { StepScope, TaskBodyScope } from '../scopes.ts';
 import { Commits } from './commits.ts';
 import { type AccessOwner, durable } from './owner.ts';
@@ -186,7 +187,8 @@ export class Access implements HandlerWatcher {
     this.#checkNotRemoved();
     handlers.running!.checkChange?.('set an alarm');
     if (at !== undefined) transaction.refuseIfRemoving('set an alarm');
-    alarmChanges.set(name, at, handlers.running!.kind === 'setup');
+    const id = at === undefined ? undefined : causedId(this.owner, 'self.alarm()', [name]);
+    alarmChanges.set(name, at, handlers.running!.kind === 'setup', id);
     return Promise.resolve();
   }
 
