@@ -18,7 +18,8 @@ function declineCard(): never {
 async function world(body: Any, options: Any = { keepInput: true }) {
   const [cluster, storage, { log }] = [new SimCluster({ record: false }), memory(), warnings()];
   const Order = entity('order', { state: {} }, (self: Any) => {
-    const tasks: Any = { pay: self.task('pay', body, options), ship: self.task('ship', body, options) };
+    const main = (context: Any, ...args: unknown[]) => body({ ...context, self, tasks }, ...args);
+    const tasks: Any = { pay: self.task('pay', main, options), ship: self.task('ship', main, options) };
     return {
       start: (name: string, ...args: unknown[]) => tasks[name].start(...args),
       charge: () => tasks.ship.run('child'),
@@ -393,6 +394,54 @@ describe('a step whose outcome is unknown', () => {
     });
     await w.start('1');
     expect([await w.rerun(), await w.rerun(true), w.charges()]).toEqual([['charge'], true, [2, 2]]);
+  });
+
+  it('gives its key to no other item of a loop', async () => {
+    const [unpaid, items] = [new Set('abcde'), new Map<string, string>()];
+    await using w = await shop(async ({ step }: Any) => {
+      for (const item of await step('list', () => [...unpaid]))
+        await step('charge', ({ idempotencyKey }: Any) => {
+          if (items.has(idempotencyKey)) return;
+          items.set(idempotencyKey, item);
+          unpaid.delete(item);
+          if (item === 'b') loseAnswer();
+        });
+    });
+    await w.start('1');
+    expect([await w.rerun(), await w.rerun(true)]).toEqual([['list', 'charge', 'charge#2'], true]);
+    expect([...items.values()].join('')).toBe('abcde');
+  });
+
+  it('keeps its key in a loop only until an earlier item has succeeded, also in a rerun', async () => {
+    let runs = 0;
+    await using w = await shop(async ({ charge, step }: Any) => {
+      if (++runs < 3) await Promise.all([charge(loseAnswer), charge(hang)]);
+      await charge(() => 1);
+      await step('ship', loseAnswer);
+    });
+    await w.start('1');
+    expect([await w.rerun(), await w.rerun(), w.charges()]).toEqual([true, true, [5, 2]]);
+    expect(await w.rerun()).toEqual(['charge', 'charge#2']);
+  });
+
+  it.each<[string, (self: Any, ship: Any) => unknown, number]>([
+    ['uses the outbox', (self) => self.outbox(entityAt('order', '2')).runs(), 2],
+    ['casts', (self) => self.cast(entityAt('order', '2'), 'runs'), 2],
+    ['starts a run', (_, ship) => ship.start('refund'), 2],
+    ['sets an alarm', (self) => self.alarm({ in: DAY }), 2],
+    ['only changes the state', (self) => Object.assign(self.state, { isFailed: true }), 1],
+  ])('may be undone by an update, which %s', async (_, change, keys) => {
+    await using w = await shop(async ({ charge, update, self, tasks }: Any, role: string) => {
+      if (role === 'refund') return;
+      try {
+        await charge(loseAnswer);
+      } finally {
+        update('refund', () => void change(self, tasks.ship));
+      }
+    });
+    await w.start('1');
+    if (keys === 2) expect(await w.rerun()).toEqual(['charge', 'refund']);
+    expect([await w.rerun(true), w.charges()]).toEqual([true, [2, keys]]);
   });
 
   it('makes the reruns of other runs need force, because they have other keys', async () => {

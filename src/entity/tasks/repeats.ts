@@ -3,9 +3,10 @@
  * a second time.
  *
  * A step is *doubtful* if its function may have run, and has given neither a result nor a `ReplyError`. The
- * rerun gives such a step the same key, so the service has its effect once. But a later step may have undone
- * that effect, and the old key would then do nothing. A refused step gets a new key, because the service
- * would repeat its refusal. So does each `call()`: the end of its run has settled its outcome.
+ * rerun gives such a step the same key, so the service has its effect once. But a later step or update may
+ * have undone that effect, or the key may reach another item of a loop, and the old key would then do
+ * nothing. A refused step gets a new key, because the service would repeat its refusal. So does each
+ * `call()`: the end of its run has settled its outcome.
  */
 import type { KeptKeys } from '../../storage/stored-sends.ts';
 import {
@@ -43,13 +44,18 @@ function hasActed(step: StepRecord): boolean {
 export const effectsOf = (steps: readonly StepRecord[]): Succeeded | undefined =>
   named(steps.filter((step) => hasActed(step) || isDoubtful(step)).map(labelOf));
 
-function keysToKeep({ head, steps }: Run): KeptKeys {
-  if (!hasNamedKeys(head)) return [];
-  // The body had got this many results when it began its last step or call.
+/** The `order` of the last error, and of the last end of a wait, after which the body has done more work. */
+interface Setbacks {
+  readonly lastError: number;
+  readonly lastWait: number;
+}
+
+function setbacksOf(steps: readonly StepRecord[]): Setbacks {
+  // The body had got this many results when it began its last work outside of the state.
   let given = 0;
   for (const step of steps)
-    if (hasAttempts(step.kind) && step.end?.outcome !== 'skipped') given = Math.max(given, step.given);
-  // After an error or the end of a wait, as in a race, the body may have given up on the steps under way.
+    if (hasAttempts(step.kind) ? step.end?.outcome !== 'skipped' : step.end?.hasSent)
+      given = Math.max(given, step.given);
   let lastError = -1;
   let lastWait = -1;
   for (const { kind, end } of steps) {
@@ -57,14 +63,38 @@ function keysToKeep({ head, steps }: Run): KeptKeys {
     if (end.outcome !== 'value') lastError = Math.max(lastError, end.order);
     else if (kind === 'sleep' || kind === 'until') lastWait = Math.max(lastWait, end.order);
   }
-  const keys = new Map(lastError < 0 ? head.keys?.map(([label, key]) => [key, label]) : []);
+  return { lastError, lastWait };
+}
+
+/** After an error or the end of a wait, as in a race, the body may have given up on the steps under way. */
+const mayBeUndone = ({ given }: StepRecord, { lastError, lastWait }: Setbacks): boolean =>
+  given <= Math.max(lastError, lastWait);
+
+/**
+ * The rerun of a loop may leave out the items that are done, so a label such as `charge#3` may move to
+ * another item.
+ * @param firstDone - by name, the lowest `count` of a step that has had its effect
+ */
+function mayBeOtherWork(label: string, firstDone: ReadonlyMap<string, number>): boolean {
+  const [, name, count] = /^(.*)#(\d+)$/s.exec(label) ?? [];
+  return name !== undefined && Number(count) > (firstDone.get(name) ?? Infinity);
+}
+
+function keysToKeep({ head, steps }: Run): KeptKeys {
+  if (!hasNamedKeys(head)) return [];
+  const setbacks = setbacksOf(steps);
+  const firstDone = new Map<string, number>();
+  const keys = new Map(setbacks.lastError < 0 ? head.keys?.map(([label, key]) => [key, label]) : []);
   for (const step of steps) {
     if (step.kind !== 'step' && step.kind !== 'unstored') continue;
+    if (hasActed(step)) firstDone.getOrInsert(step.name, step.count);
     const key = stepKeyOf(head, step);
-    if (isDoubtful(step) && step.given > Math.max(lastError, lastWait)) keys.set(key, labelOf(step));
+    if (isDoubtful(step) && !mayBeUndone(step, setbacks)) keys.set(key, labelOf(step));
     else if (isDoubtful(step) || hasActed(step) || step.end?.outcome === 'error') keys.delete(key);
   }
-  return Array.from(keys, ([key, label]) => [label, key] as const).slice(0, MAX_KEYS);
+  return Array.from(keys, ([key, label]) => [label, key] as const)
+    .filter(([label]) => !mayBeOtherWork(label, firstDone))
+    .slice(0, MAX_KEYS);
 }
 
 /**

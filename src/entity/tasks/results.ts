@@ -9,7 +9,7 @@ import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tas
 import { storable } from '../state/shadow.ts';
 
 /** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */
-export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack'> {
+export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack' | 'hasSent'> {
   /** Set if the step's own value cannot be stored. `value` is then an `Unstored`. */
   readonly isUnstored?: true;
 }

@@ -6,6 +6,7 @@
 import { types } from 'node:util';
 import { ReplyError } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
+import { countCausedIds } from '../state/ids.ts';
 import type { Savepoint } from '../state/transaction.ts';
 import type { TaskOwner } from './owner.ts';
 import { type Result, refused, returned } from './results.ts';
@@ -84,9 +85,16 @@ export class Updates {
     }
   }
 
+  /** Counts the messages, runs and alarms of this turn. Each stored one has an id from its update. */
+  #countSent(): number {
+    const { gate, handlers } = this.#owner.parts;
+    return gate.held + countCausedIds(handlers.running!);
+  }
+
   /** A `ReplyError` undoes the update, and is its result. Other errors pass. */
   #changeState(change: (state: object) => unknown): Result {
     const { transaction, handlers } = this.#owner.parts;
+    const sentBefore = this.#countSent();
     try {
       if (types.isAsyncFunction(change)) throw asynchronous();
       const value = handlers.inside(() => change(transaction.value));
@@ -98,7 +106,7 @@ export class Updates {
       // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
       const result = returned(value);
       transaction.value = this.#copies!.detach(transaction.value, this.#savepoint!.shadow);
-      return result;
+      return this.#countSent() === sentBefore ? result : { ...result, hasSent: true };
     } catch (error) {
       if (!(error instanceof ReplyError)) throw error;
       const result = refused(error);
