@@ -168,6 +168,12 @@ describe('a result that cannot be stored', () => {
     ['an instance', new QueryResult(), ({ rows, _id }) => [rows.pop(), _id], [{ id: 7 }, 'a']],
     ['an object with a function', { id: 7, close() {} }, (got) => 'id' in got && got.id, 7],
     ['a pair of rows and columns', [[{ id: 7 }], [new Rows()]], ([rows]) => rows, [{ id: 7 }]],
+    [
+      'an object with a hidden field',
+      Object.defineProperty({ id: 7, close() {} }, 'password', { value: 'hunter2' }),
+      (got) => got.id,
+      7,
+    ],
     ['a match', /b/.exec('ab'), (got) => [got.index, got.map(String)], [1, ['b']]],
   ])('keeps its plain fields, also for a replay: %s', async (_, value, use, expected) => {
     let count = 0;

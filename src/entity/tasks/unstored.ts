@@ -40,7 +40,9 @@ function plainFieldsOf(value: unknown): Unstored['fields'] {
     return undefined;
   const fields: Record<string, unknown> = {};
   for (const [name, field] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
-    if (!('value' in field) || isPrivate(name)) continue;
+    // Libraries also hide credentials in fields that are not enumerable.
+    const isVisible = field.enumerable || (name === 'length' && Array.isArray(value));
+    if (!('value' in field) || !isVisible || isPrivate(name)) continue;
     try {
       fields[name] = storable(field.value, name);
     } catch {
