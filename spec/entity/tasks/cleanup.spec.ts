@@ -22,6 +22,16 @@ describe('a shield that begins at an error', () => {
   check('waits for a step beside the failed one', 'room release done', saga(room));
   check('waits for the later steps of a branch', 'quote room release done', saga(chain));
   check('still waits after a crash', 'quote room release done', saga(chain), { crash: 5 * SECOND });
+  const logged = (c: Any) => c.work('log', SECOND).then(() => release(c));
+  check('waits after a step of its branch', 'log room release done', saga(room, undefined, logged));
+  check('waits after such a step and a crash', 'log room release done', saga(room, undefined, logged), {
+    crash: 5 * SECOND,
+  });
+  check(
+    'waits after a scope of its branch',
+    'log room release done',
+    saga(room, undefined, (c) => c.scope('report', () => c.work('log')).then(() => release(c))),
+  );
   check(
     'waits inside of another one, also after a crash',
     'quote room release done',
@@ -121,6 +131,27 @@ check('a shield that follows no error runs beside other steps', 'transfer room d
       .catch(() => c.sleep('pause', SECOND))
       .then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
   ]),
+);
+
+check('a shield in another branch than an error does not wait', 'quote transfer room done', (c) =>
+  Promise.all([
+    c.work('room', 9 * SECOND),
+    c.refuse('first', SECOND).catch(() => {}),
+    c.work('quote', 2 * SECOND).then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
+  ]),
+);
+
+check(
+  'a shield does not wait once the steps beside an error have ended',
+  'quote next transfer room done',
+  (c) =>
+    Promise.all([
+      c.work('quote', 2 * SECOND).then(() => c.work('room', 9 * SECOND)),
+      c
+        .refuse('first', SECOND)
+        .catch(() => c.work('next', 3 * SECOND))
+        .then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
+    ]),
 );
 
 describe('the timeout of a shield', () => {

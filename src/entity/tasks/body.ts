@@ -99,8 +99,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #updates: Updates;
   readonly #unawaited = new UnawaitedSteps();
   readonly #strict: BodyChecks | undefined;
-  /** Whether a step, an update or a scope has failed since the body began to take its last result. */
-  #hasGotError = false;
+  /** Set while the running branch follows an error of a step, update or scope: `given` at that error. */
+  #errorGiven: number | undefined;
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
 
@@ -260,7 +260,6 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #giveNext(): void {
     const scope = this.scopes?.leaving;
-    this.#hasGotError = false;
     if (scope !== undefined) this.#leave(scope);
     // `#order` knows only steps that have ended, and that have a wait.
     else this.#give(this.#order.takeNext(this.unvisited));
@@ -272,6 +271,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.waits.delete(step.index);
     this.#withAttempts.delete(step.index);
     this.scopes?.removeWait(wait);
+    this.#resumeBranch(wait);
     this.staleCondition = end.value === true && this.#isStale(wait.plan) ? step : undefined;
     try {
       if (end.outcome === 'cancelled') this.#giveCancellation(step, wait);
@@ -279,6 +279,17 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     } catch (error) {
       this.#reject(step, wait, error);
     }
+  }
+
+  /** A branch follows its error through its next steps and scopes, until the steps beside that error end. */
+  #resumeBranch({ errorGiven }: Pending): void {
+    const hasSibling = errorGiven !== undefined && this.#oldestGiven <= errorGiven;
+    this.#errorGiven = hasSibling ? errorGiven : undefined;
+  }
+
+  /** How many results the body had got when it began its oldest open `step` or `call`. */
+  get #oldestGiven(): number {
+    return this.#withAttempts.values().next().value?.given ?? Infinity;
   }
 
   #giveCancellation(step: StepRecord, wait: Wait): void {
@@ -295,9 +306,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #leave(scope: Scope): void {
     const error = this.scopes!.leave(scope);
+    this.#resumeBranch(scope.pending);
     if (error === undefined) scope.pending.resolve(scope.end!.value);
     else {
-      this.#hasGotError = !isCancellation(error);
+      this.#errorGiven = isCancellation(error) ? undefined : this.#order.given;
       this.#unawaited.excuseWaits();
       if (scope.hasTimedOut && error !== scope.end!.error) this.thrownBy = labelOf(scope.record);
       this.#reject(scope.record, scope.pending, error);
@@ -305,7 +317,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   #reject(step: StepRecord, pending: Pending, error: unknown): void {
-    this.#unawaited.stepFailed(step, pending.promise, error, this.#order.given);
+    this.#unawaited.stepFailed(step, pending.promise, error);
     pending.reject(error);
   }
 
@@ -333,7 +345,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.#noteError(step);
-    this.#hasGotError = true;
+    this.#errorGiven = this.#order.given;
     // The step has used up its attempts, or has thrown a `ReplyError`.
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyAgain(value as ReplyParts));
   }
@@ -477,11 +489,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (record === undefined) return never();
     this.scopes ??= new Scopes();
     const pending = new Pending(record.given, this.scopes.current?.pending, this.#run.head.rules);
+    pending.errorGiven = this.#errorGiven;
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
     this.scopes.enter(record, pending, (scope) => {
-      scope.awaitsSiblings = record.isShield === true && this.#hasGotError && this.#withAttempts.size > 0;
+      scope.awaitsSiblings =
+        record.isShield === true && this.#errorGiven !== undefined && this.#withAttempts.size > 0;
       void this.#runInScope(scope, run);
     });
     return pending.promise;
@@ -512,8 +526,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan, this.#run.head.rules);
     this.waits.set(step.index, wait);
     this.scopes?.addWait(wait);
-    if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
-    else this.#unawaited.addWait(step, wait.promise);
+    if (hasAttempts(plan.kind)) {
+      this.#withAttempts.set(step.index, wait);
+      wait.errorGiven = this.#errorGiven;
+    } else this.#unawaited.addWait(step, wait.promise);
     if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
     if (step.end !== undefined) this.#order.addReady(step.index);
     // `touched` tells `open-steps.ts` that the body has reached this open step.
@@ -574,6 +590,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       isShield,
     });
     scopes?.visited(step);
+    this.#unawaited.visited(step);
     this.#strict?.visits(step, step.index >= this.#run.steps.length);
     return this.problem === undefined ? step : undefined;
   }

@@ -1,5 +1,5 @@
 /**
- * Lets cleanup come last. A *compensation* is a shield that the body has begun at the error of a step. After
+ * Lets cleanup come last. A *compensation* is a shield that a branch has begun after a step's error. After
  * a `Promise.all`, the steps beside the failed one are still under way, and could book what the compensation
  * releases. So the steps and calls of a compensation are held until the run has no such *sibling*.
  *

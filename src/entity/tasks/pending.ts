@@ -19,11 +19,14 @@ export class WaitPromise extends Promise<unknown> {
   isHandled = false;
   /** In a run without `rules`, `catch()` awaits the step. That decides where the run's scopes end. */
   rules: Rules;
+  /** Set once the promise is rejected. Called when the body asks for that error. */
+  onLateAwait: (() => void) | undefined;
   /** Set if a `catch()` of that promise has returned this one. */
   #source: WaitPromise | undefined;
 
   // biome-ignore lint/suspicious/noThenProperty: it is a promise
   override then<A, B>(...handlers: Parameters<Promise<unknown>['then']>): Promise<A | B> {
+    this.onLateAwait?.();
     const next = super.then(...handlers) as Promise<A | B>;
     this.isHandled = true;
     if (typeof handlers[0] === 'function' || this.rules === undefined) {
@@ -49,6 +52,8 @@ export class Pending {
   readonly outer: Pending | undefined;
   /** The scopes in which the branch that makes this call had already lost a race. */
   lostIn: readonly Pending[] | undefined;
+  /** Set if the branch that makes this call has got an error: how many results the body had with that. */
+  errorGiven: number | undefined;
   resolve!: (value: unknown) => void;
   #reject!: (error: unknown) => void;
 
