@@ -52,6 +52,15 @@ describe('a start with other arguments than those of the open run', () => {
     expect((await w.look()).status).toBe('idle');
   });
 
+  it("advises overlap: 'replace' if that run is cancelled, also by the same handler", async () => {
+    using w = await world(({ step, effect }) => step('send', effect('send', MINUTE)));
+    await w.call('start', 'a');
+    await w.advance(SECOND);
+    await expect(w.run((_, task) => [task.cancel(), task.start('b')])).rejects.toThrow(/overlap: 'replace'/);
+    await w.call('cancel');
+    await expect(w.call('start', 'b')).rejects.toThrow(/overlap: 'replace'/);
+  });
+
   it('differs from one with equal arguments, also after a restart', async () => {
     const args = [{ at: new Date(0), note: undefined, tags: new Map([[1, -0]]) }, Buffer.from('a'), 1n];
     using w = await world(({ sleep }) => sleep('rest', DAY));

@@ -104,6 +104,12 @@ export class TaskChanges {
     return status !== 'idle' && !hasEnded({ status });
   }
 
+  /** Whether the open run is cancelled, which this handler may have done. Call this only if `isOpen`. */
+  isCancelled(task: Task): boolean {
+    const type = this.lastOf(task);
+    return type === undefined ? task.run!.cancelPhase !== 'none' : type === 'cancel';
+  }
+
   /** Whether a cancellation would change something. */
   canCancel(task: Task): boolean {
     const type = this.lastOf(task);

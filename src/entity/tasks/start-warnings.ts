@@ -33,13 +33,11 @@ export function warnIfBlocked(task: Task, changes: TaskChanges): boolean {
 }
 
 function whyUnhealthy(task: Task, changes: TaskChanges): string | undefined {
-  const last = changes.lastOf(task);
   // The open run is one that this handler has just started.
-  if (last === 'start') return undefined;
+  if (changes.lastOf(task) === 'start') return undefined;
   if (changes.statusOf(task) === 'stuck')
     return `its last run is stuck. ${USE_TOOL}: ${task.run!.head.error}`;
-  // `last` goes first: if this handler has started and then cancelled the first run, there is no `task.run`.
-  if (last === 'cancel' || task.run!.cancelPhase !== 'none')
+  if (changes.isCancelled(task))
     return "its last run is cancelled, and has not ended yet. Give the task { overlap: 'replace' } or { overlap: 'queue' }";
   // With the default options, a run with so many failures would be stuck.
   const failing = task.run!.openSteps().find(({ failures = 0 }) => failures > DEFAULT_POLICY.retries);

@@ -182,7 +182,10 @@ function refuseOtherArguments(task: Task, changes: TaskChanges, { args }: Input)
   if (running.kind === 'setup' || running.kind === 'cron') return;
   if (isDeepStrictEqual(args, (changes.lastStartOf(task) ?? task.run!.head).args)) return;
   warnIfBlocked(task, changes);
-  const text = `the task "${task.name}" of ${fullKey} cannot start, because a run with other arguments has not ended. Try again later, or give the task { overlap: 'queue' }. To drop such a start, write { overlap: 'skip' }`;
+  const why = changes.isCancelled(task)
+    ? "a cancelled run with other arguments has not ended. Give the task { overlap: 'replace' }, with which start() cancels the open run, and waits for its end"
+    : "a run with other arguments has not ended. Try again later, or give the task { overlap: 'queue' }. To drop such a start, write { overlap: 'skip' }";
+  const text = `the task "${task.name}" of ${fullKey} cannot start, because ${why}`;
   // A `ReplyError` is a final answer, which would drop a stored message, and would not make a run stuck.
   if (!(isCall(running) && running.isAwaited)) throw Object.assign(new Error(text), { code: 'TaskBusy' });
   running.busyError = new ReplyError(text, { code: 'TaskBusy' });
