@@ -193,9 +193,9 @@ export class OpenSteps {
   }
 
   #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
-    const compensation = this.#compensations?.hold(step);
-    if (compensation !== undefined) {
-      this.#shieldTimeouts!.delay(step, compensation);
+    const compensationIndex = this.#compensations?.hold(step);
+    if (compensationIndex !== undefined) {
+      this.#shieldTimeouts!.delay(step, { compensationIndex });
       return;
     }
     this.#attempt(step, plan);

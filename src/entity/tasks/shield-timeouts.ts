@@ -10,14 +10,14 @@ import type { Run } from './run.ts';
 import { isCancelled, isShielded, scopeAround, timeoutOf } from './scope-machine.ts';
 import { awaitsChild, hasAttempts, isFailing, phaseOf } from './step-machine.ts';
 
-/** A queue, or the index of the compensation that waits for its siblings. */
-export type Delay = 'queue' | number;
+/** A queue, or a compensation that waits for its siblings. */
+type Delay = 'queue' | { readonly compensationIndex: number };
 
 /** Siblings hold up a whole compensation with the scopes inside, and may belong to a shield further out. */
 function restartsBy(delay: Delay | undefined, scope: StepRecord): boolean {
   // With a timeout of 0, the next deadline would be due at once, again and again.
   if (delay === undefined || (scope.dueMs ?? scope.beganMs) === scope.beganMs) return false;
-  return delay === 'queue' ? scope.isShield === true : scope.index >= delay;
+  return delay === 'queue' ? scope.isShield === true : scope.index >= delay.compensationIndex;
 }
 
 export class ShieldTimeouts {
