@@ -55,7 +55,8 @@ it.each([
   const call = await start();
   make = given;
   await expect(call('give')).rejects.toThrow(/\[\.\.\.array\]|copy it to an Array/);
-  await expect(call('run')).rejects.toThrow('[...array]');
+  // The result of a step keeps its items.
+  expect(await call('run')).toEqual([...(given() as unknown[])]);
   expect(() => encode(['result', 1, given()] as never)).toThrow('[...array]');
 });
 

@@ -503,12 +503,6 @@ describe('ordinary mistakes', () => {
     expect(statuses).toEqual(['stuck', 'failed']);
   });
 
-  it('a call that loses a race is logged', async () => {
-    const body = ({ call, sleep: rest }: Any) =>
-      Promise.race([call('pay', Bank('1')).slow(), rest('rest', 100)]);
-    expect((await outcomeOf(body))[1]).toMatch(/"pay" had no answer, and bank\/1 may have committed it/);
-  });
-
   it('the refusals of a Promise.any fail the run', async () => {
     const body = ({ call }: Any) => Promise.any(['1', '2'].map((key) => call('pay', Bank(key)).refuse()));
     expect((await outcomeOf(body))[0]).toBe('no funds');

@@ -317,3 +317,27 @@ it('a receiver with the option merge refuses what it may have forgotten', async 
   await w.cluster.advance(MINUTE);
   expect([await w.deposits(), w.isHeld()]).toEqual([1, false]);
 });
+
+it.each(['send', 'call'])(
+  'no question starts a sender or receiver again that has a short idleTimeout (%s)',
+  async (way) => {
+    using cluster = simulate(SEED, { record: false });
+    const starts: string[] = [];
+    const Pair: Any = entity('pair', { state: { n: 0 }, idleTimeout: 50 }, (self, key) => {
+      starts.push(key);
+      const task = self.task('task', ({ call }: Any) => call('add', Pair('y')).add());
+      return {
+        send: () => void self.outbox(Pair('y')).add(),
+        call: () => task.start(),
+        add: () => ++self.state.n,
+      };
+    });
+    const node = await cluster.start('a@a.sim', { entities: [Pair], storage: memory() });
+    for (const afterMs of [0, 300, 600]) {
+      await cluster.advance(afterMs);
+      await cluster.run(node.client(Pair('x'))[way]());
+      await cluster.advance(HOUR);
+      expect(starts.splice(0)).toEqual(['x', 'y']);
+    }
+  },
+);

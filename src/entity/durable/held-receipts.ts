@@ -307,3 +307,23 @@ export class HeldReceipts implements WorkingPart {
       system.calls.pending.rejectAllOf(this.#caller, this.#parts.lostError());
   }
 }
+
+/** At a sender: the questions that are about to come. A key that stopped now would be started for them. */
+export class DueQuestions {
+  #count = 0;
+  #untilMs = 0;
+
+  /** Called when a message with a held receipt has its outcome. */
+  expect(nowMs: number): void {
+    this.#count = this.areDue(nowMs) ? this.#count + 1 : 1;
+    this.#untilMs = nowMs + 3 * FIRST_PAUSE_MS;
+  }
+
+  came(count: number): void {
+    this.#count -= count;
+  }
+
+  areDue(nowMs: number): boolean {
+    return this.#count > 0 && nowMs < this.#untilMs;
+  }
+}

@@ -14,7 +14,7 @@ import { CHILD_MESSAGES, CHILD_METHODS, isOpenCall } from '../tasks/child-messag
 import { onGranted } from '../tasks/grants.ts';
 import type { Tasks } from '../tasks/index.ts';
 import type { TaskParts } from '../tasks/owner.ts';
-import { MAY_REPEAT } from './held-receipts.ts';
+import { type DueQuestions, MAY_REPEAT } from './held-receipts.ts';
 
 /** The key on which these handlers work. */
 export interface OwnParts extends TaskParts {
@@ -24,13 +24,15 @@ export interface OwnParts extends TaskParts {
   /** Unlike `outbox`, a read of this does not create an outbox. */
   readonly usedOutbox: Outbox | undefined;
   readonly store: { readonly writer: Writer };
+  readonly dueQuestions: DueQuestions | undefined;
 }
 
 function mayRepeat(
-  { usedOutbox, tasks, store }: OwnParts,
+  { usedOutbox, tasks, store, dueQuestions }: OwnParts,
   to: string,
   questions: readonly Question[],
 ): string[] {
+  dueQuestions?.came(questions.length);
   // The answer must wait until the storage knows of each outcome that it is based on.
   store.writer.flushSoon();
   const isOpen = ({ id, step }: Question): boolean =>

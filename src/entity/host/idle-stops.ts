@@ -69,7 +69,7 @@ export class IdleStops {
       // No walk sees when a stream ends, so the key counts as used until the last tick before the next walk.
       if (one.process.extras?.streams?.size)
         one.usedMs = Math.max(this.#clock.nowMs(), this.#nextWalkMs - BEAT_MS);
-      else if (one.usedMs <= usedUntilMs) return this.#mayStop(one);
+      else if (one.usedMs <= usedUntilMs) return !one.state.expectsCall && this.#mayStop(one);
       return false;
     };
     for (const one of entity.keyProcesses()) {

@@ -98,6 +98,8 @@ export interface KeyState {
   readonly keepsState: boolean;
   /** Whether the end of the process would cancel work. */
   readonly isWorking: boolean;
+  /** Whether a call of Beamish is about to come. The key may be evicted then, but is not idle. */
+  readonly expectsCall?: boolean;
   /** Undefined unless the key has a run, or has used a task. */
   readonly tasks?:
     | {

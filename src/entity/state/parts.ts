@@ -24,6 +24,8 @@ export interface KeyParts extends AccessOwner {
   readonly nowMs: number;
   /** Asks for a write of the last commit point, and of this receipt. That does not make the key exist. */
   write(receipt?: NewReceipt): void;
+  /** Keeps the key from being idle until a receiver has asked whether it may release its receipt. */
+  expectQuestion(): void;
   /**
    * Like `write`, for the news that a message has arrived. No output waits for that change, which goes with
    * the key's next write, or alone after a moment. A crash before that repeats the message, like a lost

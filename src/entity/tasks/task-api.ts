@@ -20,6 +20,7 @@ import type { QueuedRun, StoredCaller } from '../../storage/stored-sends.ts';
 import { currentOrigin } from '../key/origins.ts';
 import { traceOf } from '../outbox/delivery.ts';
 import { newId } from '../state/ids.ts';
+import { hashOfCall } from '../state/receipts.ts';
 import { storable } from '../state/shadow.ts';
 import { busyError, isCall, type MethodCall, type StartedRun } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
@@ -180,7 +181,9 @@ function refuseOtherArguments(task: Task, changes: TaskChanges, { args }: Input)
   if (!task.code!.refusesOthers || !changes.isOpen(task) || running === undefined || !access.isHandler)
     return;
   if (running.kind === 'setup' || running.kind === 'cron') return;
-  if (isDeepStrictEqual(args, (changes.lastStartOf(task) ?? task.run!.head).args)) return;
+  const open = changes.lastStartOf(task) ?? task.run!.head;
+  // The hash also ignores the fields that are undefined.
+  if (isDeepStrictEqual(args, open.args) || hashOfCall('', args) === hashOfCall('', open.args)) return;
   warnIfBlocked(task, changes);
   const why = changes.isCancelled(task)
     ? "a cancelled run with other arguments has not ended. Give the task { overlap: 'replace' }, with which start() cancels the open run, and waits for its end"
