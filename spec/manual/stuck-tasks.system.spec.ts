@@ -14,10 +14,19 @@ const commands = [...page.matchAll(/^npx beamish (.*?) +#/gm)].map(([, line]) =>
 it('the commands list, show, retry and cancel stuck runs', async () => {
   const broken = new Set(['42', '43', '44']);
   const reserved: string[] = [];
+  let deposits = 0;
+  const Bank = entity('bank', { state: { deposits } }, (self) => ({
+    async deposit() {
+      self.state.deposits = ++deposits;
+      await self.save();
+      if (deposits < 3) throw new Error('the mail server is down');
+    },
+  }));
   const Order = entity('order', { state: {} }, (self, id) => {
     const fulfil = self.task(
       'fulfil',
-      async ({ step }) => {
+      async ({ step, call }, pays) => {
+        if (pays) return await call('pay', Bank('1'), { retries: 1, backoff: 1 }).deposit();
         await step('reserve', () => reserved.push(id));
         await step('charge', () => {
           if (broken.has(id)) throw new Error('the bank is down');
@@ -25,9 +34,9 @@ it('the commands list, show, retry and cancel stuck runs', async () => {
       },
       { retries: 0 },
     );
-    return { place: () => fulfil.start(), status: () => fulfil.status };
+    return { place: (pays) => fulfil.start(pays), status: () => fulfil.status };
   });
-  const host = await nodes.start({ name: nodes.name('host'), entities: [Order], storage: memory() });
+  const host = await nodes.start({ name: nodes.name('host'), entities: [Order, Bank], storage: memory() });
   await host.connect(shop.name);
   const expectStatus = (id: string, status: string) =>
     expect.poll(() => host.client(Order(id)).status()).toBe(status);
@@ -54,6 +63,15 @@ it('the commands list, show, retry and cancel stuck runs', async () => {
   await stick('42');
   await next();
   await expectStatus('42', 'failed');
+
+  // `--committed` does not call again, and `--force` does.
+  for (const expected of [1, 3]) {
+    await host.client(Order('42')).place(true);
+    await expectStatus('42', 'stuck');
+    await next();
+    await expectStatus('42', 'done');
+    expect(deposits).toBe(expected);
+  }
 
   await next();
   await expectStatus('43', 'done');

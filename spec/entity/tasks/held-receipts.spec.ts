@@ -135,7 +135,7 @@ describe.each(WAYS)('a message by %s', (way) => {
     await w.cluster.run(w.order()[way]());
     await w.cluster.advance(500);
     expect(w.isHeld()).toBe(true);
-    await w.cluster.advance(3 * SECOND);
+    await w.cluster.advance(10 * SECOND);
     expect(w.isHeld()).toBe(false);
   });
 });
@@ -272,7 +272,7 @@ it('the receipts of many senders are rows, outlast a copy, and all go', async ()
       .outbox()
       .catch(() => {});
   await w.cluster.advance(5 * SECOND);
-  expect(Math.max(...w.seen.bytes)).toBeLessThan(3_000);
+  expect(Math.max(...w.seen.bytes)).toBeLessThan(6_000);
   await w.outage(3 * DAY);
   const copy = memory();
   await w.cluster.run(states(w.accounts).copy(copy));

@@ -32,6 +32,8 @@ const FIRST_PAUSE_MS = 1_000;
 /** A new process asks soon about a receipt of this age, and otherwise at the stored time. */
 const YOUNG_MS = 10_000;
 const LONGEST_PAUSE_MS = 3_600_000;
+/** How long a release waits for another write of its key. */
+const RIDE_MS = 5_000;
 /** The stored time of the next question is a multiple of this, so that few writes change an index. */
 const STORED_STEP_MS = 600_000;
 /** The tools list a sender whose receipt has been held for so long, and at most so many senders. */
@@ -68,6 +70,7 @@ export class HeldReceipts implements WorkingPart {
   #timer: TimerHandle;
   readonly #changes: (() => void)[] = [];
   #needsWrite = false;
+  #writeTimer: TimerHandle;
   #isClosed = false;
 
   /** @param storedWakeMs - as the last process has stored it */
@@ -244,9 +247,19 @@ export class HeldReceipts implements WorkingPart {
   }
 
   committed(): void {
+    const { life, transaction } = this.#parts;
     this.hasRun = true;
+    if (!this.#needsWrite) return;
+    // The process of a key that does not exist leaves as soon as it can.
+    if (transaction.existence !== 'exists') this.flush();
+    else this.#writeTimer ??= life.process.system.clock.setTimeout(() => this.flush(), RIDE_MS);
+  }
+
+  /** Asks for a write, unless another write has taken the last answers along. */
+  flush(): void {
+    this.#parts.life.process.system.clock.clearTimeout(this.#writeTimer);
+    this.#writeTimer = undefined;
     if (this.#needsWrite) this.#parts.writeSoon();
-    this.#needsWrite = false;
   }
 
   // ---- For the storage and the tools ----
@@ -257,8 +270,15 @@ export class HeldReceipts implements WorkingPart {
     return Math.ceil(Math.max(this.wakeMs ?? 0, this.#parts.nowMs) / STORED_STEP_MS) * STORED_STEP_MS;
   }
 
+  /** Called when a write begins. */
+  taken(): void {
+    this.#needsWrite = false;
+  }
+
   /** Returns an entry in the form of a task for each sender whose receipts have been held for long. */
   stored(): StoredTask[] {
+    const [oldest] = this.#list.entries.values();
+    if ((oldest?.sinceMs ?? Infinity) > this.#parts.nowMs - SHOWN_AFTER_MS) return [];
     const entries = new Map<string, StoredTask>();
     for (const { sender, sinceMs } of this.#list.entries.values()) {
       if (sinceMs > this.#parts.nowMs - SHOWN_AFTER_MS || entries.size === MAX_SHOWN) break;
@@ -301,6 +321,7 @@ export class HeldReceipts implements WorkingPart {
     const { system } = this.#parts.life.process;
     this.#isClosed = true;
     system.clock.clearTimeout(this.#timer);
+    system.clock.clearTimeout(this.#writeTimer);
     // The next process asks those again whose answers this one will not get.
     if (this.#questions > 0) this.wakeMs = this.#parts.nowMs;
     if (this.#caller.pendingCalls !== undefined)

@@ -34,7 +34,8 @@ function mayRepeat(
 ): string[] {
   dueQuestions?.came(questions.length);
   // The answer must wait until the storage knows of each outcome that it is based on.
-  store.writer.flushSoon();
+  if (questions.some(({ id, step }) => step !== undefined || usedOutbox?.arrived.has(id)))
+    store.writer.flushSoon();
   const isOpen = ({ id, step }: Question): boolean =>
     step === undefined ? usedOutbox?.nextIdTo(to) === id : isOpenCall(tasks, id, ...step);
   return questions.filter(isOpen).map(({ id }) => id);

@@ -9,7 +9,7 @@
  */
 import type { Lists } from '../../storage/envelope.ts';
 import { ALL, decodeKey, encodePart } from '../../storage/key-order.ts';
-import { KEPT, type KeptEntry } from '../../storage/stored-sends.ts';
+import { HELD, KEPT, type KeptEntry } from '../../storage/stored-sends.ts';
 import type { Rows } from './rows.ts';
 import type { Part } from './transaction.ts';
 import { weightOf } from './weight.ts';
@@ -17,6 +17,8 @@ import { weightOf } from './weight.ts';
 /** So many entries of so much weight stay in the head, which saves the rows of most keys. */
 const HEAD_ENTRIES = 4;
 const HEAD_WEIGHT = 2_000;
+/** Held receipts come and go each second, and a table that is made and dropped as often costs far more. */
+const HELD_HEAD_ENTRIES = 16;
 /** The heap of an entry, beside its value. */
 const ENTRY_BYTES = 200;
 
@@ -27,6 +29,7 @@ export class KeptList<T> {
   next = 0;
   weight = 0;
   readonly #name: string;
+  readonly #headEntries: number;
   readonly #inHead = new Set<number>();
   /** The rows that have changed since the last commit point. */
   readonly #changed = new Set<number>();
@@ -34,6 +37,7 @@ export class KeptList<T> {
 
   constructor(name: string) {
     this.#name = name;
+    this.#headEntries = name === HELD ? HELD_HEAD_ENTRIES : HEAD_ENTRIES;
   }
 
   /** For an entry that the storage has. */
@@ -51,7 +55,7 @@ export class KeptList<T> {
 
   set(number: number, value: T): void {
     if (!this.entries.has(number)) this.#inHead.add(number);
-    this.#mayOverflow ||= this.#inHead.size > HEAD_ENTRIES || weightOf(value) > HEAD_WEIGHT;
+    this.#mayOverflow ||= this.#inHead.size > this.#headEntries || weightOf(value) > HEAD_WEIGHT;
     this.#put(number, value);
     if (!this.#inHead.has(number)) this.#changed.add(number);
   }
@@ -64,11 +68,11 @@ export class KeptList<T> {
 
   /** Whether the head has far more entries than it should. */
   get isHeadFull(): boolean {
-    return this.#inHead.size > 4 * HEAD_ENTRIES;
+    return this.#inHead.size > 2 * this.#headEntries;
   }
 
   #spill(): void {
-    let room = HEAD_ENTRIES;
+    let room = this.#headEntries;
     this.#mayOverflow = false;
     for (const number of this.#inHead)
       if (room > 0 && weightOf(this.entries.get(number)) <= HEAD_WEIGHT) room -= 1;
