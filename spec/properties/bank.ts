@@ -43,14 +43,18 @@ export function bankOf(service: Service) {
   });
   // A subscription bills each day until it is cancelled. Its `finally` tries to go on even then.
   const Plan = entity('plan', { state: { bills: 0, billsAtCancel: -1 } }, (self) => {
-    const bill: Any = self.task('bill', async ({ sleep, update }) => {
-      try {
-        await sleep('day', DAY);
-        update('bill', (state) => (state.bills += 1));
-      } finally {
-        update('next', () => void bill.start());
-      }
-    });
+    const bill: Any = self.task(
+      'bill',
+      async ({ sleep, update }) => {
+        try {
+          await sleep('day', DAY);
+          update('bill', (state) => (state.bills += 1));
+        } finally {
+          update('next', () => void bill.start());
+        }
+      },
+      { overlap: 'queue' },
+    );
     return {
       begin: () => void (self.state.billsAtCancel < 0 && bill.start()),
       cancel() {

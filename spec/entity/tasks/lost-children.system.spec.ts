@@ -179,7 +179,7 @@ it('a parent whose storage refuses the result is stuck until force', { tags: 'sl
   await using w = await world({ result: 'x'.repeat(20_000), storage });
   expect(await w.after(HOUR + 10 * MINUTE)).toMatch(/^stuck.*child\/1 cannot deliver its outcome/);
   await w.cancel();
-  expect(await w.after(10 * MINUTE)).toMatch(/^stuck.*cannot deliver its outcome.*--force/);
+  expect(await w.after(10 * MINUTE)).toMatch(/^stuck.*cannot deliver its outcome.*--committed/);
   await w.force();
   expect(await w.after(MINUTE)).toMatch(/^failed/);
   expect(w.seen.starts).toBeLessThan(200);

@@ -52,13 +52,13 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'questions',
     1,
   ),
-  inBank('no id comes from its cause', 'entity/state/ids.ts', 'if (cause === undefined) return', 'return', 1),
+  inBank('no id comes from its cause', 'entity/state/ids.ts', 'if (cause === undefined) return', 'return', 6),
   inBank(
     'a cancelled run starts its successor',
     API,
     "steps === undefined || run!.cancelPhase === 'none'",
     'true',
-    1,
+    2,
   ),
   mutant(
     'a method may keep its run to itself',
