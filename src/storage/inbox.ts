@@ -54,7 +54,7 @@ export interface Take {
   readonly entity: string;
   /** The outcomes of earlier attempts. They are stored first. */
   readonly outcomes: readonly InboxChange[];
-  /** They replace the stored marks, also before the search. The last ones for a send count. */
+  /** Replaces the stored crash marks, before the search. Of several entries for a send, the last counts. */
   readonly marks: readonly InboxMarks[];
   /** Only the lanes after this one are searched. Empty for all. */
   readonly after: string;
