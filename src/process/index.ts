@@ -106,6 +106,7 @@ export {
   QUEUES_BEHIND_ANCESTOR,
 } from './once.ts';
 export {
+  type Audience,
   type CallOptions,
   type ClientOptions,
   checkArgs,

@@ -114,26 +114,26 @@ export class TopicDelivery {
 
   /** Copies a value that is published later. @throws EncodeError if a member could not get it */
   copyFor(topic: string, value: unknown): unknown {
-    const { node, registry, encodeLocal } = this.#system;
-    let accepts: string | undefined = node;
+    const { node, sink, registry, encodeLocal } = this.#system;
+    const members = registry.groups.members(topic);
     const copy = copyToSend(value, (odd) => {
       encodeLocal?.(odd);
-      accepts = undefined;
+      const remote = members.find((member) => member.node !== node);
+      if (remote !== undefined) sink.check?.(remote.node, odd);
     });
-    this.#checkFor(registry.groups.members(topic), copy, accepts);
+    this.#checkFor(members, copy, node);
     return copy;
   }
 
   /**
-   * Nodes with `TOPICS` refuse only what all nodes refuse, so the check of any node covers them.
-   * @param accepts - a node that needs no check, because it takes the value, or gets it first
+   * Checks a value for the nodes that cannot take all plain data.
+   * @param covered - a node that needs no check: this one, or the one that gets the value first
    */
-  #checkFor(members: readonly Pid[], value: unknown, accepts: string | undefined): void {
-    const { sink, node: own } = this.#system;
-    let last = accepts;
+  #checkFor(members: readonly Pid[], value: unknown, covered: string): void {
+    const { sink } = this.#system;
+    let last = covered;
     for (const { node } of members) {
-      if (node === own || node === last || (last !== undefined && sink.hasTopics?.(node) === true)) continue;
-      sink.check?.(node, value);
+      if (node !== last && sink.takesLess?.(node) === true) sink.check?.(node, value);
       last = node;
     }
   }

@@ -2,9 +2,9 @@
 import type { Asker } from '../../actor/askers.ts';
 import { toJson } from '../../browser/protocol.ts';
 import { EncodeError, messageOf } from '../../errors.ts';
-import { isStream, PendingCall, type Process } from '../../process/index.ts';
+import { type Audience, isStream, PendingCall, type Process } from '../../process/index.ts';
 import { StateCodec } from '../../storage/state-codec.ts';
-import { copyOf, copyToSend } from '../../term/copy.ts';
+import { copyToSend } from '../../term/copy.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { encodeTerm } from '../../term/index.ts';
 import { toTerm } from '../../term/json.ts';
@@ -13,28 +13,30 @@ const codec = new StateCodec();
 
 /**
  * Returns a copy of the result of a method.
+ * @param caller - undefined for a cast or a message, whose result nobody gets
  * @throws EncodeError if the caller could not get it
  */
-export function copyAnswer(
-  { system, fromBeam }: Process,
-  caller: Asker | undefined,
-  result: unknown,
-): unknown {
-  if (caller === undefined) return copyOf(result);
+export function copyAnswer(process: Process, caller: Asker | undefined, result: unknown): unknown {
+  if (caller === undefined) return result;
+  const { system } = process;
   const isCall = caller instanceof PendingCall;
   const audience = isCall ? caller.options?.audience : system.answers.audienceOf(caller.pid, caller.tag);
   const copy = copyToSend(result, (odd) => {
-    const leaves = isCall ? caller.options?.passesRuns === true : caller.pid.node !== system.node;
-    const isPacked = system.encodeLocal !== undefined || (leaves && !(audience instanceof Pid));
+    // Only a call that is made for another node or a browser passes runs.
+    const leavesNode = isCall ? caller.options?.passesRuns === true : caller.pid.node !== system.node;
+    const isPacked = system.encodeLocal !== undefined || (leavesNode && !(audience instanceof Pid));
     if (isPacked && !isStream(odd)) codec.encode(odd);
   });
-  if (audience === undefined || isStream(copy)) return copy;
-  // With `values: 'json'`, an Erlang node gets the JSON form.
-  const isJson = fromBeam !== undefined;
-  if (audience === 'browser') checkForBrowser(copy);
-  else if (audience === 'erlang') encodeTerm(isJson ? toTerm(copy) : copy);
-  else system.sink.check?.(audience.node, isJson && system.isBeam(audience) ? toTerm(copy) : copy);
+  if (audience !== undefined && !isStream(copy)) checkFor(audience, process, copy);
   return copy;
+}
+
+function checkFor(audience: Audience, { system, fromBeam }: Process, answer: unknown): void {
+  // With `values: 'json'`, an Erlang node gets the JSON form.
+  const forErlang = (): unknown => (fromBeam === undefined ? answer : toTerm(answer));
+  if (audience === 'browser') checkForBrowser(answer);
+  else if (audience === 'erlang') encodeTerm(forErlang());
+  else system.sink.check?.(audience.node, system.isBeam(audience) ? forErlang() : answer);
 }
 
 function checkForBrowser(answer: unknown): void {
