@@ -38,6 +38,7 @@ export function handshakeFor(
     Capability.CALLS |
     Capability.BASE |
     Capability.TOPICS |
+    Capability.HALVES |
     Capability.RECEIPTS |
     roleBits(settings.role?.() ?? 'undeclared') |
     (settings.payload === 'msgpack' ? Capability.MSGPACK : 0) |

@@ -126,8 +126,7 @@ export interface StateOptions<State extends object, Field extends keyof State = 
    * - `self.save()`, `self.alarm()` and `self.remove()` wait for the running handler, like `commit()`.
    *
    * Native functions such as `structuredClone()` refuse a proxy, so give them a copy:
-   * `await self.commit(() => self.state)`, or `Buffer.from(self.state.bytes)`. An `ArrayBuffer` is read as a
-   * copy.
+   * `await self.commit(() => self.state)`. Bytes are read as copies.
    *
    * A handler gets the objects themselves. A reference that outlives it, such as `const { items } =
    * self.state`, can show changes that are rolled back, and a change through it can be lost.

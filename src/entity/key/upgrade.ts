@@ -41,7 +41,7 @@ export function upgraded(
   if (saved === undefined || saved.version === version) return saved;
   const tooNew = whyTooNew(saved, { version }, key);
   if (tooNew !== undefined) throw new NewerStateError(tooNew);
-  if (saved.version < version && upgrade !== undefined) {
+  if (upgrade !== undefined) {
     const run = (old: unknown): unknown => upgrade(old, saved.version);
     const refusal = (what: string, cure: string): Error =>
       new Error(`the option upgrade ${what} for ${key}, so the saved state stays as it is. ${cure}`);
@@ -102,7 +102,7 @@ function checked(result: Fields, upgrading: Upgrading): Fields {
     );
   if (blanks.length === 0) return result;
   const come = blanks.find((name) => !Object.hasOwn(before, name));
-  const gone = come && unusedField(result, upgrading);
+  const gone = come === undefined ? undefined : unusedField(result, upgrading);
   if (gone !== undefined)
     throw refusal(
       `has returned undefined as ${come}, and has not used ${gone}`,

@@ -42,8 +42,8 @@ export const Capability = {
   REVERSIBLE: 4,
   /** This stream is no new connection. The existing one will go on in it. */
   REVERSES: 8,
-  /** Each node sets these bits: `HALVES`, and two without which 0.3.0 takes it for an earlier release. */
-  BASE: 16 | 128 | 2_048,
+  /** Each node sets these two bits, because 0.3.0 takes a node without them for an earlier release. */
+  BASE: 16 | 128,
   /** The node passes a published value to its members: see `process/topic-delivery.ts`. */
   TOPICS: 256,
   /** The initiator only replaces a broken connection. Its program has not asked for one. */

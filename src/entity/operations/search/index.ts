@@ -110,7 +110,10 @@ export class Search {
     return !this.#checked.has(entity) && !this.#host.hosted.has(definitionOf(entity)!.name);
   }
 
-  /** Refuses code that a host would refuse, because its queries would read the default of a renamed field. */
+  /**
+   * Refuses code whose queries may read the default of a renamed field, until a host has accepted it. Only a
+   * host looks at the stored keys, which may clear the suspicion.
+   */
   async #checkFields(entity: AnyEntity, definition: Definition): Promise<void> {
     const { name, options } = definition;
     if (

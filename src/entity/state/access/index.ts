@@ -279,8 +279,8 @@ export class Access implements HandlerWatcher {
   beforeHandler(): void {
     const { life, transaction, handlers } = this.owner;
     const { system } = life.process;
-    const looks =
-      this.#stateUse === 'failed' || system.isStrict || system.calls.pending.listener !== undefined;
+    const isSimulated = system.calls.pending.listener !== undefined;
+    const looks = this.#stateUse === 'failed' || system.isStrict || isSimulated;
     this.#stateUse = 'none';
     transaction.originals?.forgetChanged(transaction.shadow);
     if (!looks || handlers.phase !== 'idle' || !transaction.isDirty()) return;
