@@ -566,7 +566,8 @@ DECLARE
   updated integer := 0;
 BEGIN
   DELETE FROM entity_sends s USING jsonb_to_recordset(changes) c (lane text, number bigint, id text, ready boolean,
-  "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text)
+  "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text,
+  "needsForce" boolean)
   WHERE c.failures IS NULL AND s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id AND (c.ready OR s.turn IS NULL);
   GET DIAGNOSTICS deleted = ROW_COUNT;
   IF deleted < jsonb_array_length(changes) THEN
@@ -574,9 +575,11 @@ BEGIN
       turn = CASE WHEN c."pauseMs" IS NULL AND NOT c."isStuck" THEN s.lane END,
       due = CASE WHEN c.host IS NULL THEN now() + c."pauseMs" * interval '1 ms'
         WHEN c.host <> '*' THEN 'infinity' END,
-      stuck_at = CASE WHEN c."isStuck" THEN now() END, stuck_by = c.host, marks = CASE WHEN c.ready THEN s.marks END
+      stuck_at = CASE WHEN c."isStuck" THEN now() END, stuck_by = c.host, needs_force = c."needsForce",
+      marks = CASE WHEN c.ready THEN s.marks END
     FROM jsonb_to_recordset(changes) c (lane text, number bigint, id text, ready boolean,
-  "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text) WHERE c.failures IS NOT NULL AND s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id AND (s.turn IS NOT NULL) = c.ready;
+  "nextId" text, "sinceMs" float8, failures integer, error text, "pauseMs" float8, "isStuck" boolean, host text,
+  "needsForce" boolean) WHERE c.failures IS NOT NULL AND s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c.number AND s.id = c.id AND (s.turn IS NOT NULL) = c.ready;
     GET DIAGNOSTICS updated = ROW_COUNT;
   END IF;
   RETURN deleted + updated;
@@ -666,7 +669,8 @@ BEGIN
     SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
-  'atMs', s.stuck_at, 'host', s.stuck_by, 'marks', s.marks, 'isHeld', nullif(s.is_held, false))) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
+  'atMs', s.stuck_at, 'host', s.stuck_by, 'needsForce', s.needs_force, 'marks', s.marks,
+  'isHeld', nullif(s.is_held, false))) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
       'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', held AND (s.since IS NULL OR s.is_held)))
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;
@@ -992,7 +996,8 @@ CREATE TABLE golden9.entity_sends (
     stuck_at timestamp with time zone,
     stuck_by text,
     marks text[],
-    is_held boolean
+    is_held boolean,
+    needs_force boolean
 );
 
 ALTER TABLE golden9.entity_sends ALTER COLUMN number ADD GENERATED ALWAYS AS IDENTITY (
@@ -1117,7 +1122,7 @@ COPY golden9.beamish_version (version, compatible_with, salt) FROM stdin;
 COPY golden9.entity_rows (number, key, bytes) FROM stdin;
 \.
 
-COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks, is_held) FROM stdin;
+COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks, is_held, needs_force) FROM stdin;
 \.
 
 COPY golden9.entity_tables (number, id, table_id) FROM stdin;

@@ -64,10 +64,12 @@ it('the commands list, show, retry and cancel stuck runs', async () => {
   await next();
   await expectStatus('42', 'failed');
 
-  // `--committed` does not call again, and `--force` does.
+  // A plain retry is refused, `--committed` does not call again, and `--force` does.
   for (const expected of [1, 3]) {
     await host.client(Order('42')).place(true);
     await expectStatus('42', 'stuck');
+    const { code, err } = await run(['tasks', 'retry', 'order/42']);
+    expect([code, err]).toEqual([1, expect.stringMatching(/was not retried.*--committed.*--force/)]);
     await next();
     await expectStatus('42', 'done');
     expect(deposits).toBe(expected);

@@ -150,7 +150,10 @@ describe('a call whose method has committed without an answer', () => {
   it('stays stuck after a retry of all stuck tasks if it is cancelled, also by a timeout', async () => {
     const order = (c: Any) => c.supplier().crashLate();
     const timed = (c: Any) => c.scope('order', () => order(c), { timeout: 2 * SECOND });
-    const left = { story: 'stuck', report: { retried: 1 } };
+    const left = {
+      story: 'stuck',
+      report: { retried: 0, failed: [{ error: expect.stringContaining('--committed') }] },
+    };
     expect(await play((c) => c.tell(order(c)), { cancel: SECOND, retryAll: HOUR })).toMatchObject(left);
     expect(await play((c) => c.tell(timed(c)), { retryAll: HOUR })).toMatchObject(left);
   });

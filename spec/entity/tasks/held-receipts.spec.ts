@@ -184,7 +184,12 @@ it.each([
     await w.cluster.advance(MINUTE);
     const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
     expect(row.error).toMatch(/has committed changes/);
-    expect(await w.cluster.run(row.retry(options))).toBe(true);
+    if (options) expect(await w.cluster.run(row.retry(options))).toBe(true);
+    else
+      await expect(w.cluster.run(row.retry())).rejects.toMatchObject({
+        code: 'RetryNeedsForce',
+        message: expect.stringMatching(/order\/1 was not retried.*committed: true.*force: true/),
+      });
     await w.cluster.advance(MINUTE);
     return [await w.deposits(), (await w.cluster.run<Any>(w.sender.tasks(w.Order))).length];
   };
@@ -313,7 +318,7 @@ it('a receiver with the option merge refuses what it may have forgotten', async 
   await w.startSender();
   await w.cluster.advance(MINUTE);
   const [row]: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
-  await w.cluster.run(row.retry());
+  await expect(w.cluster.run(row.retry())).rejects.toMatchObject({ code: 'RetryNeedsForce' });
   await w.cluster.advance(MINUTE);
   expect([await w.deposits(), w.isHeld()]).toEqual([1, false]);
 });

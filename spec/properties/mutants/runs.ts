@@ -46,6 +46,20 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     1,
   ),
   inBank(
+    'a send from SQL has no held receipt',
+    'entity/outbox/inbox.ts',
+    'heldFor: send.isHeld &&',
+    'heldFor: undefined &&',
+    1,
+  ),
+  inBank(
+    'the receipt of a send from SQL is released while its row is there',
+    'entity/outbox/inbox.ts',
+    'this.#asked.push(send);',
+    'void send;',
+    1,
+  ),
+  inBank(
     'a receipt is never released',
     'entity/durable/own-methods.ts',
     'questions.filter(isOpen)',
@@ -261,7 +275,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'the retry of a refused send has the old idempotency key',
     MESSAGE_CHANGES,
-    'if (!wasRefused || (mayHaveCommitted && !isForced)) return retried;',
+    'if (!isRefused(message) || (mayHaveCommitted && !isForced)) return retried;',
     'return retried;',
     'a refused send waits for an operator, whose retry has a new idempotency key',
   ),

@@ -112,6 +112,26 @@ it('the dashboard changes tasks only with the option write, its token and its or
   expect(JSON.stringify(nodes.log)).not.toContain('secret');
 });
 
+it('the dashboard learns that a retry has not repeated a call that has committed', async () => {
+  const Account = entity('account', { state: { count: 0 } }, (self) => ({
+    async add() {
+      self.state.count += 1;
+      await self.save();
+      throw new Error('a bug');
+    },
+  }));
+  const Order = entity('order', { state: {} }, (self) => {
+    const fulfil = self.task('fulfil', ({ call }) => call('pay', Account('ada'), { backoff: 1 }).add());
+    return { place: () => fulfil.start(), status: () => fulfil.status };
+  });
+  const node = await nodes.start({ admin: { write: true }, entities: [Account, Order], storage: memory() });
+  await node.client(Order('a')).place();
+  await expect.poll(() => node.client(Order('a')).status(), SOON).toBe('stuck');
+  const error = expect.stringMatching(/was not retried.*--committed.*--force/);
+  expect(await change(node, 'retry-task', ID)).toMatchObject({ error });
+  expect(await change(node, 'retry-tasks', ID)).toMatchObject({ retried: 0, failed: [{ error }] });
+});
+
 it('a browser that uses serve() can neither retry nor cancel a task', async () => {
   const node = await start(true);
   await cases.place(node, { a: 'stuck' });

@@ -7,6 +7,7 @@ import { Tuple } from '../../term/tuple.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
 import type { Outbox } from '../outbox/index.ts';
+import { needsForce } from '../tasks/commands.ts';
 import type { HeldReceipts } from './held-receipts.ts';
 import type { OwnParts } from './own-methods.ts';
 
@@ -30,10 +31,16 @@ export function commandTask(
       parts.usedOutbox?.command(name, command, id) ||
       parts.usedHeld?.command(name, command) ||
       false;
+    const task = parts.tasks?.named(name);
+    const isRefused =
+      command === 'retry' &&
+      !isApplied &&
+      ((task && needsForce(task, id)) || parts.usedOutbox?.needsForce(name, id));
     // The run or send that the operator saw is gone, or is no longer the current one.
     const isLate = !isApplied && id !== undefined && id !== current()?.run;
     return () => {
       const status = current()?.status ?? 'idle';
+      if (isRefused) return { isApplied, status, needsForce: true };
       // The command has ended the run, and `status` is that of a later one.
       const isNextRun = status !== 'idle' && runOfTask()?.run !== runBefore;
       return { isApplied, status, ...(isLate && { isLate }), ...(isNextRun && { isNextRun }) };

@@ -34,6 +34,8 @@ export interface TaskCommanded {
   readonly isLate?: true;
   /** Set if the run has ended, and `status` is that of a later one. */
   readonly isNextRun?: true;
+  /** Set if a plain retry has done nothing, because the receiver may have committed the call or send. */
+  readonly needsForce?: true;
 }
 
 /** Asks for a new run with the input of a failed one. */

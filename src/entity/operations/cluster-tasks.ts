@@ -16,7 +16,7 @@ import { INBOX_TASK } from '../../storage/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
-import { addressText, isOtherSends } from './task-text.ts';
+import { addressText, isOtherSends, needsForceText } from './task-text.ts';
 import type { ListedStatus, RunRow, StepRow, TaskCounts, TaskRow, Timeline } from './task-view.ts';
 
 export type { ListedStatus, RunRow, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
@@ -366,7 +366,10 @@ export class ClusterTasks {
       await inParallel(queue, async (row) => {
         const id = { entity, key: row.key, task: row.task };
         await this.command(id, 'retry').then(
-          ({ isApplied }) => (report[isApplied ? 'retried' : 'unchanged'] += 1),
+          ({ isApplied, needsForce }) => {
+            if (!needsForce) report[isApplied ? 'retried' : 'unchanged'] += 1;
+            else report.failed.push({ ...id, error: `${addressText(id)} ${needsForceText()}` });
+          },
           (error) => report.failed.push({ ...id, error: messageOf(error) }),
         );
         onProgress(report);

@@ -5,7 +5,7 @@ import { versionOfRuns } from '../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../key/key-state.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
-import { addressText, rerunText } from './task-text.ts';
+import { addressText, needsForceText, rerunText } from './task-text.ts';
 import type { ListedStatus, TaskRow } from './task-view.ts';
 
 const DEFAULT_LIMIT = 50;
@@ -60,6 +60,8 @@ export interface ListedTask {
    *
    * A retry never repeats a finished step, or a call or send that may have committed. If you have checked the
    * receiver, pass `force` to repeat it. Or pass `committed`, and the `call()` returns undefined.
+   *
+   * @throws ReplyError with the code `RetryNeedsForce` if such a call or send needs one of these options
    */
   retry(options?: {
     readonly force?: boolean | undefined;
@@ -137,8 +139,13 @@ function retryCommand(options: Parameters<ListedTask['retry']>[0] = {}): TaskCom
 }
 
 function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: string): ListedTask {
-  const send = async (command: TaskCommand): Promise<boolean> =>
-    (await (await connect()).command(row, command, row.run)).isApplied;
+  const title = `the task "${row.task}" of ${addressText(row)}`;
+  const send = async (command: TaskCommand): Promise<boolean> => {
+    const { isApplied, needsForce } = await (await connect()).command(row, command, row.run);
+    if (!needsForce) return isApplied;
+    const text = needsForceText('retry({ committed: true })', '{ force: true }');
+    throw new ReplyError(`${title} ${text}`, { code: 'RetryNeedsForce' });
+  };
   let seen = row.run && versionOfRuns({ run: row.run, status: row.status });
   return {
     ...row,
@@ -152,7 +159,7 @@ function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: strin
       const { outcome, succeeded } = result;
       if (outcome === 'started' || outcome === 'rerun before' || outcome === 'busy')
         return outcome === 'started';
-      const text = `the task "${row.task}" of ${addressText(row)} ${rerunText(result)}`;
+      const text = `${title} ${rerunText(result)}`;
       if (succeeded === undefined && result.seen === undefined)
         throw new ReplyError(text, { code: 'RerunImpossible' });
       seen = result.seen;

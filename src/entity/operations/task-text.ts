@@ -21,9 +21,9 @@ export const hasEnded = ({ status }: Pick<TaskCommanded, 'status'>): boolean =>
 
 export const isOtherSends = ({ task }: Pick<TaskRow, 'task'>): boolean => task === OTHER_SENDS;
 
-/** Whether the row is the run of a task, and not a send or an alarm. */
 export const isReceipts = ({ task }: Pick<TaskRow, 'task'>): boolean => task.startsWith(taskOfReceipts(''));
 
+/** Whether the row is the run of a task, and not a send or an alarm. */
 export const isRun = ({ isOutbox, isAlarm }: TaskRow): boolean => !isOutbox && !isAlarm;
 
 const queuedText = ({ task, queued }: TaskRow): string =>
@@ -98,12 +98,17 @@ export function scopeNamer(steps: readonly StepRow[]): (step: Pick<StepRow, 'sco
 export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string =>
   endedAt === undefined || kind === 'update' || status === 'skipped' ? '' : durationText(endedAt - startedAt);
 
+/** Says why a plain retry has done nothing, and how the caller asks for the two other commands. */
+export const needsForceText = (committed = '`beamish tasks retry --committed`', force = '--force'): string =>
+  `was not retried, because the receiver may have committed its message. Check the receiver. If it has, go on with ${committed}. Otherwise repeat the message with ${force}`;
+
 /** Says what a command has done, or why it has done nothing. The subject is the task. */
 export function outcomeText(
   task: string,
   command: TaskCommand,
-  { isApplied, status, isAlarm, isOutbox, isLate, isNextRun }: TaskCommanded,
+  { isApplied, status, isAlarm, isOutbox, isLate, isNextRun, needsForce }: TaskCommanded,
 ): string {
+  if (needsForce) return needsForceText();
   if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
   if (isOutbox && isApplied && isRetry(command)) return 'was retried';
   if (isOutbox && isReceipts({ task }))

@@ -9,12 +9,13 @@
  * A *system message* is one of Beamish's own, and is retried without end unless it is optional. It has an
  * `asker` if its receiver has asked for it after a failure.
  */
-import { saysCommitted } from '../../storage/earlier/index.ts';
+import { unstoredNeedsForce } from '../../storage/earlier/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';
 import { idFrom } from '../state/ids.ts';
 import { isSend } from './lanes.ts';
 import {
   DEFAULT_POLICY,
+  hasLostOutcome,
   isExhausted,
   kindOfFailure,
   mayBeCommitted,
@@ -57,7 +58,8 @@ export function afterFailure(
     error: textOf(error),
   };
   // Nobody gets the answer to a send, so only an operator can handle a refusal.
-  if (isSend(message) && kindOfFailure(error) !== 'transient') return { ...failed, stuck: { atMs: nowMs } };
+  if (isSend(message) && kindOfFailure(error) !== 'transient')
+    return { ...failed, stuck: { atMs: nowMs, needsForce: hasLostOutcome(error) } };
   const policy = isSend(message) ? DEFAULT_POLICY : SYSTEM_POLICY;
   return isExhausted(policy, failures)
     ? { ...failed, stuck: { atMs: nowMs, host } }
@@ -68,16 +70,22 @@ export function afterFailure(
 export const isStuckOn = (host: string, { stuck }: StoredSend): boolean =>
   stuck !== undefined && (stuck.host ?? host) === host;
 
+const isRefused = ({ stuck }: StoredSend): boolean => stuck !== undefined && stuck.host === undefined;
+
+/** Whether the receiver refuses this idempotency key for good, although it may have committed the send. */
+export const needsForce = (message: StoredSend): boolean =>
+  isRefused(message) && (message.stuck!.needsForce ?? unstoredNeedsForce(message));
+
 /**
  * Returns the message after `beamish tasks retry`, with all its attempts again. A refused send needs a new
  * idempotency key, because its receiver remembers the refusal. If it may have committed, that takes force.
  */
 export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
   const { failures: _, error: __, dueMs: ___, stuck, ...retried } = message;
-  const { sinceMs, isHeld, ...unsent } = retried;
-  const wasRefused = stuck !== undefined && stuck.host === undefined;
-  const mayHaveCommitted = sinceMs !== undefined && (isHeld || saysCommitted(message.error));
-  if (!wasRefused || (mayHaveCommitted && !isForced)) return retried;
+  const { sinceMs, isHeld: ____, ...unsent } = retried;
+  // The `sinceMs` of a refusal without `needsForce` proves nothing, because 0.3.0 always keeps it.
+  const mayHaveCommitted = needsForce(message) || (sinceMs !== undefined && stuck?.needsForce !== undefined);
+  if (!isRefused(message) || (mayHaveCommitted && !isForced)) return retried;
   // After a restore, the same retry gives the same key.
   return { ...unsent, id: idFrom(`retry ${message.id}`).toString('base64url') };
 }

@@ -42,12 +42,15 @@ export const pauseAfter = ({ backoff, maxBackoff }: RetryPolicy, failures: numbe
  */
 export type FailureKind = 'transient' | 'answered' | 'denied' | 'final';
 
-/** The call has committed without an answer, is too old to be recognized, or would deadlock. */
-const FINAL_REASONS: readonly unknown[] = [IDEMPOTENCY_BEGUN, IDEMPOTENCY_FORGOTTEN, QUEUES_BEHIND_ANCESTOR];
+/** Whether the receiver has committed the call without an answer, or may have and has forgotten that. */
+export const hasLostOutcome = (error: unknown): error is ExitError =>
+  error instanceof ExitError &&
+  (error.reason === IDEMPOTENCY_BEGUN || error.reason === IDEMPOTENCY_FORGOTTEN);
 
 export function kindOfFailure(error: unknown): FailureKind {
   if (error instanceof OptionsError || error instanceof EncodeError) return 'final';
-  if (error instanceof ExitError && FINAL_REASONS.includes(error.reason)) return 'final';
+  if (error instanceof ExitError && error.reason === QUEUES_BEHIND_ANCESTOR) return 'final';
+  if (hasLostOutcome(error)) return 'final';
   // A hook error has the class `ReplyError`, but wraps an unexpected error of middleware or of a method.
   if (!(error instanceof ReplyError) || isHookError(error)) return 'transient';
   return isRefusal(error) ? 'denied' : 'answered';

@@ -23,7 +23,7 @@ import { atom } from '../../term/atom.ts';
 import { isOfLoad, waitInLine } from '../outbox/backpressure.ts';
 import { callerOn, deliver, receiptIdOf } from '../outbox/delivery.ts';
 import type { SendingParts } from '../outbox/index.ts';
-import { kindOfFailure } from '../outbox/retry.ts';
+import { hasLostOutcome, kindOfFailure } from '../outbox/retry.ts';
 import type { CallPlan } from './definition.ts';
 import type { StepContext } from './interface.ts';
 import type { TaskParts } from './owner.ts';
@@ -40,6 +40,9 @@ export const STARTED = atom('$beamish:started');
 /** System messages to a child's key, both with the arguments `(callId, parent, sinceMs, isSure)`. */
 export const CANCEL_CHILD = `${OWN_METHOD}cancel`;
 export const ASK_CHILD = `${OWN_METHOD}child`;
+
+/** The `code` that a step stores with an error for which `hasLostOutcome` is true. */
+const OUTCOME_LOST = 'OutcomeLost';
 
 /** A call names its ancestors, so that the receiver can refuse a deadlock. A longer circle is not found. */
 const MAX_ANCESTORS = 1_000;
@@ -98,6 +101,7 @@ export function attemptOfCall(
           // The method's own `ReplyError` becomes the step's result.
           throw error;
         case 'final':
+          if (hasLostOutcome(error)) Object.assign(error, { code: OUTCOME_LOST });
           throw new Undelivered(error, 'final');
         default:
           // A denial by `aroundCall` is retried too. Unwrapped, its `ReplyError` would be the step's result.
@@ -105,6 +109,13 @@ export function attemptOfCall(
       }
     });
 }
+
+/**
+ * Whether the receiver may have committed the call, and has said that no outcome will ever come. A child that
+ * its key does not know is different: that key may be restored.
+ */
+export const hasNoOutcome = (step: StepRecord): boolean =>
+  phaseOf(step) === 'child lost' ? step.lostChild === 'ended' : step.thrown?.code === OUTCOME_LOST;
 
 /** Explains why a run is stuck whose code calls another receiver than the recorded one. */
 export const otherReceiver = (step: StepRecord, to: string): string =>

@@ -5,8 +5,15 @@ import type { TaskCommand } from '../key/key-state.ts';
 import { takeOutcome } from './call-outcome.ts';
 import { cancelled } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
+import { hasNoOutcome } from './children.ts';
 import { mayHaveChild } from './step-machine.ts';
 import type { Task } from './task.ts';
+
+/** Whether the run is stuck at a call that only `--force` or `--committed` gets it past. */
+export function needsForce({ run }: Task, runId = run?.head.run): boolean {
+  const step = run?.head.status === 'stuck' && run.head.run === runId && run.findOpen(run.head.step);
+  return step ? hasNoOutcome(step) : false;
+}
 
 /**
  * Adds a command to the changes of the running handler. Returns false if the command would change nothing.
@@ -19,7 +26,7 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
   switch (command) {
     case 'retry':
     case 'repeat':
-      if (!task.canRetry) return false;
+      if (!task.canRetry || (command === 'retry' && needsForce(task))) return false;
       changes.add(task, () => task.retry(command === 'repeat'));
       return true;
     case 'confirm': {

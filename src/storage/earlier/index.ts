@@ -32,8 +32,8 @@ export const positionalStepKey = (run: string, index: number): string => `${run}
 export const unstoredKeep = (events: readonly unknown[]): number => events.length;
 
 /**
- * Whether the error of a refused send says that its receiver may have committed it. A send without held
- * receipts has no other sign, because 0.3.0 keeps `sinceMs` also after a refusal by the method.
+ * Returns the `needsForce` of a refusal that 0.3.0 has stored. Only the text of the error tells, because that
+ * release keeps `sinceMs` also after a refusal by the method.
  */
-export const saysCommitted = (error = ''): boolean =>
-  /may have committed it|has committed changes/.test(error);
+export const unstoredNeedsForce = ({ sinceMs, error = '' }: { sinceMs?: number; error?: string }): boolean =>
+  sinceMs !== undefined && /may have committed it|has committed changes/.test(error);

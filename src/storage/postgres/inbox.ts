@@ -47,6 +47,7 @@ interface SendRow
   readonly dueMs?: string;
   readonly atMs?: string;
   readonly host?: string;
+  readonly needsForce?: boolean;
 }
 
 interface Taken {
@@ -60,14 +61,20 @@ interface Taken {
   readonly revives: boolean;
 }
 
-function sendOf({ entity, key, sentMs, dueMs, atMs, host, ...row }: SendRow): InboxSend {
+function sendOf({ entity, key, sentMs, dueMs, atMs, host, needsForce, ...row }: SendRow): InboxSend {
   return {
     ...row,
     to: fullKey(entity, key),
     args: [],
     sentMs: Date.parse(sentMs),
     ...(dueMs && { dueMs: Date.parse(dueMs) }),
-    ...(atMs && { stuck: { atMs: Date.parse(atMs), ...(host && { host }) } }),
+    ...(atMs && {
+      stuck: {
+        atMs: Date.parse(atMs),
+        ...(host && { host }),
+        ...(needsForce !== undefined && { needsForce }),
+      },
+    }),
   };
 }
 
@@ -107,6 +114,7 @@ function changeOf([{ lane, number, id }, next]: InboxChange, ready: boolean, now
   return {
     ...{ lane, number, id, ready, nextId: next.id, sinceMs, failures, error: error && toText(error) },
     ...{ pauseMs: dueMs && dueMs - nowMs, isStuck: stuck !== undefined, host: stuck?.host },
+    needsForce: stuck?.needsForce,
   };
 }
 

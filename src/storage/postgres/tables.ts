@@ -169,6 +169,7 @@ export const LASTVAL = 'beamish_lastval';
  * in two bytes, and then a hash of the entity and the key. `number` gives the order in a lane. `id` is the
  * idempotency key, and `since` is the time of the first attempt that may have committed, on a node's clock.
  * With `is_held`, the receiver holds the receipt of each attempt since then.
+ * `needs_force` belongs to a refusal, as in `StoredSend`.
  * `marks` names the starts of nodes that have attempted the send, and may have crashed.
  *
  * | The send | `turn` | `due` | `stuck_at` |
@@ -202,6 +203,7 @@ CREATE TABLE ${schema}.entity_sends (
   stuck_by text,
   marks text[],
   is_held boolean,
+  needs_force boolean,
   PRIMARY KEY (lane, number)
 );
 CREATE INDEX entity_sends_ready ON ${schema}.entity_sends (entity, turn) WHERE turn IS NOT NULL;

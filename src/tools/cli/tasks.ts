@@ -163,7 +163,7 @@ export const tasks: Command = {
     'NODE may be any Beamish node of the cluster. The key of a singleton is its name.',
     'TASK may be left out if the key has only one task that has not ended.',
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
-    'retry ENTITY --all refuses a run that is stuck at a cancelled call, because that call may have committed.',
+    'retry refuses a call or send that may have committed, unless you add --committed or --force.',
     'rerun repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has run. A cancelled run needs --force. So does a step that could have its effect twice, in that run or in another run of the same task and key.',
     'rerun ENTITY --all never forces: it lists the runs that need --force. It skips cancelled runs, and exits with 1 if one of the others cannot be rerun.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
