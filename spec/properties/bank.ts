@@ -3,8 +3,10 @@
  * restores, and each retry and rerun that needs no `force`. No money may appear or vanish, each outside effect has one
  * idempotency key, and no receipt is held at the end.
  */
-import { entity, hosts, memory, type Node, type Storage, states } from '../../src/index.ts';
-import { assert, names, type Property, randomOf, simulate } from './common.ts';
+import { entity, hosts, type ListedTask, type Node, ReplyError, type Storage } from '../../src/index.ts';
+import { withAbilities } from '../../src/storage/abilities.ts';
+import { BankDatabase } from './bank-database.ts';
+import { assert, names, randomOf, simulate } from './common.ts';
 
 // biome-ignore lint/suspicious/noExplicitAny: the bodies take what the bank gives them
 type Any = any;
@@ -99,6 +101,14 @@ export function bankOf(service: Service) {
       byChild: (to: string, id: string, amount: number) => void move.start('clear', to, id, amount),
       cancel: () => void move.cancel(),
       deposit: credit,
+      // A send of this method may get stuck. It causes no letter, because after a restore it may fare otherwise.
+      async wire(_id: string, amount: number) {
+        if (service.loses()) throw new ReplyError('the account is frozen');
+        if (service.loses()) throw new Error('the method has failed before its commit');
+        self.state.balance += amount;
+        await self.save();
+        if (service.loses()) throw new Error('the method has failed after its commit');
+      },
       clear: (id: string, amount: number) => clear.run(id, amount),
       balance: () => self.state.balance,
     };
@@ -106,15 +116,22 @@ export function bankOf(service: Service) {
   return { Account, Letter, Plan, entities: [Account, Letter, Plan] };
 }
 
+/** Only `wire` commits without an answer. Any other message that needs force stays stuck, and fails the bank. */
+const retry = (row: ListedTask): Promise<unknown> =>
+  row
+    .retry()
+    .catch(({ code }) => code === 'RetryNeedsForce' && row.step === 'wire' && row.retry({ committed: true }));
+
 /** Does what the tools offer without `force`. */
 export async function operate(node: Node, entities: readonly Any[]): Promise<void> {
   for (const one of entities) {
-    for (const row of await node.tasks(one, { status: 'stuck' })) await row.retry().catch(() => {});
+    for (const row of await node.tasks(one, { status: 'stuck' })) await retry(row).catch(() => {});
     for (const row of await node.tasks(one, { status: 'failed' })) await row.rerun().catch(() => {});
   }
 }
 
-export const bankBalances: Property = async (seed) => {
+/** @param hasSql - without it, the storage is no arbiter either, like `local()` */
+export async function bankBalances(seed: number, hasSql = true): Promise<void> {
   using cluster = simulate(seed, { record: false });
   const random = randomOf(seed, 'bank');
   const pick = <T>(all: readonly T[]): T => all[random.between(0, all.length - 1)]!;
@@ -122,7 +139,8 @@ export const bankBalances: Property = async (seed) => {
   service.loses = () => random.chance(1 / 3);
   const { Account, Plan, entities } = bankOf(service);
   const all = names(2);
-  let [disk, backup] = [memory(), undefined as Storage | undefined];
+  let database = new BankDatabase(() => cluster.clock.wallMs());
+  let backup: BankDatabase | undefined;
   let nodes: Node[] = [];
   /** The power fails just after so many further writes. */
   let writesLeft = Infinity;
@@ -131,18 +149,22 @@ export const bankBalances: Property = async (seed) => {
   const crashAll = (): void => {
     for (const { name } of nodes.splice(0)) cluster.crash(name);
   };
+  const afterWrite = async (): Promise<void> => {
+    if (--writesLeft !== 0) return;
+    crashAll();
+    await new Promise(() => {});
+  };
   const startAll = async (): Promise<void> => {
-    const real = disk;
+    const real = database.states;
     const storage: Storage = {
       ...real,
       async save(key, value: Any, ...rest) {
         await real.save(key, value, ...rest);
         keys.add(key);
-        if (--writesLeft !== 0) return;
-        crashAll();
-        await new Promise(() => {});
+        await afterWrite();
       },
     };
+    if (hasSql) withAbilities(storage, { arbiter: database.arbiter(afterWrite) });
     writesLeft = Infinity;
     const options = { entities, storage, discovery: hosts(all), log: 'silent' } as const;
     nodes = await Promise.all(all.map((name) => cluster.start(name, options)));
@@ -162,15 +184,19 @@ export const bankBalances: Property = async (seed) => {
         pick(['byOutbox', 'byCall', 'byChild', 'cancel']),
       ];
       attempt(from[way](pick(ACCOUNTS), `t${transfers++}`, random.between(1, 50)));
+      if (hasSql && random.chance(1 / 3))
+        database.pay(
+          `account/${pick(ACCOUNTS)}`,
+          pick(['deposit', 'wire']),
+          `t${transfers++}`,
+          random.between(1, 50),
+        );
       if (random.chance(1 / 12)) attempt(client(Plan('1')).cancel());
       await cluster.advance(pick([0, 1, 3, 200, 3_000]));
     }
     crashAll();
-    if (backup !== undefined && random.chance(1 / 3)) [disk, backup] = [backup, undefined];
-    else if (random.chance(1 / 2)) {
-      backup = memory();
-      await cluster.run(states(disk).copy(backup));
-    }
+    if (backup !== undefined && random.chance(1 / 3)) [database, backup] = [backup, undefined];
+    else if (random.chance(1 / 2)) backup = await cluster.run(database.backup());
     await cluster.advance(pick([1_000, 3 * DAY]));
     await startAll();
     await cluster.run(operate(nodes[0]!, entities));
@@ -191,8 +217,13 @@ export const bankBalances: Property = async (seed) => {
   );
   const open = await cluster.run(nodes[0]!.tasks(Account));
   assert(open.length === 0, () => `work is left: ${JSON.stringify(open)}`);
+  const { sends, paid } = database;
+  assert(sends.size === 0, () => `sends from SQL are left: ${JSON.stringify([...sends.values()])}`);
   const total = balances.reduce((sum, one) => sum + one);
-  assert(total === ACCOUNTS.length * OPENING, () => `the accounts have ${balances}`);
+  assert(
+    total === ACCOUNTS.length * OPENING + paid,
+    () => `the accounts have ${balances}, and SQL has paid ${paid}`,
+  );
   assert(service.repeated.length === 0, () => `these had several idempotency keys: ${service.repeated}`);
   const { bills, billsAtCancel } = await cluster.run<Any>(client(Plan('1')).look());
   // A sleep that has ended before the cancellation may still bill.
@@ -203,7 +234,7 @@ export const bankBalances: Property = async (seed) => {
   const plans = await cluster.run(nodes[0]!.tasks(Plan));
   assert(billsAtCancel < 0 || plans.length === 0, () => 'a cancelled subscription goes on');
   for (const key of keys) {
-    const { state }: Any = await disk.open(key);
+    const { state }: Any = await database.states.open(key);
     assert(state?.asksMs === undefined && state?.kept === undefined, () => `${key} holds receipts`);
   }
-};
+}
