@@ -109,6 +109,44 @@ describe('a shield that begins at an error', () => {
       return c.scope('undo', () => c.scope('inner', undo, { timeout: 3_100 }), shieldFor(3_200));
     }),
   );
+  const pollUntilReleased = (poll: (c: Any) => Promise<unknown>) => (c: Any) => {
+    let isReleased = false;
+    const loop = async () => {
+      while (!isReleased) await poll(c);
+    };
+    const undone = saga(room)(c).then(() => {
+      isReleased = true;
+    });
+    return Promise.all([loop(), undone]);
+  };
+  it.each<[string, (c: Any) => Promise<unknown>]>([
+    ['steps', (c) => c.work('poll', SECOND)],
+    ['calls', (c) => c.supplier().order(SECOND)],
+    ['scopes', (c) => c.scope('round', () => c.work('poll', SECOND), SHIELD)],
+    ['steps and empty sleeps', (c) => c.work('poll', SECOND).then(() => c.sleep('none', 0))],
+  ])('begins although a branch loops over %s until it has ended', async (_, poll) => {
+    const { story } = await play(pollUntilReleased(poll), { crash: MINUTE });
+    expect(story.replaceAll('poll ', '')).toBe('room release done');
+  });
+  const rooms = (count: number) => async (c: Any) => {
+    for (let n = 0; n < count; n += 1) await c.work('room', 2 * SECOND);
+  };
+  const slowly = (c: Any) => {
+    const refund = ({ attempt }: Any) => attempt > 7 || Promise.reject(new Error('503'));
+    return c.scope('undo', () => c.step('refund', refund).then(() => c.work('release', 9 * SECOND)), SHIELD);
+  };
+  it.each<Faults>([{}, { crash: MINUTE }, { crash: 4 * MINUTE }])(
+    'lets a long branch book 100 rooms, and none during or after the cleanup, with the faults %j',
+    async (faults) =>
+      expect((await play(saga(rooms(150), undefined, slowly), faults)).story).toBe(
+        `${'room '.repeat(100)}release done`,
+      ),
+  );
+  check(
+    'waits for any number of short branches',
+    `${'quote '.repeat(120)}${'room '.repeat(120)}release done`,
+    saga((c) => Promise.all(Array.from({ length: 120 }, () => chain(c)))),
+  );
   check(
     'lets a step go first that a deploy has inserted',
     'added room release done',

@@ -101,6 +101,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #strict: BodyChecks | undefined;
   /** Set while the running branch follows an error of a step, update or scope: `given` at that error. */
   #errorGiven: number | undefined;
+  /** For the next call of the running branch: see `Pending`. */
+  #besideCompensation = 0;
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
 
@@ -282,7 +284,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   /** A branch follows its error through its next steps and scopes, until the steps beside that error end. */
-  #resumeBranch({ errorGiven }: Pending): void {
+  #resumeBranch({ errorGiven, besideCompensation }: Pending): void {
+    this.#besideCompensation = this.scopes?.compensations.size ? besideCompensation + 1 : 0;
     const hasSibling = errorGiven !== undefined && this.#oldestGiven <= errorGiven;
     this.#errorGiven = hasSibling ? errorGiven : undefined;
   }
@@ -490,12 +493,14 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.scopes ??= new Scopes();
     const pending = new Pending(record.given, this.scopes.current?.pending, this.#run.head.rules);
     pending.errorGiven = this.#errorGiven;
+    pending.besideCompensation = this.#besideCompensation;
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
     this.scopes.enter(record, pending, (scope) => {
       scope.awaitsSiblings =
         record.isShield === true && this.#errorGiven !== undefined && this.#withAttempts.size > 0;
+      if (scope.awaitsSiblings) scope.tree.compensations.add(scope);
       void this.#runInScope(scope, run);
     });
     return pending.promise;
@@ -524,6 +529,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
     const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan, this.#run.head.rules);
+    wait.besideCompensation = this.#besideCompensation;
     this.waits.set(step.index, wait);
     this.scopes?.addWait(wait);
     if (hasAttempts(plan.kind)) {

@@ -3,8 +3,12 @@
  * a `Promise.all`, the steps beside the failed one are still under way, and could book what the compensation
  * releases. So the steps and calls of a compensation are held until the run has no such *sibling*.
  *
- * A child or a wait may last for months, and is no sibling. Nothing here is stored, and nothing changes what
- * the body gets: each process finds the compensations in its replay.
+ * A child or a wait may last for months, and is no sibling. And a branch may poll until the compensation has
+ * ended. So a branch that has gone on for long beside a compensation is *late*, and takes the second place:
+ * its next step is held while a compensation has steps. If the run ends meanwhile, that step never begins.
+ *
+ * Nothing here is stored, and nothing changes what the body gets: each process finds the compensations and
+ * the late branches in its replay.
  */
 import type { StepRecord } from '../../storage/stored-tasks.ts';
 import type { Attempts } from './attempts.ts';
@@ -13,7 +17,11 @@ import { hasUnknownOutcome } from './cancelled-steps.ts';
 import type { Run } from './run.ts';
 import { cancellerOf } from './scope-machine.ts';
 import type { Scope } from './scopes.ts';
-import { awaitsChild, hasAttempts } from './step-machine.ts';
+import type { Delay } from './shield-timeouts.ts';
+import { awaitsChild, hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
+
+/** A branch is late once it has got this many results beside an open compensation. */
+const LATE_RESULTS = 100;
 
 export class Compensations {
   readonly #run: Run;
@@ -21,6 +29,8 @@ export class Compensations {
   readonly #attempts: Attempts;
   /** The held steps by their index, each with its compensation. */
   readonly #held = new Map<number, Scope>();
+  /** The indexes of the held steps of late branches. */
+  readonly #late = new Set<number>();
   /** The siblings that the last search has found. They spare most commit points a search. */
   #siblings: number[] = [];
 
@@ -30,26 +40,44 @@ export class Compensations {
     this.#attempts = attempts;
   }
 
-  /**
-   * Holds a step that is due until `release`, if it must wait. Then returns the index of its compensation.
-   * Call this only during a commit.
-   */
-  hold(step: StepRecord): number | undefined {
+  /** Holds a step that is due until `release`, if it must wait. Call this only during a commit. */
+  hold(step: StepRecord): Delay | undefined {
     // The siblings of a step that a deploy has inserted wait for that step.
-    const compensation = step.isInserted ? undefined : this.#waitingAround(step.index);
-    if (compensation === undefined) return undefined;
-    this.#held.set(step.index, compensation);
+    if (step.isInserted) return undefined;
+    const compensation = this.#waitingAround(step.index);
+    if (compensation !== undefined) this.#held.set(step.index, compensation);
+    else if (this.#isLate(step)) this.#late.add(step.index);
+    else return undefined;
     this.#attempts.held.postponeIfNew(step);
-    return compensation.record.index;
+    return compensation === undefined ? 'queue' : { compensationIndex: compensation.record.index };
+  }
+
+  /** A step that may have begun must end before a compensation, however late its branch is. */
+  #isLate(step: StepRecord): boolean {
+    if (this.#body.waits.get(step.index)!.besideCompensation < LATE_RESULTS) return false;
+    const isInterrupted = mayBeInterrupted(step) && !this.#attempts.held.isNew(step);
+    return step.failures === undefined && !mayHaveChild(step) && !isInterrupted;
   }
 
   /** Returns the indexes of the held steps that may begin now. */
   release(): number[] {
     // A branch may begin another step when it gets its result.
-    if (this.#held.size === 0 || this.#body.canGoOn || this.#hasSiblings()) return [];
+    if (this.#held.size + this.#late.size === 0 || this.#body.canGoOn) return [];
+    if (this.#held.size === 0) return this.#releaseLate();
+    if (this.#hasSiblings()) return [];
     const indexes = [...this.#held.keys()];
     for (const compensation of this.#held.values()) compensation.awaitsSiblings = false;
     this.#held.clear();
+    return indexes;
+  }
+
+  #releaseLate(): number[] {
+    const { scopes, waits } = this.#body;
+    for (const { record } of scopes!.compensations)
+      if (this.#run.openStepsIn(record.index).some(({ index }) => this.#isUnderWay(index))) return [];
+    const indexes = [...this.#late].filter((index) => waits.has(index));
+    for (const index of indexes) waits.get(index)!.besideCompensation = 0;
+    this.#late.clear();
     return indexes;
   }
 
@@ -69,10 +97,14 @@ export class Compensations {
   }
 
   #isSibling(index: number): boolean {
+    return this.#isUnderWay(index) && this.#waitingAround(index) === undefined;
+  }
+
+  #isUnderWay(index: number): boolean {
     const run = this.#run;
     const step = run.steps[index]!;
     if (step.end !== undefined || !hasAttempts(step.kind) || !this.#body.waits.has(index)) return false;
-    if ((awaitsChild(step) && step.hadChild) || this.#waitingAround(index) !== undefined) return false;
+    if ((awaitsChild(step) && step.hadChild) || this.#late.has(index)) return false;
     const by = cancellerOf(run, step);
     // Any other cancelled step has stopped, and throws only after the shield.
     return by === undefined || this.#attempts.open.has(index) || hasUnknownOutcome(run, step, by);

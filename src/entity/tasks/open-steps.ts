@@ -193,9 +193,9 @@ export class OpenSteps {
   }
 
   #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
-    const compensationIndex = this.#compensations?.hold(step);
-    if (compensationIndex !== undefined) {
-      this.#shieldTimeouts!.delay(step, { compensationIndex });
+    const delay = this.#compensations?.hold(step);
+    if (delay !== undefined) {
+      this.#shieldTimeouts!.delay(step, delay);
       return;
     }
     this.#attempt(step, plan);

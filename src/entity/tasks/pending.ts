@@ -54,6 +54,8 @@ export class Pending {
   lostIn: readonly Pending[] | undefined;
   /** Set if the branch that makes this call has got an error: how many results the body had with that. */
   errorGiven: number | undefined;
+  /** How many results in a row the branch that makes this call has got while a compensation was open. */
+  besideCompensation = 0;
   resolve!: (value: unknown) => void;
   #reject!: (error: unknown) => void;
 

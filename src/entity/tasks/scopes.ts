@@ -132,6 +132,8 @@ function hasUnawaitedWork(scope: Scope, returned: Scope): boolean {
 export class Scopes {
   /** The scopes that have not left, by the index of their record. */
   readonly open = new Map<number, Scope>();
+  /** Those of them that are compensations (`compensations.ts`). */
+  readonly compensations = new Set<Scope>();
   /** The scopes whose phase has changed, or whose parked steps may be ready. Each commit empties this set. */
   readonly changed = new Set<Scope>();
   /**
@@ -300,6 +302,7 @@ export class Scopes {
     this.#setMustFinish(scope, false);
     this.#noteBranch(scope.pending);
     this.open.delete(scope.record.index);
+    this.compensations.delete(scope);
     this.changed.add(scope);
     // A passed scope may still have waits, which the outer scope must find.
     if (scope.waitCount === 0) scope.outer?.inner.delete(scope);

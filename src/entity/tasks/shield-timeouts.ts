@@ -11,7 +11,7 @@ import { isCancelled, isShielded, scopeAround, timeoutOf } from './scope-machine
 import { awaitsChild, hasAttempts, isFailing, phaseOf } from './step-machine.ts';
 
 /** A queue, or a compensation that waits for its siblings. */
-type Delay = 'queue' | { readonly compensationIndex: number };
+export type Delay = 'queue' | { readonly compensationIndex: number };
 
 /** Siblings hold up a whole compensation with the scopes inside, and may belong to a shield further out. */
 function restartsBy(delay: Delay | undefined, scope: StepRecord): boolean {
