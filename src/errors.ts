@@ -282,7 +282,15 @@ export class ReplyError extends BeamishError {
     super(message, options);
     this.code = options.code ?? 'ReplyError';
     this.data = options.data;
+    onNewReplyError?.();
   }
+}
+
+let onNewReplyError: (() => void) | undefined;
+
+/** For tasks, which cannot see that a body throws and catches an error, but only that it makes one. */
+export function watchReplyErrors(listener: () => void): void {
+  onNewReplyError = listener;
 }
 
 /**

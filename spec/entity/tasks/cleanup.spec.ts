@@ -80,6 +80,15 @@ describe('a shield that begins at an error', () => {
       }),
     ),
   );
+  class TooDear extends ReplyError {}
+  const checkQuote = async (c: Any) => {
+    await c.work('quote', SECOND);
+    throw new TooDear('the flight is too dear');
+  };
+  check("waits after the body's own ReplyError", 'quote room release done', saga(room, checkQuote));
+  check('waits after such an error and a crash', 'quote room release done', saga(room, checkQuote), {
+    crash: 5 * SECOND,
+  });
   check(
     'does not wait for a sleep or a child',
     'release undo-slow done',

@@ -31,7 +31,7 @@ import {
   show,
   wrongOption,
 } from '../../checks.ts';
-import { stackOf } from '../../errors.ts';
+import { stackOf, watchReplyErrors } from '../../errors.ts';
 import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
@@ -75,6 +75,14 @@ const FOREIGN_AWAIT =
 
 /** As an `Origin`, a body marks its code across `await`s: `run` enters it, and `isCurrent` says who calls. */
 export class Body extends TaskBodyScope implements RejectionOwner {
+  static {
+    watchReplyErrors(() => {
+      const body = currentOrigin();
+      // A replay runs no update, so only the recorded error of an update may count.
+      if (body instanceof Body && !body.isUpdating) body.#errorGiven = body.#order.given;
+    });
+  }
+
   /** The waits that have not got their result, by the index of their step. */
   readonly waits = new Map<number, Wait>();
   /** The first broken rule. From then on, the body gets no results. `close` sets it too, for that effect. */
@@ -99,7 +107,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #updates: Updates;
   readonly #unawaited = new UnawaitedSteps();
   readonly #strict: BodyChecks | undefined;
-  /** Set while the running branch follows an error of a step, update or scope: `given` at that error. */
+  /**
+   * Set while the running branch follows its own `ReplyError`, or an error of a step, update or scope:
+   * `given` at that error.
+   */
   #errorGiven: number | undefined;
   /** For the next call of the running branch: see `Pending`. */
   #besideCompensation = 0;
@@ -357,7 +368,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #standInFor(label: string, unstored: Unstored): object {
     return standIn(unstored, (field) => {
       const part = field === undefined ? 'as a whole' : `for its field ${show(field)}`;
-      const text = `the run uses the result of "${label}" ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, and repeat it with \`beamish tasks retry --force\`: ${unstored.why}`;
+      const text = `the run uses the result of "${label}" ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, and repeat it with \`beamish tasks retry --force\`. The step has had its effect, so only \`beamish tasks cancel --force\` gives up the run before that: ${unstored.why}`;
       const error = new TypeError(text);
       const user = currentOrigin();
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its

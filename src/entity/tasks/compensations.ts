@@ -1,7 +1,8 @@
 /**
- * Lets cleanup come last. A *compensation* is a shield that a branch has begun after a step's error. After
- * a `Promise.all`, the steps beside the failed one are still under way, and could book what the compensation
- * releases. So the steps and calls of a compensation are held until the run has no such *sibling*.
+ * Lets cleanup come last. A *compensation* is a shield that a branch has begun after a step's error, or
+ * after its own `ReplyError`. After a `Promise.all`, the steps of the other branches are still under way, and
+ * could book what the compensation releases. So the steps and calls of a compensation are held until the run
+ * has no such *sibling*.
  *
  * A child or a wait may last for months, and is no sibling. And a branch may poll until the compensation has
  * ended. So a branch that has gone on for long beside a compensation is *late*, and takes the second place:

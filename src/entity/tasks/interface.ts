@@ -131,8 +131,9 @@ export interface ScopeOptions {
   /**
    * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
    * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation.
-   * If the body begins a shield at the error of a step, its steps and calls first wait for the other steps
-   * and calls of the run. @default false
+   * If the body begins a shield at the error of a step, or at its own `ReplyError`, the shield's steps and
+   * calls first wait for the other steps and calls of the run. A branch that has got 100 results meanwhile
+   * pauses instead, while the shield has steps. @default false
    */
   readonly shield?: boolean | undefined;
 }
@@ -207,7 +208,8 @@ export interface TaskContext<State> {
    * A child that is stuck keeps its parent waiting. A parent checks that its children still exist after an
    * hour, and then at least daily. The parent is stuck if a child is gone, or cannot deliver its result. A
    * call is stuck if its run would be queued behind one that waits for it, or if its method has called
-   * `self.save()` and then failed. A run does not end before it knows whether its calls have committed.
+   * `self.save()` and then thrown, even a `ReplyError`. A run does not end before it knows whether its calls
+   * have committed.
    *
    * A call that gives up with `onExhausted: 'throw'` first asks its receiver. If the call has committed after
    * all, it returns the result. So a `StepFailedError` means that the method has not committed, or that its
