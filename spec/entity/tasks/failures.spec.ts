@@ -255,19 +255,26 @@ describe('a result that cannot be stored', () => {
     expect([count, job.done.length, (await job.look()).status]).toEqual([2, 12, 'done']);
   });
 
-  it('lets a cancellation end the run that is stuck at it, and its step does not run again', async () => {
+  it('keeps a cancelled run stuck until its code can compensate the step', async () => {
     let count = 0;
-    using job = await world(async ({ step, effect }) => {
-      try {
-        return (await step('read', () => ++count && new Rows())).count;
-      } finally {
-        await step('undo', effect('undo'));
-      }
-    });
+    const saga =
+      (field: string): Program =>
+      async ({ step, sleep, effect }) => {
+        const charged = (await step('charge', () => ++count && new QueryResult()))[field];
+        await sleep('rest', MINUTE).catch(() => charged && step('refund', effect('refund')));
+      };
+    using job = await world(saga('parse'));
     await expect(job.call('result')).rejects.toThrow('is stuck');
     await job.call('cancel');
     await job.advance(SECOND);
-    expect([count, job.done, (await job.look()).status]).toEqual([1, ['undo'], 'failed']);
+    expect(await job.look()).toMatchObject({
+      status: 'stuck',
+      error: expect.stringContaining('beamish tasks cancel --force'),
+    });
+    await job.deploy(saga('rows'));
+    await job.look();
+    await job.advance(SECOND);
+    expect([count, job.done, (await job.look()).status]).toEqual([1, ['refund'], 'done']);
   });
 
   it('is not repeated by the retry of a run that is stuck before it for another reason', async () => {
