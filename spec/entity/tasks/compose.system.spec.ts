@@ -308,8 +308,9 @@ describe('call()', () => {
     });
     const Parent = parentOf(({ call }) => call('work', Child('1')).run());
     await using w = await world([Parent], [Child]);
-    expect(await w.run(w.client(Parent('1')).run())).toMatchObject({ message: 'no' });
-    await w.cluster.advance(1_000);
+    expect(await w.run(w.client(Parent('1')).run())).toMatchObject({
+      message: expect.stringMatching(/is stuck.*retry --committed/),
+    });
     expect(await w.run(w.client(Child('1')).status())).toBe('failed');
   });
 

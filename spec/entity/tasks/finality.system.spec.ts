@@ -167,6 +167,15 @@ describe('a call whose method has committed without an answer', () => {
     );
   });
 
+  it('is stuck if its method has then thrown a ReplyError, which the body would compensate', async () => {
+    const refused = (options?: object) => (c: Any) => c.tell(c.supplier(options).refuseLate());
+    const { story, lines } = await play(refused());
+    expect(story).toBe('stuck');
+    expect(lines).toContainEqual(expect.stringMatching(/has saved, and then refused: closed/));
+    expect((await play(refused(ONCE))).story).toBe('stuck');
+    expect((await play(refused(), { confirm: HOUR })).story).toBe('ok done');
+  });
+
   it('tells the operator how to go on', async () => {
     const { story, lines } = await play((c) => c.tell(c.supplier().crashLate()));
     expect(story).toBe('stuck');

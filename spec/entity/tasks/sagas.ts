@@ -82,6 +82,11 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
       ship: (ms: number) => ship.run(ms),
       order: (ms: number) => w.pause(ms).then(() => ++self.state.orders),
       crash: () => Promise.reject(new Error('bug')),
+      async refuseLate() {
+        self.state.orders++;
+        await self.save();
+        throw new ReplyError('closed', { code: 'CLOSED' });
+      },
       async crashLate() {
         self.state.orders++;
         await self.save();

@@ -283,9 +283,12 @@ export class Call implements MethodCall {
   thrown(error: unknown): undefined {
     const keyed = this.#keyed;
     const { parts } = this.#owner;
-    // The retry of a refused send has a new idempotency key, and would repeat what the method has saved.
-    if (error instanceof ReplyError && keyed?.hasBegun && this.#sender === 'outbox')
-      return this.thrown(new Error(`the method has saved, and then refused: ${error.message}`));
+    // A sender takes a refusal for a call without effect: a parent would refund it, and a retry repeat it.
+    if (error instanceof ReplyError && keyed?.hasBegun && this.#sender !== undefined) {
+      this.#cancelCommittedRun();
+      const text = `the method has saved, and then refused: ${error.message}. For a task or an outbox, refuse before self.save(), or return the refusal as a value`;
+      return this.thrown(new Error(text));
+    }
     const isAnswer = error instanceof ReplyError;
     // `TaskBusy` tells a client to try again, so that refusal gets no receipt. But a send or a `call()` is
     // never tried again after a refusal, and a late duplicate of it must start no run.
@@ -300,7 +303,6 @@ export class Call implements MethodCall {
       keyed.isAnswered = true;
       this.#owner.unanswered.end(keyed.id);
     }
-    if (isAnswer && this.#sender === 'parent') this.#cancelCommittedRun();
     this.#noteGateReached();
     const hasCaller = this.#takeCaller().from !== undefined;
     parts.gate.pass(this.#output({ error }));
@@ -309,13 +311,13 @@ export class Call implements MethodCall {
     return undefined;
   }
 
-  /** Cancels a child that `self.save()` has committed before the method threw. The parent gets the error. */
+  /** Cancels a child that `self.save()` has committed before the method refused. */
   #cancelCommittedRun(): void {
     const callId = this.#run?.callId;
     const { parts } = this.#owner;
     if (callId === undefined || this.#run!.isUndone || parts.gate.phase === 'failed') return;
-    // If the error is lost, the parent repeats its call, finds this run, and waits for its outcome.
-    const isAwaited = true;
+    // The child's cancellation would reach the parent as an error, like the refusal.
+    const isAwaited = false;
     parts.callers.find(callId)?.owner.cancelRunOf(callId, isAwaited);
     parts.transaction.commit();
   }
