@@ -86,6 +86,24 @@ describe('after a restore, a charge has the same idempotency key', () => {
       },
     ],
     [
+      'the delayed alarm of an update',
+      (self, pay) => {
+        self.onAlarm(() => pay.start());
+        return later(self, ({ update }) => update('due', () => void self.alarm({ in: MINUTE })));
+      },
+    ],
+    [
+      'the delayed alarm of an alarm of the same name',
+      (self, pay) => {
+        self.onAlarm(() => {
+          if (self.state.isReminded) return pay.start();
+          self.state.isReminded = true;
+          return self.alarm({ in: MINUTE });
+        });
+        return { go: () => self.alarm({ in: HOUR }) };
+      },
+    ],
+    [
       'the alarm of an alarm',
       (self, pay) => {
         self.onAlarm((name: string) => (name === 'pay' ? pay.start() : self.alarm(PAST, 'pay')));
@@ -141,6 +159,37 @@ describe('new work has a new idempotency key', () => {
       await w.cluster.advance(MINUTE);
     }
     expect(new Set(w.keys).size).toBe(3);
+  });
+
+  it.each<[string, (self: Any) => unknown]>([
+    ['a delay', (self) => self.alarm({ in: 20 * MINUTE })],
+    ['a time', (self) => self.alarm(Date.now() + 20 * MINUTE)],
+    ['a schedule', (self) => self.alarm({ cron: '*/20 * * * *' })],
+  ])('if the handler of a delayed alarm goes on with %s', async (_, setNext) => {
+    await using w = await world((self, pay) => {
+      self.onAlarm(() => pay.start() && setNext(self));
+      return later(self, ({ update }) => update('due', () => void self.alarm({ in: MINUTE })));
+    });
+    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.advance(2 * HOUR + 10 * MINUTE);
+    expect([w.keys.length, new Set(w.keys).size]).toEqual([4, 4]);
+  });
+
+  it('if the setup plans the next time of a delayed alarm that is overdue', async () => {
+    let hasInterval = false;
+    await using w = await world((self, pay) => {
+      self.onAlarm(() => pay.start());
+      if (hasInterval) self.alarm({ in: HOUR });
+      return later(self, ({ update }) => update('due', () => void self.alarm({ in: HOUR })));
+    });
+    await w.cluster.run(((await w.start()).client(w.Shop('1')) as Any).go());
+    await w.cluster.advance(90 * MINUTE);
+    await w.cluster.stop('a@a.sim');
+    await w.cluster.advance(HOUR);
+    hasInterval = true;
+    await w.start();
+    await w.cluster.advance(90 * MINUTE);
+    expect([w.keys.length, new Set(w.keys).size]).toEqual([2, 2]);
   });
 
   it('if each update of a run sets an alarm to the same time', async () => {

@@ -13,6 +13,12 @@ export type AlarmTime = number | { readonly delayEndsMs: number } | Schedule;
 export const isSchedule = (at: AlarmTime | undefined): at is Schedule =>
   typeof at === 'object' && 'cron' in at;
 
+/**
+ * Begins the id of an alarm that a handler with a cause has set with a delay. After a restore, that handler
+ * runs at another time, so the id alone must name the alarm, and fires only once.
+ */
+const DELAYED = '~';
+
 export interface AlarmsOwner {
   readonly clock: Clock;
   /** Called when an alarm is due. Its handler must run between `begin` and `done`. */
@@ -41,6 +47,8 @@ export class Alarms {
   readonly #ids = new Map<string, string>();
   /** The alarm whose handler runs. */
   #ringing: string | undefined;
+  /** The id of the last alarm that has rung, if that id begins with `DELAYED`. */
+  #usedId: string | undefined;
   #timer: TimerHandle | undefined;
 
   constructor(owner: AlarmsOwner) {
@@ -60,7 +68,12 @@ export class Alarms {
   /** Names this one time of the alarm. Undefined if it has no id, as when 0.3.0 has set it. */
   causeOf(name: string): string | undefined {
     const id = this.#ids.get(name);
-    return id && `${id} ${this.timeOf(name)}`;
+    return this.#delayedId(name) ?? (id && `${id} ${this.timeOf(name)}`);
+  }
+
+  #delayedId(name: string): string | undefined {
+    const id = this.#ids.get(name);
+    return id?.startsWith(DELAYED) ? id : undefined;
   }
 
   renewId(name: string, id = this.#owner.newId()): void {
@@ -135,6 +148,8 @@ export class Alarms {
     const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
     const lastMs = this.timeOf(name) ?? Number.POSITIVE_INFINITY;
     if (atMs === undefined) this.#ids.delete(name);
+    else if (id !== undefined && typeof at === 'object' && !isSchedule(at)) this.renewId(name, DELAYED + id);
+    else if (id !== undefined && this.#delayedId(name) !== undefined) this.renewId(name, id);
     else if (atMs < lastMs || (atMs === lastMs && name === this.#ringing)) this.renewId(name, id);
     if (!isNext) this.#due.delete(name);
     if (atMs === undefined) this.#next.delete(name);
@@ -152,6 +167,7 @@ export class Alarms {
       this.#due.set(name, atMs);
     }
     this.#ringing = name;
+    this.#usedId = this.#delayedId(name);
     this.attempted = name;
     return true;
   }
@@ -163,7 +179,7 @@ export class Alarms {
     if (nextMs === undefined) this.#schedules.delete(name);
     else this.#next.set(name, nextMs);
     if (!this.#next.has(name)) this.#ids.delete(name);
-    else if (!this.#ids.has(name)) this.renewId(name);
+    else if (!this.#ids.has(name) || this.#ids.get(name) === this.#usedId) this.renewId(name);
     this.#ringing = undefined;
     this.#due.delete(name);
     this.restart();
