@@ -294,6 +294,21 @@ describe('call()', () => {
     expect(paid.count).toBe(1);
   });
 
+  it('gets the result of a child that has returned, and is cancelled while it closes', async () => {
+    const Child = entity('child', { state: {} }, (self) => {
+      const work = self.task('work', ({ scope, sleep, step }) => {
+        void scope('tidy', () => sleep('tidy', 5_000), { shield: true });
+        return Promise.race([sleep('limit', HOUR), step('ship', () => 'shipped')]);
+      });
+      return { run: () => work.run() };
+    });
+    const Parent = parentOf(({ call, scope }) =>
+      scope('express', () => call('work', Child('1')).run(), { timeout: 2_000 }),
+    );
+    await using w = await world([Parent], [Child]);
+    expect(await w.run(w.client(Parent('1')).run())).toBe('shipped');
+  });
+
   it('cancels a child that its method has committed before it refuses', async () => {
     const Child = entity('child', { state: {} }, (self) => {
       const work = self.task('work', ({ sleep }) => sleep('work', HOUR));

@@ -168,7 +168,8 @@ export class CancelledSteps {
     }
     this.#toCheck.clear();
     if (size === 0 || size < waits.size) return;
-    if (this.#run.cancelPhase === 'requested') this.#throwInRun();
+    // The body of a closing run has its outcome, which a cancellation must not take from its parent.
+    if (this.#run.cancelPhase === 'requested' && !this.#run.head.isClosing) this.#throwInRun();
     else this.#throwAtEnd();
   }
 
