@@ -1,7 +1,7 @@
 /**
  * The database of the bank: the states, the arbiter, the table of the sends from SQL, and one row of the app
- * itself. It does in memory what `src/storage/postgres/functions/sends.ts` does, because `pglite()` is too slow
- * for many seeds. So all code that runs on a host is the product's own.
+ * itself. It does in memory what `src/storage/postgres/functions/sends.ts` does, because `pglite()` is too
+ * slow for many seeds. So all code that runs on a host is the product's own.
  */
 import { memory, states } from '../../src/index.ts';
 import { addressOf } from '../../src/process/index.ts';
@@ -32,6 +32,8 @@ export class BankDatabase {
   paid = 0;
   /** By number, in that order. */
   sends = new Map<number, Row>();
+  /** While this is set, each statement with an outcome fails, so a send that has committed keeps its row. */
+  refusesOutcomes = false;
   readonly #hosts = new ArbiterTable();
   readonly #wallMs: () => number;
   #numbers = 0;
@@ -84,6 +86,7 @@ export class BankDatabase {
     const failed = (): Row[] => this.#heads().filter(({ failures }) => failures);
     return {
       take: async (take) => {
+        if (this.refusesOutcomes && take.outcomes.length > 0) throw new Error('lock timeout');
         const sends = this.#take(take, run());
         if (sends.length + take.outcomes.length + take.marks.length > 0) await afterWrite();
         return { sends, after: undefined };

@@ -1,7 +1,7 @@
 /**
- * A bank whose transfers go by outbox, `call()`, children and SQL, through crashes, cancellations, outages of days, whole
- * restores, and each retry and rerun that needs no `force`. No money may appear or vanish, each outside effect has one
- * idempotency key, and no receipt is held at the end.
+ * A bank whose transfers go by outbox, `call()`, children and SQL, through crashes, cancellations, outages of
+ * days, whole restores, and each retry and rerun that needs no `force`. No money may appear or vanish, each
+ * outside effect has one idempotency key, and no receipt is held at the end.
  */
 import { entity, hosts, type ListedTask, type Node, ReplyError, type Storage } from '../../src/index.ts';
 import { withAbilities } from '../../src/storage/abilities.ts';
@@ -101,7 +101,7 @@ export function bankOf(service: Service) {
       byChild: (to: string, id: string, amount: number) => void move.start('clear', to, id, amount),
       cancel: () => void move.cancel(),
       deposit: credit,
-      // A send of this method may get stuck. It causes no letter, because after a restore it may fare otherwise.
+      // This method causes no letter, because a restore may change whether it refuses, and so its id.
       async wire(_id: string, amount: number) {
         if (service.loses()) throw new ReplyError('the account is frozen');
         if (service.loses()) throw new Error('the method has failed before its commit');
@@ -116,7 +116,7 @@ export function bankOf(service: Service) {
   return { Account, Letter, Plan, entities: [Account, Letter, Plan] };
 }
 
-/** Only `wire` commits without an answer. Any other message that needs force stays stuck, and fails the bank. */
+/** Only `wire` commits without an answer. Any other message that needs force fails the bank. */
 const retry = (row: ListedTask): Promise<unknown> =>
   row
     .retry()
@@ -177,7 +177,8 @@ export async function bankBalances(seed: number, hasSql = true): Promise<void> {
   await cluster.run(client(Plan('1')).begin());
   let transfers = 0;
   for (let round = 0; round < 4; round += 1) {
-    writesLeft = random.between(1, 25);
+    database.refusesOutcomes = hasSql && random.chance(1 / 5);
+    if (!database.refusesOutcomes) writesLeft = random.between(1, 25);
     for (let left = 6; left > 0 && nodes.length > 0; left -= 1) {
       const [from, way] = [
         client(Account(pick(ACCOUNTS))),
@@ -194,6 +195,9 @@ export async function bankBalances(seed: number, hasSql = true): Promise<void> {
       if (random.chance(1 / 12)) attempt(client(Plan('1')).cancel());
       await cluster.advance(pick([0, 1, 3, 200, 3_000]));
     }
+    // The receivers ask for the rows, and store what they have learned.
+    if (database.refusesOutcomes) await cluster.advance(8_000);
+    database.refusesOutcomes = false;
     crashAll();
     if (backup !== undefined && random.chance(1 / 3)) [database, backup] = [backup, undefined];
     else if (random.chance(1 / 2)) backup = await cluster.run(database.backup());

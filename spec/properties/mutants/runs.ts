@@ -50,14 +50,14 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'entity/outbox/inbox.ts',
     'heldFor: send.isHeld &&',
     'heldFor: undefined &&',
-    1,
+    2,
   ),
   inBank(
     'the receipt of a send from SQL is released while its row is there',
     'entity/outbox/inbox.ts',
     'this.#asked.push(send);',
     'void send;',
-    1,
+    6,
   ),
   inBank(
     'a receipt is never released',
@@ -66,13 +66,13 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'questions',
     1,
   ),
-  inBank('no id comes from its cause', 'entity/state/ids.ts', 'if (cause === undefined) return', 'return', 6),
+  inBank('no id comes from its cause', 'entity/state/ids.ts', 'if (cause === undefined) return', 'return', 5),
   inBank(
     'a cancelled run starts its successor',
     API,
     "steps === undefined || run!.cancelPhase === 'none'",
     'true',
-    2,
+    7,
   ),
   mutant(
     'a method may keep its run to itself',
