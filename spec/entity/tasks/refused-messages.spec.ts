@@ -37,6 +37,24 @@ describe('the retry of a refused send without a held receipt', () => {
   });
 });
 
+it('an operator cannot call a send committed that its method has refused', async () => {
+  using cluster = simulate(SEED, { record: false });
+  const Account = entity('account', { state: {} }, () => ({
+    add: () => Promise.reject(new ReplyError('no')),
+  }));
+  const Order = entity('order', { state: {} }, (self) => ({ pay: () => self.outbox(Account('ada')).add() }));
+  const node = await cluster.start('a@a.sim', {
+    entities: [Account, Order],
+    storage: memory(),
+    log: 'silent',
+  });
+  await cluster.run(node.client(Order('1')).pay());
+  await cluster.advance(MINUTE);
+  const [row] = await cluster.run(node.tasks(Order));
+  expect(await cluster.run(row!.retry({ committed: true }))).toBe(false);
+  expect(await cluster.run(node.tasks(Order))).toMatchObject([{ status: 'stuck' }]);
+});
+
 it.each([
   ['its own node', ['a@a.sim']],
   ['another node', ['a@a.sim', 'b@b.sim']],

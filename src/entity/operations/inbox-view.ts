@@ -8,7 +8,7 @@ import { type FailedQuery, type FailedSend, INBOX_TASK, type InboxCounts } from 
 import { byCodePoint } from '../../storage/sorted-keys.ts';
 import type { StoredTask } from '../../storage/stored-tasks.ts';
 import { isRetry, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
-import { afterRetry, needsForce } from '../outbox/message-changes.ts';
+import { afterRetry, allows } from '../outbox/message-changes.ts';
 import { entryOfFailed } from '../outbox/summary.ts';
 import type { Host } from './host.ts';
 
@@ -79,8 +79,12 @@ export class InboxView {
     const result = { isApplied: false, status: 'idle', isOutbox: true } as const;
     if (id !== undefined && id !== found?.send.id) return { ...result, isLate: true };
     if (found === undefined) return result;
-    if (command === 'retry' && needsForce(found.send))
-      return { ...result, status: 'stuck', needsForce: true };
+    if (!allows(command, found.send))
+      return {
+        ...result,
+        status: taskOf(found.send).status,
+        ...(command === 'retry' && { needsForce: true }),
+      };
     const next = isRetry(command) ? afterRetry(found.send, command === 'repeat') : undefined;
     const isApplied = await found.table.command([found.send, next]);
     return isApplied ? { ...result, isApplied } : { ...result, status: 'running', isLate: true };

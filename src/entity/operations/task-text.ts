@@ -119,7 +119,7 @@ export function outcomeText(
     return command === 'confirm' ? 'counts its first send as delivered' : 'has dropped its first send';
   if (isOutbox && command !== 'retry' && isOtherSends({ task }))
     return 'stands for all other receivers. To change one send, name its receiver: outbox:ENTITY/KEY';
-  if (isOutbox) return 'has no failed send now';
+  if (isOutbox) return `has no failed send ${command === 'confirm' ? 'that may have committed' : 'now'}`;
   if (isAlarm && command === 'confirm') return 'is an alarm, which can be retried or cancelled';
   if (isAlarm && !isApplied) return 'is no longer stuck';
   if (isAlarm && !isRetry(command))

@@ -11,6 +11,7 @@
  */
 import { unstoredNeedsForce } from '../../storage/earlier/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';
+import type { TaskCommand } from '../key/key-state.ts';
 import { idFrom } from '../state/ids.ts';
 import { isSend } from './lanes.ts';
 import {
@@ -75,6 +76,12 @@ const isRefused = ({ stuck }: StoredSend): boolean => stuck !== undefined && stu
 /** Whether the receiver refuses this idempotency key for good, although it may have committed the send. */
 export const needsForce = (message: StoredSend): boolean =>
   isRefused(message) && (message.stuck!.needsForce ?? unstoredNeedsForce(message));
+
+/** Whether an operator's command may change a failed message. */
+export function allows(command: TaskCommand, message: StoredSend): boolean {
+  if (command === 'confirm') return message.sinceMs !== undefined || needsForce(message);
+  return command !== 'retry' || !needsForce(message);
+}
 
 /**
  * Returns the message after `beamish tasks retry`, with all its attempts again. A refused send needs a new
