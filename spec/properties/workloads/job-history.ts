@@ -133,13 +133,21 @@ export class JobHistory {
     const { id, task } = job;
     const isStarted = this.#find('start', id) !== undefined;
     const end = this.#find('end', id)?.outcome ?? CANCELLED;
-    const wanted = isStarted ? [end] : [job.parent && CANCELLED, task === 'skip' && 'TaskBusy'];
+    const wanted = isStarted
+      ? [end, this.#mayBeRemovedAtEnd(job) && CANCELLED]
+      : [job.parent && CANCELLED, task === 'skip' && 'TaskBusy'];
     assert(
       !outcome || wanted.includes(outcome),
       () => `the caller of ${id} has got ${outcome}, not ${wanted}`,
     );
     if (isStarted && end === CANCELLED)
       assert(this.#hasCause(job), () => `${id} has not ended by itself, and nobody has cancelled it`);
+  }
+
+  /** After its body's end, a run stays open until the calls that have lost its race are answered. */
+  #mayBeRemovedAtEnd({ id, key, actions }: Job): boolean {
+    const ended = this.#find('end', id)?.number ?? Infinity;
+    return actions.at(-1)?.type === 'race' && this.#all('remove', key).some(({ number }) => number > ended);
   }
 
   #hasCause({ id, key, task, parent }: Job): boolean {
