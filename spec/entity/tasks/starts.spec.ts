@@ -1,6 +1,7 @@
 /** The starts of a task that are refused, and the methods that could not keep their promise. */
 import { describe, expect, it } from 'vitest';
-import { entity, entityAt } from '../../../src/index.ts';
+import { entity, entityAt, memory } from '../../../src/index.ts';
+import { SimCluster } from '../../../src/testing/index.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 describe('a cancelled run', () => {
@@ -27,6 +28,47 @@ describe('a cancelled run', () => {
     await w.call('cancel');
     await w.advance(3 * DAY);
     expect([starts, w.done, (await w.look()).status]).toEqual([[false, false], [], 'failed']);
+  });
+
+  it.each([
+    ['start', 'update'],
+    ['run', 'update'],
+    ['start', 'step'],
+  ])('cannot %s its successor through the outbox, in its %s', async (method, sender) => {
+    await using cluster = new SimCluster({ seed: 1, record: false });
+    const seen: string[] = [];
+    const Plan: Any = entity('plan', { state: {} }, (self: Any) => {
+      const renew = () => {
+        self.outbox(Plan('1'))[method]();
+        self.outbox(Plan('1')).report();
+      };
+      const body = async ({ sleep, step, update }: Any) => {
+        try {
+          await sleep('period', DAY);
+          await step('charge', () => void seen.push('charge'));
+        } finally {
+          if (sender === 'step') await step('next', () => self.commit(renew));
+          else update('next', renew);
+        }
+      };
+      const bill = self.task('bill', body, { overlap: 'queue' });
+      const report = self.task('report', ({ step }: Any) => step('mail', () => void seen.push('report')));
+      return {
+        start: bill.start,
+        run: bill.run,
+        cancel: bill.cancel,
+        status: () => bill.status,
+        report: () => report.start(),
+      };
+    });
+    const node = await cluster.start('a@a.sim', { entities: [Plan], storage: memory() });
+    const plan: Any = node.client(Plan('1'));
+    await cluster.run(plan.start());
+    await cluster.advance(DAY + MINUTE);
+    await cluster.run(plan.cancel());
+    await cluster.advance(2 * DAY);
+    expect([seen, await cluster.run(plan.status())]).toEqual([['charge', 'report', 'report'], 'failed']);
+    expect(await cluster.run(plan.start())).toBe(true);
   });
 });
 

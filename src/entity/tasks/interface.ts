@@ -339,8 +339,8 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * Begins or queues a run, as the option `overlap` says. Returns false if it skips the run. To let the new
    * run wait instead, use `overlap: 'queue'`.
    *
-   * A cancelled run cannot start its successor directly: its own `start()` returns false. A start that it
-   * causes through the outbox or an alarm is not stopped.
+   * A cancelled run cannot start its successor: `start()` returns false in its own code, and in a method that
+   * it sends to its own key. An alarm or another key can still start the task.
    *
    * @throws ReplyError with the code `TaskBusy` if the task has no `overlap`, and its open run has other
    *   arguments. Where no caller waits, it is an ordinary error: a stored message or an alarm is retried, and

@@ -122,7 +122,8 @@ class TaskHandle implements TaskApi<unknown[]> {
   readonly start = (...args: unknown[]): boolean => {
     const { task, changes } = this.#use();
     const input = inputOf(task, args);
-    if (wouldOutliveCancellation(task)) return false;
+    // The successor of a cancelled run would make the cancellation vanish.
+    if (isInCancelledRun(task) || isSentByCancelledRun(task)) return false;
     refuseOtherArguments(task, changes, input);
     return request(
       task,
@@ -136,6 +137,8 @@ class TaskHandle implements TaskApi<unknown[]> {
 
   readonly run = (...args: unknown[]): never => {
     const { task, changes } = this.#use();
+    // Nobody gets the answer to a send.
+    if (isSentByCancelledRun(task)) return undefined as never;
     return runForCaller(task, changes, inputOf(task, args)) as never;
   };
 
@@ -163,8 +166,14 @@ function request(
   return isPossible;
 }
 
-/** Whether a cancelled run is starting its own successor, which would make the cancellation vanish. */
-function wouldOutliveCancellation({ run, steps, owner }: Task): boolean {
+/** Whether a cancelled run of this task has sent the running handler's message through the outbox. */
+function isSentByCancelledRun({ name, owner: { parts } }: Task): boolean {
+  const { running } = parts.handlers;
+  return isCall(running) && parts.usedOutbox?.cancelledTaskOf(running.cause?.()) === name;
+}
+
+/** Whether the task's run is cancelled, and the running code is its `update`, its step or its `call()`. */
+export function isInCancelledRun({ run, steps, owner }: Task): boolean {
   if (steps === undefined || run!.cancelPhase === 'none') return false;
   const { running } = owner.parts.handlers;
   const isOwnCall = isCall(running) && running.callingRun === run!.head.run;
