@@ -19,7 +19,8 @@ counts, less is better. Another machine can give ratios outside these ranges.`;
 const METHOD = `All systems run on one Linux machine, talk over loopback, and have their telemetry off. Servers have their default settings,
 unless this section says otherwise. Each measurement starts new processes and an empty database, and timings begin after a warm-up. The
 systems of a workload take turns, in an order that reverses with each round, and a ratio compares two readings of the same round. Counts,
-sizes and timeouts are taken once. CPU time includes the servers. "0.2.0" is that release of Beamish, built from Git.`;
+sizes and timeouts are taken once. CPU time includes the servers. "0.2.0" and "0.3.0" are those releases of Beamish,
+built from Git.`;
 
 const tableOf = (head: readonly string[], lines: readonly (readonly (string | number)[])[]): string =>
   [head, head.map(() => '---'), ...lines].map((cells) => `| ${cells.join(' | ')} |`).join('\n');

@@ -49,6 +49,12 @@ const statements = (id: string, what: string, goal: number): Row =>
   rowsOf(STATEMENTS, id, 'statements')(`${id}-statements`, `Writing statements in PostgreSQL per ${what}`, {
     goal,
   });
+const transfers = (kind: string): Row =>
+  rowsOf(workloads.TRANSFERS, 'perSecond', 'transfers/s')(
+    `transfers-${kind}`,
+    `Transfers by outbox between 1,000 keys, \`${kind}()\``,
+    { ours: `${kind}()`, rivals: [`0.3.0, ${kind}()`], goal: 0.9 },
+  );
 const heap = (id: string, what: string): Row => rowsOf(MEMORY, id, 'bytes')(`${id}-heap`, `Heap of ${what}`);
 
 export const ROWS: readonly Row[] = [
@@ -129,6 +135,12 @@ export const ROWS: readonly Row[] = [
     rivals: RELEASE,
     goal: 0.85,
   }),
+  rowsOf(BULK_JOBS, 'perSecond', 'jobs/s')('bulk-release', 'Jobs added in bulk, `perNode: 10`', {
+    rivals: ['0.3.0'],
+    goal: 1.6,
+  }),
+  transfers('postgres'),
+  transfers('local'),
   rowsOf(workloads.REMOTE_CALLS, 'perSecond', 'calls/s')(
     'remote-calls',
     'Remote calls of a plain actor, 64 callers',

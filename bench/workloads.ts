@@ -36,6 +36,8 @@ const withRelease = (system: System): Record<string, System> => ({
   '0.2.0': { ...system, commit: '216e35e3' },
 });
 
+const LAST_RELEASE = 'c50cede7';
+
 const pageWith = (syncDelayMs: number): System => ({
   needs: ['strace'],
   async measure(fleet) {
@@ -133,7 +135,19 @@ export const BULK_JOBS: Workload = {
   name: 'Jobs in bulk',
   method: `The same queues get 10,000 jobs at once: by one statement with \`beamish.send()\`, and by \`addBulk()\`, \`insert()\`
 and \`addJobs()\`.`,
-  systems: queues('inBulk'),
+  systems: { ...queues('inBulk'), '0.3.0': { ...queues('inBulk').Beamish!, commit: LAST_RELEASE } },
+};
+
+function transfersIn(kind: string, ...needs: string[]): Record<string, System> {
+  const system = single('transfers', 'transfers', { kind }, ...needs);
+  return { [`${kind}()`]: system, [`0.3.0, ${kind}()`]: { ...system, commit: LAST_RELEASE } };
+}
+
+export const TRANSFERS: Workload = {
+  name: 'Transfers',
+  method: `64 callers move money between random pairs of 1,000 accounts. Each deposit goes through the sender's outbox, and the
+time ends when the last deposit has run.`,
+  systems: { ...transfersIn('postgres', POSTGRES), ...transfersIn('local') },
 };
 
 /** Measures each part in a new process, and merges the readings. */
