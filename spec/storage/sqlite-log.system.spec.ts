@@ -100,13 +100,13 @@ describe('the log of sqlite()', () => {
   it.each(['idle', 'busy'])('shrinks after a long reader, while the storage is %s', async (load) => {
     const { file, storage } = await started();
     const reader = userConnection(file, 'BEGIN; SELECT 1 FROM entities');
-    for (let i = 0; i < 20; i++) await save(storage, `n/${i}`, 'x'.repeat(1e6));
+    for (let i = 0; i < 40; i++) await save(storage, `n/${i}`, 'x'.repeat(1e6));
     vi.advanceTimersByTime(5_000);
-    expect(logBytes(file)).toBeGreaterThan(2e7);
+    expect(logBytes(file)).toBeGreaterThan(4e7);
     reader.close();
     if (load === 'idle') vi.advanceTimersByTime(1_000);
     else await save(storage, 'n/next');
-    expect(logBytes(file)).toBeLessThanOrEqual(load === 'idle' ? 0 : 8_192_000);
+    expect(logBytes(file)).toBeLessThanOrEqual(load === 'idle' ? 0 : 32_768_000);
   });
 
   it('reports nothing while other connections come and go, also behind a symbolic link', async () => {

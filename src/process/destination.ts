@@ -84,8 +84,8 @@ export const isClusterWide = (to: unknown): boolean => to instanceof Global || i
  * contain further slashes.
  */
 export function addressOf(text: string): RoutedAddress {
-  const [entity = '', ...key] = text.split('/');
-  return new EntityAddress(entity, key.join('/'));
+  const at = text.indexOf('/');
+  return at < 0 ? new EntityAddress(text, '') : new EntityAddress(text.slice(0, at), text.slice(at + 1));
 }
 
 /** Processes of Erlang's tradition that each node has. */

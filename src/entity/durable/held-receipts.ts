@@ -52,6 +52,14 @@ interface Sender {
   error?: string | undefined;
 }
 
+const sinceOf = ([, , sinceMs]: HeldReceipt): number => sinceMs;
+const questionOf = ([id, , , , , , place]: HeldReceipt): Question => ({ id, ...place });
+
+/** @param releasedMs - from when on the receipt's own time counts */
+function receiptOf([id, , , keepMs, call, outcome, , value]: HeldReceipt, releasedMs: number): Receipt {
+  return { id, untilMs: releasedMs + keepMs, call, outcome, ...(outcome !== 'begun' && { value }) };
+}
+
 export class HeldReceipts implements WorkingPart {
   readonly weight = 0;
   readonly isStuck = false;
@@ -85,28 +93,31 @@ export class HeldReceipts implements WorkingPart {
     // A question starts its key. If each start asked at once, two keys could keep starting each other.
     const soonMs = parts.nowMs + FIRST_PAUSE_MS;
     for (const [number, held] of list.entries)
-      this.#note(number, held, soonMs < held.sinceMs + YOUNG_MS ? soonMs : Math.max(soonMs, storedWakeMs));
+      this.#note(number, held, soonMs < sinceOf(held) + YOUNG_MS ? soonMs : Math.max(soonMs, storedWakeMs));
   }
 
   /** A sender that needs its receipt is about to learn the outcome, so it is asked again soon. */
   find(id: string): Receipt | undefined {
     const held = this.#list.entries.get(this.#numbers.get(id) ?? -1);
     if (held === undefined) return undefined;
-    this.#heardOf(this.#senders.get(held.sender)!, this.#parts.nowMs, this.#parts.nowMs + FIRST_PAUSE_MS);
-    return { ...held.receipt, untilMs: Infinity };
+    const [, address] = held;
+    this.#heardOf(this.#senders.get(address)!, this.#parts.nowMs, this.#parts.nowMs + FIRST_PAUSE_MS);
+    return receiptOf(held, Infinity);
   }
 
   /** The caller asks for the write. */
-  add(receipt: Receipt, holder: Holder): void {
+  add({ id, untilMs, call, outcome, value }: Receipt, { sender, step, row }: Holder): void {
     const { nowMs } = this.#parts;
-    const [number, held] = [this.#list.next, { receipt, sinceMs: nowMs, ...holder }];
+    const number = this.#list.next;
+    const place = step ? { step } : row === undefined ? undefined : { row };
+    const held: HeldReceipt = [id, sender, nowMs, untilMs - nowMs, call, outcome, place, value];
     this.#list.set(number, held);
     this.#note(number, held, nowMs + FIRST_PAUSE_MS);
     // Only a commit point moves entries out of the head, and a call that is refused makes none.
     if (this.#list.isHeadFull) this.#handle(() => {});
   }
 
-  #note(number: number, { receipt: { id }, sender: address, sinceMs }: HeldReceipt, asksMs: number): void {
+  #note(number: number, [id, address, sinceMs]: HeldReceipt, asksMs: number): void {
     // A later receipt of a call, such as its answer, takes the place of the earlier one.
     if (this.#numbers.has(id)) this.#delete(this.#numbers.get(id)!);
     this.#numbers.set(id, number);
@@ -125,19 +136,19 @@ export class HeldReceipts implements WorkingPart {
   }
 
   #delete(number: number): void {
-    const { receipt, sender: address } = this.#list.entries.get(number)!;
+    const [id, address] = this.#get(number);
     const { numbers } = this.#senders.get(address)!;
     this.#list.delete(number);
-    this.#numbers.delete(receipt.id);
+    this.#numbers.delete(id);
     if (numbers.delete(number) && numbers.size === 0) this.#senders.delete(address);
   }
 
   #release(number: number): void {
     const { nowMs, receipts } = this.#parts;
-    const { receipt, sinceMs } = this.#list.entries.get(number)!;
+    const held = this.#get(number);
     this.#delete(number);
     // After a short hold, the receipt that is stored already stays long enough.
-    if (nowMs > sinceMs + SKEW_MS) receipts.add({ ...receipt, untilMs: nowMs + receipt.untilMs - sinceMs });
+    if (nowMs > sinceOf(held) + SKEW_MS) receipts.add(receiptOf(held, nowMs));
   }
 
   // ---- Questions ----
@@ -172,10 +183,7 @@ export class HeldReceipts implements WorkingPart {
 
   async #ask(address: string, sender: Sender): Promise<void> {
     const numbers = [...sender.numbers];
-    const questions = numbers.map((number): Question => {
-      const { receipt, sender: _, sinceMs: __, ...place } = this.#get(number);
-      return { id: receipt.id, ...place };
-    });
+    const questions = numbers.map((number) => questionOf(this.#get(number)));
     let kept: readonly string[] = questions.map(({ id }) => id);
     sender.asksMs = undefined;
     this.#questions += 1;
@@ -185,14 +193,21 @@ export class HeldReceipts implements WorkingPart {
     } catch (error) {
       sender.error = textOf(error);
     }
-    this.#handle(() => {
+    const settle = (): void => {
       const keptIds = new Set(kept);
-      for (const number of numbers)
-        if (sender.numbers.has(number) && !keptIds.has(this.#get(number).receipt.id)) this.#release(number);
+      for (const [at, number] of numbers.entries())
+        if (sender.numbers.has(number) && !keptIds.has(questions[at]!.id)) this.#release(number);
       this.#questions -= 1;
       this.#answered(sender);
       if (this.#hasBacklog && this.#questions <= MAX_QUESTIONS / 2) this.#askDue();
-    });
+    };
+    const { handlers, transaction } = this.#parts;
+    // A commit point costs as much as the question, and only rows and a process that will leave need one.
+    if (!this.#list.isAllInHead || transaction.existence !== 'exists' || handlers.phase !== 'idle')
+      return this.#handle(settle);
+    if (this.#isClosed) return;
+    settle();
+    this.#flushLater();
   }
 
   #send(address: string, questions: readonly Question[]): Promise<string[]> {
@@ -247,12 +262,15 @@ export class HeldReceipts implements WorkingPart {
   }
 
   committed(): void {
-    const { life, transaction } = this.#parts;
     this.hasRun = true;
     if (!this.#needsWrite) return;
     // The process of a key that does not exist leaves as soon as it can.
-    if (transaction.existence !== 'exists') this.flush();
-    else this.#writeTimer ??= life.process.system.clock.setTimeout(() => this.flush(), RIDE_MS);
+    if (this.#parts.transaction.existence !== 'exists') this.flush();
+    else this.#flushLater();
+  }
+
+  #flushLater(): void {
+    this.#writeTimer ??= this.#parts.life.process.system.clock.setTimeout(() => this.flush(), RIDE_MS);
   }
 
   /** Asks for a write, unless another write has taken the last answers along. */
@@ -278,9 +296,9 @@ export class HeldReceipts implements WorkingPart {
   /** Returns an entry in the form of a task for each sender whose receipts have been held for long. */
   stored(): StoredTask[] {
     const [oldest] = this.#list.entries.values();
-    if ((oldest?.sinceMs ?? Infinity) > this.#parts.nowMs - SHOWN_AFTER_MS) return [];
+    if (oldest === undefined || sinceOf(oldest) > this.#parts.nowMs - SHOWN_AFTER_MS) return [];
     const entries = new Map<string, StoredTask>();
-    for (const { sender, sinceMs } of this.#list.entries.values()) {
+    for (const [, sender, sinceMs] of this.#list.entries.values()) {
       if (sinceMs > this.#parts.nowMs - SHOWN_AFTER_MS || entries.size === MAX_SHOWN) break;
       const { numbers, error = 'it may still repeat its message' } = this.#senders.get(sender)!;
       entries.getOrInsert(sender, {
@@ -303,7 +321,7 @@ export class HeldReceipts implements WorkingPart {
     const [, sender] = this.#senders.entries().find(([address]) => taskOfReceipts(address) === entry) ?? [];
     if (sender === undefined || !(command === 'end' || isRetry(command))) return false;
     const isShown = (number: number): boolean =>
-      this.#get(number).sinceMs <= this.#parts.nowMs - SHOWN_AFTER_MS;
+      sinceOf(this.#get(number)) <= this.#parts.nowMs - SHOWN_AFTER_MS;
     if (command === 'end') for (const number of [...sender.numbers].filter(isShown)) this.#release(number);
     else if (sender.asksMs !== undefined) this.#plan(sender, this.#parts.nowMs);
     this.#parts.write();

@@ -58,7 +58,7 @@ export const callerOn = (system: ProcessSystem): Caller => ({
   pendingCalls: undefined,
 });
 
-type Attempted = Pick<StoredSend, 'sinceMs' | 'isHeld'>;
+export type Attempted = Pick<StoredSend, 'sinceMs' | 'isHeld'>;
 
 /**
  * Returns what a sender stores before an attempt of a message, or undefined if that is stored already. One

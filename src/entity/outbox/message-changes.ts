@@ -13,6 +13,7 @@ import { unstoredNeedsForce } from '../../storage/earlier/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';
 import type { TaskCommand } from '../key/key-state.ts';
 import { idFrom } from '../state/ids.ts';
+import type { Attempted } from './delivery.ts';
 import { isSend } from './lanes.ts';
 import {
   DEFAULT_POLICY,
@@ -95,4 +96,12 @@ export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
   if (!isRefused(message) || (mayHaveCommitted && !isForced)) return retried;
   // After a restore, the same retry gives the same key.
   return { ...unsent, id: idFrom(`retry ${message.id}`).toString('base64url') };
+}
+
+/** Returns the message during an attempt, which is neither due nor stuck. It is the same if nothing changes. */
+export function asAttempted(message: StoredSend, attempted: Attempted | undefined): StoredSend {
+  if ((message.dueMs ?? message.stuck ?? (attempted && message.isHeld)) === undefined)
+    return attempted ? { ...message, ...attempted } : message;
+  const { dueMs: _, stuck: __, isHeld, ...rest } = message;
+  return { ...rest, ...(attempted ?? (isHeld && { isHeld })) };
 }

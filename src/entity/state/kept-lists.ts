@@ -46,17 +46,20 @@ export class KeptList<T> {
     if (isInHead) this.#inHead.add(number);
   }
 
-  #put(number: number, value: T): void {
+  /** Returns the weight of the value. */
+  #put(number: number, value: T): number {
     const before = this.entries.get(number);
-    this.weight += weightOf(value) + (before === undefined ? ENTRY_BYTES : -weightOf(before));
+    const weight = weightOf(value);
+    this.weight += weight + (before === undefined ? ENTRY_BYTES : -weightOf(before));
     this.entries.set(number, value);
     this.next = Math.max(this.next, number + 1);
+    return weight;
   }
 
   set(number: number, value: T): void {
     if (!this.entries.has(number)) this.#inHead.add(number);
-    this.#mayOverflow ||= this.#inHead.size > this.#headEntries || weightOf(value) > HEAD_WEIGHT;
-    this.#put(number, value);
+    const weight = this.#put(number, value);
+    this.#mayOverflow ||= this.#inHead.size > this.#headEntries || weight > HEAD_WEIGHT;
     if (!this.#inHead.has(number)) this.#changed.add(number);
   }
 
@@ -64,6 +67,11 @@ export class KeptList<T> {
     this.weight -= ENTRY_BYTES + weightOf(this.entries.get(number));
     this.entries.delete(number);
     if (!this.#inHead.delete(number)) this.#changed.add(number);
+  }
+
+  /** Whether a deletion needs no commit point, because the list has no rows. */
+  get isAllInHead(): boolean {
+    return this.entries.size === this.#inHead.size && this.#changed.size === 0;
   }
 
   /** Whether the head has far more entries than it should. */
@@ -93,8 +101,8 @@ export class KeptList<T> {
     this.#changed.clear();
   }
 
-  inHead(): KeptEntry[] {
-    return Array.from(this.#inHead, (number) => [this.#name, number, this.entries.get(number)]);
+  addHeadTo(kept: KeptEntry[]): void {
+    for (const number of this.#inHead) kept.push([this.#name, number, this.entries.get(number)]);
   }
 }
 
@@ -149,7 +157,8 @@ export class KeptLists implements Part {
   }
 
   stored(): Pick<Lists, 'kept'> {
-    const kept = [...this.#all.values()].flatMap((list) => list.inHead());
+    const kept: KeptEntry[] = [];
+    for (const list of this.#all.values()) list.addHeadTo(kept);
     return kept.length === 0 ? {} : { kept };
   }
 }
