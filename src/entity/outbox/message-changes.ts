@@ -98,7 +98,7 @@ export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
   return { ...unsent, id: idFrom(`retry ${message.id}`).toString('base64url') };
 }
 
-/** Returns the message during an attempt, which is neither due nor stuck. It is the same if nothing changes. */
+/** Returns the message during an attempt, neither due nor stuck. It is the same object if nothing changes. */
 export function asAttempted(message: StoredSend, attempted: Attempted | undefined): StoredSend {
   if ((message.dueMs ?? message.stuck ?? (attempted && message.isHeld)) === undefined)
     return attempted ? { ...message, ...attempted } : message;
