@@ -140,6 +140,21 @@ describe.each(WAYS)('a message by %s', (way) => {
   });
 });
 
+it('a parent that repeats its call waits for the outcome of a child that has ended', async () => {
+  const w = await bank();
+  await w.sendInDoubt('child');
+  // By now, the child's key makes long pauses between its attempts to deliver the outcome.
+  await w.cluster.advance(30 * MINUTE);
+  await w.startSender();
+  const errors = new Set<string | undefined>();
+  for (let ms = 0; ms < 2 * MINUTE; ms += SECOND) {
+    await w.cluster.advance(SECOND);
+    const rows: Any = await w.cluster.run(w.sender.tasks(w.Order, { status: 'stuck' }));
+    for (const { error } of rows) errors.add(error);
+  }
+  expect([[...errors], await w.cluster.run(w.order().outcome())]).toEqual([[], 1]);
+});
+
 it('a message that a bug has refused for days arrives after the fix', async () => {
   const w = await bank();
   w.seen.hasBug = true;

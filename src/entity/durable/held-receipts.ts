@@ -57,7 +57,7 @@ const questionOf = ([id, , , , , , place]: HeldReceipt): Question => ({ id, ...p
 
 /** @param releasedMs - from when on the receipt's own time counts */
 function receiptOf([id, , , keepMs, call, outcome, , value]: HeldReceipt, releasedMs: number): Receipt {
-  return { id, untilMs: releasedMs + keepMs, call, outcome, ...(outcome !== 'begun' && { value }) };
+  return { id, untilMs: releasedMs + keepMs, call, outcome, value };
 }
 
 export class HeldReceipts implements WorkingPart {
