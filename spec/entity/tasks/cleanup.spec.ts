@@ -151,6 +151,14 @@ describe('a shield that begins at an error', () => {
         `${'room '.repeat(100)}release done`,
       ),
   );
+  const refunds = async (c: Any) => {
+    for (let n = 0; n < 120; n += 1) await c.work('refund', 3 * SECOND);
+  };
+  check(
+    'keeps a long branch paused however many steps the cleanup has',
+    `${'room '.repeat(100)}${'refund '.repeat(120)}done`,
+    saga(rooms(150), undefined, (c) => c.scope('undo', () => refunds(c), SHIELD)),
+  );
   check(
     'waits for any number of short branches',
     `${'quote '.repeat(120)}${'room '.repeat(120)}release done`,

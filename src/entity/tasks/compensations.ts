@@ -76,10 +76,25 @@ export class Compensations {
     const { scopes, waits } = this.#body;
     for (const { record } of scopes!.compensations)
       if (this.#run.openStepsIn(record.index).some(({ index }) => this.#isUnderWay(index))) return [];
-    const indexes = [...this.#late].filter((index) => waits.has(index));
-    for (const index of indexes) waits.get(index)!.besideCompensation = 0;
-    this.#late.clear();
+    let depth = 0;
+    for (const index of this.#late)
+      if (waits.has(index)) depth = Math.max(depth, this.#depthOf(index));
+      else this.#late.delete(index);
+    // A long compensation becomes late too, and still goes before the branches outside of it.
+    const indexes = [...this.#late].filter((index) => this.#depthOf(index) === depth);
+    for (const index of indexes) {
+      waits.get(index)!.besideCompensation = 0;
+      this.#late.delete(index);
+    }
     return indexes;
+  }
+
+  /** Returns how many compensations are around a step. */
+  #depthOf(index: number): number {
+    let depth = 0;
+    for (let scope = this.#body.waits.get(index)!.scope; scope !== undefined; scope = scope.outer)
+      if (scope.tree.compensations.has(scope)) depth += 1;
+    return depth;
   }
 
   /** Returns the outermost one. When that has begun, its steps are siblings of a compensation inside. */
