@@ -100,8 +100,9 @@ export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
 
 /** Returns the message during an attempt, neither due nor stuck. It is the same object if nothing changes. */
 export function asAttempted(message: StoredSend, attempted: Attempted | undefined): StoredSend {
-  if ((message.dueMs ?? message.stuck ?? (attempted && message.isHeld)) === undefined)
-    return attempted ? { ...message, ...attempted } : message;
+  const hasWaited = message.dueMs !== undefined || message.stuck !== undefined;
+  const endsHold = attempted !== undefined && message.isHeld;
+  if (!hasWaited && !endsHold) return attempted ? { ...message, ...attempted } : message;
   const { dueMs: _, stuck: __, isHeld, ...rest } = message;
   return { ...rest, ...(attempted ?? (isHeld && { isHeld })) };
 }

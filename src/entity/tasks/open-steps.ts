@@ -125,7 +125,8 @@ export class OpenSteps {
     const { nowMs } = parts;
     const isBehind = body.unvisited !== undefined;
     if (run.openShields > 0) this.#watchShields(nowMs);
-    this.#isFirstLook = run.resumesForTimeout = false;
+    this.#isFirstLook = false;
+    run.resumesForTimeout = false;
     // These two add to `run.touched`, and so must come before the agenda's `take`.
     if (body.scopes !== undefined) this.#useCancelled().recordScopes(body.scopes.changed);
     this.attempts.releaseHeld();
