@@ -1,5 +1,6 @@
 /** What a failed attempt, a result that cannot be stored, and work that hangs leave in the log and the tools. */
 import { describe, expect, it } from 'vitest';
+import { outcomeText } from '../../../src/entity/operations/task-text.ts';
 import { entity, memory, RetryAfterError, StepFailedError } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
@@ -253,6 +254,20 @@ describe('a result that cannot be stored', () => {
     await job.command('repeat');
     await job.advance(MINUTE);
     expect([count, job.done.length, (await job.look()).status]).toEqual([2, 12, 'done']);
+  });
+
+  it('fails a plain retry, unless the running code no longer uses it', async () => {
+    let [count, field] = [0, 'parse'];
+    using job = await world(async ({ step }) => {
+      const got = await step('insert', () => ++count && new QueryResult());
+      for (let n = 0; n < 200; n += 1) await step('other', () => {});
+      void got[field];
+    });
+    await expect(job.call('result')).rejects.toThrow('is stuck');
+    expect(outcomeText('main', 'retry', (await job.command('retry'))!)).toMatch(/^is stuck again.*--force$/);
+    field = 'rows';
+    expect(await job.command('retry')).toMatchObject({ isApplied: true });
+    expect([count, (await job.look()).status]).toEqual([1, 'done']);
   });
 
   it('keeps a cancelled run stuck until its code can compensate the step', async () => {

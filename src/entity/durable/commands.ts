@@ -11,15 +11,33 @@ import { needsForce } from '../tasks/commands.ts';
 import type { HeldReceipts } from './held-receipts.ts';
 import type { OwnParts } from './own-methods.ts';
 
+type Parts = OwnParts & { readonly usedHeld: HeldReceipts | undefined };
+type Answer = Promise<TaskCommanded | undefined>;
+
 /**
  * @param id - the only run or send to change. System messages have the id '', and undefined means any
  */
-export function commandTask(
-  parts: OwnParts & { readonly usedHeld: HeldReceipts | undefined },
-  name: string,
-  command: TaskCommand,
-  id?: string,
-): Promise<TaskCommanded | undefined> {
+export async function commandTask(parts: Parts, name: string, command: TaskCommand, id?: string): Answer {
+  if (command !== 'retry') return await applyCommand(parts, name, command, id);
+  // Code may have been swapped, so only a replay shows whether a run still uses an unstored result. A run
+  // takes its turns before the next command.
+  const [before, answer, after] = await Promise.all([
+    findUnstored(parts, name),
+    applyCommand(parts, name, command, id),
+    findUnstored(parts, name),
+  ]);
+  if (!answer?.isApplied || before === undefined || after !== before) return answer;
+  return { isApplied: false, status: 'stuck', needsForce: true, usesUnstored: true };
+}
+
+/** Resolves with the label of the step at whose unstored result the task is stuck, if any. */
+const findUnstored = (parts: Parts, name: string): Promise<string | undefined> =>
+  runCommand(parts, () => {
+    const head = parts.tasks?.named(name)?.run?.head;
+    return () => head?.usesUnstored && head.step;
+  }).catch(() => undefined);
+
+function applyCommand(parts: Parts, name: string, command: TaskCommand, id?: string): Answer {
   const runOfTask = () => parts.tasks?.named(name)?.run?.head;
   const entryIn = (part: Outbox | HeldReceipts | undefined) =>
     part?.stored().find((one) => one.name === name);

@@ -36,6 +36,8 @@ export interface TaskCommanded {
   readonly isNextRun?: true;
   /** Set if a plain retry has done nothing, because the receiver may have committed the call or send. */
   readonly needsForce?: true;
+  /** Set with `needsForce` if the reason is instead a step's result that was not stored. */
+  readonly usesUnstored?: true;
 }
 
 /** Asks for a new run with the input of a failed one. */

@@ -366,9 +366,9 @@ export class ClusterTasks {
       await inParallel(queue, async (row) => {
         const id = { entity, key: row.key, task: row.task };
         await this.command(id, 'retry').then(
-          ({ isApplied, needsForce }) => {
-            if (!needsForce) report[isApplied ? 'retried' : 'unchanged'] += 1;
-            else report.failed.push({ ...id, error: `${addressText(id)} ${needsForceText()}` });
+          (result) => {
+            if (!result.needsForce) report[result.isApplied ? 'retried' : 'unchanged'] += 1;
+            else report.failed.push({ ...id, error: `${addressText(id)} ${needsForceText(result)}` });
           },
           (error) => report.failed.push({ ...id, error: messageOf(error) }),
         );

@@ -61,7 +61,7 @@ export interface ListedTask {
    * A retry never repeats a finished step, or a call or send that may have committed. If you have checked the
    * receiver, pass `force` to repeat it. Or pass `committed`, and the `call()` returns undefined.
    *
-   * @throws ReplyError with the code `RetryNeedsForce` if such a call or send needs one of these options
+   * @throws ReplyError with the code `RetryNeedsForce` if such a step, call or send needs one of them
    */
   retry(options?: {
     readonly force?: boolean | undefined;
@@ -141,9 +141,9 @@ function retryCommand(options: Parameters<ListedTask['retry']>[0] = {}): TaskCom
 function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: string): ListedTask {
   const title = `the task "${row.task}" of ${addressText(row)}`;
   const send = async (command: TaskCommand): Promise<boolean> => {
-    const { isApplied, needsForce } = await (await connect()).command(row, command, row.run);
-    if (!needsForce) return isApplied;
-    const text = needsForceText('retry({ committed: true })', '{ force: true }');
+    const result = await (await connect()).command(row, command, row.run);
+    if (!result.needsForce) return result.isApplied;
+    const text = needsForceText(result, 'retry({ committed: true })', '{ force: true }');
     throw new ReplyError(`${title} ${text}`, { code: 'RetryNeedsForce' });
   };
   let seen = row.run && versionOfRuns({ run: row.run, status: row.status });

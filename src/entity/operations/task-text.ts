@@ -99,16 +99,19 @@ export const tookText = ({ kind, status, startedAt, endedAt }: StepRow): string 
   endedAt === undefined || kind === 'update' || status === 'skipped' ? '' : durationText(endedAt - startedAt);
 
 /** Says why a plain retry has done nothing, and how the caller asks for the two other commands. */
-export const needsForceText = (committed = '`beamish tasks retry --committed`', force = '--force'): string =>
-  `was not retried, because the receiver may have committed its message. Check the receiver. If it has, go on with ${committed}. Otherwise repeat the message with ${force}`;
+export const needsForceText = (
+  { usesUnstored }: TaskCommanded,
+  committed = '`beamish tasks retry --committed`',
+  force = '--force',
+): string =>
+  usesUnstored
+    ? `is stuck again, because it uses a step's result that was not stored. Use only its plain fields. Or let the step return plain data, and repeat it with ${force}`
+    : `was not retried, because the receiver may have committed its message. Check the receiver. If it has, go on with ${committed}. Otherwise repeat the message with ${force}`;
 
 /** Says what a command has done, or why it has done nothing. The subject is the task. */
-export function outcomeText(
-  task: string,
-  command: TaskCommand,
-  { isApplied, status, isAlarm, isOutbox, isLate, isNextRun, needsForce }: TaskCommanded,
-): string {
-  if (needsForce) return needsForceText();
+export function outcomeText(task: string, command: TaskCommand, result: TaskCommanded): string {
+  const { isApplied, status, isAlarm, isOutbox, isLate, isNextRun, needsForce } = result;
+  if (needsForce) return needsForceText(result);
   if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
   if (isOutbox && isApplied && isRetry(command)) return 'was retried';
   if (isOutbox && isReceipts({ task }))
