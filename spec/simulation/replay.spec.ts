@@ -1,8 +1,11 @@
 import { resolve } from 'node:path';
+import { setImmediate } from 'node:timers/promises';
 import { pathToFileURL } from 'node:url';
 import { afterEach, expect, it, onTestFinished, vi } from 'vitest';
 import { callingPlaces } from '../../src/simulation/functions/callers.ts';
 import { callersFile, replayCommand } from '../../src/simulation/replay.ts';
+import { SimCluster } from '../../src/testing/index.ts';
+import { collect } from '../support/collected.ts';
 
 afterEach(() => void vi.unstubAllEnvs());
 
@@ -50,4 +53,15 @@ it('on Windows, the command is for cmd.exe, except in Git Bash', () => {
   expect(JSON.parse(json!)).toEqual(faults);
   vi.stubEnv('MSYSTEM', 'MINGW64');
   expect(replayCommand(7, 'a.ts')).toBe('BEAMISH_SIM_SEED=7 npx vitest run a.ts');
+});
+
+it('a test that runs many simulations keeps only its first cluster in memory', async () => {
+  const simulate = async (seed: number) => {
+    await using cluster = new SimCluster({ seed });
+    return new WeakRef(cluster);
+  };
+  const clusters = [await simulate(1), await simulate(2), await simulate(3)];
+  await setImmediate();
+  collect();
+  expect(clusters[1]!.deref()).toBeUndefined();
 });

@@ -85,6 +85,24 @@ interface TestRunner {
   whenTestFails(hear: (error: unknown) => void): void;
 }
 
+/**
+ * Vitest keeps the stack of each hook until its test ends, and with that stack the whole cluster. So a test
+ * gets only one hook, however many simulations it runs.
+ */
+function runnerOf({ onTestFailed, onTestFinished }: typeof import('vitest')): TestRunner {
+  let hasHook = false;
+  return {
+    whenTestFails(hear) {
+      if (hasHook) return;
+      onTestFailed(({ task }) => hear(task.result?.errors));
+      onTestFinished(() => {
+        hasHook = false;
+      });
+      hasHook = true;
+    },
+  };
+}
+
 /** The command for the simulation that began last, until it was shown. */
 let latest: string | undefined;
 let runner: TestRunner | undefined;
@@ -93,8 +111,8 @@ let watchesExit = false;
 if (process.env.VITEST !== undefined)
   // The import ends before the first test begins. It fails in programs that a test has started.
   (import(VITEST) as Promise<typeof import('vitest')>).then(
-    ({ onTestFailed }) => {
-      runner = { whenTestFails: (hear) => onTestFailed(({ task }) => hear(task.result?.errors)) };
+    (vitest) => {
+      runner = runnerOf(vitest);
     },
     () => {},
   );

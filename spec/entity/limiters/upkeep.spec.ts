@@ -40,7 +40,9 @@ it('a start from a clock that was ahead counts only once, although the limiter r
   expect(job.done).toEqual(['a', 'a']);
 });
 
-it('the key of a limiter is removed when it has nothing to remember, and not before', async () => {
+it('the key of a limiter is removed when it has nothing to remember, and not before', {
+  tags: 'slow',
+}, async () => {
   using job = await world(
     async ({ step, effect }) => {
       await step('one', effect('one'), { limiter: One('k') });
