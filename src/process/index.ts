@@ -178,6 +178,7 @@ export {
   storageFailedReason,
   toReason,
   UNDEF,
+  UNDONE,
   undoneReason,
   unreachableError,
   unsendableReason,

@@ -164,18 +164,46 @@ describe('a shield that begins at an error', () => {
     `${'quote '.repeat(120)}${'room '.repeat(120)}release done`,
     saga((c) => Promise.all(Array.from({ length: 120 }, () => chain(c)))),
   );
-  check(
-    'lets a step go first that a deploy has inserted',
-    'added room release done',
-    saga(room, undefined, (c) => {
-      const undo = async () => {
-        if (c.isNew) await c.work('added', 0, { oldRuns: 'run' });
-        await c.work('release');
-      };
-      return c.scope('undo', undo, SHIELD);
-    }),
-    { deploy: 3 * SECOND },
+  it('lets a step go first that a deploy has inserted into a run of 0.3.0', async () => {
+    using _ = beginByOldRules();
+    const undo = async (c: Any) => {
+      if (c.isNew) await c.work('added', 0, { oldRuns: 'run' });
+      await c.work('release');
+    };
+    const body = saga(room, undefined, (c) => c.scope('undo', () => undo(c), SHIELD));
+    expect((await play(body, { deploy: 3 * SECOND })).story).toBe('added room release done');
+  });
+  const sayRelease = (c: Any) =>
+    c.scope('undo', () => c.say('release') ?? c.work('mail', 9 * SECOND), SHIELD);
+  it.each<Faults>([{}, { crash: 5 * SECOND }, { crash: 15 * SECOND }])(
+    'lets its updates wait too, with the faults %j',
+    async (faults) =>
+      expect((await play(saga(chain, undefined, sayRelease), faults)).story).toBe(
+        'quote room release mail done',
+      ),
   );
+  const notYet = (c: Any, backoff: number) =>
+    c.step('poll', () => new Promise((_, reject) => setTimeout(reject, 300, new Error('not yet'))), {
+      retries: Infinity,
+      backoff,
+    });
+  it.each<[string, (c: Any) => unknown]>([
+    ['step', (c) => notYet(c, SECOND)],
+    ['step without a backoff', (c) => notYet(c, 0)],
+    ['call', (c) => c.supplier({ retries: Infinity }).crash()],
+  ])('does not wait for a %s that is retried without end', async (_, poll) => {
+    const body = (c: Any) => saga(poll)(c).then(() => Promise.reject(new ReplyError('no')));
+    expect((await play(body)).story).toBe('release failed');
+  });
+  check('lets a paused branch go on while it sleeps', `${'room '.repeat(103)}release done`, (c) => {
+    let isOver = false;
+    const undo = async () => {
+      while (!isOver) await c.step('look', () => {}).then(() => c.sleep('pause', SECOND));
+      await c.work('release');
+    };
+    const book = () => rooms(103)(c).then(() => (isOver = true));
+    return saga(book, undefined, () => c.scope('undo', undo, SHIELD))(c);
+  });
 });
 
 check('a shield that follows no error runs beside other steps', 'transfer room done', (c) =>

@@ -1,7 +1,7 @@
 /** What a failed attempt, a result that cannot be stored, and work that hangs leave in the log and the tools. */
 import { describe, expect, it } from 'vitest';
 import { outcomeText } from '../../../src/entity/operations/task-text.ts';
-import { entity, memory, RetryAfterError, StepFailedError } from '../../../src/index.ts';
+import { entity, memory, ReplyError, RetryAfterError, StepFailedError } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
@@ -292,6 +292,33 @@ describe('a result that cannot be stored', () => {
     expect([count, job.done, (await job.look()).status]).toEqual([1, ['refund'], 'done']);
   });
 
+  it.each([
+    ['is refused', new ReplyError('duplicate'), 'stuck'],
+    ['has no retries left', new Error('down'), 'stuck'],
+    ['has no retries left, and may throw', new Error('down'), 'throw'],
+  ])('is compensated after a forced repeat that %s, and one in a cancelled run', async (_, error, end) => {
+    let answer: () => unknown = () => new Rows();
+    using job = await world(async ({ step, sleep, effect }) => {
+      const charge = ({ signal }: Any) => signal.throwIfAborted() ?? answer();
+      const { count } = await step('charge', charge, { retries: 1, onExhausted: end });
+      await sleep('rest', DAY).catch(() => step('refund', effect(`refund ${count}`)));
+    });
+    const repeat = async (next: typeof answer) => {
+      answer = next;
+      await job.command('repeat');
+      await job.advance(MINUTE);
+      return await job.look();
+    };
+    const stuck = { status: 'stuck', error: expect.stringContaining(`repeat has failed: ${error.message}`) };
+    await expect(job.call('result')).rejects.toThrow('is stuck');
+    expect(await repeat(() => Promise.reject(error))).toMatchObject(stuck);
+    await job.call('cancel');
+    await job.advance(SECOND);
+    expect(await repeat(() => Promise.reject(error))).toMatchObject(stuck);
+    await repeat(() => ({ count: 7 }));
+    expect(job.done).toEqual(['refund 7']);
+  });
+
   it('is not repeated by the retry of a run that is stuck before it for another reason', async () => {
     let count = 0;
     const program =
@@ -375,6 +402,28 @@ describe('old work', () => {
     expect(withCode(job.lines, 'WORK_WITHOUT_HOST')[0]).toMatch(/^refund\/due has an overdue run/);
     expect(counts(job)).toContainEqual({ entity: 'refund', kind: 'unhosted', count: 1 });
   });
+});
+
+it('a child that has given up names its key, and is not taken for a call that has not committed', async () => {
+  const Account = entity('account', { state: {} }, (self) => {
+    const mail = () => Promise.reject(new Error('down'));
+    const notify = self.task('notify', ({ step }) =>
+      step('mail', mail, { retries: 0, onExhausted: 'throw' }),
+    );
+    return { deposit: () => notify.run() };
+  });
+  using job = await world(
+    ({ call }) =>
+      call('deposit', Account('ada'), { onExhausted: 'throw' })
+        .deposit()
+        .catch((error: Any) => [error instanceof StepFailedError, error.code, error.message]),
+    { more: [Account] },
+  );
+  expect(await job.call('result')).toEqual([
+    false,
+    'StepFailedError',
+    expect.stringContaining('account/ada'),
+  ]);
 });
 
 it('a replayed call to another receiver is stuck, whether or not it has its result', async () => {

@@ -37,19 +37,26 @@ describe('the retry of a refused send without a held receipt', () => {
   });
 });
 
-it('an operator cannot call a send committed that its method has refused', async () => {
+it.each([
+  ['send', 'refused', new ReplyError('no')],
+  ['send', 'undone', new Error('a bug')],
+  ['call', 'undone', new Error('a bug')],
+] as const)('an operator cannot call a %s committed that its method has %s', async (way, _, error) => {
   using cluster = simulate(SEED, { record: false });
   const Account = entity('account', { state: {} }, () => ({
-    add: () => Promise.reject(new ReplyError('no')),
+    add: () => Promise.reject(error),
   }));
-  const Order = entity('order', { state: {} }, (self) => ({ pay: () => self.outbox(Account('ada')).add() }));
+  const Order = entity('order', { state: {} }, (self) => {
+    const pay = self.task('pay', ({ call }) => call('add', Account('ada')).add());
+    return { send: () => self.outbox(Account('ada')).add(), call: () => pay.start() };
+  });
   const node = await cluster.start('a@a.sim', {
     entities: [Account, Order],
     storage: memory(),
     log: 'silent',
   });
-  await cluster.run(node.client(Order('1')).pay());
-  await cluster.advance(MINUTE);
+  await cluster.run(node.client(Order('1'))[way]() as Promise<unknown>);
+  await cluster.advance(10 * MINUTE);
   const [row] = await cluster.run(node.tasks(Order));
   expect(await cluster.run(row!.retry({ committed: true }))).toBe(false);
   expect(await cluster.run(node.tasks(Order))).toMatchObject([{ status: 'stuck' }]);

@@ -213,3 +213,35 @@ it.each(['start', 'run'])('a handler fails if it calls %s() and then removes its
   using w = await world(({ sleep }) => sleep('rest', DAY));
   await expect(w.run((self, task) => [task[how](), self.remove()][0])).rejects.toThrow(/would never run/);
 });
+
+it.each(['hop', 'refund', 'refundAndSend', 'refundAndCall'])(
+  'a cancelled run can start another task, but no successor by way of %s',
+  async (way) => {
+    const seen: string[] = [];
+    const Plan = entity('plan', { state: {} }, (self, key): Any => {
+      const own = (): Any => self.outbox(Plan(key));
+      const refund = self.task('refund', async ({ step, update, call }) => {
+        await step('refund', () => void seen.push('refund'));
+        if (way === 'refundAndCall') await (call('next', Plan(key)) as Any).run().catch(() => {});
+        else update('next', () => void (way === 'refund' ? bill.start() : own().renew()));
+      });
+      const bill = self.task(
+        'bill',
+        async ({ step, sleep, update }) => {
+          await step('charge', () => void seen.push('charge'));
+          await sleep('month', DAY).finally(() =>
+            update('next', () => void (way === 'hop' ? own().hop() : refund.start())),
+          );
+        },
+        { overlap: 'queue' },
+      );
+      return { renew: bill.start, run: () => bill.run(), hop: () => own().renew(), cancel: bill.cancel };
+    });
+    using job = await world(() => {}, { more: [Plan] });
+    for (const method of ['renew', 'cancel', 'renew']) {
+      await job.cluster.run((job.node.client(Plan('1')) as Any)[method]());
+      await job.advance(MINUTE);
+    }
+    expect(seen).toEqual(way === 'hop' ? ['charge', 'charge'] : ['charge', 'refund', 'charge']);
+  },
+);

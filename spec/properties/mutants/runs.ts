@@ -70,8 +70,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   inBank(
     'a cancelled run starts its successor',
     API,
-    "steps === undefined || run!.cancelPhase === 'none'",
-    'true',
+    'if (input.cancelledTasks?.includes(task.name)) return false;',
+    '',
     7,
   ),
   mutant(

@@ -106,7 +106,7 @@ export const needsForceText = (
 ): string =>
   usesUnstored
     ? `is stuck again, because it uses a step's result that was not stored. Use only its plain fields. Or let the step return plain data, and repeat it with ${force}`
-    : `was not retried, because the receiver may have committed its message. Check the receiver. If it has, go on with ${committed}. Otherwise repeat the message with ${force}`;
+    : `was not retried, because the receiver may have committed its message. Check the receiver. If it has, go on with ${committed}. Otherwise use ${force}, which repeats the message, or lets its cancellation go on`;
 
 /** Says what a command has done, or why it has done nothing. The subject is the task. */
 export function outcomeText(task: string, command: TaskCommand, result: TaskCommanded): string {

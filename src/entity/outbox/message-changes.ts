@@ -19,6 +19,7 @@ import {
   DEFAULT_POLICY,
   hasLostOutcome,
   isExhausted,
+  isUndone,
   kindOfFailure,
   mayBeCommitted,
   pauseAfter,
@@ -64,7 +65,7 @@ export function afterFailure(
     return { ...failed, stuck: { atMs: nowMs, needsForce: hasLostOutcome(error) } };
   const policy = isSend(message) ? DEFAULT_POLICY : SYSTEM_POLICY;
   return isExhausted(policy, failures)
-    ? { ...failed, stuck: { atMs: nowMs, host } }
+    ? { ...failed, stuck: { atMs: nowMs, host, ...(isUndone(error) && { needsForce: false }) } }
     : { ...failed, dueMs: nowMs + pauseAfter(policy, failures) };
 }
 
@@ -80,7 +81,8 @@ export const needsForce = (message: StoredSend): boolean =>
 
 /** Whether an operator's command may change a failed message. */
 export function allows(command: TaskCommand, message: StoredSend): boolean {
-  if (command === 'confirm') return message.sinceMs !== undefined || needsForce(message);
+  const wasUndone = !isRefused(message) && message.stuck?.needsForce === false;
+  if (command === 'confirm') return (message.sinceMs !== undefined && !wasUndone) || needsForce(message);
   return command !== 'retry' || !needsForce(message);
 }
 

@@ -12,8 +12,10 @@ import {
   isHookError,
   isRefusal,
   QUEUES_BEHIND_ANCESTOR,
+  UNDONE,
 } from '../../process/index.ts';
 import { cut } from '../../term/print.ts';
+import { Tuple } from '../../term/tuple.ts';
 
 export interface RetryPolicy {
   /** How many attempts may follow the first one. */
@@ -46,6 +48,10 @@ export type FailureKind = 'transient' | 'answered' | 'denied' | 'final';
 export const hasLostOutcome = (error: unknown): error is ExitError =>
   error instanceof ExitError &&
   (error.reason === IDEMPOTENCY_BEGUN || error.reason === IDEMPOTENCY_FORGOTTEN);
+
+/** Whether the method has run and was undone. After an attempt that had committed, it would not have run. */
+export const isUndone = (error: unknown): boolean =>
+  error instanceof ExitError && error.reason instanceof Tuple && error.reason.at(0) === UNDONE;
 
 export function kindOfFailure(error: unknown): FailureKind {
   if (error instanceof OptionsError || error instanceof EncodeError) return 'final';

@@ -53,7 +53,7 @@ import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
 import { type Scope, Scopes, Wait } from './scopes.ts';
 import { isStepOf } from './step-keys.ts';
-import { hasAttempts, mayHaveChild } from './step-machine.ts';
+import { GATE, hasAttempts, isGate, mayHaveChild } from './step-machine.ts';
 import { stepFailedError } from './thrown.ts';
 import { endingErrorOf, UnawaitedSteps } from './unawaited.ts';
 import { standIn } from './unstored.ts';
@@ -512,10 +512,18 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       scope.awaitsSiblings =
         record.isShield === true && this.#errorGiven !== undefined && this.#withAttempts.size > 0;
       if (scope.awaitsSiblings) scope.tree.compensations.add(scope);
-      void this.#runInScope(scope, run);
+      const gate = this.#hasGate(scope) && this.#wait(GATE, { kind: 'sleep' }, {}, 0);
+      void this.#runInScope(scope, gate ? () => gate.then(() => run()) : run);
     });
     return pending.promise;
   };
+
+  /** A replay follows the record, because a deploy may have changed what runs beside the scope. */
+  #hasGate({ record, awaitsSiblings }: Scope): boolean {
+    const { steps, head } = this.#run;
+    if (record.index < steps.length) return isGate(steps[record.index + 1]);
+    return awaitsSiblings && head.rules !== undefined && !record.isInserted;
+  }
 
   async #runInScope(scope: Scope, run: () => unknown): Promise<void> {
     let end: { readonly value?: unknown; readonly error?: unknown };

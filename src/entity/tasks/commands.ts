@@ -6,7 +6,7 @@ import { takeOutcome } from './call-outcome.ts';
 import { cancelled } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
 import { hasNoOutcome } from './children.ts';
-import { mayHaveChild } from './step-machine.ts';
+import { isFailing, mayHaveChild } from './step-machine.ts';
 import type { Task } from './task.ts';
 
 /** Whether the run is stuck at a call that only `--force` or `--committed` gets it past. */
@@ -32,6 +32,7 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
     case 'confirm': {
       const step = task.run!.openSteps().find((one) => mayHaveChild(one) && labelOf(one) === head.step);
       if (step === undefined || head.status !== 'stuck') return false;
+      if (isFailing(step) && step.thrown?.isUndone) return false;
       changes.add(task, () => takeOutcome(task, step, { outcome: 'value' }));
       return true;
     }

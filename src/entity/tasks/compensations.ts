@@ -2,14 +2,15 @@
  * Lets cleanup come last. A *compensation* is a shield that a branch has begun after a step's error, or
  * after its own `ReplyError`. After a `Promise.all`, the steps of the other branches are still under way, and
  * could book what the compensation releases. So the steps and calls of a compensation are held until the run
- * has no such *sibling*.
+ * has no such *sibling*. An `update` cannot be held, so the function of a compensation begins only after its
+ * *gate*: a recorded sleep of 0 ms, which is held like a step. A run without `rules` has no gates.
  *
- * A child or a wait may last for months, and is no sibling. And a branch may poll until the compensation has
- * ended. So a branch that has gone on for long beside a compensation is *late*, and takes the second place:
- * its next step is held while a compensation has steps. If the run ends meanwhile, that step never begins.
+ * A child, a wait or a step that is retried without end may last for months, and is no sibling. And a branch
+ * may poll until the compensation has ended. So a branch that has gone on for long beside a compensation is
+ * *late*, and takes the second place: its next step is held while a compensation has steps. If the run ends
+ * meanwhile, that step never begins.
  *
- * Nothing here is stored, and nothing changes what the body gets: each process finds the compensations and
- * the late branches in its replay.
+ * Only the gates are stored: each process finds the compensations and the late branches in its replay.
  */
 import type { StepRecord } from '../../storage/stored-tasks.ts';
 import type { Attempts } from './attempts.ts';
@@ -19,7 +20,7 @@ import type { Run } from './run.ts';
 import { cancellerOf } from './scope-machine.ts';
 import type { Scope } from './scopes.ts';
 import type { Delay } from './shield-timeouts.ts';
-import { awaitsChild, hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
+import { awaitsChild, hasAttempts, isFailing, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
 
 /** A branch is late once it has got this many results beside an open compensation. */
 const LATE_RESULTS = 100;
@@ -113,7 +114,16 @@ export class Compensations {
   }
 
   #isSibling(index: number): boolean {
-    return this.#isUnderWay(index) && this.#waitingAround(index) === undefined;
+    return this.#isUnderWay(index) && this.#waitingAround(index) === undefined && !this.#polls(index);
+  }
+
+  /** Whether a step is retried without end. Its running attempt counts, unless it never pauses. */
+  #polls(index: number): boolean {
+    const step = this.#run.steps[index]!;
+    const { plan } = this.#body.waits.get(index)!;
+    if (!('retry' in plan) || plan.retry.retries !== Infinity) return false;
+    const isInDoubt = mayHaveChild(step) && !step.thrown?.isUndone;
+    return !isInDoubt && (isFailing(step) || (step.failures ?? 0) >= LATE_RESULTS);
   }
 
   #isUnderWay(index: number): boolean {

@@ -131,8 +131,8 @@ export interface ScopeOptions {
   /**
    * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
    * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation.
-   * If the body begins a shield at the error of a step, or at its own `ReplyError`, the shield's steps and
-   * calls first wait for the other steps and calls of the run. A branch that has got 100 results meanwhile
+   * If the body begins a shield at the error of a step, or at its own `ReplyError`, the shield's function
+   * first waits for the other steps and calls of the run. A branch that has got 100 results meanwhile
    * pauses instead, while the shield has steps. @default false
    */
   readonly shield?: boolean | undefined;
@@ -212,8 +212,8 @@ export interface TaskContext<State> {
    * have committed.
    *
    * A call that gives up with `onExhausted: 'throw'` first asks its receiver. If the call has committed after
-   * all, it returns the result. So a `StepFailedError` means that the method has not committed, or that its
-   * child is cancelled.
+   * all, it returns the result. So an `instanceof StepFailedError` means that the method has not committed,
+   * or that its child is cancelled. The error of a child is a `ReplyError`, and its method has committed.
    *
    * A run makes up to 1,000 calls at a time, fewer while messages wait for its key, and further ones wait.
    * A child that has started does not count.
@@ -339,8 +339,8 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * Begins or queues a run, as the option `overlap` says. Returns false if it skips the run. To let the new
    * run wait instead, use `overlap: 'queue'`.
    *
-   * A cancelled run cannot start its successor: `start()` returns false in its own code, and in a method that
-   * it sends to its own key. An alarm or another key can still start the task.
+   * A cancelled run cannot start its successor: `start()` returns false in its own code, and in all messages
+   * and runs that it causes within its key. An alarm or another key can still start the task.
    *
    * @throws ReplyError with the code `TaskBusy` if the task has no `overlap`, and its open run has other
    *   arguments. Where no caller waits, it is an ordinary error: a stored message or an alarm is retried, and

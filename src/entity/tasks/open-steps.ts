@@ -32,19 +32,11 @@ import { askChildren } from './children.ts';
 import { Compensations } from './compensations.ts';
 import type { AttemptPlan, Plan } from './definition.ts';
 import type { RunningTask, TaskOwner } from './owner.ts';
-import type { Result } from './results.ts';
 import type { Run } from './run.ts';
 import { watchCancellation } from './run-warnings.ts';
 import { cancellerOf, isCancelled } from './scope-machine.ts';
 import { ShieldTimeouts } from './shield-timeouts.ts';
-import { awaitsChild, hasAttempts, phaseOf } from './step-machine.ts';
-
-/**
- * A step with `unstored` has run before, and was to be repeated because its result could not be stored. It
- * gets that earlier end back, so that the body does not take it for a step that never ran.
- */
-const resultOfSkip = ({ unstored }: StepRecord): Result =>
-  unstored === undefined ? { outcome: 'skipped' } : { outcome: 'value', value: unstored, isUnstored: true };
+import { awaitsChild, hasAttempts, isGate, phaseOf } from './step-machine.ts';
 
 /**
  * Orders the steps of one commit point. After an outage, waits and scopes must end in the order of their
@@ -187,18 +179,21 @@ export class OpenSteps {
       else if (!this.attempts.open.has(index)) this.#lookAtDue(step, plan, nowMs);
       return;
     }
+    if (isGate(step) && this.#isHeld(step)) return;
     const isMet = plan.kind === 'until' && this.#checkCondition(step, plan.condition);
     if (this.#isClosed) return;
     if (!isMet && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step);
     else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: isMet }) });
   }
 
-  #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
+  #isHeld(step: StepRecord): boolean {
     const delay = this.#compensations?.hold(step);
-    if (delay !== undefined) {
-      this.#shieldTimeouts!.delay(step, delay);
-      return;
-    }
+    if (delay !== undefined) this.#shieldTimeouts!.delay(step, delay);
+    return delay !== undefined;
+  }
+
+  #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
+    if (this.#isHeld(step)) return;
     this.#attempt(step, plan);
     if (this.attempts.open.has(step.index)) this.#shieldTimeouts?.endDelay(step, nowMs);
     else this.#shieldTimeouts?.delay(step, 'queue');
@@ -289,7 +284,7 @@ export class OpenSteps {
     this.attempts.forgetWaiting(index);
     if (!step.isInserted || this.body.unvisited === undefined) this.#useCancelled().park(index, by);
     // An inserted step is skipped, because the body must get the cancellation where its record ends.
-    else if (by === 'run' || !run.steps[by]!.isInserted) this.#task.endStep(index, resultOfSkip(step));
+    else if (by === 'run' || !run.steps[by]!.isInserted) this.#task.endStep(index, { outcome: 'skipped' });
     // But an inserted scope ends before that place. Parking could deadlock, because inserted steps get their
     // results in the order of their branches.
     else this.#task.endStep(index, { outcome: 'cancelled', value: by });

@@ -109,6 +109,8 @@ export const scopeAround = ({ steps }: Tree, { scope }: StepRecord): StepRecord 
 
 /** Returns whose cancellation reaches a step. Of several, the outermost one counts, but see `keep result`. */
 export function cancellerOf(run: Tree, step: StepRecord): Canceller | undefined {
+  // The step has had its effect, and is repeated only for its result, which a compensation may need.
+  if (step.unstored !== undefined) return undefined;
   let canceller: StepRecord | undefined;
   for (let scope = scopeAround(run, step); scope !== undefined; scope = scopeAround(run, scope)) {
     if (scope.cancel !== undefined && !canceller?.cancel?.keepsResult) canceller = scope;

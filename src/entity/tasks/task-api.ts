@@ -37,7 +37,7 @@ export const MAX_QUEUED = 10_000;
 
 type Status = Pick<TaskApi, 'status' | 'error'>;
 /** What a run takes from the code that starts it. */
-type Input = Pick<QueuedRun, 'args' | 'trace' | 'context'>;
+type Input = Pick<QueuedRun, 'args' | 'trace' | 'context' | 'cancelledTasks'>;
 
 const IDLE: Status = { status: 'idle', error: undefined };
 
@@ -53,6 +53,7 @@ export interface DeclaringKey extends TaskParts {
 /** `tasks.ts` implements this. */
 interface UsedTasks {
   readonly changes: TaskChanges;
+  readonly cancelledTasks: readonly string[] | undefined;
   define(code: TaskCode): void;
   named(name: string): Task | undefined;
 }
@@ -121,9 +122,9 @@ class TaskHandle implements TaskApi<unknown[]> {
 
   readonly start = (...args: unknown[]): boolean => {
     const { task, changes } = this.#use();
-    const input = inputOf(task, args);
+    const input = inputOf(task, args, this.#key.tasks!.cancelledTasks);
     // The successor of a cancelled run would make the cancellation vanish.
-    if (isInCancelledRun(task) || isSentByCancelledRun(task)) return false;
+    if (input.cancelledTasks?.includes(task.name)) return false;
     refuseOtherArguments(task, changes, input);
     return request(
       task,
@@ -138,8 +139,14 @@ class TaskHandle implements TaskApi<unknown[]> {
   readonly run = (...args: unknown[]): never => {
     const { task, changes } = this.#use();
     // Nobody gets the answer to a send.
-    if (isSentByCancelledRun(task)) return undefined as never;
-    return runForCaller(task, changes, inputOf(task, args)) as never;
+    if (sendersOfRunning(this.#key)?.includes(task.name)) return undefined as never;
+    const input = inputOf(task, args, this.#key.tasks!.cancelledTasks);
+    // A run that waits for its own successor is refused as a deadlock.
+    if (input.cancelledTasks?.includes(task.name) && !isInRun(task)) {
+      const text = `the task "${task.name}" of ${this.#key.fullKey} cannot start, because its cancelled run has caused this call. Start it from an alarm or from another key`;
+      throw new ReplyError(text, { code: 'TaskCancelledError' });
+    }
+    return runForCaller(task, changes, input) as never;
   };
 
   readonly runs: TaskApi['runs'] = () => {
@@ -166,15 +173,14 @@ function request(
   return isPossible;
 }
 
-/** Whether a cancelled run of this task has sent the running handler's message through the outbox. */
-function isSentByCancelledRun({ name, owner: { parts } }: Task): boolean {
-  const { running } = parts.handlers;
-  return isCall(running) && parts.usedOutbox?.cancelledTaskOf(running.cause?.()) === name;
+/** Returns the `cancelledTasks` of the running handler's message, if that comes from the key's outbox. */
+export function sendersOfRunning({ handlers: { running }, usedOutbox }: TaskParts): Input['cancelledTasks'] {
+  return isCall(running) ? usedOutbox?.cancelledTasksOf(running.cause?.()) : undefined;
 }
 
-/** Whether the task's run is cancelled, and the running code is its `update`, its step or its `call()`. */
-export function isInCancelledRun({ run, steps, owner }: Task): boolean {
-  if (steps === undefined || run!.cancelPhase === 'none') return false;
+/** Whether the running code is an `update`, a step or a `call()` of the task's run. */
+export function isInRun({ run, steps, owner }: Task): boolean {
+  if (steps === undefined) return false;
   const { running } = owner.parts.handlers;
   const isOwnCall = isCall(running) && running.callingRun === run!.head.run;
   return steps.body.isUpdating || isStepOf(run!.head, running?.step ?? currentOrigin()) || isOwnCall;
@@ -225,11 +231,16 @@ function readStatus({ views, access, life, tasks }: DeclaringKey, name: string):
 }
 
 /** @throws EncodeError */
-function inputOf(task: Task, given: readonly unknown[]): Input {
+function inputOf(task: Task, given: readonly unknown[], cancelledTasks: Input['cancelledTasks']): Input {
   const args = storable(given, 'arguments');
   const trace = traceOf(task.owner.system);
   const context = task.code!.keepsContext ? contextText(activeContext()) : undefined;
-  return { args, ...(trace && { trace }), ...(context && { context }) };
+  return {
+    args,
+    ...(trace && { trace }),
+    ...(context && { context }),
+    ...(cancelledTasks && { cancelledTasks }),
+  };
 }
 
 /** For `run()`. Returns what the method must return, so that its caller gets the outcome of the run. */

@@ -7,7 +7,7 @@ import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from
 import { labelOf, type StepRecord, type Thrown } from '../../storage/stored-tasks.ts';
 import { cut } from '../../term/print.ts';
 import { showData } from '../../term/value-text.ts';
-import { short, textOf } from '../outbox/retry.ts';
+import { isUndone, short, textOf } from '../outbox/retry.ts';
 import { isCancellation } from './cancellation.ts';
 import type { AttemptPlan } from './definition.ts';
 import { exhaustionOf } from './results.ts';
@@ -58,6 +58,7 @@ export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefi
     ...(code !== undefined && { code }),
     ...(message !== textOf(error) && { message }),
     ...(stack && { stack }),
+    ...(kind === 'call' && isUndone(error) && { isUndone: true }),
   };
 }
 

@@ -7,7 +7,7 @@
  */
 import { inspect, types } from 'node:util';
 import { BeamishError, messageOf } from '../../errors.ts';
-import type { Unstored } from '../../storage/stored-tasks.ts';
+import type { StepRecord, Unstored } from '../../storage/stored-tasks.ts';
 import { copyAgain } from '../../term/copy.ts';
 import { short } from '../outbox/retry.ts';
 import { storable } from '../state/shadow.ts';
@@ -29,6 +29,17 @@ export function resultOfStep(value: unknown): Result {
     };
     return { outcome: 'value', value: unstored, isUnstored: true };
   }
+}
+
+/**
+ * A step that is repeated for its result has had its effect, so the body must not take it for a failed one.
+ * If the repeat fails, the step gets its first result back.
+ */
+export function resultOfRepeat({ unstored, error }: StepRecord, result: Result): Result {
+  if (unstored === undefined || result.outcome === 'value') return result;
+  const failure = result.outcome === 'error' ? (result.value as Error).message : error;
+  const why = short(`its repeat has failed: ${failure}`);
+  return { outcome: 'value', value: { ...unstored, why }, isUnstored: true };
 }
 
 /** Such a field may have a client's credentials. `_id` is the key of a document in MongoDB. */
