@@ -239,9 +239,10 @@ it.each(['hop', 'refund', 'refundAndSend', 'refundAndCall'])(
     });
     using job = await world(() => {}, { more: [Plan] });
     for (const method of ['renew', 'cancel', 'renew']) {
+      seen.push(method);
       await job.cluster.run((job.node.client(Plan('1')) as Any)[method]());
       await job.advance(MINUTE);
     }
-    expect(seen).toEqual(way === 'hop' ? ['charge', 'charge'] : ['charge', 'refund', 'charge']);
+    expect(seen.join(' ')).toBe(`renew charge cancel ${way === 'hop' ? '' : 'refund '}renew charge`);
   },
 );
