@@ -89,6 +89,17 @@ describe('a shield that begins at an error', () => {
   check('waits after such an error and a crash', 'quote room release done', saga(room, checkQuote), {
     crash: 5 * SECOND,
   });
+  it.each<Faults>([{}, { crash: 5 * SECOND }])(
+    'waits after an error that the body awaits late, with the faults %j',
+    async (faults) => {
+      const body = async (c: Any) => {
+        const [flight, booked] = [c.refuse('flight', SECOND), room(c)];
+        await c.work('quote', 2 * SECOND);
+        await Promise.all([flight, booked]).catch(() => release(c));
+      };
+      expect((await play(body, faults)).story).toBe('quote room release done');
+    },
+  );
   check(
     'does not wait for a sleep or a child',
     'release undo-slow done',

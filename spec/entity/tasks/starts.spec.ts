@@ -246,3 +246,29 @@ it.each(['hop', 'refund', 'refundAndSend', 'refundAndCall'])(
     expect(seen.join(' ')).toBe(`renew charge cancel ${way === 'hop' ? '' : 'refund '}renew charge`);
   },
 );
+
+it.each([
+  ['has ended', 'edit', true],
+  ['is cancelled too', 'cancel', false],
+])('a run that a replaced run has started, if the replacement %s', async (_, last, canStart) => {
+  const starts: boolean[] = [];
+  const Page = entity('page', { state: {} }, (self): Any => {
+    const watch = self.task('watch', async ({ sleep, update }) => {
+      await sleep('pause', DAY);
+      update('save', () => void starts.push(save.start()));
+    });
+    const save = self.task(
+      'save',
+      ({ sleep, update }) => sleep('debounce', MINUTE).finally(() => update('watch', () => watch.start())),
+      { overlap: 'replace' },
+    );
+    return { edit: save.start, cancel: save.cancel };
+  });
+  using job = await world(() => {}, { more: [Page] });
+  for (const method of ['edit', 'edit', last]) {
+    await job.cluster.run((job.node.client(Page('1')) as Any)[method]());
+    await job.advance(SECOND);
+  }
+  await job.advance(1.5 * DAY);
+  expect(starts).toEqual([canStart]);
+});

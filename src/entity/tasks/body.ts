@@ -105,7 +105,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #order: ResultOrder;
   readonly #replay: Replay;
   readonly #updates: Updates;
-  readonly #unawaited = new UnawaitedSteps();
+  readonly #unawaited = new UnawaitedSteps(() => {
+    this.#errorGiven = this.#order.given;
+  });
   readonly #strict: BodyChecks | undefined;
   /**
    * Set while the running branch follows its own `ReplyError`, or an error of a step, update or scope:

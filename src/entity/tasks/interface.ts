@@ -340,7 +340,8 @@ export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
    * run wait instead, use `overlap: 'queue'`.
    *
    * A cancelled run cannot start its successor: `start()` returns false in its own code, and in all messages
-   * and runs that it causes within its key. An alarm or another key can still start the task.
+   * and runs that it causes within its key. Those runs can start the task again once a later run of it has
+   * ended without being cancelled. An alarm or another key can always start the task.
    *
    * @throws ReplyError with the code `TaskBusy` if the task has no `overlap`, and its open run has other
    *   arguments. Where no caller waits, it is an ordinary error: a stored message or an alarm is retried, and
