@@ -285,6 +285,8 @@ export class ActorBehaviour implements Behaviour {
   #handleCall(caller: Asker, method: string, args: readonly unknown[]): unknown {
     const { deadline } = caller;
     if (deadline === undefined) return this.#runCall(caller, method, args);
+    // A browser or an Elixir caller may wait longer than it has said, so nothing else may rely on that time.
+    if (caller instanceof PendingCall && caller.options?.audience !== undefined) caller.relayed = undefined;
     const { roughMs } = this.#process.system.scheduler;
     const overload = this.#hooks?.overload;
     return isLate(deadline, roughMs) || (overload !== undefined && roughMs < overload.untilMs)

@@ -14,7 +14,7 @@ import type { FeedPosition, FeedProgress } from '../inbox.ts';
 export type LiveErrorCode =
   /** The method, or `aroundCall`, has thrown a `ReplyError` without a `code` of its own. */
   | 'ReplyError'
-  /** There was no answer in time. */
+  /** There was no answer in time, or an overloaded actor has refused the call. */
   | 'CallTimeoutError'
   /**
    * The actor has crashed or cannot be reached, or a schema, `allow` or `aroundCall` has failed. The server's
@@ -62,8 +62,10 @@ export interface CallLimits {
   readonly callsPerSecond?: number | undefined;
 }
 
-/** What a call tells the server about its earlier attempts. */
+/** What a call tells the server about its time and its earlier attempts. */
 export interface Marks {
+  /** How long the page still waits for the answer. An overloaded actor refuses a call that would be late. */
+  readonly leftMs?: number;
   /** After a limit has refused a call, the server refuses the later ones of its round. */
   readonly round?: number | undefined;
   /** For a repeat with a key: the time since the first attempt that may have run. */

@@ -131,7 +131,7 @@ export {
   type SpawnOnOptions,
   type SpawnOptions,
 } from './options.ts';
-export { OVERLOADED } from './overload.ts';
+export { type Deadline, deadlineAfter, OVERLOADED } from './overload.ts';
 export {
   type Caller,
   Cast,

@@ -18,6 +18,7 @@ import type { Pid } from '../term/identifiers.ts';
 import { Tuple } from '../term/tuple.ts';
 import { describeDestination, Global, isRouted, Mfa, refuseDefinition } from './destination.ts';
 import type { Once } from './once.ts';
+import type { Deadline } from './overload.ts';
 
 export const DEFAULT_CALL_TIMEOUT_MS = 5_000;
 
@@ -82,6 +83,8 @@ export interface PlainCallOptions extends ClientOptions {
   readonly passesRuns?: boolean;
   /** Who gets the answer in the end, if that is not a Beamish node that takes each value. */
   readonly audience?: Audience | undefined;
+  /** When that audience gives up. It serves load shedding, and does not end the call. */
+  readonly deadline?: Deadline | undefined;
 }
 
 /** A pid stands for a caller on a connected node, and `erlang` for one that has called another node. */

@@ -24,6 +24,8 @@ export type Remaining = readonly [leftMs: number, timeoutMs: number];
 
 /** Longer times, above 24 days, count as no deadline. */
 const MAX_MS = 2 ** 31 - 1;
+/** The same for `deadlineAfter`. It bounds how long one call can shape the refusals of others. */
+const MAX_FOREIGN_MS = 300_000;
 /** A call that has its turn sooner has not waited. */
 const WAITED_MS = 1;
 /** The line in the header of a call that has a trace or a context. */
@@ -31,6 +33,15 @@ const LINE = /^beamish-time:(\d{1,10})\/(\d{1,10})$/m;
 
 export function remaining({ deadlineMs, timeoutMs }: Deadline, nowMs: number): Remaining | undefined {
   return timeoutMs > MAX_MS ? undefined : [Math.max(0, Math.round(deadlineMs - nowMs)), Math.ceil(timeoutMs)];
+}
+
+/**
+ * The deadline of a browser or an Elixir caller. Its whole time counts from its arrival, so it cannot pretend
+ * to have waited. Only a real queue starts the refusals, and they last no longer than that call has waited.
+ */
+export function deadlineAfter(leftMs: unknown, nowMs: number): Deadline | undefined {
+  if (typeof leftMs !== 'number' || !(leftMs >= 1 && leftMs <= MAX_FOREIGN_MS)) return undefined;
+  return { deadlineMs: nowMs + leftMs, timeoutMs: leftMs };
 }
 
 export const toLine = ([leftMs, timeoutMs]: Remaining): string => `beamish-time:${leftMs}/${timeoutMs}`;
@@ -63,7 +74,8 @@ export class Overload {
     const hasWaited = timeoutMs - leftMs > WAITED_MS;
     if (nowMs >= this.untilMs || !hasWaited || leftMs >= Math.max(timeoutMs / 10, 2 * this.#neededMs))
       return false;
-    this.untilMs = nowMs + timeoutMs;
+    // A call with a short timeout must not end the refusals that protect the others.
+    this.untilMs = Math.max(this.untilMs, nowMs + timeoutMs);
     return true;
   }
 
@@ -71,7 +83,7 @@ export class Overload {
     const tookMs = endMs - startMs;
     const isMiss = endMs >= deadlineMs && tookMs < timeoutMs / 2;
     if (isMiss) {
-      this.untilMs = endMs + timeoutMs;
+      this.untilMs = Math.max(this.untilMs, endMs + timeoutMs);
       this.#missedMs = tookMs;
     } else if (tookMs < this.#neededMs && endMs < this.#neededUntilMs) return;
     this.#neededMs = Math.min(tookMs, this.#missedMs);

@@ -1,13 +1,15 @@
 /** The calls of one browser: it checks each, and makes it. */
 
 import type { Failure, Marks } from '../browser/protocol.ts';
-import { ReplyError } from '../errors.ts';
+import { CallTimeoutError, ReplyError } from '../errors.ts';
 import { type CallContext, inContext } from '../platform/call-context.ts';
 import type { TraceContext } from '../platform/tracing.ts';
 import {
   type AnyDestination,
   AWAIT_RUN,
   type Caller,
+  type Deadline,
+  deadlineAfter,
   describeDestination,
   describeThrown,
   EntityAddress,
@@ -19,7 +21,7 @@ import {
 } from '../process/index.ts';
 import type { Tuple } from '../term/tuple.ts';
 import { inTime } from './admission.ts';
-import { FailedCheck, NO_METHOD, NO_STATE, Refusal, tooFast, tooManyCalls } from './failures.ts';
+import { FailedCheck, NO_METHOD, NO_STATE, OVERLOAD, Refusal, tooFast, tooManyCalls } from './failures.ts';
 import { type CallMessage, read } from './messages.ts';
 import { fullKeyOf } from './options.ts';
 import type { Page } from './page.ts';
@@ -31,7 +33,7 @@ import { Turns } from './turns.ts';
 const LEFT_MS = 5_000;
 /** A cancelled call frees its place at once, but its check runs on. A user may have so many of those. */
 const SPARE_CHECKS = 200;
-const MARKS: readonly string[] = ['round', 'ageMs', 'lingers'] satisfies (keyof Marks)[];
+const MARKS: readonly string[] = ['leftMs', 'round', 'ageMs', 'lingers'] satisfies (keyof Marks)[];
 
 /** What the checks and the method get. The schemas replace the arguments. */
 interface Request {
@@ -49,6 +51,7 @@ const isNoValue = (value: unknown): boolean => value === undefined || Number.isN
 interface AskOptions {
   readonly signal: AbortSignal;
   readonly timeout?: number;
+  readonly deadline?: Deadline | undefined;
   readonly once?: Once | undefined;
   readonly trace?: TraceContext | undefined;
 }
@@ -138,6 +141,7 @@ export class Calls {
     if (once && ageMs !== undefined) once.sinceMs = system.clock.wallMs() - ageMs;
     // Without an age, this is the first attempt, so no earlier one has left a short-lived receipt.
     if (once) once.lingers = message[9]?.ageMs === undefined || message[9].lingers === true;
+    const deadline = deadlineAfter(message[9]?.leftMs, system.clock.nowMs());
     const target = describeDestination(to);
     const resumed = this.runs.resumedBy(message, once);
     // A mark that the server does not know may say that the method must not run.
@@ -151,7 +155,7 @@ export class Calls {
       const options = { signal, timeout: Number.POSITIVE_INFINITY, trace: system.tracing?.active() };
       const value = await this.#turns.take(target, check, signal, () =>
         resumed === undefined
-          ? this.#ask(request, to, context, { ...options, once })
+          ? this.#ask(request, to, context, { ...options, once, deadline })
           : this.#ask({ method: AWAIT_RUN, args: [resumed] }, to, undefined, options),
       );
       return ticketIn(value) === undefined
@@ -257,7 +261,13 @@ export class Calls {
       inContext(context, () =>
         system.ask(this.#caller, to, method, args, { ...options, ...PASSES_RUNS, audience: 'browser' }),
       );
-    return await (trace === undefined ? ask() : system.tracing!.within(trace, ask));
+    try {
+      return await (trace === undefined ? ask() : system.tracing!.within(trace, ask));
+    } catch (error) {
+      // A call with a deadline has no timeout on this node, so this error is a refusal.
+      const isRefused = options.deadline && error instanceof CallTimeoutError && !error.mayHaveRun;
+      throw isRefused ? new Refusal('CallTimeoutError', OVERLOAD) : error;
+    }
   }
 
   streamEnded(id: number): void {

@@ -27,6 +27,7 @@ import { Tuple } from '../term/tuple.ts';
 import type { PageOptions } from './page.ts';
 
 export const NO_METHOD = 'there is no such method';
+export const OVERLOAD = 'its actor is overloaded, and has refused it before it ran. Retry later';
 const SEE_LOG = 'the log of the server says why';
 const FORGOTTEN =
   'it was interrupted, and the entity may have forgotten its key since (after idempotencyTtl, or a day). Read the state before you call again';

@@ -28,7 +28,8 @@ defmodule Beamish.Entity do
     * `{:undef, method}` - the entity has no such method
     * `{:undone, error}` - the method of an entity with `state` has thrown, and its changes are undone
     * `{:badarg, why}` - an entity got no key, a singleton got one, or the context is too large
-    * `:mailbox_full` - the key is overloaded, and the method has not run
+    * `:mailbox_full` - the key's bounded mailbox is full, and the method has not run
+    * `:overloaded` - the key could not have answered `call/3` within its timeout, and the method has not run
     * `:timeout` - the method may have run, or may still run
     * `{:nodedown, host}`, `:shutdown` - the host that took the call, or the key's owner, was lost or stopped without a drain. The
       method may have run
@@ -130,7 +131,7 @@ defmodule Beamish.Entity do
 
   @doc false
   def whereis_name({entity, key, options}) when is_list(options), do: Call.start({entity, key}, options)
-  def whereis_name(address), do: Call.start(parse(address), timeout: @default_timeout)
+  def whereis_name(address), do: Call.start(parse(address), timeout: @default_timeout, assumed?: true)
 
   @doc false
   def send(address, message), do: Hosts.deliver(parse(address), message)
