@@ -1,13 +1,15 @@
 /** Who is here: a user counts as present while a stream of that user is open. */
 import { createHash } from 'node:crypto';
-import { inspect } from 'node:util';
+import { inspect, isDeepStrictEqual } from 'node:util';
 import {
   Follower,
+  type ListChange,
   RESUMES,
   type Resumable,
   type Shareable,
   type UsersChange,
 } from '../../process/streams/index.ts';
+import { copyOf } from '../../term/copy.ts';
 
 /** The users that follow one key of an entity now. Made by `self.presence()`. */
 export interface Presence<User> {
@@ -17,7 +19,7 @@ export interface Presence<User> {
    *
    * The user of a closed tab or a killed server leaves at once, that of a silent browser within
    * `netTickTime`, and that of a silent server when the other nodes detect it. Browsers do not see later
-   * changes to a user object.
+   * changes to a user object. Each list is the reader's own, but shares its unchanged users with the last.
    */
   enter(user: User): AsyncIterableIterator<User[]>;
   /** Returns the users, in the order in which they came. Equal users, such as two tabs, count once. */
@@ -29,14 +31,55 @@ export interface Viewing {
   readonly views?: { readonly selecting: object | undefined; refresh(): void } | undefined;
 }
 
+/** A user as readers have got it. When the user object has changed, a new one takes its place. */
+interface Listed<User> {
+  readonly user: User;
+  readonly copy: User;
+}
+
+interface Visitor<User> {
+  readonly user: User;
+  readonly visits: Set<Visit<User>>;
+  listed?: Listed<User>;
+}
+
+/** One version of the list, for readers that take changes. They share the work of comparing. */
+class Roster<User> {
+  readonly #users: Listed<User>[] = [];
+  /** By the version that they build on. */
+  readonly #changes = new WeakMap<Roster<User>, ListChange<User>>();
+
+  constructor(visitors: Iterable<Visitor<User>>) {
+    for (const visitor of visitors) {
+      const { user } = visitor;
+      if (visitor.listed === undefined || !isDeepStrictEqual(user, visitor.listed.copy))
+        visitor.listed = { user, copy: copyOf(user) };
+      this.#users.push(visitor.listed);
+    }
+  }
+
+  changeSince(older: Roster<User>): ListChange<User> {
+    return this.#changes.getOrInsertComputed(older, () => {
+      const left: number[] = [];
+      let kept = 0;
+      older.#users.forEach((listed, at) => {
+        if (listed === this.#users[kept]) kept += 1;
+        else left.push(at);
+      });
+      return { left, came: this.#users.slice(kept).map(({ user }) => user) };
+    });
+  }
+}
+
 export class Visitors<User> implements Presence<User> {
   readonly address: string;
   /** Grows with each change of the list. */
   version = 0;
   readonly relays = new Set<Changes<User>>();
-  readonly #users = new Map<string, { readonly user: User; readonly visits: Set<Visit<User>> }>();
+  readonly #users = new Map<string, Visitor<User>>();
   readonly #key: Viewing;
   #isViewed = false;
+  #roster: Roster<User> | undefined;
 
   constructor(address: string, key: Viewing = {}) {
     this.address = address;
@@ -44,12 +87,18 @@ export class Visitors<User> implements Presence<User> {
   }
 
   enter(user: User): AsyncIterableIterator<User[]> {
-    return new Visit(this, user);
+    // Only the link of a reader asks for changes, and it makes lists of them.
+    return new Visit(this, user) as AsyncIterableIterator<User[]>;
   }
 
   list(): User[] {
     this.#isViewed ||= this.#key.views?.selecting !== undefined;
     return Array.from(this.#users.values(), ({ user }) => user);
+  }
+
+  get roster(): Roster<User> {
+    this.#roster ??= new Roster(this.#users.values());
+    return this.#roster;
   }
 
   changes(): Changes<User> {
@@ -79,12 +128,13 @@ export class Visitors<User> implements Presence<User> {
 
   #changed(): void {
     this.version += 1;
+    this.#roster = undefined;
     if (this.#isViewed) this.#key.views!.refresh();
     for (const { visits } of this.#users.values()) for (const visit of visits) visit.wake();
   }
 }
 
-class Visit<User> extends Follower<User[]> implements Resumable, Shareable {
+class Visit<User> extends Follower<User[] | ListChange<User>> implements Resumable, Shareable {
   readonly [RESUMES]: string;
   readonly user: User;
   /** The same text for equal users. */
@@ -92,6 +142,9 @@ class Visit<User> extends Follower<User[]> implements Resumable, Shareable {
   readonly origin: Visitors<User>;
   /** The version of the last list that it has given. */
   #version: number | undefined;
+  #givesChanges = false;
+  /** The last list that it has given since `giveChanges`. */
+  #roster: Roster<User> | undefined;
 
   constructor(visitors: Visitors<User>, user: User) {
     super();
@@ -106,16 +159,22 @@ class Visit<User> extends Follower<User[]> implements Resumable, Shareable {
     return this.origin.changes();
   }
 
+  giveChanges(): void {
+    this.#givesChanges = true;
+  }
+
   pass(): void {
     this.origin.add(this);
   }
 
-  protected take(): IteratorResult<User[]> | undefined {
+  protected take(): IteratorResult<User[] | ListChange<User>> | undefined {
     const visitors = this.origin;
     if (this.#version === undefined) visitors.add(this);
     if (this.#version === visitors.version) return undefined;
     this.#version = visitors.version;
-    return { value: visitors.list() };
+    const last = this.#roster;
+    if (this.#givesChanges) this.#roster = visitors.roster;
+    return { value: last === undefined ? visitors.list() : visitors.roster.changeSince(last) };
   }
 
   protected closed(): void {

@@ -14,6 +14,7 @@
  * | reader | `{more, Reader, Count}` | send that many more items. The first names the reader, also with 0 |
  * | reader | `{more, Reader, 0, positions}` | the first message of an Elixir reader that understands `at` |
  * | reader | `{more, Reader, 0, codes}` | even before that, if it wants a `ReplyError` as a `codedReply` |
+ * | reader | `{more, Reader, 0, changes}` | the first, for a list of users: an item may be a `ListChange` |
  * | reader | `{from, Position}` | begin after this position. Sent before any item is asked for |
  * | reader | `{from, {resume, Position, First}}` | the same, if the method chose "only new events": see `floor.ts` |
  * | reader | `stop` | stop, as when the reader ends |
@@ -47,6 +48,7 @@ export { Producer, type ProducerOptions, runningStream } from './producer.ts';
 export {
   isHandle,
   isStream,
+  type ListChange,
   producerOf,
   RESUMES,
   type Resumable,

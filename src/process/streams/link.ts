@@ -17,12 +17,14 @@ import { type Floor, numberOf } from './floor.ts';
 import {
   AT,
   BROWSER,
+  CHANGES,
   DONE,
   ERROR,
   FROM,
   handling,
   ITEM,
   isHandle,
+  type ListChange,
   MORE,
   PASS,
   producerOf,
@@ -103,6 +105,8 @@ export class Link {
   #wanted = 0;
   /** What was missed with earlier producers. */
   #missedBefore = 0;
+  /** The last list of users, if the producer may send changes of it. The loop may change the copy it gets. */
+  #users: unknown[] | undefined;
   #failures = 0;
   #timer: TimerHandle;
   #unwatchHost: (() => void) | undefined;
@@ -209,7 +213,9 @@ export class Link {
     this.#hasPassed = false;
     this.#isSeeking = request !== undefined;
     const isForBrowser = this.#browser !== undefined && address !== undefined;
-    this.#send(isForBrowser ? tuple(MORE, pid, 0, BROWSER) : tuple(MORE, pid, 0));
+    this.#users = userId === undefined || isForBrowser ? undefined : [];
+    const kind = isForBrowser ? [BROWSER] : this.#users ? [CHANGES] : [];
+    this.#send(tuple(MORE, pid, 0, ...kind));
     if (this.#hasEntered && userId !== undefined) this.enter();
     if (request !== undefined) this.#send(tuple(FROM, request));
     this.#isUnchecked = this.#floor !== undefined && request !== undefined;
@@ -266,7 +272,7 @@ export class Link {
       this.#wanted -= 1;
       this.#failures = 0;
       if (this.progress !== undefined) this.progress = this.#progressOf(elements[3], elements[4]);
-      this.#sink.item(elements[2], this.progress);
+      this.#sink.item(this.#users ? this.#usersAfter(elements[2] as never) : elements[2], this.progress);
     } else if (what === SKIPPED) {
       this.#wanted -= 1;
       this.progress = this.#progressOf(elements[2], elements[3]);
@@ -275,6 +281,16 @@ export class Link {
     else if (what === SHARE) this.#browser?.shared?.(elements[2] as Tuple);
     else if (what === DONE) this.#end(elements[2], elements[3]);
     else if (what === ERROR) this.#fail(this.#errorOf(elements[2]));
+  }
+
+  #usersAfter(item: unknown[] | ListChange<unknown>): unknown[] {
+    if (Array.isArray(item)) this.#users = item;
+    else {
+      const left = new Set(item.left);
+      if (left.size > 0) this.#users = this.#users!.filter((_, at) => !left.has(at));
+      for (const user of item.came) this.#users!.push(user);
+    }
+    return this.#users!.slice();
   }
 
   #end(value: unknown, until: unknown): void {

@@ -22,6 +22,7 @@ import { Down } from '../system-messages.ts';
 import {
   AT,
   BROWSER,
+  CHANGES,
   CODES,
   DONE,
   ERROR,
@@ -332,6 +333,7 @@ export class Producer implements OpenStream {
     const [what, first, count, kind] = message instanceof Tuple ? message.elements : [];
     if (kind === BROWSER) this.#isForBrowser = true;
     if (kind === POSITIONS) this.#wantsPositions = true;
+    if (kind === CHANGES) this.#shared?.giveChanges?.();
     if (kind === CODES) this.#wantsCodes = true;
     if (what === MORE && first instanceof Pid && typeof count === 'number') this.#more(first, count);
     else if (what === PASS && this.#closed === undefined) this.#shared?.pass(first as number);

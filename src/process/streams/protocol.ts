@@ -18,6 +18,7 @@ export const DONE = atom('done');
 export const ERROR = atom('error');
 export const BROWSER = atom('browser');
 export const POSITIONS = atom('positions');
+export const CHANGES = atom('changes');
 export const CODES = atom('codes');
 export const SKIPPED = atom('skipped');
 export const SHARE = atom('share');
@@ -67,6 +68,8 @@ export interface Shareable {
   onClose: (() => void) | undefined;
   /** Returns the stream for a relay. It belongs to no user. */
   forRelay(): AsyncIterable<unknown>;
+  /** Of a list of users: its own reader understands a `ListChange` in place of a list. */
+  giveChanges?(): void;
   /** The reader gets its items from a relay. With a feed, it has got the events up to this number. */
   pass(number: number): void;
 }
@@ -79,6 +82,9 @@ export type UsersChange = readonly [
   /** False if the next item belongs to the same change. */
   isComplete: boolean,
 ];
+
+/** A list as a change of the last one: the indexes that have left it, and what is added at its end. */
+export type ListChange<T> = { readonly left: readonly number[]; readonly came: readonly T[] };
 
 /** Makes the program of a process that gives each message to a function. */
 export function handling(name: string, handle: (message: unknown) => void): AnyActor {
