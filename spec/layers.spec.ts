@@ -100,6 +100,9 @@ const ALLOWED = [
   'actor/behaviour.ts imports pool',
   // `states()` works without a node that could give it a clock.
   'entity/operations/states/access.ts imports platform/node',
+  // Stored values fill the real heap, also in a tool, which has no node.
+  'storage/state-codec.ts imports platform/node',
+  'storage/postgres/reads.ts imports platform/node',
 ];
 
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */

@@ -1,7 +1,11 @@
 import { EncodeError } from '../errors.ts';
+import type { HeapWatch } from '../platform/index.ts';
+import { queueMicrotask } from '../platform/microtasks.ts';
+import { heap } from '../platform/node/heap.ts';
 import { isUnsendable } from '../process/index.ts';
 import { checked } from '../term/arrays.ts';
 import { ByteWriter } from '../term/bytes/writer.ts';
+import { GUARDED_BYTES, HeapGuard } from '../term/heap-guard.ts';
 import { TermDecoder } from '../term/index.ts';
 import { MsgpackPayload } from '../wire/payload/msgpack.ts';
 
@@ -10,9 +14,28 @@ const HEAD_BYTES = 4_096;
 /** A writer is used again unless it has grown beyond this. A new one costs more than a small state. */
 const KEPT_BYTES = 65_536;
 
+/** The bytes that were decoded since the last guarded value. */
+let unguardedBytes = 0;
+/** A key has many values, which are decoded in one go. So all values of one microtask share a watch. */
+let watch: HeapWatch | undefined;
+
+function guardFor(bytes: number): HeapGuard | undefined {
+  unguardedBytes += bytes;
+  if (unguardedBytes < GUARDED_BYTES) return undefined;
+  unguardedBytes = 0;
+  if (watch === undefined)
+    queueMicrotask(() => {
+      watch?.stop();
+      watch = undefined;
+    });
+  watch ??= heap.watch?.();
+  return watch && new HeapGuard({ limitBytes: heap.limitBytes, watch: () => watch! }, bytes);
+}
+
 /** The format is that of messages between Beamish nodes, so the same values can be saved. */
 export class StateCodec {
-  readonly #payload = new MsgpackPayload({ terms: Object.assign(new TermDecoder(), { cachesPids: false }) });
+  readonly #terms = Object.assign(new TermDecoder(), { cachesPids: false });
+  readonly #payload = new MsgpackPayload({ terms: this.#terms });
   /** Undefined while it is in use: a getter of one state may encode another. */
   #writer: ByteWriter | undefined;
   /** The longest state. */
@@ -48,7 +71,9 @@ export class StateCodec {
       );
   }
 
+  /** @throws LimitError if the value is about to fill the heap */
   decode(bytes: Uint8Array): unknown {
+    this.#terms.guard = guardFor(bytes.length);
     const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
     return this.#payload.read(buffer, 0, buffer.length);
   }

@@ -140,13 +140,6 @@ describe('commit points', () => {
     await cluster.advance(302_000);
     expect((await get()).balance).toBe(7);
   });
-
-  it('a state above 1 MB logs one warning', async () => {
-    await using cluster = new SimCluster();
-    const { ada, log } = await start(cluster);
-    for (let i = 0; i < 4; i += 1) await cluster.run(ada.note('x'.repeat(600_000)));
-    expect(log).toEqual([expect.stringMatching(/account\/ada has about 1.2 MB.*self\.feed/)]);
-  });
 });
 
 describe('undo', () => {

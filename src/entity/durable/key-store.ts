@@ -28,11 +28,13 @@ import { ALARMS_BYTES, KEY_BYTES, TASK_CODE_BYTES, weightOf } from '../state/wei
 import { Writer, type Written } from '../state/writer.ts';
 import type { TaskCode, Tasks } from '../tasks/index.ts';
 import { envelopeOf, type StoredParts } from './envelopes.ts';
+import { isTooHeavy, type WeightLimit } from './weight-limit.ts';
 
 /** The key. `durable-key.ts` implements this. */
 interface StoreOwner extends StoredParts {
   readonly taskCodes: readonly TaskCode[];
   readonly tasks: Tasks | undefined;
+  readonly scale: WeightLimit;
   /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
   readonly hasSetup: boolean;
 }
@@ -73,11 +75,15 @@ export class KeyStore implements Written, RowsOwner {
 
   async readRows(range: RowRange): Promise<RowPage> {
     try {
-      if (this.#key.gate.phase !== 'failed')
-        return await asHandlerWait(this.life.process, this.#key.handlers.origin, this.writer.readRows(range));
+      if (this.#key.gate.phase !== 'failed') {
+        const { origin } = this.#key.handlers;
+        const page = await asHandlerWait(this.life.process, origin, this.writer.readRows(range));
+        this.#key.scale.read(page);
+        return page;
+      }
     } catch (error) {
       // A restart would not repair a damaged row, so only this read fails.
-      if (error instanceof DamagedError) throw error;
+      if (error instanceof DamagedError || isTooHeavy(error)) throw error;
       if (this.#key.gate.phase !== 'failed') this.restart(error);
     }
     throw this.#key.lostError();
@@ -148,6 +154,10 @@ export class KeyStore implements Written, RowsOwner {
 
   #weighReceipts(stored: Envelope | undefined): void {
     if (this.writer.findReceipt === undefined) this.#receiptsWeight = weightOf(stored?.lists?.receipts);
+  }
+
+  grows(bytes: number): void {
+    this.#key.transaction.grows(bytes);
   }
 
   /** Tells the host an estimate of the key's heap, by which it evicts keys. */

@@ -14,6 +14,8 @@ import type { Heap, Host } from '../../platform/index.ts';
 const MIB = 1024 * 1024;
 /** For a platform that names no limit, such as a simulation. */
 const FIXED_HEAP: Heap = { limitBytes: 192 * MIB };
+/** One key may be as heavy there as with the usual heap of Node.js. */
+const USUAL_HEAP_BYTES = 4_096 * MIB;
 
 /** Shares of the heap's limit. The budget is at most `BUDGET`. */
 const BUDGET = 1 / 3;
@@ -70,6 +72,8 @@ export class KeyBudget {
   bytes = 0;
   limitBytes: number;
   readonly startBytes: number;
+  /** The heap from which the limit of one key follows. */
+  readonly heapBytes: number;
   readonly #heap: Heap;
   readonly #mostBytes: number;
   /**
@@ -90,6 +94,7 @@ export class KeyBudget {
     this.#mostBytes = Math.floor(heap.limitBytes * BUDGET);
     this.limitBytes = this.#mostBytes;
     this.startBytes = heap.limitBytes * STARTS;
+    this.heapBytes = heap === FIXED_HEAP ? USUAL_HEAP_BYTES : heap.limitBytes;
     this.#ring.older = this.#ring;
     this.#ring.newer = this.#ring;
   }

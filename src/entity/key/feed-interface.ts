@@ -83,7 +83,7 @@ export interface Feed<T> {
   push(event: T): void;
   /**
    * Returns the kept events. The function of `self.onSave()` must include the result.
-   * @throws Error if the feed is paged
+   * @throws Error if the feed is paged, by its option or because of its size
    */
   state(): FeedState<T>;
   /**
@@ -99,7 +99,8 @@ export interface Feed<T> {
    * events that are known to precede it. With `state`, it sees what a read of a table would. With `onSave`,
    * it sees the saved events.
    *
-   * @throws ReplyError if `before` or `after` is no position
+   * @throws ReplyError if `before` or `after` is no position, LimitError if the events would take over a
+   *   third of the heap
    */
   read(options?: {
     readonly before?: FeedPosition | null | undefined;

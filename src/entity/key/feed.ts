@@ -53,7 +53,7 @@ export function feedOwnerOf(life: Life, { storage }: StateOwner): FeedOwner {
   return { address: life.fullKey, hasStorage: storage !== undefined, clock, life, makeId };
 }
 
-const DEFAULT_KEEP = 1_000;
+export const DEFAULT_KEEP = 1_000;
 /** Stands for `Infinity`, which a storage that uses JSON would lose. */
 export const KEEP_ALL = Number.MAX_SAFE_INTEGER;
 

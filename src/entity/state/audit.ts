@@ -1,18 +1,12 @@
 /**
  * Finds the objects that a commit point adds to a state, and refuses those that a restart would not load as
- * memory holds them: with a getter, with inherited fields, of a subclass of a term, or in two places. It also
- * finds a state that is too large.
+ * memory holds them: with a getter, with inherited fields, of a subclass of a term, or in two places.
  */
 import { isPlain } from '../../checks.ts';
 import { EncodeError, isError } from '../../errors.ts';
 import { isOfSubclass } from '../../term/copy.ts';
-import type { Life } from '../key/life.ts';
 import { canChange, capture, objectsIn, type Shadow, stepTo } from './shadow.ts';
 
-const LARGE_BYTES = 1_000_000;
-
-/** The entities that have warned of a large state, by node. */
-const warned = new WeakSet<object>();
 const NO_SHADOWS: readonly Shadow[] = [];
 
 const isConstant = ({ kind, object }: Shadow): boolean =>
@@ -124,14 +118,4 @@ function pathIn(outer: Shadow, wanted: Shadow): string | undefined {
     if (rest !== undefined) return stepTo(outer.kind, at, outer.keys[at]) + rest;
   }
   return undefined;
-}
-
-export function warnIfLarge({ life, owner }: { life: Life; owner: object }, { bytes }: Shadow): void {
-  if (bytes <= LARGE_BYTES || warned.has(owner)) return;
-  warned.add(owner);
-  life.process.system.logger.report(
-    'STATE_LARGE',
-    `the state of ${life.fullKey} has about ${(bytes / 1e6).toFixed(1)} MB. Each call compares all of it, and each change writes all of it. Put large collections into self.table() and growing lists into self.feed(), or divide the state among more keys: see node_modules/beamish/docs/concepts/tables.md`,
-    { key: life.fullKey },
-  );
 }

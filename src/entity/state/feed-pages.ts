@@ -13,8 +13,11 @@ import type { FeedEntry } from '../key/feed-interface.ts';
 const EVENTS_PER_PAGE = 100;
 
 export interface PagedFeed<T> extends EventFeed<T> {
-  /** Reads the kept events with these numbers, which are below `first`. */
-  load(from: number, to: number): Promise<FeedEntry<T>[]>;
+  /**
+   * Reads the kept events with these numbers, which are below `first`.
+   * @param isPage - whether it may return only the first ones, and at least two, if the events are large
+   */
+  load(from: number, to: number, isPage?: boolean): Promise<FeedEntry<T>[]>;
 }
 
 /** For `feed.read()`. @param last - the last event that the running code may see */
@@ -47,7 +50,7 @@ async function isReplaced<T>(feed: PagedFeed<T>, [number, id]: Position): Promis
 /** The events from `after` to `last`. A reader has seen the first one, and only compares its writer. */
 interface Page<T> {
   readonly after: number;
-  readonly last: number;
+  last: number;
   /** By number. Undefined while the page is being read. */
   entries?: Map<number, FeedEntry<T>>;
   failure?: { readonly error: unknown };
@@ -95,10 +98,11 @@ export class PagingReader<T> extends Reader<T> {
     const page: Page<T> = { after: next - 1, last: Math.min(next + EVENTS_PER_PAGE, this.#feed.first) - 1 };
     this.#page = page;
     void this.#feed
-      .load(page.after, page.last)
+      .load(page.after, page.last, true)
       .then(
         (entries) => {
           page.entries = new Map(entries.map((entry) => [numberOf(entry.position), entry]));
+          if (entries.length > 1) page.last = numberOf(entries.at(-1)!.position);
         },
         (error: unknown) => {
           page.failure = { error };

@@ -2,10 +2,11 @@
  * The feeds of an entity with `state`. They keep their events beside the state, and a write adds the new
  * ones.
  *
- * A *paged* feed has its events as rows (`rows.ts`), and only the latest ones in memory. Each commit point
- * adds the rows of its events, and deletes those that are no longer kept. A feed that becomes paged, or gets
- * a lower `keep`, catches up in further commit points. Its head has only the latest writers, and each row has
- * its own. Its numbers have this order, once it has caught up:
+ * A *paged* feed has its events as rows (`rows.ts`), and only the latest ones in memory. A feed becomes paged
+ * by its option, or by its weight, which leaves the meaning of `keep` as it is. Each commit point adds the
+ * rows of its events, and deletes those that are no longer kept. A feed that becomes paged, or gets a lower
+ * `keep`, catches up in further commit points. Its head has only the latest writers, and each row has its
+ * own. Its numbers have this order, once it has caught up:
  *
  * ```text
  * oldest        <=  first       <=  saved + 1  <=  committed + 1  <=  last + 1
@@ -14,18 +15,20 @@
  * ```
  */
 import { checkName, isPlain, show, wrongOption } from '../../checks.ts';
+import { LimitError } from '../../errors.ts';
 import type { FeedPosition } from '../../inbox.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/appended.ts';
 import { decodeKey, encodePart } from '../../storage/key-order.ts';
 import { DamagedError } from '../../storage/reader.ts';
 import { isTaskFeed } from '../../storage/stored-tasks.ts';
 import { copyAgain } from '../../term/copy.ts';
-import { EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
+import { DEFAULT_KEEP, EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
 import type { FeedEntry, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { Due } from '../key/own-messages.ts';
 import type { AccessOwner } from './access/owner.ts';
 import { type PagedFeed, PagingReader, readPaged } from './feed-pages.ts';
 import type { Gate } from './gate.ts';
+import type { Row } from './row-pages.ts';
 import { RESERVED, type Rows } from './rows.ts';
 import { storable } from './shadow.ts';
 import type { Part } from './transaction.ts';
@@ -38,6 +41,12 @@ const RECENT_EVENTS = 128;
 const RECENT_WRITERS = 32;
 /** A commit point that catches up adds or deletes so many rows beside those of its own events. */
 const ROWS_PER_COMMIT = 500;
+/** Large events end these earlier: the durable ones in memory, those of a catch-up, and a reader's page. */
+const RECENT_BYTES = 1_000_000;
+const BYTES_PER_COMMIT = 500_000;
+const PAGE_BYTES = 1_000_000;
+
+const weightOfEvent = (event: unknown): number => 16 + weightOf(event);
 
 /** Its rows are `[event, writer]`, by the number of the event. */
 export const tableOfFeed = (feed: string): string => `${RESERVED}feed/${feed}`;
@@ -55,7 +64,7 @@ export interface FeedAccess {
 /** The numbers of the events that are rows, as of the last commit point. */
 interface Pages {
   /** What `first` was when this process began to use the rows. */
-  readonly start: number;
+  start: number;
   first: number;
   last: number;
 }
@@ -70,8 +79,11 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   #isKeepGiven = false;
   /** Whether the function of a view has read it. */
   #isViewed = false;
-  /** The mean weight of the kept events. One that is dropped counts as an average one. */
-  #meanWeight = 0;
+  /** The weight of the committed events in memory, and that of the later ones. */
+  #weight = 0;
+  #newWeight = 0;
+  /** Whether it is paged although no process has given that option. */
+  #isPagedByWeight = false;
   readonly #access: FeedAccess;
   /** Set if it is paged. */
   #rows: Rows | undefined;
@@ -86,23 +98,51 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     this.#access = access;
     this.committed = this.last;
     this.written = this.last;
-    if (this.events.length > 0) this.#meanWeight = weightOf(saved!.events) / this.events.length;
+    this.#weight = this.#weightOf(this.first, this.last);
   }
 
   get weight(): number {
-    return FEED_BYTES + this.#meanWeight * this.events.length;
+    return FEED_BYTES + this.#weight;
   }
 
-  protected override add(event: T): void {
+  /** Without the events that are about to leave the memory. */
+  get lastingWeight(): number {
+    return this.#rows === undefined ? this.weight : Math.min(this.weight, RECENT_BYTES);
+  }
+
+  /** Of those events with these numbers that are in memory. */
+  #weightOf(from: number, to: number): number {
+    let weight = 0;
+    for (let number = Math.max(from, this.first); number <= to; number += 1)
+      weight += weightOfEvent(super.eventAt(number));
+    return weight;
+  }
+
+  protected override add(event: T, weight = weightOfEvent(event)): void {
     super.add(event);
-    this.#meanWeight += (16 + weightOf(event) - this.#meanWeight) / this.events.length;
+    this.#newWeight += weight;
+  }
+
+  override dropAfter(number: number): void {
+    this.#newWeight -= this.#weightOf(number + 1, this.last);
+    super.dropAfter(number);
+  }
+
+  markCommitted(): void {
+    this.committed = this.last;
+    this.#weight += this.#newWeight;
+    this.#newWeight = 0;
   }
 
   override push(event: T): void {
     const copy = storable(event, 'event');
     this.#access.change(`push to its feed "${this.name}"`, () => {
-      this.add(copy);
-      this.#access.owner.transaction.addsTo('feed', this.name);
+      const { transaction } = this.#access.owner;
+      const weight = weightOfEvent(copy);
+      const dropped = this.last + 1 - this.keep;
+      transaction.grows(weight - this.#weightOf(dropped, dropped));
+      this.add(copy, weight);
+      transaction.addsTo('feed', this.name);
     });
   }
 
@@ -114,6 +154,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   /** For a commit point. */
   clear(): void {
     for (; this.events.length > 0; this.first += 1) this.events.shift();
+    this.#weight = this.#newWeight = 0;
   }
 
   override eventAt(number: number): T {
@@ -136,7 +177,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   override state(): FeedState<T> {
     if (this.#rows !== undefined)
       throw new Error(
-        `the feed "${this.name}" of ${this.owner.address} is paged, so state() cannot return its events. Use await feed.read({ limit })`,
+        `the feed "${this.name}" of ${this.owner.address} is paged${this.#isPagedByWeight ? ' because of its size' : ''}, so state() cannot return its events. Use await feed.read({ limit })`,
       );
     const last = this.#seen();
     const { first, events, writers } = super.state();
@@ -166,9 +207,12 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
         `${given(this.keep)}, as in the first call for the feed "${this.name}"`,
         given(keep),
       );
-    const becomesPaged = rows !== undefined && this.#rows === undefined;
+    const becomesPaged = rows !== undefined && (this.#rows === undefined || this.#isPagedByWeight);
     // A write on its way may delete events that are still in memory. No later head may count them again.
-    if (becomesPaged || (keep ?? 0) > this.keep) this.trim(this.committed);
+    if (becomesPaged || (keep ?? 0) > this.keep) {
+      this.trim(this.committed);
+      if (this.#pages !== undefined) this.#pages.start = this.#pages.first;
+    }
     if (becomesPaged) this.#makePaged(rows);
     if (keep === undefined) return;
     this.#isKeepGiven = true;
@@ -187,11 +231,26 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
 
   #makePaged(rows: Rows): void {
     this.#rows = rows;
+    this.#isPagedByWeight = false;
     if (!this.#isKeepGiven) this.useKeep(KEEP_ALL, false);
   }
 
-  resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>): void {
-    this.#makePaged(rows);
+  /** A task needs all events of its feeds in memory. */
+  get isHeavy(): boolean {
+    return (
+      this.#weight + this.#newWeight > RECENT_BYTES && this.#rows === undefined && !isTaskFeed(this.name)
+    );
+  }
+
+  pageByWeight(rows: Rows): void {
+    this.trim(this.committed);
+    this.#rows = rows;
+    this.#isPagedByWeight = true;
+  }
+
+  resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>, isByWeight: boolean): void {
+    if (isByWeight) [this.#rows, this.#isPagedByWeight] = [rows, true];
+    else this.#makePaged(rows);
     this.#pages = { start: first, first, last: this.first - 1 };
     this.writers.splice(0, Infinity, ...writers);
   }
@@ -212,25 +271,42 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     const rows = this.#rows!;
     const pages = this.#pages;
     const count = this.last - this.committed + ROWS_PER_COMMIT;
-    for (const end = Math.min(this.last, pages.last + count); pages.last < end; pages.last += 1) {
+    let room = this.#newWeight + BYTES_PER_COMMIT;
+    for (const end = Math.min(this.last, pages.last + count); pages.last < end && room > 0; pages.last += 1) {
       const number = pages.last + 1;
+      room -= this.#weightOf(number, number);
       rows.set(this.#table, encodePart(number)!, [super.eventAt(number), this.writerOf(number)]);
     }
     const end = Math.min(this.last - this.keep + 1, pages.first + count, pages.last + 1);
     for (; pages.first < end; pages.first += 1) rows.delete(this.#table, encodePart(pages.first)!);
   }
 
-  async load(from: number, to: number): Promise<FeedEntry<T>[]> {
+  async load(from: number, to: number, isPage = false): Promise<FeedEntry<T>[]> {
     if (to < from) return [];
+    const { transaction } = this.#access.owner;
+    const most = isPage ? PAGE_BYTES : 2 * transaction.scale.maxWeight;
+    let [weight, length, isCut] = [0, 0, false];
+    const isEnough = (page: readonly Row[]): boolean => {
+      weight += weightOf(page);
+      length += page.length;
+      isCut = weight > most && length > 1;
+      return isCut;
+    };
     const listing = {
       from: encodePart(from)!,
       to: encodePart(to + 1)!,
       reverse: false,
       limit: to - from + 1,
+      isEnough,
     };
     const count = to - Math.max(from, this.#pages!.first) + 1;
     const rows = await this.#rows!.read(this.#table, listing, false);
-    if (rows.length < count && !this.#access.owner.transaction.isRemoved)
+    if (isCut && !isPage)
+      throw new LimitError(
+        'max-old-space-size',
+        `${count} events of the feed "${this.name}" of ${this.owner.address} would take over a third of the heap. Read at most ${Math.ceil(length / 2)} at a time, with feed.read({ after, limit })`,
+      );
+    if (rows.length < count && !isCut && !transaction.isRemoved)
       throw new DamagedError(
         `the feed "${this.name}" of ${this.owner.address} lacks some of its events ${from} to ${to} in the storage. Restore a backup`,
       );
@@ -251,14 +327,20 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   }
 
   protected override trim(number: number): void {
-    if (this.#pages === undefined) super.trim(number);
-    else this.#trimMemory(number);
+    if (this.#pages !== undefined) this.#trimMemory(number);
+    else {
+      this.#weight -= this.#weightOf(this.first, number - this.keep);
+      super.trim(number);
+    }
   }
 
   #trimMemory(number: number): void {
     const { writers } = this;
-    const end = Math.min(number - Math.min(this.keep, RECENT_EVENTS), this.#pages!.last);
-    for (; this.first <= end; this.first += 1) this.events.shift();
+    const isOld = (): boolean =>
+      this.first <= number - Math.min(this.keep, RECENT_EVENTS) ||
+      (this.#weight > RECENT_BYTES && this.first < this.saved);
+    for (; this.first <= this.#pages!.last && isOld(); this.first += 1)
+      this.#weight -= weightOfEvent(this.events.shift());
     while ((writers[1]?.[1] ?? Infinity) < (writers.length > RECENT_WRITERS ? this.first : this.oldest))
       writers.shift();
   }
@@ -281,6 +363,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
       return {
         name,
         first,
+        ...(this.#isPagedByWeight && { keep: keep ?? DEFAULT_KEEP }),
         paged: { first: pages.first, writers: writers.filter(([, from]) => from <= committed) },
       };
     const later = writers.findIndex(([, from]) => from >= first);
@@ -328,7 +411,7 @@ export class Feeds implements Part {
         ...(keep && { keep }),
       };
       const feed = new AppendedFeed(owner, access, name, saved);
-      if (paged !== undefined) feed.resumePaged(rowsFor(PAGED), paged);
+      if (paged !== undefined) feed.resumePaged(rowsFor(PAGED), paged, keep !== undefined);
       return feed;
     });
   }
@@ -398,6 +481,23 @@ export class Feeds implements Part {
     return this.#all.reduce((sum, { weight }) => sum + weight, 0);
   }
 
+  get lastingWeight(): number {
+    return this.#all.reduce((sum, { lastingWeight }) => sum + lastingWeight, 0);
+  }
+
+  get weightOfTasks(): number {
+    return this.#all.reduce((sum, { name, weight }) => sum + (isTaskFeed(name) ? weight : 0), 0);
+  }
+
+  weightOf(name: string): number {
+    return this.#all.find((feed) => feed.name === name)?.weight ?? 0;
+  }
+
+  /** Lets the heavy feeds move their older events out of memory. No undo takes that back. */
+  pageHeavy(): void {
+    for (const feed of this.#all) if (feed.isHeavy) feed.pageByWeight(this.#rowsFor(PAGED));
+  }
+
   get hasEvents(): boolean {
     return this.#all.some(({ committed }) => committed > 0);
   }
@@ -412,7 +512,7 @@ export class Feeds implements Part {
   committed(gate: Gate): void {
     if (!this.#hasCommitted) return;
     this.#hasTakenOver = this.#hasCommitted = false;
-    for (const feed of this.#all) feed.committed = feed.last;
+    for (const feed of this.#all) feed.markCommitted();
     const numbers = this.#all.map(({ last }) => last);
     const send = (): void => {
       for (const [at, number] of numbers.entries()) this.#all[at]!.release(number);

@@ -10,6 +10,8 @@ import { hash } from 'node:crypto';
 import type { Life } from '../key/life.ts';
 import type { Handler, Handlers } from './handlers.ts';
 import { hashOfCall } from './receipts.ts';
+import type { Transaction } from './transaction.ts';
+import { RECORD_BYTES, weightOf } from './weight.ts';
 
 const ID_BYTES = 16;
 
@@ -43,9 +45,15 @@ export function causedId(
   return idFrom(text + count);
 }
 
-/** Returns the id of a run or a send that the running handler makes. */
-export const newId = (key: Maker, what: string, args: readonly unknown[]): Buffer =>
-  causedId(key, what, args) ?? Buffer.from(key.life.process.system.random.bytes(ID_BYTES));
+/** Returns the id of a run or a send that the running handler makes, and counts its weight. */
+export function newId(
+  key: Maker & { readonly transaction: Transaction },
+  what: string,
+  args: readonly unknown[],
+): Buffer {
+  key.transaction.grows(RECORD_BYTES + weightOf(args));
+  return causedId(key, what, args) ?? Buffer.from(key.life.process.system.random.bytes(ID_BYTES));
+}
 
 /** For how many different things the handler has asked for an id from a cause. */
 export const countCausedIds = (handler: Handler): number => uses.get(handler)?.size ?? 0;

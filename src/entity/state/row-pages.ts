@@ -17,6 +17,8 @@ export type Row = Entry<unknown>;
 export interface Listing extends Bounds {
   readonly reverse: boolean;
   readonly limit: number;
+  /** Called with the rows of each page but the last one. If it returns true, the read ends there. */
+  readonly isEnough?: (rows: readonly Row[]) => boolean;
 }
 
 /** Both are in the same order. A change replaces the row with its key. */
@@ -78,9 +80,10 @@ export async function rowsIn(
     // Changes beyond the page must wait for the rows of the next one.
     const covered =
       last === undefined ? left : narrowed(left, reverse ? { from: last } : { to: justAfter(last) });
+    const before = found.length;
     for (const row of merged(rows, entriesIn(changes, { ...covered, reverse }), reverse))
       if (found.push(row) === limit) break;
-    if (last === undefined) break;
+    if (last === undefined || listing.isEnough?.(found.slice(before))) break;
     left = beyond(left, last, reverse);
   }
   return found;

@@ -65,6 +65,8 @@ export interface RowsOwner {
   /** Whether the storage keeps rows apart from the value. */
   readonly keepsApart: boolean;
   readRows(range: RowRange): Promise<RowPage>;
+  /** See `Transaction.grows`. */
+  grows(bytes: number): void;
 }
 
 const weightOfRow = (key: Ordered, value: unknown): number => ROW_BYTES + key.length + weightOf(value);
@@ -125,12 +127,15 @@ export class Rows implements Part {
   }
 
   clear(name: string): void {
-    if (valueAt(this.#live, name) === undefined) return;
+    const table = valueAt(this.#live, name);
+    if (table === undefined) return;
+    this.#owner.grows(-table.weight);
     this.#live = without(this.#live, name);
     this.#changesKey ||= !outlivesKey(name);
   }
 
   #change(name: string, table: Table, key: Ordered, change: Change): void {
+    if (!this.#owner.keepsApart) this.#owner.grows(growthBy(table, key, change));
     const changes = withValue(table.changes, key, change);
     this.#live = withValue(this.#live, name, { ...table, changes, version: ++this.#versions });
     this.#bytes.live += key.length / 2;
@@ -307,6 +312,14 @@ function withoutWritten(changes: SortedMap<Change>, written: SortedMap<Change>):
   for (const { key, value } of entriesIn(written))
     if (valueAt(left, key) === value) left = without(left, key);
   return left;
+}
+
+/** For a table whose rows are in memory. */
+function growthBy({ stored, changes }: Table, key: Ordered, change: Change): number {
+  const weigh = (row: Change | undefined): number =>
+    row === undefined || row.value === DELETED ? 0 : weightOfRow(key, row.value);
+  const [next] = entriesIn(stored as SortedMap<unknown>, { from: key });
+  return weigh(change) - weigh(valueAt(changes, key) ?? (next?.key === key ? next : undefined));
 }
 
 /** For a table whose rows are in memory. */

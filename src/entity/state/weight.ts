@@ -1,6 +1,11 @@
-/** Estimates the heap that a key with `state` takes, for the budget of its OS process. */
+/**
+ * Estimates the *weight* of a key with `state`, which is the heap that it takes. The budget of its OS process
+ * evicts keys by it, and `../durable/weight-limit.ts` limits it.
+ */
 import { isPlain } from '../../checks.ts';
 import { isMap, isSet } from '../../term/built-ins.ts';
+import { MAX_TERM_DEPTH } from '../../term/index.ts';
+import type { Shadow } from './shadow.ts';
 
 /**
  * Measured on Node.js 24, in bytes: an idle counter, and what is added by alarms, each `self.task()`, the
@@ -13,12 +18,27 @@ export const TASKS_BYTES = 1_500;
 export const RUN_BYTES = 9_000;
 export const OUTBOX_BYTES = 2_000;
 
+/** The record of a step, a queued run or a message, beside its values. */
+export const RECORD_BYTES = 400;
+/** What a cancellation or a removal may add to a key that is over its limit, such as a new status. */
+export const SPARE_BYTES = 10_000;
+
 const OBJECT_BYTES = 40;
 const SLOT_BYTES = 12;
+/** The same in a state, where each object has a shadow. */
+const SHADOWED_OBJECT_BYTES = 200;
+const SHADOWED_SLOT_BYTES = 32;
+
+/** V8 answers this without a search if the string has one byte for each character. */
+const WIDE = /[^\0-\xff]/;
+const LONG_TEXT = 200;
+
+const weightOfText = (text: string): number =>
+  text.length > LONG_TEXT && WIDE.test(text) ? 2 * text.length : text.length;
 
 /** Of a value that can be stored. */
 export function weightOf(value: unknown): number {
-  if (typeof value === 'string') return 16 + value.length;
+  if (typeof value === 'string') return 16 + weightOfText(value);
   if (typeof value !== 'object' || value === null) return 0;
   let bytes = OBJECT_BYTES;
   if (Array.isArray(value) || isSet(value) || isMap(value))
@@ -26,6 +46,34 @@ export function weightOf(value: unknown): number {
   else if (isPlain(value))
     for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object]);
   else bytes += 100 + ((value as Partial<ArrayBuffer>).byteLength ?? 0);
+  return bytes;
+}
+
+/** Each write encodes the whole state, so that counts too. */
+export const weightOfState = ({ weight, bytes }: Shadow): number => weight + 2 * bytes;
+
+/**
+ * Returns at least how much a state will weigh with its shadow, which takes several times as much heap as the
+ * state itself. It stops counting above `most`. Returns NaN for a state that contains itself.
+ */
+export function leastWeightOf(value: unknown, most: number, depth = 0): number {
+  if (typeof value === 'string') return value.length;
+  if (typeof value !== 'object' || value === null) return 0;
+  if (depth > MAX_TERM_DEPTH) return Number.NaN;
+  let bytes = SHADOWED_OBJECT_BYTES;
+  if (Array.isArray(value))
+    for (let at = 0; at < value.length && bytes <= most; at += 1)
+      bytes += SHADOWED_SLOT_BYTES + leastWeightOf(value[at], most - bytes, depth + 1);
+  else if (isSet(value) || isMap(value))
+    for (const one of value.values()) {
+      bytes += SHADOWED_SLOT_BYTES + leastWeightOf(one, most - bytes, depth + 1);
+      if (!(bytes <= most)) break;
+    }
+  else if (isPlain(value))
+    for (const key in value) {
+      bytes += SHADOWED_SLOT_BYTES + leastWeightOf(value[key as keyof object], most - bytes, depth + 1);
+      if (!(bytes <= most)) break;
+    }
   return bytes;
 }
 

@@ -11,7 +11,7 @@
 import { strict as assert } from 'node:assert';
 import { type CallContext, contextFrom } from '../../platform/call-context.ts';
 import { labelOf, type StepEnd, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
-import { capture } from '../state/shadow.ts';
+import { bytesOf, weightOf } from '../state/weight.ts';
 import type { Result } from './results.ts';
 import {
   type CancelPhase,
@@ -58,6 +58,8 @@ export class Run {
   lastShieldEndMs = 0;
   /** Set from when the timeout of a scope resumes the stuck run until the body has been replayed. */
   resumesForTimeout = false;
+  /** The weight of the results since the last commit point, which the key's weight lacks so far. */
+  newWeight = 0;
   #head: Head;
   #needsWrite = false;
   /** Whether a child has started since the last commit point. */
@@ -175,8 +177,9 @@ export class Run {
   endStep(index: number, atMs: number, { isUnstored, ...result }: Result): void {
     const end = { order: this.#nextOrder, atMs, ...result };
     this.#record(nextStep(this.steps[index]!, { type: 'end', end, isUnstored }));
-    // The snapshot of `capture` serves only to measure the result.
-    if (end.value !== undefined) this.#recentBytes += capture([end.value], undefined, 'result').bytes;
+    if (end.value === undefined) return;
+    this.#recentBytes += bytesOf(end.value);
+    this.newWeight += weightOf(end.value);
   }
 
   changeScope(index: number, event: Exclude<ScopeEvent, { type: 'end' }>): void {
@@ -249,8 +252,9 @@ export class Run {
     return request;
   }
 
-  /** Returns the records that must move to the feed now. */
+  /** Returns the records that must move to the feed now. Each commit point calls this. */
   takeOlder(): StepRecord[] {
+    this.newWeight = 0;
     const open = this.#recentOpen.size > RECENT_STEPS ? this.#takeOpen() : [];
     // A short run needs no feed. A long one has that anyway, and so repeats fewer records in each write.
     const most = this.steps.length > 2 * RECENT_STEPS ? RECENT_STEPS / 2 : RECENT_STEPS;

@@ -22,6 +22,7 @@ import { traceOf } from '../outbox/delivery.ts';
 import { newId } from '../state/ids.ts';
 import { hashOfCall } from '../state/receipts.ts';
 import { storable } from '../state/shadow.ts';
+import { SPARE_BYTES } from '../state/weight.ts';
 import { busyError, isCall, type MethodCall, type StartedRun } from './callers.ts';
 import type { TaskChanges } from './changes.ts';
 import { shortRunId } from './children.ts';
@@ -157,7 +158,10 @@ class TaskHandle implements TaskApi<unknown[]> {
 
   readonly cancel = (): boolean => {
     const { task, changes } = this.#use();
-    return request(task, 'cancel', changes.canCancel(task), () => changes.addCancel(task));
+    return request(task, 'cancel', changes.canCancel(task), () => {
+      this.#key.transaction.grows(-SPARE_BYTES);
+      changes.addCancel(task);
+    });
   };
 }
 

@@ -93,15 +93,6 @@ export const KEY_WARNINGS = {
    */
   SAVE_AFTER_REMOVAL: ['warn', 'process', 'hour'],
 
-  // ---- What the state holds ----
-
-  /**
-   * The state of a key is larger than 1 MB. Each call compares all of it, and each change writes all of it.
-   * Put large collections into `self.table()` and growing lists into `self.feed()`, or divide the state among
-   * more keys. A node logs this once for each entity.
-   */
-  STATE_LARGE: ['warn', 'process', 'always'],
-
   // ---- Writes ----
 
   /**

@@ -1,4 +1,6 @@
 /** Reads the events and receipts of a key in pages, so that a time limit does not limit their size. */
+import { LimitError } from '../../errors.ts';
+import { heap } from '../../platform/node/heap.ts';
 import { type Answer, Batcher, type Kind, type Request } from './batcher.ts';
 import type { Database, Query } from './database.ts';
 import { idArray } from './statement.ts';
@@ -26,6 +28,8 @@ interface Read extends Request {
 }
 
 const PAGE_BYTES = 500_000;
+/** The events of a key wait as text until all have arrived, and may take so much of the heap. */
+const HEAP_SHARE = 0.5;
 
 export class Reads {
   readonly #pages: Batcher<Read, Answer & Page>;
@@ -60,9 +64,16 @@ export class Reads {
   /** Adds the other pages to the first one. Undefined if the key has changed meanwhile. */
   async complete(id: string, first: Page, withReceipts: boolean): Promise<Stored | undefined> {
     const pages = [first];
+    let room = HEAP_SHARE * heap.limitBytes;
     for (let page = first; page.rest !== null; pages.push(page)) {
       page = (await this.#read({ subject: id, size: PAGE_BYTES, start: page.rest, withReceipts }))!;
       if (page.version !== first.version) return undefined;
+      for (const event of page.event_list ?? []) room -= event.length;
+      if (room < 0)
+        throw new LimitError(
+          'max-old-space-size',
+          'the events of a key do not fit into the heap. Raise --max-old-space-size',
+        );
     }
     return {
       head: first.head,

@@ -1,0 +1,258 @@
+/** The limit of a key's weight. `heavy-keys.deep.spec.ts` tries it on a real heap. */
+import { describe, expect, it } from 'vitest';
+import { entity, memory, ReplyError, type Storage, startNode } from '../../../src/index.ts';
+import { SimNetwork, simEnv } from '../../../src/testing/index.ts';
+import type { Any } from './lab.ts';
+
+const MIB = 2 ** 20;
+/** A hundredth of the usual limit of these tests. */
+const UNIT = 10_000;
+const text = (units: number) => 'x'.repeat(units * UNIT);
+const refused = (cure: string) => expect.stringMatching(`heavy/k would take .* limit for one key.*${cure}`);
+const Absent = entity('absent', { state: {} }, () => ({ take: (_text: string) => {} }));
+
+/** One key, whose methods run code of the test. Its limit is 1 MB, until `restart` names another one. */
+async function start({
+  setup = (_self: Any) => {},
+  body = (_context: Any): unknown => 0,
+  storage = memory(),
+} = {}) {
+  const network = new SimNetwork({ seed: 1 });
+  const { clock } = network;
+  const codes: Any[] = [];
+  const Heavy = entity('heavy', { state: { texts: [] as string[], status: '' } }, (self: Any) => {
+    const task = self.task('main', body, { overlap: 'queue' });
+    setup(self);
+    return { run: (at: number) => codes[at](self, task) };
+  });
+  let node: Any;
+  async function restart(limitMb = 1): Promise<void> {
+    if (node !== undefined) await clock.run(node.stop());
+    const name = 'a@a.sim';
+    const env = simEnv(network, name);
+    const host = { ...env.host, heap: { limitBytes: 6 * limitMb * MIB } };
+    node = await clock.run(
+      startNode({ name, env: { ...env, host }, entities: [Heavy], storage, log: 'silent' }),
+    );
+  }
+  await restart();
+  const call = (code: Any): Any => node.client(Heavy('k')).run(codes.push(code) - 1);
+  /** Resolves with the result, or with the message of the error. */
+  const run = (code: (self: Any, task: Any) => unknown): Promise<Any> =>
+    clock.run(call(code).catch((error: Error) => error.message));
+  const status = async () => {
+    await clock.advance(1_000);
+    return await run((_, task) => task.error ?? task.status);
+  };
+  return { clock, call, run, restart, status };
+}
+
+const grow = (units: number) => (self: Any) => void self.state.texts.push(text(units));
+const note = (state: Any, more: string) => Object.assign(state, { status: state.status + more }).status;
+const count = (self: Any) => self.state.texts.length;
+
+describe('a commit', () => {
+  it('fails with a LimitError if the parts together exceed the limit, and is undone', async () => {
+    const { clock, call, run } = await start({ body: ({ until }) => until('never', () => false) });
+    const changes = [
+      grow(10),
+      (self: Any) => self.feed('f').push(text(22)),
+      (self: Any) => self.outbox(Absent('x')).take(text(22)),
+      (_: Any, task: Any) => void task.start(text(22)),
+    ];
+    for (const change of changes) expect(await run(change)).toBeUndefined();
+    for (const change of changes) {
+      const failure = call((self: Any, task: Any) => {
+        self.state.status = 'changed';
+        change(self, task);
+      });
+      await expect(clock.run(failure)).rejects.toMatchObject({
+        message: refused('--max-old-space-size'),
+        cause: { code: 'LimitError' },
+      });
+    }
+    const seen = await run((self) => [count(self), self.state.status, self.feed('f').state().events.length]);
+    expect(seen).toEqual([1, '', 1]);
+  });
+
+  it('is refused before a handler has made far too much', async () => {
+    const { run } = await start();
+    let pushed = 0;
+    const flood = (self: Any) => {
+      for (; pushed < 1_000; pushed += 1) self.outbox(Absent('x')).take(text(10));
+    };
+    expect([await run(flood), pushed]).toEqual([refused('Add less'), 10]);
+    // The function would be refused too, but only while the shadow is made.
+    const objects = (self: Any) =>
+      void self.state.texts.push(() => {}, ...Array.from({ length: 6_000 }, () => ({})));
+    expect(await run(objects)).toEqual(refused('Add less'));
+  });
+
+  it('does not count what an update has taken back, or the event that a push drops', async () => {
+    const body = async ({ update, step }: Any) => {
+      for (const name of ['a', 'b', 'c'])
+        try {
+          update(name, () => {
+            selves[0].feed('f').push(text(60));
+            throw new ReplyError('no');
+          });
+        } catch {}
+      await step('last', () => {});
+    };
+    const selves: Any[] = [];
+    const { run, status } = await start({ body, setup: (self) => void selves.push(self) });
+    await run((_, task) => task.start());
+    expect(await status()).toBe('done');
+    for (let at = 0; at < 5; at += 1)
+      expect(await run((self) => self.feed('f', { keep: 2 }).push(text(45)))).toBeUndefined();
+  });
+
+  it('counts rows only if the storage keeps them in memory', async () => {
+    const inner = memory();
+    const whole: Storage = { ...inner, open: (key) => inner.open(key) };
+    for (const [storage, answer] of [
+      [memory(), undefined],
+      [whole, refused('rows')],
+    ] as const) {
+      const { run } = await start({ storage });
+      const set = (key: number) => run((self) => void self.table('t').set(key, text(40)));
+      expect([await set(1), await set(2), await set(2), await set(3)]).toEqual([
+        undefined,
+        undefined,
+        undefined,
+        answer,
+      ]);
+    }
+  });
+});
+
+describe('a key that is over the limit', () => {
+  it('opens, takes each commit that adds nothing, and can be removed', async () => {
+    const { run, restart } = await start({ setup: (self) => void note(self.state, '!') });
+    await restart(10);
+    for (let at = 0; at < 3; at += 1) await run(grow(40));
+    await restart();
+    expect(await run(grow(1))).toEqual(refused('its state'));
+    expect(await run((self) => void self.state.texts.reverse().pop())).toBeUndefined();
+    expect(await run((self) => self.feed('f').push(self.state.texts.pop()))).toBeUndefined();
+    const leave = (self: Any) => {
+      self.outbox(Absent('x')).take('bye');
+      return self.remove();
+    };
+    expect([await run(count), await run(leave), await run(count)]).toEqual([1, undefined, 0]);
+  });
+
+  it.each([
+    ['state', grow(50)],
+    ['outbox', (self: Any) => self.outbox(Absent('x')).take(text(50))],
+  ])('fails its calls if its %s does not fit, and keeps its data', async (_, change) => {
+    const { run, restart } = await start();
+    await restart(20);
+    for (let at = 0; at < 9; at += 1) await run(change);
+    await restart();
+    expect(await run(count)).toMatch(/heavy\/k does not fit into the heap of 6 MB/);
+    await restart(20);
+    expect(await run(count)).toBe(_ === 'state' ? 9 : 0);
+  });
+});
+
+describe('a run', () => {
+  function collector(steps: number) {
+    const ran: string[] = [];
+    const body = async ({ step, update }: Any) => {
+      try {
+        for (let at = 0; at < steps; at += 1) await step('fetch', () => ran.push(`${at}`) && text(60));
+        update('end', (state: Any) => note(state, 'collected'));
+      } catch (error) {
+        await step('undo', () => ran.push('undo'));
+        update('end', (state: Any) => note(state, ' and undone'));
+        throw error;
+      }
+    };
+    return { ran, body };
+  }
+
+  it('keeps the result that exceeds the limit, gets stuck before its next step, and goes on in a larger heap', async () => {
+    const { ran, body } = collector(3);
+    const { run, restart, status } = await start({ body });
+    await run((_, task) => task.start());
+    expect([await status(), ran]).toEqual([refused('cancel the run'), ['0', '1']]);
+    await restart(10);
+    expect([await status(), ran]).toEqual(['done', ['0', '1', '2']]);
+  });
+
+  it('ends if its last result exceeds the limit', async () => {
+    const { run, status } = await start(collector(2));
+    await run((_, task) => task.start());
+    expect([await status(), await run((self) => self.state.status)]).toEqual(['done', 'collected']);
+  });
+
+  it('can be cancelled over the limit, with a note and a compensation, which frees its weight', async () => {
+    const { ran, body } = collector(3);
+    const { run, status } = await start({ body });
+    await run((_, task) => task.start());
+    await status();
+    expect(await run((self, task) => note(self.state, 'cancelled') && task.cancel())).toBe(true);
+    expect([await status(), ran.at(-1)]).toEqual([expect.stringContaining('was cancelled'), 'undo']);
+    expect([await run((self) => self.state.status), await run(grow(30))]).toEqual([
+      'cancelled and undone',
+      undefined,
+    ]);
+  });
+
+  it('gets stuck at twice the limit if its steps have all begun', async () => {
+    let ended = 0;
+    const fetch = async (at: number) => {
+      await new Promise<void>((resolve) => lab.clock.setTimeout(resolve, 200 * at));
+      ended += 1;
+      return text(60);
+    };
+    const lab = await start({
+      body: ({ step }) => Promise.all(Array.from({ length: 20 }, (_, at) => step('fetch', () => fetch(at)))),
+    });
+    await lab.run((_, task) => task.start());
+    expect(await lab.status()).toEqual(refused('results of its runs'));
+    expect(ended).toBeLessThan(10);
+  });
+});
+
+describe('a heavy feed', () => {
+  const push =
+    (number: number, options = {}) =>
+    (self: Any) =>
+      self.feed('f', options).push([number, text(30)]);
+  const numbers =
+    (options = {}) =>
+    async (self: Any) =>
+      (await self.feed('f', options).read()).map(({ event }: Any) => event[0]);
+  const range = (from: number, to: number) => Array.from({ length: to - from + 1 }, (_, at) => from + at);
+
+  it('of a larger heap keeps all events, and leaves the memory at its next push', async () => {
+    const { clock, call, run, restart } = await start();
+    await restart(100);
+    for (const number of range(1, 20)) await run(push(number));
+    await restart(2);
+    expect(await run((self) => self.feed('f').state().events.length)).toBe(20);
+    for (const number of range(21, 30)) expect(await run(push(number))).toBeUndefined();
+    await restart(2);
+    const got: number[] = [];
+    const read = async () => {
+      for await (const [number] of call((self: Any) => self.feed('f').since()))
+        if (got.push(number) === 30) break;
+    };
+    await clock.run(read());
+    expect(got).toEqual(range(1, 30));
+    expect(await run((self) => self.feed('f').state())).toMatch(/paged because of its size/);
+  });
+
+  it('still drops by its keep, also by the default one and after that has risen', async () => {
+    const { run, restart } = await start();
+    await restart(2);
+    for (const number of range(1, 10)) await run(push(number, { keep: 6 }));
+    expect(await run(numbers())).toEqual(range(5, 10));
+    await restart(2);
+    await run((self) => void range(11, 1_020).map((number) => self.feed('f').push([number])));
+    expect(await run(numbers())).toEqual(range(21, 1_020));
+    expect(await run(numbers({ keep: 2_000 }))).toEqual(range(21, 1_020));
+  });
+});
