@@ -29,9 +29,10 @@ ${table(
   VARIABLES.map(([name, effect]) => [`\`${name}\``, effect]),
 )}`;
 
-/** What is limited, and the file and name of the constant. */
+/** What is limited, and the file and name of the constant. A pattern finds a number that has no name. */
 const FIXED = [
   ['Nesting levels of a sent message', 'term/etf/tags.ts', 'MAX_TERM_DEPTH'],
+  ['Nesting levels of a value to or from a browser', 'browser/protocol.ts', 'MAX_DEPTH'],
   ['Arguments of a call', 'process/pending-calls.ts', 'MAX_ARGUMENTS'],
   ['Arguments of a call from a browser', 'web/messages.ts', 'MAX_ARGUMENTS'],
   ['Characters of a key from a browser', 'web/messages.ts', 'MAX_KEY'],
@@ -42,13 +43,28 @@ const FIXED = [
   ],
   ['Shards of an entity', 'storage/shards.ts', 'SHARDS'],
   ['Indexed fields of an entity', 'entity/key/index-checks.ts', 'MAX_FIELDS'],
+  ["Bytes of a row's key in a table", 'storage/key-order.ts', 'MAX_KEY_BYTES'],
+  ['Queued runs of one task of a key', 'entity/tasks/task-api.ts', 'MAX_QUEUED'],
+  ["Messages to one receiver in a key's outbox", 'entity/outbox/outbox.ts', 'MAX_SENDS'],
+  [
+    'Bytes of the arguments of a send from SQL, as JSON',
+    'storage/postgres/functions/sends.ts',
+    /octet_length\(.*NEW\.args.*\) > (\d+)/,
+  ],
+  [
+    'Characters of the context of a send from SQL',
+    'storage/postgres/functions/sends.ts',
+    /length\(.*NEW\.context.*\) > (\d+)/,
+  ],
+  ['Nodes of a `faultPlan()`', 'testing/plan.ts', 'MAX_NODES'],
   ['Workers of a pool', 'pool/options.ts', 'MAX_WORKERS'],
   ['Characters of an atom', 'term/atom.ts', 'MAX_ATOM_CHARACTERS'],
   ['Bytes of an integer that is sent to an Erlang node', 'term/etf/tags.ts', 'MAX_SENT_BIG_BYTES'],
 ];
 
 function constant(file, name) {
-  const [, digits] = new RegExp(`const ${name} = ([\\d_]+);`).exec(read(`src/${file}`)) ?? [];
+  const pattern = name instanceof RegExp ? name : new RegExp(`const ${name} = ([\\d_]+);`);
+  const [, digits] = pattern.exec(read(`src/${file}`)) ?? [];
   if (digits === undefined) throw new Error(`src/${file} has no number ${name}. Update ${import.meta.url}`);
   return Number(digits.replaceAll('_', '')).toLocaleString('en');
 }
@@ -57,7 +73,10 @@ export const fixedLimits = `## Fixed limits
 
 ${table(
   ['What', 'Maximum'],
-  FIXED.map(([what, file, name]) => [what, constant(file, name)]),
+  [
+    ['[Memory of one key](../operations/sizing.md#the-limit-of-one-key)', 'a sixth of the heap'],
+    ...FIXED.map(([what, file, name]) => [what, constant(file, name)]),
+  ],
 )}`;
 
 export const metrics = `${table(
