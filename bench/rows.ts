@@ -219,6 +219,16 @@ export const ROWS: readonly Row[] = [
   heap('actor', 'an idle plain actor'),
   heap('name', 'a global name'),
   heap('member', 'a member of a group'),
+  rowsOf(workloads.PRESENCE_GROWTH, 'factor', 'times')(
+    'presence-growth',
+    'One more user in a presence of ten times the size',
+    { goal: 10 },
+  ),
+  rowsOf(workloads.FAILURES_GROWTH, 'factor', 'times')(
+    'failures-growth',
+    "The dashboard's failures among ten times the failed keys",
+    { goal: 10 },
+  ),
   rowsOf(ELIXIR, 'large', 'calls/s')('elixir-large', 'Calls from Elixir with results of 100 KB', {
     rivals: ['line port'],
   }),

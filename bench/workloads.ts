@@ -407,3 +407,17 @@ for a line with the answer. Each side has two Node.js processes.`,
     'line port': single('beam', 'elixir', { kind: 'port' }, 'Elixir'),
   },
 };
+
+export const PRESENCE_GROWTH: Workload = {
+  name: 'Growth of a presence',
+  method: `Thirty users enter one after another, beside 100 and then 1,000 readers on the same node. The figure is the factor by
+which the CPU time grows until each reader has the full list. Each reader must be told, so 10 is linear.`,
+  systems: { Beamish: single('growth-edges', 'presence', {}) },
+};
+
+export const FAILURES_GROWTH: Workload = {
+  name: 'Growth of the list of failures',
+  method: `The dashboard lists the latest of 400 and then 4,000 failed runs in \`memory()\`. The figure is the factor by which the
+CPU time grows. Each failed key is read to sort and count the runs, so 10 is linear.`,
+  systems: { Beamish: single('growth-edges', 'failures', {}) },
+};
