@@ -43,6 +43,8 @@ export interface Behaviour {
    * This must be true only a few times in the life of a process, or the others would starve.
    */
   readonly isUrgent?: boolean;
+  /** Called before each message. If it returns true, the behaviour calls `run` of its process later. */
+  yields?(): boolean;
   readonly hasTerminate: boolean;
   /** Runs before the end of the process is announced, unless the process is killed. */
   terminate(reason: unknown): unknown;
@@ -517,6 +519,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
     const behaviour = this.behaviour!;
     const scheduler = this.system.scheduler;
     for (let left = BATCH; mailbox.length > 0;) {
+      if (behaviour.yields?.()) return;
       this.state = BUSY;
       try {
         const message = this.isReceiving ? this.#takeDespiteReceive() : mailbox.shift();

@@ -1,4 +1,5 @@
 import type { Clock } from '../platform/clock.ts';
+import { Background } from './background.ts';
 import { Mailbox } from './mailbox.ts';
 
 /** A process. It does a limited piece of work, and enqueues itself again if more is left. */
@@ -34,6 +35,7 @@ const NOW = Promise.resolve();
  * first.
  */
 export class Scheduler {
+  readonly background: Background;
   readonly #clock: Clock;
   readonly #queue = new Mailbox<Runnable>();
   #scheduled = false;
@@ -49,6 +51,7 @@ export class Scheduler {
 
   constructor(clock: Clock) {
     this.#clock = clock;
+    this.background = new Background(clock, this.#queue);
   }
 
   enqueue(runnable: Runnable): void {

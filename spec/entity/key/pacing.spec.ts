@@ -186,6 +186,20 @@ it('alarms, stops and moves take turns, however much of one kind waits', async (
   expect(done.slice(0, 3).toSorted()).toEqual(['alarms', 'moves', 'stops']);
 });
 
+it('no key starts for an alarm while much background work waits, but the alarms of running keys ring', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const background = { waiting: 1_000 };
+  const pacer = new Pacer(cluster.clock, background);
+  const done: string[] = [];
+  for (const rank of ['start', 'message'] as const) pacer.add('alarms', rank, () => done.push(rank));
+  await cluster.advance(1);
+  expect(done).toEqual(['message']);
+  background.waiting -= 1;
+  pacer.tick(1);
+  await cluster.advance(1);
+  expect(done).toEqual(['message', 'start']);
+});
+
 it('a host remembers only so many far alarms, and all near ones', async () => {
   await using cluster = new SimCluster({ seed: 1, record: false });
   const { clock } = cluster;

@@ -8,7 +8,7 @@
 import { EncodeError, FencedError, messageOf } from '../../errors.ts';
 import { isPromise } from '../../platform/listeners.ts';
 import { atMost } from '../../platform/wait.ts';
-import type { StorageTime } from '../../process/index.ts';
+import type { Progress, StorageTime } from '../../process/index.ts';
 import {
   asStorageWait,
   type Behaviour,
@@ -18,6 +18,7 @@ import {
   describeThrown,
   PendingCall,
   type Process,
+  READY,
   reasonOf,
   runningProcess,
   SHUTDOWN,
@@ -27,6 +28,7 @@ import {
 import type { Envelope } from '../../storage/envelope.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
 import { CommittedState } from '../durable/index.ts';
+import { advanceOwn, mayWait } from '../key/background-messages.ts';
 import type { Definition } from '../key/definition.ts';
 import { type KeyEvent, type KeyMachine, LEAVES, type Leave } from '../key/key-machine.ts';
 import { isRetry, type KeyState, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
@@ -127,6 +129,8 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   #ending: 'replying' | 'leaving' | undefined;
   /** Why it waits for the storage: it has moved here, or has its order `idle` in one of three ways. */
   #cause: 'moved in' | IdleStop | undefined;
+  /** Set while it waits for a time slice of background work, and until its first message in that slice. */
+  #slice: 'awaited' | 'begun' | undefined;
   weight = 0;
   older: Resident['older'];
   newer: Resident['newer'];
@@ -336,6 +340,36 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     if (order === 'idle') return this.#cause === 'paced' ? this.#owner.turn(this.key, 'stops') : undefined;
     const isMove = order !== undefined || (phase === 'opening' && this.#cause === 'moved in');
     return this.#owner.turn(this.key, isMove ? 'moves' : 'alarms');
+  }
+
+  yields(): boolean {
+    const { mailbox, system, isReceiving } = this.process;
+    const next = mailbox!.at(0);
+    // The repetition of a delivery that has timed out in line keeps its place.
+    if (next instanceof PendingCall && next.isCancelled) return false;
+    if (this.#slice === 'begun') {
+      this.#slice = undefined;
+      return false;
+    }
+    const { background } = system.scheduler;
+    if (!mayWait(mailbox!) || this.order !== undefined || isReceiving) return false;
+    if (background.begin() || advanceOwn(mailbox!)) return false;
+    if (this.#slice === undefined) background.add(this.entity, () => this.#runInSlice());
+    this.#slice = 'awaited';
+    return true;
+  }
+
+  #runInSlice(): void {
+    this.#slice = 'begun';
+    if (this.process.state === READY) this.process.run();
+    if (this.#slice === 'begun') this.#slice = undefined;
+  }
+
+  /** For senders that wait. A key that waits for a time slice is busy, and not hung. */
+  get progress(): Progress | undefined {
+    const { progress } = this.state;
+    const isInLine = this.#slice === 'awaited' && this.process.state === READY;
+    return isInLine && progress ? { ...progress, sinceAnswerMs: 0 } : progress;
   }
 
   handle(message: unknown): unknown {

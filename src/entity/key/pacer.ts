@@ -16,6 +16,9 @@ const CALLS_PER_WORK = 8;
 /** If no call ends for this time, the open ones hang, and no longer count. The other keys must go on. */
 const HANGS_MS = 2_000;
 
+/** While this much background work waits, a key that starts for an alarm would only fill the heap. */
+const MAX_BACKLOG = 1_000;
+
 const LANES = ['alarms', 'stops', 'moves'] as const;
 export type Lane = (typeof LANES)[number];
 
@@ -25,6 +28,7 @@ export type Rank = (typeof RANKS)[number];
 
 export class Pacer {
   readonly #clock: Clock;
+  readonly #background: { readonly waiting: number };
   /** By lane and rank. */
   readonly #queues = LANES.map(() => RANKS.map(() => new Mailbox<() => void>()));
   /** The lane that has had the last turn. */
@@ -39,8 +43,9 @@ export class Pacer {
   #ended = 0;
   #isScheduled = false;
 
-  constructor(clock: Clock) {
+  constructor(clock: Clock, background = { waiting: 0 }) {
     this.#clock = clock;
+    this.#background = background;
   }
 
   /** Counts a load or a write of the storage. Pass the result to `callEnded`. */
@@ -80,15 +85,26 @@ export class Pacer {
   tick(nowMs: number): void {
     if (this.#hasProgress || this.#open.count < AT_STORAGE) this.#aliveMs = nowMs;
     this.#hasProgress = false;
-    if (nowMs - this.#aliveMs < HANGS_MS) return;
-    this.#open = { count: 0 };
-    this.#aliveMs = nowMs;
+    if (nowMs - this.#aliveMs >= HANGS_MS) {
+      this.#open = { count: 0 };
+      this.#aliveMs = nowMs;
+    }
     this.#schedule();
+  }
+
+  /** The queue that must wait for the backlog of background work. */
+  get #held(): Mailbox<() => void> | undefined {
+    if (this.#background.waiting < MAX_BACKLOG) return undefined;
+    return this.#queues[LANES.indexOf('alarms')]![RANKS.indexOf('start')];
+  }
+
+  get #hasWork(): boolean {
+    return this.#waiting > (this.#held?.length ?? 0);
   }
 
   get #room(): number {
     const share = Math.min(Math.floor(this.#ended / CALLS_PER_WORK), AT_STORAGE);
-    return this.#waiting === 0 ? 0 : Math.max(AT_STORAGE - this.#open.count, share);
+    return this.#hasWork ? Math.max(AT_STORAGE - this.#open.count, share) : 0;
   }
 
   #schedule(): void {
@@ -100,10 +116,10 @@ export class Pacer {
   readonly #run = (): void => {
     let room = this.#room;
     this.#ended = 0;
-    while (room > 0 && this.#waiting > 0) {
+    while (room > 0 && this.#hasWork) {
       this.#lane = (this.#lane + 1) % LANES.length;
       const queue = this.#queues[this.#lane]!.find(({ length }) => length > 0);
-      if (queue === undefined) continue;
+      if (queue === undefined || queue === this.#held) continue;
       room -= 1;
       this.#waiting -= 1;
       queue.shift()();
