@@ -48,7 +48,13 @@ describe('two hosts', needs('PostgreSQL'), () => {
 
   it.each([
     { what: 'many small jobs', jobs: 100_000 * SCALE, ms: 0, users: 4, pauseMs: 100 },
-    { what: 'jobs that compute for 300 ms', jobs: Math.max(100, 400 * SCALE), ms: 300, users: 4, pauseMs: 100 },
+    {
+      what: 'jobs that compute for 300 ms',
+      jobs: Math.max(100, 400 * SCALE),
+      ms: 300,
+      users: 4,
+      pauseMs: 100,
+    },
     { what: 'jobs, while users call without a pause', jobs: 10_000 * SCALE, ms: 1, users: 64, pauseMs: 0 },
   ])(
     'keep their keys, run each step once and answer each call during $what',
@@ -62,7 +68,7 @@ describe('two hosts', needs('PostgreSQL'), () => {
       await query(`SELECT beamish.send('job', n::text, 'add', '[${ms}]') FROM generate_series(1, ${jobs}) n`);
       const done = "SELECT count(*)::int FROM beamish.states WHERE state->'done' = 'true'";
       let after: Seen[];
-      for (let isOver = false; !isOver; ) {
+      for (let isOver = false; !isOver;) {
         await sleep(1_000);
         isOver = (await query(done))[0]!.count === jobs;
         after = await Promise.all(hosts.map((ask) => ask()));

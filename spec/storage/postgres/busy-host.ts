@@ -15,7 +15,7 @@ const Job = entity('job', { state: { done: false } }, (self) => {
   const work = self.task('work', async ({ step, update }, ms: number) => {
     await step('work', () => {
       seen.steps += 1;
-      for (const endMs = performance.now() + ms; performance.now() < endMs; );
+      for (const endMs = performance.now() + ms; performance.now() < endMs;);
     });
     update('done', (state) => {
       state.done = true;
