@@ -244,7 +244,7 @@ export class HeldReceipts implements WorkingPart {
     const changeAll = (): void => {
       for (const one of this.#changes.splice(0)) one();
     };
-    this.#parts.life.process.post(new Due(() => this.#parts.handlers.run(changeAll)));
+    this.#parts.life.process.post(new Due(() => this.#parts.handlers.runOwn(changeAll)));
   }
 
   // ---- Commit points. The list has no undo ----

@@ -63,10 +63,12 @@ const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) =
   ...CHILD_METHODS,
 };
 
+export const isOwnMethod = (name: string): boolean => Object.hasOwn(OWN_METHODS, name);
+
 export function isOwnCall(message: unknown): boolean {
   const method = message instanceof PendingCall ? (message.method ?? methodOf(message.request)) : undefined;
-  return method !== undefined && Object.hasOwn(OWN_METHODS, method);
+  return method !== undefined && isOwnMethod(method);
 }
 
 export const ownMethodOf = (parts: OwnParts, name: string): Method | undefined =>
-  Object.hasOwn(OWN_METHODS, name) ? (OWN_METHODS[name]!.bind(undefined, parts) as Method) : undefined;
+  isOwnMethod(name) ? (OWN_METHODS[name]!.bind(undefined, parts) as Method) : undefined;

@@ -4,8 +4,9 @@
  * called when the wall clock has jumped.
  */
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
-import { type Entry, type SavedAlarms, toSaved } from '../../storage/stored-alarms.ts';
+import { type SavedAlarms, toSaved } from '../../storage/stored-alarms.ts';
 import { nextTime, type Schedule } from './cron.ts';
+import { Timetable } from './timetable.ts';
 
 /** Milliseconds since 1970, such a time that was given as a delay, or all times of a schedule. */
 export type AlarmTime = number | { readonly delayEndsMs: number } | Schedule;
@@ -21,8 +22,10 @@ const DELAYED = '~';
 
 export interface AlarmsOwner {
   readonly clock: Clock;
-  /** Called when an alarm is due. Its handler must run between `begin` and `done`. */
-  ring(name: string): void;
+  /** Runs `work` as a message of the process. */
+  post(work: () => unknown): void;
+  /** Called in such a message when an alarm is due. Its handler must run between `begin` and `done`. */
+  ring(name: string): unknown;
   /** Runs `work` when the node has time for it. */
   pace(work: () => void): void;
   /** How long an alarm must wait because its handler has failed. Infinity if it waits for `restart`. */
@@ -36,12 +39,12 @@ export class Alarms {
   attempted: string | undefined;
   readonly #clock: Clock;
   readonly #owner: AlarmsOwner;
-  readonly #next = new Map<string, number>();
+  readonly #next = new Timetable();
   /**
    * Alarms whose handler has begun, or whose time was missed. They stay here until the handler is done, so
    * that a crash does not lose them, even if the handler has already set the next alarm of the same name.
    */
-  readonly #due = new Map<string, number>();
+  readonly #due = new Timetable();
   readonly #schedules = new Map<string, Schedule>();
   /** An alarm keeps its id only while its times advance, so an id and a time never fire together twice. */
   readonly #ids = new Map<string, string>();
@@ -49,6 +52,8 @@ export class Alarms {
   #ringing: string | undefined;
   /** The id of the last alarm that has rung, if that id begins with `DELAYED`. */
   #usedId: string | undefined;
+  /** How many calls of `ring` wait in the mailbox. A timer would post them again, so none runs meanwhile. */
+  #posted = 0;
   #timer: TimerHandle | undefined;
 
   constructor(owner: AlarmsOwner) {
@@ -58,6 +63,11 @@ export class Alarms {
 
   isDue(name: string): boolean {
     return this.#due.has(name);
+  }
+
+  /** Whether the alarm `isDue`, or its next time has come. */
+  hasCome(name: string): boolean {
+    return this.#due.has(name) || this.#next.get(name)! <= this.#clock.wallMs();
   }
 
   /** When the alarm of this name is or was due. Undefined if there is none. */
@@ -82,17 +92,15 @@ export class Alarms {
 
   /** The time until the next alarm rings. Undefined if there is none. */
   get leftMs(): number | undefined {
-    return this.size === 0
-      ? undefined
-      : this.#left().reduce((least, [, ms]) => Math.min(least, ms), Number.POSITIVE_INFINITY);
-  }
-
-  #left(): Entry[] {
+    if (this.size === 0) return undefined;
     const nowMs = this.#clock.wallMs();
-    return [...this.#due, ...this.#next].map(([name, atMs]) => [
-      name,
-      Math.max(atMs - nowMs, this.#owner.pauseMs(name)),
-    ]);
+    let leastMs = Number.POSITIVE_INFINITY;
+    for (const times of [this.#due, this.#next])
+      for (const [name, atMs] of times.earliestFirst()) {
+        if (atMs - nowMs >= leastMs) break;
+        leastMs = Math.min(leastMs, Math.max(atMs - nowMs, this.#owner.pauseMs(name)));
+      }
+    return leastMs;
   }
 
   get size(): number {
@@ -115,7 +123,13 @@ export class Alarms {
       ([name, { cron, timeZone }]) => [JSON.stringify(name), cron, timeZone] as const,
     );
     const ids = Array.from(this.#ids, ([name, id]) => [JSON.stringify(name), id] as const);
-    return toSaved([...this.#next, ...this.#due], schedules, ids);
+    return toSaved([...this.#next.all(), ...this.#due.all()], schedules, ids);
+  }
+
+  /** Returns a text of all that `saved` has of this name. */
+  savedOf(name: string): string {
+    const times = [this.#next.get(name), this.#due.get(name)].filter((atMs) => atMs !== undefined);
+    return JSON.stringify([times, this.#schedules.get(name), this.#ids.get(name)]);
   }
 
   repeats(name: string): boolean {
@@ -159,12 +173,13 @@ export class Alarms {
 
   /** Returns false if the alarm was removed or postponed since `ring` was called. */
   begin(name: string): boolean {
-    if (this.#owner.pauseMs(name) > 0) return false;
+    if (!this.hasCome(name) || this.#owner.pauseMs(name) > 0) {
+      this.restart();
+      return false;
+    }
     if (!this.#due.has(name)) {
-      const atMs = this.#next.get(name);
-      if (atMs === undefined || atMs > this.#clock.wallMs()) return false;
+      this.#due.set(name, this.#next.get(name)!);
       this.#next.delete(name);
-      this.#due.set(name, atMs);
     }
     this.#ringing = name;
     this.#usedId = this.#delayedId(name);
@@ -208,6 +223,7 @@ export class Alarms {
 
   restart(): void {
     this.stop();
+    if (this.#posted > 0) return;
     const { leftMs } = this;
     if (leftMs === undefined || leftMs === Number.POSITIVE_INFINITY) return;
     const timer = this.#clock.setTimeout(
@@ -221,10 +237,19 @@ export class Alarms {
   }
 
   #ringDue(): void {
-    const due = this.#left().filter(([, leftMs]) => leftMs <= 0);
-    for (const [name] of due) this.#owner.ring(name);
-    // Otherwise `done` or `failed` starts the timer for the other alarms.
-    if (due.length === 0) this.restart();
+    const nowMs = this.#clock.wallMs();
+    for (const times of [this.#due, this.#next])
+      for (const [name, atMs] of times.earliestFirst()) {
+        if (atMs > nowMs) break;
+        if (this.#owner.pauseMs(name) > 0) continue;
+        this.#posted += 1;
+        this.#owner.post(() => {
+          this.#posted -= 1;
+          return this.#owner.ring(name);
+        });
+      }
+    // Otherwise the last of these alarms starts the timer: in `done` or `failed`, or if it cannot begin.
+    if (this.#posted === 0) this.restart();
   }
 
   stop(): void {

@@ -14,7 +14,7 @@ import type { Life, StateOwner } from './life.ts';
 import { Due } from './own-messages.ts';
 import { warn } from './warnings.ts';
 
-/** To fire this many takes seconds, and twice as many four times as long. */
+/** With this many, each write of the key takes about a millisecond longer. */
 const MANY_ALARMS = 1_000;
 const ID_BYTES = 12;
 
@@ -54,6 +54,11 @@ export class KeyAlarms {
   /** Undefined if no alarm was ever set in this process. */
   saved(): SavedAlarms | undefined {
     return this.#alarms?.saved();
+  }
+
+  /** Returns a text that changes whenever the stored form of this one alarm does. */
+  savedOf(name: string): string {
+    return this.#makeAlarms().savedOf(name);
   }
 
   /** Whether `set` would change nothing. */
@@ -159,13 +164,10 @@ export class KeyAlarms {
   }
 
   #ringOrWait(name: string): unknown {
-    const restart = (): void => this.#alarms!.restart();
-    const mustWait = this.#deaths.mustAsk(name) && this.#isDue(name) && !this.#deaths.admit(name, restart);
+    const alarms = this.#alarms!;
+    const restart = (): void => alarms.restart();
+    const mustWait = this.#deaths.mustAsk(name) && alarms.hasCome(name) && !this.#deaths.admit(name, restart);
     return mustWait ? restart() : this.#kind.ring(name);
-  }
-
-  #isDue(name: string): boolean {
-    return this.#alarms!.isDue(name) || this.#alarms!.timeOf(name)! <= this.#system.clock.wallMs();
   }
 
   /** For a handler that has succeeded. */
@@ -177,7 +179,8 @@ export class KeyAlarms {
   #makeAlarms(): Alarms {
     this.#alarms ??= new Alarms({
       clock: this.#system.clock,
-      ring: (name) => this.#life.process.post(new Due(() => this.#ringOrWait(name), true)),
+      post: (work) => this.#life.process.post(new Due(work, true)),
+      ring: (name) => this.#ringOrWait(name),
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       newId: () =>
         this.#kind.needsAlarmIds
@@ -213,7 +216,7 @@ export class KeyAlarms {
     alarms.set(name, at, isSetup, causedId?.toString('base64url', 0, ID_BYTES));
     // A postponed alarm must not hold back other suspects of a crash loop, or count as begun.
     const { counts } = this.#deaths;
-    if (counts?.has({ alarm: name }) && !this.#isDue(name)) {
+    if (counts?.has({ alarm: name }) && !alarms.hasCome(name)) {
       counts.withdraw({ alarm: name });
       alarms.restart();
     }

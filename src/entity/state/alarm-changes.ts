@@ -3,9 +3,15 @@ import type { AlarmTime } from '../key/alarms.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import type { Part } from './transaction.ts';
 
+interface Change {
+  /** Undefined for the removal of all alarms. */
+  readonly name?: string;
+  apply(): void;
+}
+
 export class AlarmChanges implements Part {
   readonly #alarms: KeyAlarms;
-  #changes: (() => void)[] | undefined;
+  #changes: Change[] | undefined;
 
   constructor(alarms: KeyAlarms) {
     this.#alarms = alarms;
@@ -15,22 +21,22 @@ export class AlarmChanges implements Part {
     return this.#changes !== undefined && this.#changes.length > 0;
   }
 
-  #add(change: () => void): void {
+  #add(change: Change): void {
     this.#changes ??= [];
     this.#changes.push(change);
   }
 
   set(name: string, at: AlarmTime | undefined, isSetup: boolean, causedId?: Buffer): void {
-    this.#add(() => this.#alarms.set(name, at, isSetup, causedId));
+    this.#add({ name, apply: () => this.#alarms.set(name, at, isSetup, causedId) });
   }
 
   /** For an alarm whose handler has succeeded. */
   done(name: string): void {
-    this.#add(() => this.#alarms.done(name));
+    this.#add({ name, apply: () => this.#alarms.done(name) });
   }
 
   remove(): void {
-    if (this.hasChanges || this.#alarms.saved() !== undefined) this.#add(() => this.#alarms.clear());
+    if (this.hasChanges || this.#alarms.exist) this.#add({ apply: () => this.#alarms.clear() });
   }
 
   savepoint(): () => void {
@@ -46,11 +52,13 @@ export class AlarmChanges implements Part {
     return this.hasChanges && this.#apply(this.#changes!.splice(0));
   }
 
-  #apply(changes: readonly (() => void)[]): boolean {
-    const text = (): string => JSON.stringify(this.#alarms.saved() ?? { alarms: {} });
-    const before = text();
-    for (const change of changes) change();
-    this.#alarms.forgetFailures();
-    return text() !== before;
+  /** A removal needs no comparison, because the transaction stores it in any case. */
+  #apply(changes: readonly Change[]): boolean {
+    const alarms = this.#alarms;
+    const before = new Map<string, string>();
+    for (const { name } of changes) if (name !== undefined) before.set(name, alarms.savedOf(name));
+    for (const { apply } of changes) apply();
+    alarms.forgetFailures();
+    return before.entries().some(([name, text]) => alarms.savedOf(name) !== text);
   }
 }

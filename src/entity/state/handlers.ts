@@ -29,6 +29,8 @@ export interface Handler {
    * - `turn`: a task goes on. A turn awaits no code of the user, and has only one commit point.
    */
   readonly kind?: 'setup' | 'call' | 'cron' | 'turn' | 'onStop' | undefined;
+  /** Whether its code is that of Beamish, and leaves the state alone. */
+  readonly isOwn?: boolean;
   /** Must make the commit point. If it throws, the handler counts as failed. */
   returned(value: unknown): unknown;
   /** Called after the undo. */
@@ -115,6 +117,11 @@ export class Handlers {
     };
   }
 
+  /** Runs a handler that `isOwn`. Without `work`, it only makes a commit point. */
+  runOwn(work: () => void = () => {}): unknown {
+    return this.run(work, { ...this.plain(), isOwn: true });
+  }
+
   /**
    * Returns the result of `returned` or `thrown`. If that is a promise, the next message must wait for it.
    * After `close`, it runs nothing.
@@ -143,6 +150,7 @@ export class Handlers {
     assert(this.#gate.held === 0, 'no output is held between handlers');
     this.#phase = 'running';
     this.#handler = handler;
+    this.#transaction.isUntouched = handler.isOwn === true;
     this.#origin = new Origin(this.#process.pid);
     return this.#origin;
   }

@@ -5,8 +5,9 @@
  * shadows of those. Shadows never change, and a new one shares the unchanged parts of the previous one. So a
  * shadow is also the snapshot that a write needs, however far later handlers have gone on.
  *
- * - `isSame` compares an object with its shadow. It runs after each handler.
- * - `capture` makes the next shadow, and checks that the state can be stored.
+ * - `isSame` compares an object with its shadow.
+ * - `capture` compares too, makes the next shadow, and checks that the state can be stored. It runs after
+ *   each handler.
  * - `restore` writes the recorded values back into the same objects, so references to them stay valid.
  */
 import { isPlain } from '../../checks.ts';
@@ -43,6 +44,8 @@ const VALUE_WEIGHT = 32;
 
 /** The stored value puts a few levels around a state. */
 const MAX_DEPTH = MAX_TERM_DEPTH - 8;
+/** V8 keeps a record with more fields as a hash table, whose names `for…in` sorts and looks up twice. */
+const MANY_FIELDS = 128;
 const NO_KEYS: readonly string[] = [];
 const codec = new StateCodec();
 
@@ -85,6 +88,7 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
   let at = 0;
   if (kind === 'record') {
     if (Object.getPrototypeOf(object) !== prototype) return false;
+    if (keys.length > MANY_FIELDS) return holdsSameFields(object as Record<string, unknown>, keys, values);
     for (const key in object) {
       if (key !== keys[at] || !is(object[key as keyof object], values[at])) return false;
       at += 1;
@@ -99,6 +103,25 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
   } else return holdsSameOther(object, kind, values);
   return at === values.length;
 }
+
+function holdsSameFields(
+  record: Record<string, unknown>,
+  keys: readonly string[],
+  values: readonly unknown[],
+): boolean {
+  // Indexes come first, and always in one order. So it is enough to count them, which makes no strings.
+  const names = isIndex(keys.at(-1)!) ? undefined : Object.keys(record);
+  if ((names ?? Object.values(record)).length !== keys.length) return false;
+  for (let at = 0; at < keys.length; at += 1) {
+    const key = keys[at]!;
+    const value = record[key];
+    if (!is(value, values[at])) return false;
+    if (names === undefined ? value === undefined && !(key in record) : names[at] !== key) return false;
+  }
+  return true;
+}
+
+const isIndex = (key: string): boolean => /^(0|[1-9]\d{0,8})$/.test(key);
 
 /** Finds the property that `map[key] = value` adds in place of an entry. */
 const nameIn = (map: object): string | undefined => Object.keys(map)[0];
@@ -167,6 +190,11 @@ function keysOf(record: object, like: Shadow | undefined): readonly string[] {
 class Capture {
   /** Whether an object is in a place where it was not before. */
   hasMoved = false;
+  #beforeChange: (() => void) | undefined;
+
+  constructor(beforeChange?: () => void) {
+    this.#beforeChange = beforeChange;
+  }
 
   /** @param like - a shadow that may have the same shape, such as that of the previous element */
   shadowOf(object: object, before: Shadow | undefined, depth: number, like = before): Shadow {
@@ -193,6 +221,8 @@ class Capture {
   }
 
   #read(object: object, before: Shadow | undefined, depth: number, like: Shadow | undefined): Shadow {
+    this.#beforeChange?.();
+    this.#beforeChange = undefined;
     const kind = kindOf(object);
     const prototype: object | null = Object.getPrototypeOf(object);
     const keys = kind === 'record' ? keysOf(object, like) : NO_KEYS;
@@ -243,11 +273,18 @@ function checkOnce({ object, kind, inner }: Shadow, seen: Set<object>): void {
  * Returns the shadow of an object as it is now.
  * @param path - the name of the object in errors
  * @param isAudited - whether `audit` follows, which finds an object in two places with less work
+ * @param beforeChange - called at the first change, before any new shadow is made. It may throw
  * @throws EncodeError if it cannot be stored, or has one object in two places
  */
-export function capture(object: object, before: Shadow | undefined, path: string, isAudited = false): Shadow {
+export function capture(
+  object: object,
+  before: Shadow | undefined,
+  path: string,
+  isAudited = false,
+  beforeChange?: () => void,
+): Shadow {
   try {
-    const run = new Capture();
+    const run = new Capture(beforeChange);
     const shadow = run.shadowOf(object, before, 0);
     if (run.hasMoved && !isAudited) checkOnce(shadow, new Set());
     return shadow;

@@ -1,11 +1,13 @@
 /**
  * Knows which open steps and scopes of a run need a look at a commit point (the end of each handler), so that
- * a commit point costs no more in a run with thousands of open steps.
+ * a commit point costs no more in a run with thousands of open steps. Only each condition of an `until` must
+ * be called, because it may read anything, such as a variable of the body or the status of a task.
  *
  * `take` hands steps out and forgets them. The caller must `keep` each one that goes on waiting for a time or
  * a condition. Any other step comes back only when its index is added to `run.touched`, as each change of its
  * record does.
  */
+import { isPromise } from '../../platform/listeners.ts';
 import { encodePart } from '../../storage/key-order.ts';
 import { entriesIn, type SortedMap, without, withValue } from '../../storage/sorted-map.ts';
 import type { StepRecord } from '../../storage/stored-tasks.ts';
@@ -16,10 +18,24 @@ const timeOf = ({ asksMs, dueMs }: StepRecord): number | undefined => asksMs ?? 
 
 const timerKeyOf = (step: StepRecord): string => encodePart(timeOf(step))! + encodePart(step.index);
 
+export type Condition = (state: object) => unknown;
+
+/** Whether the condition is met, or is at fault. The look at its step finds out which. */
+function needsLook(condition: Condition, state: object): boolean {
+  try {
+    const result = condition(state);
+    // An unhandled rejection would end the OS process.
+    if (isPromise(result)) result.then(undefined, () => {});
+    return Boolean(result);
+  } catch {
+    return true;
+  }
+}
+
 export class Agenda {
   readonly #run: Run;
-  /** The indexes of the `until` steps, whose conditions each commit point checks. */
-  readonly #conditions = new Set<number>();
+  /** Those of the `until` steps, by index. */
+  readonly #conditions = new Map<number, Condition>();
   /** By time and index. Records never change in place, so an entry is stale if its step has another one. */
   #timers: SortedMap<StepRecord>;
 
@@ -27,15 +43,27 @@ export class Agenda {
     this.#run = run;
   }
 
-  /** Returns the steps that are new, have changed, are due or have a condition, and forgets them. */
+  get hasConditions(): boolean {
+    return this.#conditions.size > 0;
+  }
+
+  /** Lets the next `take` hand out the steps whose conditions are met. */
+  checkConditions(state: object): void {
+    const { touched } = this.#run;
+    for (const index of touched) this.#conditions.delete(index);
+    this.#conditions.forEach((condition, index) => {
+      if (needsLook(condition, state)) touched.add(index);
+    });
+  }
+
+  /** Returns the steps that are new, have changed, are due or have a met condition, and forgets them. */
   take(nowMs: number): StepRecord[] {
     const { touched, open, openScopes, steps } = this.#run;
-    for (const index of this.#conditions) touched.add(index);
-    if (this.#conditions.size > 0) this.#conditions.clear();
     if (this.#timers !== undefined) this.#touchDue(nowMs);
     const taken: StepRecord[] = [];
     // A turn that was undone leaves the indexes of steps that have no record.
     for (const index of touched) if (open.has(index) || openScopes.has(index)) taken.push(steps[index]!);
+    if (this.hasConditions) for (const index of touched) this.#conditions.delete(index);
     // Each `clear` allocates a new table.
     if (touched.size > 0) touched.clear();
     return taken;
@@ -55,8 +83,8 @@ export class Agenda {
   }
 
   /** Takes back a step that goes on waiting. */
-  keep(step: StepRecord): void {
-    if (step.kind === 'until') this.#conditions.add(step.index);
+  keep(step: StepRecord, condition?: Condition): void {
+    if (condition !== undefined) this.#conditions.set(step.index, condition);
     if (timeOf(step) !== undefined) this.#timers = withValue(this.#timers, timerKeyOf(step), step);
   }
 

@@ -24,7 +24,7 @@
  */
 import { isPromise } from '../../platform/listeners.ts';
 import { earliest, labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
-import { Agenda } from './agenda.ts';
+import { Agenda, type Condition } from './agenda.ts';
 import { Attempts } from './attempts.ts';
 import type { Body } from './body.ts';
 import { CancelledSteps, hasUnknownOutcome } from './cancelled-steps.ts';
@@ -119,9 +119,11 @@ export class OpenSteps {
     if (run.openShields > 0) this.#watchShields(nowMs);
     this.#isFirstLook = false;
     run.resumesForTimeout = false;
-    // These two add to `run.touched`, and so must come before the agenda's `take`.
+    // These three add to `run.touched`, and so must come before the agenda's `take`.
     if (body.scopes !== undefined) this.#useCancelled().recordScopes(body.scopes.changed);
     this.attempts.releaseHeld();
+    if (!isBehind && this.#agenda.hasConditions)
+      parts.handlers.inside(() => this.#agenda.checkConditions(parts.transaction.value));
     for (const { index } of inOrder(isBehind ? this.#chooseWhileBehind() : this.#agenda.take(nowMs), nowMs)) {
       this.#lookAt(index, nowMs);
       if (this.#isClosed) return;
@@ -180,9 +182,10 @@ export class OpenSteps {
       return;
     }
     if (isGate(step) && this.#isHeld(step)) return;
-    const isMet = plan.kind === 'until' && this.#checkCondition(step, plan.condition);
+    const condition = plan.kind === 'until' ? plan.condition : undefined;
+    const isMet = condition !== undefined && this.#checkCondition(step, condition);
     if (this.#isClosed) return;
-    if (!isMet && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step);
+    if (!isMet && (dueMs ?? Infinity) > nowMs) this.#agenda.keep(step, condition);
     else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: isMet }) });
   }
 
@@ -216,7 +219,7 @@ export class OpenSteps {
   }
 
   /** Runs the condition of an `until`. If the condition throws, the run is stuck. */
-  #checkCondition(step: StepRecord, condition: (state: object) => unknown): boolean {
+  #checkCondition(step: StepRecord, condition: Condition): boolean {
     const { handlers, transaction } = this.#owner.parts;
     try {
       const result = handlers.inside(() => condition(transaction.value));

@@ -97,6 +97,7 @@ export class Access implements HandlerWatcher {
     if (this.isHandler) {
       strictChecksOf(life.process.system)?.usesState(life.process);
       this.#stateUse = 'got';
+      transaction.isUntouched = false;
       this.#readOnly?.outdate();
       return transaction.value;
     }
