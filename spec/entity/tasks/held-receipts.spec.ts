@@ -1,6 +1,6 @@
 /** A message commits once, however long it waits. `../../properties/bank.ts` mixes the faults. */
 import { serialize } from 'node:v8';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { entity, hosts, memory, ReplyError, states } from '../../../src/index.ts';
 import { simulate } from '../../properties/common.ts';
 import { SEED } from '../../support/seeds.ts';
@@ -16,6 +16,7 @@ async function bank(options = {}) {
   onTestFinished(() => cluster.dispose());
   const seen = {
     hasBug: false,
+    refusesCalls: false,
     onSave: undefined as Any,
     heads: new Map<string, Any>(),
     bytes: [] as number[],
@@ -56,6 +57,7 @@ async function bank(options = {}) {
       race: () => void race.start(),
       raceStatus: () => race.status,
       outbox: (method = 'deposit') => void self.outbox(Account('ada'))[method](),
+      many: (methods) => void methods.map((method) => self.outbox(Account('ada'))[method]()),
       call: (method = 'deposit') => void pay.start(method),
       child: () => void pay.start('clear'),
       cancel: () => void pay.cancel(),
@@ -71,11 +73,16 @@ async function bank(options = {}) {
     await seen.onSave?.(value);
   };
   const discovery = hosts(['a@a.sim', 'b@b.sim']);
+  const aroundCall = (_, next) => {
+    if (seen.refusesCalls) throw new ReplyError('closed');
+    return next();
+  };
   const start = (name: string, one: Any, storage) =>
-    cluster.start(name, { entities: [one], storage, discovery, log: 'silent' });
+    cluster.start(name, { entities: [one], storage, discovery, aroundCall, log: 'silent' });
   const w = {
     cluster,
     seen,
+    orders,
     accounts,
     Account,
     Order,
@@ -137,6 +144,55 @@ describe.each(WAYS)('a message by %s', (way) => {
     expect(w.isHeld()).toBe(true);
     await w.cluster.advance(10 * SECOND);
     expect(w.isHeld()).toBe(false);
+  });
+});
+
+describe('many sends to one receiver', () => {
+  const deposits = (count: number): string[] => Array(count).fill('deposit');
+
+  it('share the writes of their sender', async () => {
+    const w = await bank();
+    const save = vi.spyOn(w.orders, 'save');
+    await w.cluster.run(w.order().many(deposits(100)));
+    await w.cluster.advance(5 * SECOND);
+    expect(await w.deposits()).toBe(100);
+    expect(save.mock.calls.length).toBeGreaterThan(0);
+    expect(save.mock.calls.length).toBeLessThan(10);
+  });
+
+  it('commit once, also if their receiver asks about them before they are repeated days later', async () => {
+    const w = await bank();
+    w.seen.onSave = ({ state }) => {
+      if (state?.deposits !== 5) return;
+      w.seen.onSave = undefined;
+      w.cluster.crash('a@a.sim');
+    };
+    w.order()
+      .many(deposits(10))
+      .catch(() => {});
+    await w.cluster.advance(5 * SECOND);
+    // The middleware lets the receiver's questions pass, and keeps the first send stuck.
+    w.seen.refusesCalls = true;
+    await w.startSender();
+    await w.cluster.advance(2 * HOUR);
+    await w.outage(3 * DAY);
+    // Any write lets the storage delete what has expired.
+    w.seen.refusesCalls = false;
+    await w.cluster.run(w.receiver.client(w.Account('ada')).deposit());
+    const [stuck] = await w.cluster.run<Any>(w.sender.tasks(w.Order, { status: 'stuck' }));
+    await w.cluster.run(stuck.retry());
+    await w.cluster.advance(MINUTE);
+    expect(await w.deposits()).toBe(11);
+  });
+
+  it('do not count as attempted while they wait behind a failure', async () => {
+    const w = await bank();
+    const save = vi.spyOn(w.orders, 'save');
+    w.seen.hasBug = true;
+    await w.cluster.run(w.order().many(deposits(3)));
+    await w.cluster.advance(500);
+    const { kept } = save.mock.lastCall![1] as Any;
+    expect(kept.map(([, , send]) => 'sinceMs' in send)).toEqual([true, false, false]);
   });
 });
 

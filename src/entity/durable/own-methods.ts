@@ -36,8 +36,9 @@ function mayRepeat(
   // The answer must wait until the storage knows of each outcome that it is based on.
   if (questions.some(({ id, step }) => step !== undefined || usedOutbox?.arrived.has(id)))
     store.writer.flushSoon();
+  const sends = usedOutbox?.openIdsTo(to) ?? [];
   const isOpen = ({ id, step }: Question): boolean =>
-    step === undefined ? usedOutbox?.nextIdTo(to) === id : isOpenCall(tasks, id, ...step);
+    step === undefined ? sends.includes(id) : isOpenCall(tasks, id, ...step);
   return questions.filter(isOpen).map(({ id }) => id);
 }
 

@@ -13,8 +13,8 @@
  * message has no idempotency key, so its receiver must tolerate duplicates. The layer that sends it can give
  * the outbox rules for it (`system-messages.ts`).
  *
- * **Order.** The sends to one receiver are delivered one at a time. A system message waits for the earlier
- * sends to its receiver, unless those fail (`lanes.ts`).
+ * **Order.** The sends to one receiver are delivered one at a time, but several share a write of the sender.
+ * A system message waits for the earlier sends to its receiver, unless those fail (`lanes.ts`).
  *
  * **Each commit point** records the outcomes of attempts, and passes the next attempts to the output gate
  * (`outbox.ts`). So a message leaves only when the change that caused it is durable.

@@ -40,6 +40,10 @@ export class Lanes {
     return lane && firstOf(lane.sends);
   }
 
+  firstSends(to: string, count: number): number[] {
+    return this.#lanes.get(to)?.sends.values().take(count).toArray() ?? [];
+  }
+
   /** Put the message into `messages` first. Add the sends to one receiver in the order of their numbers. */
   add(number: number, message: StoredSend): void {
     const { to } = message;

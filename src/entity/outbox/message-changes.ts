@@ -100,6 +100,9 @@ export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
   return { ...unsent, id: idFrom(`retry ${message.id}`).toString('base64url') };
 }
 
+/** Returns a send that has had no attempt, without what it has stored for one. */
+export const unattempted = ({ sinceMs: _, isHeld: __, ...send }: StoredSend): StoredSend => send;
+
 /** Returns the message during an attempt, neither due nor stuck. It is the same object if nothing changes. */
 export function asAttempted(message: StoredSend, attempted: Attempted | undefined): StoredSend {
   const hasWaited = message.dueMs !== undefined || message.stuck !== undefined;
