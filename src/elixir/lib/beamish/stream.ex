@@ -107,6 +107,8 @@ defmodule Beamish.Stream do
       producer: nil,
       monitor: nil,
       resumes?: false,
+      # The last list of users, if the producer may send changes of it.
+      users: nil,
       # The keys are the producers on replaced nodes. Such a node may wake up, and send more.
       abandoned: %{},
       # What this producer has reported as missed, and the items since the last request for more.
@@ -125,12 +127,30 @@ defmodule Beamish.Stream do
     if reader.source[:convert_error], do: send(producer, {:more, self(), 0, :codes})
     # Only the handle of a stream that resumes has more elements: its address and its position.
     if rest != [], do: send(producer, {:more, self(), 0, :positions})
+    # Only the handle of a list of users ends with the id of a user.
+    users = if match?([_address, _position, _missed, _source, _user], rest), do: []
+    if users, do: send(producer, {:more, self(), 0, :changes})
     if rest != [] and reader.position, do: send(producer, {:from, reader.position})
     send(producer, {:more, self(), @window})
 
     resumes? = reader.source != nil and Enum.at(rest, 0, "") != ""
     position = if rest != [], do: reader.position || position(Enum.at(rest, 1))
+    reader = %{reader | users: users}
     %{reader | producer: producer, monitor: monitor, resumes?: resumes?, position: position, missed: 0, taken: 0}
+  end
+
+  defp give_users(reader, item) do
+    users = users_after(reader.users, item)
+    give(%{reader | users: users}, users)
+  end
+
+  # A map is a `ListChange` of `src/process/streams/protocol.ts`.
+  defp users_after(_users, list) when is_list(list), do: list
+  defp users_after(users, %{"left" => [], "came" => came}), do: users ++ came
+
+  defp users_after(users, %{"left" => left, "came" => came}) do
+    left = MapSet.new(left)
+    for({user, at} <- Enum.with_index(users), at not in left, do: user) ++ came
   end
 
   defp next(%{deadline: nil, timeout: timeout} = reader) when timeout != :infinity,
@@ -158,6 +178,7 @@ defmodule Beamish.Stream do
   defp next(%{producer: producer, monitor: monitor, abandoned: abandoned} = reader) do
     receive do
       {:item, ^producer, item} -> give(reader, item)
+      {:item, ^producer, item, _position, _missed} when reader.users != nil -> give_users(reader, item)
       {:item, ^producer, item, position, missed} -> reader |> advance(position, missed) |> give(item)
       {:at, ^producer, position, missed} -> {[], advance(reader, position, missed)}
       {:done, ^producer, _value} -> {:halt, reader}
