@@ -50,7 +50,7 @@ function world(limitBytes = LIMIT) {
   };
 }
 
-function counters(name = 'counter', options = {}, more = (_self) => ({})) {
+function counters(name = 'counter', options = {}, more = (_self, _key) => ({})) {
   const live = new Set<string>();
   const reasons = new Set();
   const Counter = entity(name, { state: { n: 0, data: [] as unknown[] }, ...options }, (self, key) => {
@@ -59,7 +59,7 @@ function counters(name = 'counter', options = {}, more = (_self) => ({})) {
       live.delete(key);
       reasons.add(reason);
     });
-    return { get: () => self.state.n, add: () => ++self.state.n, ...more(self) };
+    return { get: () => self.state.n, add: () => ++self.state.n, ...more(self, key) };
   });
   return { Counter, live, reasons };
 }
@@ -126,11 +126,12 @@ describe('above the budget', () => {
 
   it('a key that is larger than the budget stays while it is used, beside others', async () => {
     const { clock, start, crawl } = world();
-    const fill = (self) => ({ fill: () => void self.state.data.push('x'.repeat(2 * MIB)) });
+    // Only a setup may exceed the limit of a key.
+    const fill = (self, key) => key === 'huge' && self.state.data.push('x'.repeat(2 * MIB));
     const { Counter, live } = counters('huge', {}, fill);
     const node = await start('a@a.sim', [Counter]);
     await crawl(node, Counter, 50);
-    await clock.run(node.call(Counter('huge'), 'fill'));
+    await clock.run(node.call(Counter('huge'), 'get'));
     await clock.advance(3_000);
     expect(live.size).toBe(51);
   });
