@@ -95,7 +95,7 @@ export class WeightLimit implements Scale {
     const [, cure] = parts.reduce((most, one) => (one[0] > most[0] ? one : most));
     return new LimitError(
       LIMIT,
-      `${fullKey} would take ${megabytes(this.weight + bytes)} of memory, and the limit for one key is ${megabytes(this.maxWeight)}, a sixth of the heap. ${cure}. Or raise --max-old-space-size`,
+      `${fullKey} would take at least ${megabytes(this.weight + bytes)} of memory, and the limit for one key is ${megabytes(this.maxWeight)}, a sixth of the heap. ${cure}. Or raise --max-old-space-size`,
     );
   }
 
