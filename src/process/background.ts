@@ -12,7 +12,8 @@
 import type { Clock } from '../platform/clock.ts';
 import { Mailbox } from './mailbox.ts';
 
-const SLICE_MS = 4;
+/** Long enough that the quick pieces which one write has released also share the next write. */
+const SLICE_MS = 10;
 /**
  * After a piece that took this long, the waiting ones rest for a share of its time. A call needs about ten
  * turns of the event loop, and would otherwise wait for a long piece in each.

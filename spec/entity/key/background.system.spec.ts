@@ -19,7 +19,7 @@ async function world() {
     for (let hops = 0; hops < 20; hops += 1) await undefined;
     if (seen.inTurn++ === 0) setImmediate(() => (seen.inTurn = 0));
     seen.mostInTurn = Math.max(seen.mostInTurn, seen.inTurn);
-    for (const endMs = performance.now() + 5; performance.now() < endMs;);
+    for (const endMs = performance.now() + 11; performance.now() < endMs;);
     if (seen.done.push(key) === 3) begun.resolve();
   };
   const Job = entity('job', { state: { count: 0 } }, (self, key) => {
