@@ -4,6 +4,8 @@
  *
  * The sends to one key form a *lane*, whose first send is its *head*. Only heads are attempted.
  */
+import { OptionsError } from '../errors.ts';
+import type { Heap } from '../platform/index.ts';
 import type { Session } from './arbiter.ts';
 import type { StoredSend } from './stored-sends.ts';
 
@@ -23,17 +25,30 @@ export interface InboxSend extends StoredSend {
   readonly number: number;
 }
 
+/** Arguments that are still text. */
+export interface LongArgs {
+  /** An upper estimate of the heap that their values take. */
+  readonly heapBytes: number;
+  /** @throws LimitError if they do not fit into the heap, and OptionsError if they are malformed */
+  read(heap: Heap): unknown[];
+}
+
 export interface TakenSend extends InboxSend {
   readonly sinceMs: number;
   /** Whether no earlier attempt can have reached the receiver. */
   readonly isFirst: boolean;
   /** The size of the key, the arguments and the context. */
   readonly bytes: number;
+  /** If this is set, `args` is empty. */
+  readonly longArgs?: LongArgs;
   /** Why the send cannot be delivered as it was written. */
   readonly flaw?: string | undefined;
   /** The marks that it had. If it had none, `take` has stored the mark of this host. */
   readonly marks?: readonly string[] | undefined;
 }
+
+export const flawError = (flaw: string): OptionsError =>
+  new OptionsError('send', `${flaw}. Drop this send, and send it again`);
 
 /** The marks by which a send counts crashes (`../entity/outbox/inbox-trials.ts`). */
 export interface InboxMarks extends Pick<InboxSend, 'to' | 'lane' | 'number' | 'id'> {

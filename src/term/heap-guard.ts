@@ -1,6 +1,6 @@
 /**
  * Stops the decoding of a message whose values do not fit into the heap, before V8 ends the OS process. The
- * decoders of both formats ask the guard after every few kilobytes, and before each large allocation.
+ * decoders of all formats ask the guard after every few kilobytes, and before each large allocation.
  */
 import { isAscii, isUtf8 } from 'node:buffer';
 import { LimitError } from '../errors.ts';
@@ -47,6 +47,12 @@ export class HeapGuard {
     if (position < this.#nextCheck) return;
     this.#nextCheck = position + BYTES_PER_CHECK;
     this.#check(0);
+  }
+
+  /** Lets a decoder go on with another text. */
+  rewound(): this {
+    this.#nextCheck = 0;
+    return this;
   }
 
   /** Announces bytes that become a string if they are UTF-8. Other bytes stay outside of the heap. */

@@ -5,10 +5,14 @@
  * fails or is slow, it moves to the pool, where it delays no lease, until it works again.
  */
 import { hash } from 'node:crypto';
-import { messageOf } from '../../errors.ts';
+import { LimitError, messageOf } from '../../errors.ts';
+import type { Heap } from '../../platform/index.ts';
+import { heapOfJson } from '../../term/guarded-json.ts';
+import { GUARDED_BYTES, HeapGuard } from '../../term/heap-guard.ts';
 import {
   type FailedQuery,
   type FailedSend,
+  flawError,
   type InboxChange,
   type InboxCounts,
   type InboxListener,
@@ -29,6 +33,8 @@ import { argsIn, changedNumberIn } from './send.ts';
 
 /** How many sends behind failed ones are held after each renewal. */
 const HOLDS = 2_000;
+/** Longer arguments stay text until their attempt begins. */
+const SHORT_ARGS = 256;
 /** A sender can invent any number of entities. The tools and the metrics show this many. */
 const MAX_ENTITIES = 1_000;
 
@@ -83,15 +89,33 @@ const laneOf = (entity: string, key: string): string =>
   shardOfFullKey(fullKey(entity, key)).toString(16).padStart(4, '0') +
   hash('sha256', `${entity}/${key}`).slice(0, 28);
 
+const malformed = (error: unknown): string => `its arguments are malformed: ${messageOf(error)}`;
+
+function readLong(args: string, heap: Heap): unknown[] {
+  const guard = args.length < GUARDED_BYTES ? undefined : new HeapGuard(heap, args.length);
+  try {
+    return argsIn(args, guard);
+  } catch (error) {
+    throw error instanceof LimitError ? error : flawError(malformed(error));
+  } finally {
+    guard?.stop();
+  }
+}
+
 /** Returns the arguments of a send, or why it cannot be delivered. */
-function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'flaw'> {
+function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'longArgs' | 'flaw'> {
   const changed = changedNumberIn(args) ?? changedNumberIn(context);
   const flaw =
     changed && `JavaScript would change the number ${changed.slice(0, 80)}, so it must be cast to text`;
+  if (args.length > SHORT_ARGS) {
+    // The tags are in a string, whose characters may all be brackets.
+    const heapBytes = args.startsWith('{') ? 64 * args.length : heapOfJson(args);
+    return { args: [], longArgs: { heapBytes, read: (heap) => readLong(args, heap) }, flaw };
+  }
   try {
     return { args: argsIn(args), flaw };
   } catch (error) {
-    return { args: [], flaw: `its arguments are malformed: ${messageOf(error)}` };
+    return { args: [], flaw: malformed(error) };
   }
 }
 

@@ -6,6 +6,8 @@ import type { Sends } from '../../entity/tasks/methods.ts';
 import { EncodeError } from '../../errors.ts';
 import { activeContext } from '../../platform/call-context.ts';
 import { addressOf } from '../../process/index.ts';
+import { parseGuarded } from '../../term/guarded-json.ts';
+import type { HeapGuard } from '../../term/heap-guard.ts';
 import { MAX_ARGS, TAGGED, VERBATIM } from './functions/sends.ts';
 
 /** A statement and its parameters, as `query()` of `pg` takes them. */
@@ -59,11 +61,15 @@ function jsonbOf(whole: unknown): string | undefined {
   return mayChange ? JSON.stringify({ [VERBATIM]: json }) : json;
 }
 
-/** Reads the column `args`. @throws Error if a sender has written malformed tags */
-export function argsIn(text: string): unknown[] {
-  const json = JSON.parse(text);
+/** Reads the column `args`. @throws Error if a sender has written malformed tags, and the guard's error */
+export function argsIn(text: string, guard?: HeapGuard): unknown[] {
+  const json = guard ? parseGuarded(text, guard) : JSON.parse(text);
   if (Array.isArray(json)) return json;
-  const args = fromJson(JSON.parse(json[TAGGED]));
+  const tagged = `${json[TAGGED]}`;
+  // `fromJson` makes a copy. A second value proves that the heap has room for that.
+  const args = fromJson(
+    guard ? (parseGuarded(`[${tagged},${tagged}]`, guard.rewound()) as never[])[0]! : JSON.parse(tagged),
+  );
   if (!Array.isArray(args) || args.length > MAX_ARGS) throw new Error(`expected an array, got ${show(args)}`);
   return args;
 }
