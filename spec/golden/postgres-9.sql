@@ -202,6 +202,13 @@ BEGIN
       WHERE step < 100)
     SELECT name FROM search WHERE step > 0);
   RETURN jsonb_build_object('entities', ARRAY(SELECT DISTINCT unnest(names)),
+    'heldBack', ARRAY(WITH RECURSIVE search (name, passed) AS (
+        SELECT e, '' FROM unnest(hosted) e
+        UNION ALL
+        SELECT name, s.method FROM search, LATERAL (
+          SELECT method FROM entity_sends WHERE held_back AND entity = name AND method > passed
+          ORDER BY method LIMIT 1) s)
+      SELECT jsonb_build_array(name, passed) FROM search WHERE passed <> ''),
     'isSlow', clock_timestamp() - began > '200 ms');
 END
 $$;
@@ -610,6 +617,18 @@ DECLARE
   failed tid[];
   last bytea;
   sends jsonb;
+  busy bytea[] := ARRAY(SELECT decode(string_to_table(r->>'busy', ','), 'hex'));
+  spare integer := r->'bytes';
+  holding text[] := ARRAY(SELECT jsonb_array_elements_text(r->'backlog'->'held'));
+  kept tid[];
+  chosen tid[];
+  wish jsonb;
+  found_head record;
+  one record;
+  reached bigint;
+  missing integer;
+  afters bigint[] := '{}';
+  up_tos bigint[] := '{}';
 BEGIN
   IF r->'outcomes' <> '[]' THEN PERFORM settle_sends(r->'outcomes'); END IF;
   IF r->'marks' <> '[]' THEN
@@ -628,12 +647,55 @@ BEGIN
       LIMIT 1000 FOR UPDATE SKIP LOCKED));
     GET DIAGNOSTICS revived = ROW_COUNT;
   END IF;
-  WITH RECURSIVE search (step, place, head, has_failed, is_taken, room, retries, bytes) AS (
-    SELECT 0, decode(r->>'after', 'hex'), NULL::tid, false, false,
-      (r->'count')::integer, (r->'retries')::integer, (r->'bytes')::integer
+  IF r ? 'backlog' THEN
+    FOR wish IN SELECT c.value FROM jsonb_array_elements(r->'backlog'->'awaited') c LOOP
+      SELECT lane, number, failures, method, held_back INTO found_head FROM entity_sends
+      WHERE lane = decode(wish->>'lane', 'hex') ORDER BY number LIMIT 1;
+      reached := NULL;
+      IF found_head.failures = 0 AND coalesce(found_head.number <= (wish->'upTo')::bigint,
+        found_head.held_back OR r->'backlog'->'jobs' ? found_head.method) THEN
+        reached := coalesce((wish->'upTo')::bigint,
+          (SELECT number FROM entity_sends WHERE lane = found_head.lane ORDER BY number DESC LIMIT 1));
+        FOR one IN SELECT ctid, CASE WHEN pg_column_size(h.args) > 250000 THEN 16000000
+  ELSE octet_length(h.key) + octet_length(h.args::text) + octet_length(h.context::text) END AS size FROM entity_sends h
+          WHERE lane = found_head.lane AND number = found_head.number AND failures + 0 = 0
+            AND lane <> ALL (busy) AND spare > -8000000 LIMIT 1 FOR UPDATE SKIP LOCKED
+        LOOP
+          chosen := chosen || one.ctid;
+          busy := busy || found_head.lane;
+          spare := spare - one.size;
+        END LOOP;
+      END IF;
+      up_tos := up_tos || reached;
+    END LOOP;
+    FOR wish IN SELECT c.value FROM jsonb_array_elements(r->'backlog'->'resumes') c LOOP
+      reached := wish->'after';
+      missing := wish->'count';
+      FOR one IN SELECT ctid, lane, number, key, args, context FROM entity_sends s
+        WHERE held_back AND entity = wanted AND method = wish->>'method' AND number > reached
+          AND lane NOT IN (SELECT unnest(busy))
+          AND (SELECT host + 0 = own FROM shards
+            WHERE entity = wanted AND shard = 256 * get_byte(lane, 0) + get_byte(lane, 1))
+          AND number + 0 = (SELECT number FROM entity_sends WHERE lane = s.lane ORDER BY number LIMIT 1)
+        ORDER BY number LIMIT missing FOR UPDATE SKIP LOCKED
+      LOOP
+        EXIT WHEN spare <= 0;
+        chosen := chosen || one.ctid;
+        busy := busy || one.lane;
+        spare := spare - CASE WHEN pg_column_size(one.args) > 250000 THEN 16000000
+  ELSE octet_length(one.key) + octet_length(one.args::text) + octet_length(one.context::text) END;
+        reached := one.number;
+        missing := missing - 1;
+      END LOOP;
+      afters := afters || CASE WHEN missing = 0 OR spare <= 0 THEN reached END;
+    END LOOP;
+  END IF;
+  WITH RECURSIVE search (step, place, head, has_failed, is_kept, is_taken, room, retries, bytes) AS (
+    SELECT 0, decode(r->>'after', 'hex'), NULL::tid, false, false, false,
+      (r->'count')::integer, (r->'retries')::integer, spare
     UNION ALL
     SELECT step + 1, CASE WHEN l.is_own THEN l.turn ELSE substr(l.turn, 1, 2) || decode(repeat('ff', 15), 'hex') END,
-      h.ctid, h.has_failed, t.size IS NOT NULL,
+      h.ctid, h.has_failed, k.is_kept, t.size IS NOT NULL,
       room - num_nonnulls(t.size), retries - coalesce(t.retry, 0), bytes - coalesce(t.size, 0)
     FROM search
     LEFT JOIN LATERAL (
@@ -641,20 +703,33 @@ BEGIN
         AND shard = 256 * get_byte(turn, 0) + get_byte(turn, 1) AND host + 0 = ANY (delivering)), lead) AS is_own
       FROM entity_sends WHERE entity = wanted AND turn > place ORDER BY turn LIMIT 1) l ON true
     LEFT JOIN LATERAL (
-      SELECT ctid, key, args, context, failures, due IS NOT NULL OR stuck_at IS NOT NULL AS has_failed
+      SELECT ctid, key, method, args, context, since, failures, due IS NOT NULL OR stuck_at IS NOT NULL AS has_failed
       FROM entity_sends
-      WHERE l.is_own AND l.turn NOT IN (SELECT decode(string_to_table(r->>'busy', ','), 'hex'))
+      WHERE l.is_own AND l.turn NOT IN (SELECT unnest(busy))
         AND lane = l.turn AND number = (SELECT number FROM entity_sends WHERE lane = l.turn ORDER BY number LIMIT 1)
       LIMIT 1 FOR UPDATE SKIP LOCKED) h ON true
     LEFT JOIN LATERAL (
-      SELECT least(h.failures, 1) AS retry,
-        octet_length(h.key) + octet_length(h.args::text) + octet_length(h.context::text) AS size
-      WHERE NOT h.has_failed AND (h.failures = 0 OR retries > 0)
+      SELECT CASE WHEN h.method = ANY (holding) AND h.since IS NULL AND h.failures = 0 THEN (
+        SELECT bool_and(method = ANY (holding)) FROM (
+          SELECT method FROM entity_sends WHERE entity = wanted AND turn = l.turn LIMIT 100) ready)
+      ELSE false END AS is_kept OFFSET 0) k ON true
+    LEFT JOIN LATERAL (
+      SELECT least(h.failures, 1) AS retry, CASE WHEN pg_column_size(h.args) > 250000 THEN 16000000
+  ELSE octet_length(h.key) + octet_length(h.args::text) + octet_length(h.context::text) END AS size
+      WHERE NOT h.has_failed AND NOT k.is_kept AND (h.failures = 0 OR retries > 0)
         AND (h.args->>'$beamish:tagged' IS NULL OR r->'readsTagged' IS NOT NULL) OFFSET 0) t ON true
     WHERE place IS NOT NULL AND step < 3000 AND room > 0 AND bytes > 0)
-  SELECT array_agg(head) FILTER (WHERE is_taken), array_agg(head) FILTER (WHERE has_failed),
-    (array_agg(place ORDER BY step DESC))[1]
-  INTO taken, failed, last FROM search;
+  SELECT chosen || array_agg(head) FILTER (WHERE is_taken), array_agg(head) FILTER (WHERE has_failed),
+    array_agg(head) FILTER (WHERE is_kept), (array_agg(place ORDER BY step DESC))[1]
+  INTO taken, failed, kept, last FROM search;
+  IF kept IS NOT NULL THEN
+    UPDATE entity_sends SET turn = NULL WHERE ctid = ANY (ARRAY(
+      SELECT behind.ctid FROM entity_sends h, LATERAL (
+        SELECT ctid FROM entity_sends WHERE entity = wanted AND turn = h.lane AND number + 0 > h.number
+          AND method = ANY (holding) AND since IS NULL LIMIT 100 FOR UPDATE SKIP LOCKED) behind
+      WHERE h.ctid = ANY (kept) LIMIT 5000));
+    UPDATE entity_sends SET turn = NULL, held_back = true WHERE ctid = ANY (kept);
+  END IF;
   IF failed IS NOT NULL THEN
     UPDATE entity_sends SET turn = NULL WHERE ctid = ANY (ARRAY(
       SELECT behind.ctid FROM entity_sends h, LATERAL (
@@ -664,17 +739,20 @@ BEGIN
   END IF;
   IF taken IS NOT NULL THEN
     WITH begun AS (UPDATE entity_sends SET since = coalesce(since, (r->'nowMs')::float8), marks = coalesce(marks, mark),
-        is_held = held AND (since IS NULL OR is_held)
+        is_held = held AND (since IS NULL OR is_held), turn = lane, held_back = NULL
       WHERE ctid = ANY (taken) AND (since IS NULL OR marks IS NULL OR is_held AND held IS NOT TRUE))
     SELECT jsonb_agg(jsonb_strip_nulls(jsonb_build_object('entity', s.entity, 'key', s.key,
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
   'atMs', s.stuck_at, 'host', s.stuck_by, 'needsForce', s.needs_force, 'marks', s.marks,
   'isHeld', nullif(s.is_held, false))) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
-      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', held AND (s.since IS NULL OR s.is_held)))
+      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', held AND (s.since IS NULL OR s.is_held))
+      || CASE WHEN s.held_back THEN '{"wasHeldBack": true}'::jsonb ELSE '{}' END)
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;
-  RETURN jsonb_build_object('sends', coalesce(sends, '[]'), 'after', encode(last, 'hex'), 'revives', revived = 1000);
+  RETURN jsonb_build_object('sends', coalesce(sends, '[]'), 'after', encode(last, 'hex'), 'revives', revived = 1000)
+    || CASE WHEN r ? 'backlog' THEN jsonb_build_object('backlog',
+      jsonb_build_object('afters', afters, 'upTos', up_tos, 'hasHeldBack', kept IS NOT NULL)) ELSE '{}' END;
 END
 $_$;
 
@@ -997,7 +1075,8 @@ CREATE TABLE golden9.entity_sends (
     stuck_by text,
     marks text[],
     is_held boolean,
-    needs_force boolean
+    needs_force boolean,
+    held_back boolean
 );
 
 ALTER TABLE golden9.entity_sends ALTER COLUMN number ADD GENERATED ALWAYS AS IDENTITY (
@@ -1122,7 +1201,7 @@ COPY golden9.beamish_version (version, compatible_with, salt) FROM stdin;
 COPY golden9.entity_rows (number, key, bytes) FROM stdin;
 \.
 
-COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks, is_held, needs_force) FROM stdin;
+COPY golden9.entity_sends (entity, key, method, args, context, sent_at, lane, number, id, turn, since, failures, error, due, stuck_at, stuck_by, marks, is_held, needs_force, held_back) FROM stdin;
 \.
 
 COPY golden9.entity_tables (number, id, table_id) FROM stdin;
@@ -1211,6 +1290,8 @@ CREATE INDEX absent_unused ON golden9.absent USING btree (opened_at) WHERE (byte
 CREATE INDEX entity_sends_due ON golden9.entity_sends USING btree (due, entity) WHERE (due IS NOT NULL);
 
 CREATE INDEX entity_sends_failed ON golden9.entity_sends USING btree (entity, "left"(key, 200)) WHERE (failures > 0);
+
+CREATE INDEX entity_sends_held_back ON golden9.entity_sends USING btree (entity, method, number) WHERE held_back;
 
 CREATE INDEX entity_sends_ready ON golden9.entity_sends USING btree (entity, turn) WHERE (turn IS NOT NULL);
 

@@ -87,6 +87,7 @@ export class BankDatabase {
     return {
       take: async (take) => {
         if (this.refusesOutcomes && take.outcomes.length > 0) throw new Error('lock timeout');
+        if (take.backlog !== undefined) throw new Error('the model holds no sends back');
         const sends = this.#take(take, run());
         if (sends.length + take.outcomes.length + take.marks.length > 0) await afterWrite();
         return { sends, after: undefined };
@@ -116,7 +117,7 @@ export class BankDatabase {
     return [...lanes.keys()].sort().map((lane) => lanes.get(lane)![0]!);
   }
 
-  /** The bank has too few sends to reach a limit of a `Take`. */
+  /** The bank has too few sends to reach a limit of a `Take`, and so a `Take` has no `backlog`. */
   #take({ entity, outcomes, marks, busy, count, nowMs, isHeld, host }: Take, run: string): TakenSend[] {
     for (const outcome of outcomes) this.#settle(outcome, true);
     for (const { number, id, marks: all } of marks) {

@@ -39,6 +39,7 @@ export interface TakenSend extends InboxSend {
   readonly isFirst: boolean;
   /** The size of the key, the arguments and the context. */
   readonly bytes: number;
+  readonly wasHeldBack?: boolean;
   /** If this is set, `args` is empty. */
   readonly longArgs?: LongArgs;
   /** Why the send cannot be delivered as it was written. */
@@ -65,6 +66,35 @@ export interface FailedSend extends InboxSend {
 /** A send as it was read, and what it becomes. Without `next`, it is deleted. */
 export type InboxChange = readonly [send: InboxSend, next?: StoredSend | undefined];
 
+/** The part of a `Take` for held-back sends (`../entity/outbox/inbox-backlog.ts`). */
+export interface BacklogRequest {
+  /** The methods that start jobs. */
+  readonly jobs: readonly string[];
+  /** The search holds back a new head with one of these methods, unless its lane has a send to another. */
+  readonly held: readonly string[];
+  /** Takes so many held-back heads of each method, in the order of their numbers, which exceed `after`. */
+  readonly resumes: readonly { readonly method: string; readonly count: number; readonly after: number }[];
+  /** Takes the head of each key, unless it has failed. It must be a job's, or not be later than `upTo`. */
+  readonly awaited: readonly { readonly key: string; readonly upTo: number | undefined }[];
+}
+
+export interface BacklogResult {
+  /** For each of `resumes`: its next `after`, or null if no send is left. */
+  readonly afters: readonly (number | null)[];
+  /** For each of `awaited`: its `upTo` or the number of its last send, or null if it has no such head. */
+  readonly upTos: readonly (number | null)[];
+  /** Whether the search has held back a send. */
+  readonly hasHeldBack: boolean;
+}
+
+export interface Taken {
+  readonly sends: readonly TakenSend[];
+  /** Undefined if the search has reached the end. */
+  readonly after: string | undefined;
+  /** Set if the request has a `backlog`. */
+  readonly backlog?: BacklogResult | undefined;
+}
+
 export interface Take {
   readonly entity: string;
   /** The outcomes of earlier attempts. They are stored first. */
@@ -84,6 +114,7 @@ export interface Take {
   readonly isHeld: boolean;
   /** Names this start of the node. It gives one more attempt to the sends that another start has given up. */
   readonly host: string;
+  readonly backlog?: BacklogRequest | undefined;
 }
 
 export type SendPlace = readonly [entity: string, key: string, number: number];
@@ -101,31 +132,36 @@ export interface InboxCounts {
   readonly running: number;
   readonly waiting: number;
   readonly stuck: number;
+  /** How many of `waiting` are held-back sends. */
+  readonly heldBack?: number;
 }
 
 /** One host's view of the inbox. */
 export interface InboxTable {
-  /** Returns heads that this host must attempt. `after` is undefined if the search has reached the end. */
-  take(request: Take): Promise<{ readonly sends: readonly TakenSend[]; readonly after: string | undefined }>;
+  /** Returns heads that this host must attempt. */
+  take(request: Take): Promise<Taken>;
   /** Returns the ids of those of these sends that are still there, and may have reached their receivers. */
   attemptedIds(sends: readonly SendPlace[]): Promise<string[]>;
   /** Carries out an operator's command. Returns false if the send is under way, or has changed. */
   command(change: InboxChange): Promise<boolean>;
   /** Returns the first failed send of each key, in the order of the keys' code points. */
   failed(query: FailedQuery): Promise<FailedSend[]>;
-  /** Counts the keys with a failed send. One host gets the counts of all, and the others get none. */
+  /** Counts the keys with a failed send, and the held-back sends. One host gets all counts, the others none. */
   counts(): Promise<InboxCounts[]>;
-  /** Returns the entities that have a failed send. */
+  /** Returns the entities that have a failed or a held-back send. */
   entities(): Promise<string[]>;
   /** For a simulation: how long no send is due. */
   idleMs(): Promise<number>;
 }
 
+/** A method that has held-back sends. */
+export type HeldMethod = readonly [entity: string, method: string];
+
 export interface InboxListener {
   /** While this is false, another host delivers to the keys of this one. */
   readonly delivers: boolean;
   /** Called after a renewal of the lease, with the entities for which `take` may have sends. */
-  due(entities: readonly string[]): void;
+  due(entities: readonly string[], heldBack?: readonly HeldMethod[]): void;
   /** Called if the inbox cannot be read. */
   failed(error: unknown): void;
 }

@@ -111,6 +111,9 @@ export interface KeyState {
         readonly delaysDrain: boolean;
         readonly isFirstTurnUrgent: boolean;
         wake(): void;
+        named(
+          task: string,
+        ): { readonly run?: { readonly head: { readonly startedMs: number } } | undefined } | undefined;
       }
     | undefined;
   /** For senders that wait. See `../outbox/backpressure.ts`. */

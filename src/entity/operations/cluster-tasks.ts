@@ -12,7 +12,7 @@
 
 import { messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
-import { INBOX_TASK } from '../../storage/inbox.ts';
+import { INBOX_TASK, type InboxCounts } from '../../storage/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
@@ -151,6 +151,17 @@ export class ClusterTasks {
     // The list of a host's own entities reports a failing database.
     this.#sendsFound ??= Promise.allSettled(Array.from(this.#groups.values(), (nodes) => askAny(nodes, add)));
     await this.#sendsFound;
+  }
+
+  /** Counts the held-back sends from SQL. Hosts count all their tasks for that, so a cheap question goes first. */
+  async heldBack(entity?: string): Promise<{ readonly entity: string; readonly sends: number }[]> {
+    const ask = async <T>(nodes: readonly string[], fn: string): Promise<T[]> =>
+      (await Promise.all(nodes.map((node) => this.#ask<T[]>(node, fn, []).catch((): T[] => [])))).flat();
+    const hosts = [...this.#groups.values()].flat();
+    if ((await ask<string>(hosts, 'sendEntities')).every((name) => name !== (entity ?? name))) return [];
+    return (await ask<InboxCounts>(hosts, 'taskCounts')).flatMap(({ entity: name, heldBack: sends }) =>
+      sends && name === (entity ?? name) ? { entity: name, sends } : [],
+    );
   }
 
   /** The entities that can have tasks. */

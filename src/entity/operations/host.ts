@@ -40,6 +40,8 @@ export interface EntityOfHost extends PeekedEntity {
   /** Whether its storage is outside of the nodes. */
   readonly hasPlace: boolean;
   readonly holdings: Holdings;
+  /** `afterSends` calls `go` when the sends from SQL that were held back for a key are delivered. */
+  readonly backlog: { readonly isOn: boolean; afterSends(key: string, go: () => void): void };
   /** When the lease ends, on the node's clock. */
   readonly leaseMs: number;
   /** Undefined without an arbiter. `problem` says why the host gets no keys. */

@@ -42,7 +42,7 @@ export class InboxView {
     return [...new Map(found.map((one) => [one.send.id, one])).values()];
   }
 
-  /** Returns the entities that have a failed send. */
+  /** Returns the entities that have a failed or a held-back send. */
   async entities(): Promise<string[]> {
     return (await Promise.all(this.#host.inboxes.map(({ table }) => table.entities()))).flat();
   }
@@ -105,9 +105,15 @@ export class InboxView {
   /** Adds the last counts to those of the tasks. */
   addCounts(tasks: readonly InboxCounts[]): InboxCounts[] {
     const sums = new Map(tasks.map((counts) => [counts.entity, counts]));
-    for (const { entity, ...more } of this.#counts) {
+    for (const { entity, heldBack = sums.get(entity)?.heldBack, ...more } of this.#counts) {
       const sum = (status: keyof typeof more): number => more[status] + (sums.get(entity)?.[status] ?? 0);
-      sums.set(entity, { entity, running: sum('running'), waiting: sum('waiting'), stuck: sum('stuck') });
+      sums.set(entity, {
+        entity,
+        running: sum('running'),
+        waiting: sum('waiting'),
+        stuck: sum('stuck'),
+        ...(heldBack && { heldBack }),
+      });
     }
     return [...sums.values()];
   }

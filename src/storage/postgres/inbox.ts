@@ -10,9 +10,11 @@ import type { Heap } from '../../platform/index.ts';
 import { heapOfJson } from '../../term/guarded-json.ts';
 import { GUARDED_BYTES, HeapGuard } from '../../term/heap-guard.ts';
 import {
+  type BacklogResult,
   type FailedQuery,
   type FailedSend,
   flawError,
+  type HeldMethod,
   type InboxChange,
   type InboxCounts,
   type InboxListener,
@@ -41,6 +43,7 @@ const MAX_ENTITIES = 1_000;
 /** The result of `due_sends`. */
 export interface Look {
   readonly entities: readonly string[];
+  readonly heldBack?: readonly HeldMethod[];
   readonly isSlow: boolean;
 }
 
@@ -58,13 +61,14 @@ interface SendRow
 
 interface Taken {
   readonly sends: readonly (Omit<SendRow, 'isHeld'> &
-    Pick<TakenSend, 'marks'> & {
+    Pick<TakenSend, 'marks' | 'wasHeldBack'> & {
       readonly args: string;
       readonly context: string;
       readonly isHeld: boolean | null;
     })[];
   readonly after: string | null;
   readonly revives: boolean;
+  readonly backlog?: BacklogResult;
 }
 
 function sendOf({ entity, key, sentMs, dueMs, atMs, host, needsForce, ...row }: SendRow): InboxSend {
@@ -202,12 +206,12 @@ export class SendsTable implements InboxTable {
     this.#isLooking = false;
   }
 
-  #found({ entities, isSlow }: Look, claims: number): void {
+  #found({ entities, heldBack, isSlow }: Look, claims: number): void {
     this.#looksInPool = isSlow;
     if (claims > this.#coveredClaims) for (const entity of entities) this.#reviving.add(entity);
     this.#coveredClaims = claims;
     this.#holding = new Set(entities);
-    this.#listener.due([...entities, ...this.#reviving]);
+    this.#listener.due([...entities, ...this.#reviving], heldBack);
   }
 
   // ---- Delivery ----
@@ -230,15 +234,21 @@ export class SendsTable implements InboxTable {
         ).values(),
       ],
       busy: busy.join(),
+      backlog: take.backlog && {
+        ...take.backlog,
+        awaited: take.backlog.awaited.map(({ key, upTo }) => ({ lane: laneOf(entity, key), upTo })),
+      },
       revives: this.#reviving.delete(entity),
       holds: this.#holding.delete(entity) ? HOLDS : 0,
     };
-    const { sends, after, revives } = await this.#call<Taken>('take_sends($1)', request).catch((error) => {
-      if (request.revives) this.#reviving.add(entity);
-      throw error;
-    });
+    const { sends, after, revives, backlog } = await this.#call<Taken>('take_sends($1)', request).catch(
+      (error) => {
+        if (request.revives) this.#reviving.add(entity);
+        throw error;
+      },
+    );
     if (revives) this.#reviving.add(entity);
-    return { sends: sends.map((row) => takenOf(row, nowMs)), after: after ?? undefined };
+    return { sends: sends.map((row) => takenOf(row, nowMs)), after: after ?? undefined, backlog };
   }
 
   async attemptedIds(sends: readonly SendPlace[]): Promise<string[]> {
@@ -281,21 +291,31 @@ export class SendsTable implements InboxTable {
     return rows.map(({ send, ...more }) => ({ ...sendOf(send), ...more }));
   }
 
-  counts(): Promise<InboxCounts[]> {
+  async counts(): Promise<InboxCounts[]> {
     const { schema } = this.#database;
     const counts = ['running', 'waiting', 'stuck'].map(
       (status) => `count(*) FILTER (WHERE status = '${status}') AS ${status}`,
     );
-    return this.#database.byIndex(
-      `SELECT entity, ${counts} FROM ${failedIn(schema)}
-        AND (SELECT id FROM ${schema}.hosts WHERE run = $1) = ${leadIn(schema)}
+    const isLead = `(SELECT id FROM ${schema}.hosts WHERE run = $1) = ${leadIn(schema)}`;
+    const failed = await this.#database.byIndex<InboxCounts>(
+      `SELECT entity, ${counts} FROM ${failedIn(schema)} AND ${isLead}
       GROUP BY entity ORDER BY count(*) DESC LIMIT ${MAX_ENTITIES}`,
       [this.#run],
     );
+    const held = await this.#database.byIndex<{ entity: string; count: number }>(
+      `SELECT entity, sum((SELECT count(*) FROM ${schema}.entity_sends WHERE lane = s.lane))::bigint AS count
+      FROM ${schema}.entity_sends s WHERE held_back AND ${isLead} GROUP BY entity`,
+      [this.#run],
+    );
+    return [
+      ...failed,
+      ...held.map(({ entity, count }) => ({ entity, running: 0, waiting: count, stuck: 0, heldBack: count })),
+    ];
   }
 
   async entities(): Promise<string[]> {
-    const sql = `SELECT DISTINCT entity FROM ${this.#database.schema}.entity_sends WHERE failures > 0 LIMIT ${MAX_ENTITIES}`;
+    const from = `SELECT entity FROM ${this.#database.schema}.entity_sends`;
+    const sql = `${from} WHERE failures > 0 UNION ${from} WHERE held_back LIMIT ${MAX_ENTITIES}`;
     return (await this.#database.byIndex<{ entity: string }>(sql, [])).map(({ entity }) => entity);
   }
 }

@@ -175,7 +175,8 @@ export const LASTVAL = 'beamish_lastval';
  * | The send | `turn` | `due` | `stuck_at` |
  * |---|---|---|---|
  * | is *ready*, or under way | its `lane` | | |
- * | is *held* behind a send that has failed | | | |
+ * | is the first of its key, and `held_back` until its job can get a slot | | | |
+ * | is *held* behind a send that has failed, or is held back | | | |
  * | waits for a retry | | the time | |
  * | has no retries left. `stuck_by` names the start of the node | | infinity | set |
  * | keeps crashing the OS process. `stuck_by` is `*` | | | set |
@@ -204,12 +205,14 @@ CREATE TABLE ${schema}.entity_sends (
   marks text[],
   is_held boolean,
   needs_force boolean,
+  held_back boolean,
   PRIMARY KEY (lane, number)
 );
 CREATE INDEX entity_sends_ready ON ${schema}.entity_sends (entity, turn) WHERE turn IS NOT NULL;
 CREATE INDEX entity_sends_due ON ${schema}.entity_sends (due, entity) WHERE due IS NOT NULL;
 CREATE INDEX entity_sends_failed ON ${schema}.entity_sends (entity, left(key, ${PREFIX_LENGTH}))
 WHERE failures > 0;
+CREATE INDEX entity_sends_held_back ON ${schema}.entity_sends (entity, method, number) WHERE held_back;
 CREATE SEQUENCE ${schema}.${LASTVAL} MINVALUE -9223372036854775808 CYCLE;
 GRANT USAGE, UPDATE ON SEQUENCE ${schema}.${LASTVAL} TO PUBLIC;`;
 

@@ -264,7 +264,14 @@ async function list({ input, io, cluster, args: [entity] }: Context): Promise<vo
   const statuses = statusesOf(input);
   const page = await cluster.list({ entity, statuses, after: afterOf(input), limit: limitOf(input) });
   await addChildren(cluster, page.tasks);
-  print(input, io, page, () => listLines(io, page, statuses));
+  const heldBack = statuses.includes('waiting') ? await cluster.heldBack(entity) : [];
+  print(input, io, { ...page, ...(heldBack.length > 0 && { heldBack }) }, () => [
+    ...listLines(io, page, statuses),
+    ...heldBack.map(
+      (one) =>
+        `${one.sends} sends from SQL to ${printable(one.entity)} are held back until their jobs can get slots`,
+    ),
+  ]);
   checkRead(page);
 }
 

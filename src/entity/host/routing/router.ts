@@ -12,6 +12,9 @@
  *
  * A call with an idempotency key is also sent again if it may have run: when its host is lost, silent or
  * stopping, and when its process has left without an answer, as after a failed write.
+ *
+ * While sends from SQL are held back, a message first waits for those of its key
+ * (`../../outbox/inbox-backlog.ts`).
  */
 
 import { ConnectionError } from '../../../errors.ts';
@@ -45,6 +48,7 @@ import { currentOrigin, type Origin } from '../../key/origins.ts';
 import { noHost } from '../../operations/entity-view.ts';
 import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
+import type { HostedEntity } from '../hosted-entity.ts';
 import { isLeaveReason } from '../key-process.ts';
 import { keyHeldBy } from './deadlocks.ts';
 import { Followers } from './followers.ts';
@@ -89,6 +93,8 @@ export class Router implements AddressRouter {
   readonly #followers: Followers;
   readonly #queues = new Map<string, KeyQueue>();
   readonly #open: OpenCalls;
+  /** The messages that need not wait for held-back sends any more. */
+  readonly #passed = new WeakSet<PendingCall | Held>();
   #made = 0;
   #watch: TimerHandle | undefined;
   readonly #relays = new Map<string, Relay>();
@@ -120,7 +126,8 @@ export class Router implements AddressRouter {
   }
 
   receiver(to: EntityAddress): Process | undefined {
-    return this.isHolding(to) ? undefined : this.#core.hosted.get(to.entity)?.receiver(to.key);
+    const hosted = this.#core.hosted.get(to.entity);
+    return this.isHolding(to) || hosted?.backlog.isOn ? undefined : hosted?.receiver(to.key);
   }
 
   origin(): Origin | undefined {
@@ -139,13 +146,17 @@ export class Router implements AddressRouter {
 
   /** @param hops - how many nodes have passed the message on */
   send(to: EntityAddress, message: unknown, hops = 0): void {
+    this.#inOrder(to, this.#heldMessage(to, message, hops));
+  }
+
+  #heldMessage(to: EntityAddress, message: unknown, hops: number): Held {
     const held: Held = {
       order: ++this.#made,
       call: undefined,
       sinceMs: this.#system.clock.nowMs(),
       send: () => this.#routeMessage(to, message, hops, held),
     };
-    this.#inOrder(to, held);
+    return held;
   }
 
   #heldCall(call: PendingCall, to: EntityAddress): Held {
@@ -169,7 +180,7 @@ export class Router implements AddressRouter {
       return;
     }
     const process = this.#ours(to, call);
-    if (process === 'failed') return;
+    if (process === 'failed' || process === 'gated') return;
     if (process === 'waits') this.#awaitStart(to, this.#heldCall(call, to));
     else if (process === undefined) this.#routeAway(call, to, relay);
     else {
@@ -241,8 +252,14 @@ export class Router implements AddressRouter {
   }
 
   /** Starts the process if this node owns the key and none runs. */
-  #ours(to: EntityAddress, call?: PendingCall): Process | 'failed' | 'waits' | undefined {
+  #ours(
+    to: EntityAddress,
+    call?: PendingCall,
+    held?: Held,
+  ): Process | 'failed' | 'gated' | 'waits' | undefined {
     const hosted = this.#core.hosted.get(to.entity);
+    if (hosted?.backlog.isOn && this.#awaitsSends(hosted, to, held ?? this.#heldCall(call!, to)))
+      return 'gated';
     const process = hosted?.receiver(to.key);
     if (process !== undefined || hosted?.owns(to.key) !== true) return process;
     // Other messages have no caller who could repeat them.
@@ -255,10 +272,20 @@ export class Router implements AddressRouter {
     return started ?? 'failed';
   }
 
+  #awaitsSends(hosted: HostedEntity, to: EntityAddress, held: Held): boolean {
+    const { backlog } = hosted;
+    const message = held.call ?? held;
+    if (this.#passed.has(message) || backlog.isOfInbox(held.call?.caller)) return false;
+    if (!backlog.hasGate(to.key) && (!hosted.owns(to.key) || this.#system.stopping)) return false;
+    this.#passed.add(message);
+    backlog.afterSends(to.key, () => this.#sendLate(to, () => this.#inOrder(to, held)));
+    return true;
+  }
+
   #routeMessage(to: EntityAddress, message: unknown, hops: number, held: Held): void {
     const system = this.#system;
-    const process = this.#ours(to);
-    if (process === 'failed') return;
+    const process = this.#ours(to, undefined, held);
+    if (process === 'failed' || process === 'gated') return;
     if (process === 'waits') {
       this.#awaitStart(to, held);
       return;
@@ -321,7 +348,7 @@ export class Router implements AddressRouter {
   }
 
   get holds(): boolean {
-    return this.#queues.size > 0;
+    return this.#queues.size > 0 || this.#core.hosted.values().some(({ backlog }) => backlog.hasGates);
   }
 
   get awaitsStarts(): boolean {
@@ -385,6 +412,7 @@ export class Router implements AddressRouter {
     const here = hosted.get(to.entity);
     const problem = here?.leases?.problem ?? here?.whyBarred;
     if (problem !== undefined) return `this node cannot run ${to.entity}, because ${problem}`;
+    if (here?.backlog.hasGate(to.key)) return 'the sends from SQL that were held back for its key go first';
     // A call that the start queue is about to refuse has left its queue.
     const { awaitsStart = true } = this.#queues.get(fullKey(to.entity, to.key)) ?? {};
     if (awaitsStart && here?.owns(to.key)) return here.whyNotStarted(to.key);
@@ -555,8 +583,13 @@ export class Router implements AddressRouter {
     for (const message of messages)
       if (message instanceof PendingCall) {
         message.order = ++this.#made;
+        this.#passed.add(message);
         this.dispatch(message, to);
-      } else this.#sendLate(to, () => this.send(to, message));
+      } else {
+        const held = this.#heldMessage(to, message, 0);
+        this.#passed.add(held);
+        this.#sendLate(to, () => this.#inOrder(to, held));
+      }
   }
 }
 

@@ -118,7 +118,9 @@ ALTER TABLE ${schema}.states ADD expiry double precision, ADD inline smallint,
   ADD running integer, ADD queued integer, ADD has_slot boolean;
 ALTER TABLE ${schema}.absent ADD expiry double precision, ADD inline smallint;
 ALTER TABLE ${schema}.hosts ADD version integer;
-ALTER TABLE ${schema}.entity_sends ADD marks text[], ADD is_held boolean, ADD needs_force boolean;
+ALTER TABLE ${schema}.entity_sends ADD marks text[], ADD is_held boolean, ADD needs_force boolean,
+  ADD held_back boolean;
+CREATE INDEX entity_sends_held_back ON ${schema}.entity_sends (entity, method, number) WHERE held_back;
 IF NOT EXISTS (SELECT FROM ${schema}.states) THEN
   CREATE INDEX ${inlineExpiryIndex(schema, 'states')};
   CREATE INDEX ${dueIndex(schema)};
