@@ -139,6 +139,9 @@ export const ROWS: readonly Row[] = [
     rivals: ['0.3.0'],
     goal: 1.6,
   }),
+  rowsOf(workloads.BACKLOG, 'megabytes', 'MB')('backlog-heap', 'Heap of 20,000 waiting sends from SQL', {
+    goal: 20,
+  }),
   transfers('postgres'),
   transfers('local'),
   rowsOf(workloads.REMOTE_CALLS, 'perSecond', 'calls/s')(

@@ -138,6 +138,19 @@ and \`addJobs()\`.`,
   systems: { ...queues('inBulk'), '0.3.0': { ...queues('inBulk').Beamish!, commit: LAST_RELEASE } },
 };
 
+export const BACKLOG: Workload = {
+  name: 'Backlog',
+  method:
+    'One statement sends 20,000 jobs with `perNode: 10`, and none ends. The figure is the growth of the heap.',
+  isCount: true,
+  systems: {
+    Beamish: {
+      needs: [POSTGRES],
+      measure: (fleet) => fleet.start('jobs', { flags: ['--expose-gc'] }).ask('backlog', {}),
+    },
+  },
+};
+
 function transfersIn(kind: string, ...needs: string[]): Record<string, System> {
   const system = single('transfers', 'transfers', { kind }, ...needs);
   return { [`${kind}()`]: system, [`0.3.0, ${kind}()`]: { ...system, commit: LAST_RELEASE } };

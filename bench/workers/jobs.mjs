@@ -1,5 +1,6 @@
 /** Job queues with jobs that do nothing. The producers and the workers run in this process. */
 import { randomUUID } from 'node:crypto';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { mailEntity, PATIENT, postgres, startHost } from './beamish.mjs';
 import { callFor, check, measure, scaled } from './load.mjs';
 import { serve } from './serve.mjs';
@@ -9,6 +10,8 @@ const WARM_UP_MS = 3_000;
 const MEASURE_MS = 3_000;
 const WARM_UP_BULK = 4_000;
 const BULK = 10_000;
+const BACKLOG = 20_000;
+const SETTLE_MS = 3_000;
 const TO = 'ada@example.com';
 
 async function beamishQueue(work, taskOptions) {
@@ -112,7 +115,29 @@ async function measureJobs(kind, addJobs, warmUpSize, size) {
 const addEach = ({ add }, newId, ms) => callFor(ms, () => add(newId()));
 const addAtOnce = ({ addAll }, newId, count) => addAll(Array.from({ length: scaled(count) }, newId));
 
+/** Needs `--expose-gc`. No job ends, so the result is the heap of the whole backlog. */
+async function heapOfBacklog() {
+  const { url, pool } = await startPostgres();
+  const Mail = mailEntity((id) => id > 0 && new Promise(() => {}), { perNode: 10 });
+  await (await startHost([Mail], await postgres(url))).entityKeys(Mail);
+  const heapAfter = async (first, last) => {
+    await pool.query(
+      `SELECT beamish.send('mail', id::text, 'add', jsonb_build_array($3::text))
+      FROM generate_series($1::integer, $2::integer) AS id`,
+      [first, last, TO],
+    );
+    while ((await pool.query('SELECT FROM beamish.entity_sends WHERE turn IS NOT NULL LIMIT 1')).rowCount)
+      await sleep(100);
+    await sleep(scaled(SETTLE_MS));
+    globalThis.gc();
+    return process.memoryUsage().heapUsed;
+  };
+  const before = await heapAfter(-100, -1);
+  return { megabytes: ((await heapAfter(1, scaled(BACKLOG))) - before) / 1e6 };
+}
+
 serve({
+  backlog: heapOfBacklog,
   oneByOne: ({ kind }) => measureJobs(kind, addEach, WARM_UP_MS, MEASURE_MS),
   inBulk: ({ kind }) => measureJobs(kind, addAtOnce, WARM_UP_BULK, BULK),
 });

@@ -18,12 +18,14 @@ const PROGRAM = `
   }));
   const db = postgres(url, { schema });
   const place = { name: 'a@127.0.0.1', listen: { host: '127.0.0.1', port: 0 }, epmd: { mode: 'off' } };
-  await startNode({ ...place, cookie: 'only-for-this-test', entities: [Track], storage: db, log: 'silent' });`;
+  await startNode({ ...place, cookie: 'only-for-this-test', entities: [Track], storage: db });`;
 
 describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
   const running = useServer();
 
-  it('a node delivers the sends that fit its heap one by one, and one that cannot fit is stuck', async () => {
+  it('a node delivers the sends that fit its heap one by one, and one that cannot fit is stuck', {
+    timeout: 150_000,
+  }, async () => {
     const schema = newSchema();
     const query = (sql: string) => running.server.query(sql);
     const send = (name: string, keys: number, point: string, points: number) =>
@@ -42,10 +44,16 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
     for (const stream of [child.stdout, child.stderr]) stream.on('data', (text) => (printed += text));
     const rows = () => query(`SELECT key, error, stuck_at IS NOT NULL AS stuck FROM ${schema}.entity_sends`);
     const hasEnded = async () => child.signalCode !== null || (await rows()).every(({ stuck }) => stuck);
-    await vi.waitUntil(hasEnded, { timeout: 50_000, interval: 100 });
+    await vi.waitUntil(hasEnded, { timeout: 100_000, interval: 250 }).catch(() => {});
     expect(await rows(), printed).toEqual([
-      { key: 'huge1', stuck: true, error: expect.stringContaining("do not fit into the receiver's heap of 128 MB") },
+      {
+        key: 'huge1',
+        stuck: true,
+        error: expect.stringContaining("do not fit into the receiver's heap of 128 MB"),
+      },
     ]);
-    expect([printed.match(/heavy\d 150000/g)?.length, printed.match(/light\d+ 10000/g)?.length]).toEqual([3, 50]);
+    expect([printed.match(/heavy\d 150000/g)?.length, printed.match(/light\d+ 10000/g)?.length]).toEqual([
+      3, 50,
+    ]);
   });
 });

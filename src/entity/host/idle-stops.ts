@@ -92,6 +92,12 @@ export class IdleStops {
     logger.infoOncePerHour('process', 'evictions', line, name);
   }
 
+  /** Stops a key that the budget could evict, if it has had no message for a second. */
+  stopEarly(one: KeyProcess): void {
+    const isIdle = this.#clock.nowMs() - one.usedMs >= BEAT_MS;
+    if (isIdle && one.isEvictable && this.#mayEvict(one)) one.stopIdle('paced');
+  }
+
   /** Whether a call may start a key. Logs and counts a refusal. */
   admits(): boolean {
     const { name, isSingleton } = this.#entity.definition;

@@ -34,6 +34,8 @@ export interface BacklogLinks {
   queuesOf(key: string, sinceMs: number): JobQueue[];
   /** Whether the key has deferred its reply to the send with this id. */
   hasDeferred(key: string, id: string): boolean;
+  /** Stops the idle processes of the keys in this queue. */
+  stopWaiting(queue: JobQueue): void;
 }
 
 class JobMethod {
@@ -143,6 +145,9 @@ export class Backlog {
     for (const method of this.#methods.values()) {
       method.after = 0;
       method.renewShare();
+      // Most of these keys would keep their heap for over ten seconds.
+      if (method.isHeld && method.waiting > Math.max(LONG_QUEUE / 2, 40 * method.share))
+        for (const queue of method.queues) this.#links.stopWaiting(queue);
     }
     for (const gate of this.#gates.values()) gate.needsLook = true;
     this.#update();
