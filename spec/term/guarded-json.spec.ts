@@ -7,11 +7,13 @@ import { HeapGuard } from '../../src/term/heap-guard.ts';
 const guardWith = (hasRoom = () => true) =>
   new HeapGuard({ limitBytes: 2 ** 28, watch: () => ({ hasRoom, stop: () => {} }) }, 0);
 
-it('guarded JSON has the value that JSON.parse gives', () => {
+it('guarded JSON has the value that JSON.parse gives', async () => {
   const agrees = (text) => expect(parseGuarded(text, guardWith())).toEqual(JSON.parse(text));
   agrees('[-0, 1e+21, "\\\\", "\\"]", {"__proto__": [], "": {}}]');
-  fc.assert(
-    fc.property(fc.jsonValue(), fc.nat(1), (value, space) => agrees(JSON.stringify(value, null, space))),
+  await fc.assert(
+    fc.property(fc.jsonValue(), fc.nat(1), async (value, space) =>
+      agrees(JSON.stringify(value, null, space)),
+    ),
   );
 });
 

@@ -146,7 +146,7 @@ export interface InboxTable {
   command(change: InboxChange): Promise<boolean>;
   /** Returns the first failed send of each key, in the order of the keys' code points. */
   failed(query: FailedQuery): Promise<FailedSend[]>;
-  /** Counts the keys with a failed send, and the held-back sends. One host gets all counts, the others none. */
+  /** Counts held-back sends, and keys with a failed one. One host gets all counts, the others none. */
   counts(): Promise<InboxCounts[]>;
   /** Returns the entities that have a failed or a held-back send. */
   entities(): Promise<string[]>;

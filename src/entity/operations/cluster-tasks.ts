@@ -153,7 +153,7 @@ export class ClusterTasks {
     await this.#sendsFound;
   }
 
-  /** Counts the held-back sends from SQL. Hosts count all their tasks for that, so a cheap question goes first. */
+  /** Counts the held-back sends from SQL. That is costly, so a cheap question goes first. */
   async heldBack(entity?: string): Promise<{ readonly entity: string; readonly sends: number }[]> {
     const ask = async <T>(nodes: readonly string[], fn: string): Promise<T[]> =>
       (await Promise.all(nodes.map((node) => this.#ask<T[]>(node, fn, []).catch((): T[] => [])))).flat();
