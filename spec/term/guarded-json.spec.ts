@@ -8,7 +8,7 @@ const guardWith = (hasRoom = () => true) =>
   new HeapGuard({ limitBytes: 2 ** 28, watch: () => ({ hasRoom, stop: () => {} }) }, 0);
 
 it('guarded JSON has the value that JSON.parse gives', async () => {
-  const agrees = (text) => expect(parseGuarded(text, guardWith())).toEqual(JSON.parse(text));
+  const agrees = (text) => void expect(parseGuarded(text, guardWith())).toEqual(JSON.parse(text));
   agrees('[-0, 1e+21, "\\\\", "\\"]", {"__proto__": [], "": {}}]');
   await fc.assert(
     fc.property(fc.jsonValue(), fc.nat(1), async (value, space) =>
