@@ -57,6 +57,15 @@ const transfers = (kind: string): Row =>
   );
 const heap = (id: string, what: string): Row => rowsOf(MEMORY, id, 'bytes')(`${id}-heap`, `Heap of ${what}`);
 
+/** A call compares the whole state, and a write stores all alarms. The rest is flat. */
+const GROWTH_GOALS: Readonly<Record<string, number>> = { record: 15, array: 10, loneAlarm: 5 };
+const growth = ([reading, what]: readonly [string, string]): Row =>
+  rowsOf(workloads.GROWTH, reading, 'times')(
+    `growth-${reading.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)}`,
+    `Growth of ${what}`,
+    { goal: GROWTH_GOALS[reading] ?? 2 },
+  );
+
 export const ROWS: readonly Row[] = [
   rowsOf(workloads.PAGE, 'ms', 'ms')(
     'page-latency',
@@ -144,6 +153,12 @@ export const ROWS: readonly Row[] = [
   }),
   transfers('postgres'),
   transfers('local'),
+  ...Object.entries(workloads.GROWING).map(growth),
+  rowsOf(workloads.GROWTH, 'oneReceiver', 'times')(
+    'one-receiver',
+    'CPU time of an outbox message to one receiver, against one to many',
+    { goal: 2 },
+  ),
   rowsOf(workloads.REMOTE_CALLS, 'perSecond', 'calls/s')(
     'remote-calls',
     'Remote calls of a plain actor, 64 callers',

@@ -172,6 +172,37 @@ const inParts =
     return readings;
   };
 
+/** What each reading of `GROWTH` is the factor of. */
+export const GROWING: Readonly<Record<string, string>> = {
+  record: 'a read beside a record of 100 KB in the state',
+  array: 'a read beside an array of 100 KB in the state',
+  alarms: 'an alarm among 100 of its key that ring together',
+  loneAlarm: 'an alarm that rings alone among 100 of its key',
+  untils: 'a call beside 100 open `until`s',
+  sends: 'an outbox message among 100 to one receiver',
+  table: 'a change of a table with 1,000 rows',
+  feed: 'an event in a feed that keeps 1,000',
+  queue: 'a run among 100 queued ones',
+  children: 'a child among 50 of one run',
+  index: 'a change and a query among 100 indexed keys',
+  limiter: 'a step among 50 at one limiter',
+};
+
+export const GROWTH: Workload = {
+  name: 'Growth',
+  method: `A factor is the CPU time of one operation at ten times the size, divided by that at the named size. Each time is the
+least of three short runs. The storage is \`memory()\`, and \`local()\` for the index.`,
+  isCount: true,
+  systems: {
+    Beamish: {
+      needs: [],
+      measure: inParts([...Object.keys(GROWING), 'oneReceiver'], (fleet, feature) =>
+        fleet.start('growth').ask(feature === 'oneReceiver' ? feature : 'growth', { feature }),
+      ),
+    },
+  },
+};
+
 export const STATEMENTS: Workload = {
   name: 'Statements',
   method: `Triggers count each \`INSERT\`, \`UPDATE\` and \`DELETE\`, also inside functions, except those of leases. 64 workflows of

@@ -52,6 +52,19 @@ const note = (state: Any, more: string) => Object.assign(state, { status: state.
 const count = (self: Any) => self.state.texts.length;
 
 describe('a commit', () => {
+  it('cannot add alarms beyond the limit, but can move and remove them', async () => {
+    const { run } = await start();
+    const set = (from: number, to: number, at: unknown) => (self: Any) => {
+      for (let name = from; name < to; name += 1) self.alarm(at, `${name}`);
+      return 'set';
+    };
+    expect(await run(set(0, 900, { in: 1e6 }))).toBe('set');
+    expect(await run(set(900, 1_500, { in: 1e6 }))).toEqual(refused('its alarms'));
+    expect(await run(set(0, 900, { in: 2e6 }))).toBe('set');
+    expect(await run(set(0, 900, undefined))).toBe('set');
+    expect(await run(set(900, 1_500, { in: 1e6 }))).toBe('set');
+  });
+
   it('fails with a LimitError if the parts together exceed the limit, and is undone', async () => {
     const { clock, call, run } = await start({ body: ({ until }) => until('never', () => false) });
     const changes = [

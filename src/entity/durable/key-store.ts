@@ -162,7 +162,7 @@ export class KeyStore implements Written, RowsOwner {
 
   /** Tells the host an estimate of the key's heap, by which it evicts keys. */
   weigh(): void {
-    let parts = this.#key.alarms.exist ? ALARMS_BYTES : 0;
+    let parts = this.#key.alarms.exist ? ALARMS_BYTES + this.#key.alarms.weight : 0;
     parts += TASK_CODE_BYTES * this.#key.taskCodes.length;
     for (const { weight } of this.#key.working) parts += weight;
     const lists =

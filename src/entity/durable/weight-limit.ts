@@ -55,7 +55,7 @@ export class WeightLimit implements Scale {
   get weight(): number {
     const { transaction, usedFeeds, usedKept, usedRows } = this.#key;
     const lists = (usedFeeds?.lastingWeight ?? 0) + (usedKept?.weight ?? 0) + (usedRows?.weight ?? 0);
-    return weightOfState(transaction.shadow) + lists;
+    return weightOfState(transaction.shadow) + this.#key.alarms.weight + lists;
   }
 
   checkGrowth(bytes: number): void {
@@ -75,6 +75,7 @@ export class WeightLimit implements Scale {
         weightOfState(transaction.shadow),
         'Most of it is its state. Shrink that, move collections into self.table(), or use more keys',
       ],
+      [this.#key.alarms.weight, 'Most of it is its alarms. Keep the times in a table, and set one alarm'],
       [
         runs,
         'Most of it is the arguments and results of its runs. Let steps return ids, divide the work among several runs, or cancel the run',

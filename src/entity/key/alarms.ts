@@ -107,6 +107,10 @@ export class Alarms {
     return this.#next.size + this.#due.size;
   }
 
+  get weight(): number {
+    return this.#next.weight + this.#due.weight;
+  }
+
   load({ alarms, moreAlarms = [], schedules = [], alarmIds = [] }: SavedAlarms): void {
     for (const [name, id] of alarmIds) this.#ids.set(JSON.parse(name), id);
     for (const [name, cron, timeZone] of schedules) this.#schedules.set(JSON.parse(name), { cron, timeZone });

@@ -110,6 +110,10 @@ export class KeyAlarms {
     return this.#alarms !== undefined && this.#alarms.size > 0;
   }
 
+  get weight(): number {
+    return this.#alarms?.weight ?? 0;
+  }
+
   /** In milliseconds since 1970. */
   get nextMs(): number | undefined {
     const leftMs = this.#alarms?.leftMs;

@@ -8,7 +8,11 @@ type Slot = readonly [name: string, atMs: number, turn: number];
 
 const placeOf = ([, atMs, turn]: Slot): string => encodePart(atMs)! + encodePart(turn);
 
+/** The heap of an alarm, with the copies that a write makes of it. */
+export const weightOfAlarm = (name: string): number => 800 + 4 * name.length;
+
 export class Timetable {
+  weight = 0;
   readonly #byName = new Map<string, Slot>();
   #byTime: SortedMap<Slot>;
   #turns = 0;
@@ -27,7 +31,8 @@ export class Timetable {
 
   set(name: string, atMs: number): void {
     const old = this.#byName.get(name);
-    if (old !== undefined) this.#byTime = without(this.#byTime, placeOf(old));
+    if (old === undefined) this.weight += weightOfAlarm(name);
+    else this.#byTime = without(this.#byTime, placeOf(old));
     const slot: Slot = [name, atMs, old?.[2] ?? this.#turns++];
     this.#byName.set(name, slot);
     this.#byTime = withValue(this.#byTime, placeOf(slot), slot);
@@ -36,11 +41,13 @@ export class Timetable {
   delete(name: string): void {
     const old = this.#byName.get(name);
     if (old === undefined) return;
+    this.weight -= weightOfAlarm(name);
     this.#byName.delete(name);
     this.#byTime = without(this.#byTime, placeOf(old));
   }
 
   clear(): void {
+    this.weight = 0;
     this.#byName.clear();
     this.#byTime = undefined;
   }

@@ -1,6 +1,7 @@
 /** The changes of a key's alarms, which wait for their commit point. */
 import type { AlarmTime } from '../key/alarms.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
+import { weightOfAlarm } from '../key/timetable.ts';
 import type { Part } from './transaction.ts';
 
 interface Change {
@@ -24,6 +25,11 @@ export class AlarmChanges implements Part {
   #add(change: Change): void {
     this.#changes ??= [];
     this.#changes.push(change);
+  }
+
+  /** Returns what `set` adds to the weight of the key. */
+  growthBy(name: string, at: AlarmTime | undefined): number {
+    return ((at === undefined ? 0 : 1) - (this.#alarms.has(name) ? 1 : 0)) * weightOfAlarm(name);
   }
 
   set(name: string, at: AlarmTime | undefined, isSetup: boolean, causedId?: Buffer): void {

@@ -12,7 +12,7 @@ import type { Shadow } from './shadow.ts';
  * first use of a task, a run and an outbox.
  */
 export const KEY_BYTES = 3_000;
-export const ALARMS_BYTES = 1_500;
+export const ALARMS_BYTES = 1_000;
 export const TASK_CODE_BYTES = 600;
 export const TASKS_BYTES = 1_500;
 export const RUN_BYTES = 9_000;

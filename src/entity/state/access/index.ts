@@ -189,6 +189,7 @@ export class Access implements HandlerWatcher {
     handlers.running!.checkChange?.('set an alarm');
     if (at !== undefined) transaction.refuseIfRemoving('set an alarm');
     const id = at === undefined ? undefined : causedId(this.owner, 'self.alarm()', [name]);
+    transaction.grows(alarmChanges.growthBy(name, at));
     alarmChanges.set(name, at, handlers.running!.kind === 'setup', id);
     return Promise.resolve();
   }
