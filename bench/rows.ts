@@ -151,6 +151,14 @@ export const ROWS: readonly Row[] = [
   rowsOf(workloads.BACKLOG, 'megabytes', 'MB')('backlog-heap', 'Heap of 20,000 waiting sends from SQL', {
     goal: 20,
   }),
+  rowsOf(workloads.CALLS_BESIDE_BULK, 'ms', 'ms')(
+    'bulk-latency',
+    'Latency of a durable call beside bulk work',
+    {
+      rivals: ['0.3.0'],
+      goal: 0.25,
+    },
+  ),
   transfers('postgres'),
   transfers('local'),
   ...Object.entries(workloads.GROWING).map(growth),

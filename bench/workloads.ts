@@ -151,6 +151,15 @@ export const BACKLOG: Workload = {
   },
 };
 
+const besideBulk = single('bulk-latency', 'calls', {}, POSTGRES);
+
+export const CALLS_BESIDE_BULK: Workload = {
+  name: 'Calls beside bulk work',
+  method: `One statement adds 200 jobs without a limit, each of which computes for 25 ms. Meanwhile a user changes a key of another
+entity 20 times a second. The figure is the median time from when such a call was due until its answer.`,
+  systems: { Beamish: besideBulk, '0.3.0': { ...besideBulk, commit: LAST_RELEASE } },
+};
+
 function transfersIn(kind: string, ...needs: string[]): Record<string, System> {
   const system = single('transfers', 'transfers', { kind }, ...needs);
   return { [`${kind}()`]: system, [`0.3.0, ${kind}()`]: { ...system, commit: LAST_RELEASE } };
