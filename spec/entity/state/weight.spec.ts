@@ -255,6 +255,7 @@ describe('a heavy feed', () => {
     };
     await clock.run(read());
     expect(got).toEqual(range(1, 30));
+    expect(await run(numbers())).toMatch(/over a third of the heap. Read at most 8 at a time/);
     expect(await run((self) => self.feed('f').state())).toMatch(/paged because of its size/);
   });
 

@@ -82,8 +82,9 @@ export class KeyStore implements Written, RowsOwner {
         return page;
       }
     } catch (error) {
+      if (isTooHeavy(error)) throw this.#key.scale.unreadable();
       // A restart would not repair a damaged row, so only this read fails.
-      if (error instanceof DamagedError || isTooHeavy(error)) throw error;
+      if (error instanceof DamagedError) throw error;
       if (this.#key.gate.phase !== 'failed') this.restart(error);
     }
     throw this.#key.lostError();

@@ -119,6 +119,13 @@ export class WeightLimit implements Scale {
     if (this.#loadedBytes > OPEN_SHARE * this.#heapBytes) throw this.unloadable();
   }
 
+  unreadable(): LimitError {
+    return new LimitError(
+      LIMIT,
+      `the rows or events that ${this.#key.fullKey} reads do not fit into the heap. Read fewer, with the option limit`,
+    );
+  }
+
   unloadable(): LimitError {
     return new LimitError(
       LIMIT,

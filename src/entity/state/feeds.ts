@@ -45,6 +45,8 @@ const ROWS_PER_COMMIT = 500;
 const RECENT_BYTES = 1_000_000;
 const BYTES_PER_COMMIT = 500_000;
 const PAGE_BYTES = 1_000_000;
+/** SQLite does not limit the bytes of a page, so a feed that its weight has paged asks for few rows. */
+const HEAVY_PAGE_ROWS = 16;
 
 const weightOfEvent = (event: unknown): number => 16 + weightOf(event);
 
@@ -298,6 +300,7 @@ class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
       reverse: false,
       limit: to - from + 1,
       isEnough,
+      ...(this.#isPagedByWeight && { pageRows: HEAVY_PAGE_ROWS }),
     };
     const count = to - Math.max(from, this.#pages!.first) + 1;
     const rows = await this.#rows!.read(this.#table, listing, false);

@@ -17,6 +17,8 @@ export type Row = Entry<unknown>;
 export interface Listing extends Bounds {
   readonly reverse: boolean;
   readonly limit: number;
+  /** The most rows of one page, if they may be large. */
+  readonly pageRows?: number;
   /** Called with the rows of each page but the last one. If it returns true, the read ends there. */
   readonly isEnough?: (rows: readonly Row[]) => boolean;
 }
@@ -67,7 +69,7 @@ export async function rowsIn(
   listing: Listing,
   readPage: (listing: Listing) => Promise<RowPage>,
 ): Promise<Row[]> {
-  const { reverse, limit } = listing;
+  const { reverse, limit, pageRows = ROWS_PER_PAGE } = listing;
   const found: Row[] = [];
   // The storage cannot add anything to the change of a single row.
   const [first] = entriesIn(changes, listing);
@@ -75,7 +77,8 @@ export async function rowsIn(
     return [...merged([], [first].values())];
   for (let left: Bounds = listing; found.length < limit && left.from < left.to;) {
     const wanted = { from: left.from, to: left.to, reverse, limit: limit - found.length };
-    const { rows, isLast } = await readPage({ ...wanted, limit: sizeOfPage(changes, wanted) });
+    const size = Math.min(sizeOfPage(changes, wanted), pageRows);
+    const { rows, isLast } = await readPage({ ...wanted, limit: size });
     const last = isLast ? undefined : rows.at(-1)!.key;
     // Changes beyond the page must wait for the rows of the next one.
     const covered =
