@@ -745,9 +745,9 @@ BEGIN
   'method', s.method, 'id', s.id, 'lane', encode(s.lane, 'hex'), 'number', s.number, 'sentMs', s.sent_at,
   'sinceMs', s.since, 'failures', nullif(s.failures, 0), 'error', s.error, 'dueMs', nullif(s.due, 'infinity'),
   'atMs', s.stuck_at, 'host', s.stuck_by, 'needsForce', s.needs_force, 'marks', s.marks,
-  'isHeld', nullif(s.is_held, false))) || jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
-      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', held AND (s.since IS NULL OR s.is_held))
-      || CASE WHEN s.held_back THEN '{"wasHeldBack": true}'::jsonb ELSE '{}' END)
+  'isHeld', nullif(s.is_held, false))) || jsonb_strip_nulls(jsonb_build_object('args', coalesce(s.args->>'$beamish:json', s.args::text),
+      'context', coalesce(s.context->>'$beamish:json', s.context::text), 'isHeld', held AND (s.since IS NULL OR s.is_held),
+      'wasHeldBack', s.held_back)))
     INTO sends FROM entity_sends s WHERE ctid = ANY (taken);
   END IF;
   RETURN jsonb_build_object('sends', coalesce(sends, '[]'), 'after', encode(last, 'hex'), 'revives', revived = 1000)

@@ -64,7 +64,7 @@ interface Taken {
     Pick<TakenSend, 'marks' | 'wasHeldBack'> & {
       readonly args: string;
       readonly context: string;
-      readonly isHeld: boolean | null;
+      readonly isHeld?: boolean;
     })[];
   readonly after: string | null;
   readonly revives: boolean;
