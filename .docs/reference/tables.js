@@ -32,7 +32,11 @@ ${table(
 /** What is limited, and the file and name of the constant. A pattern finds a number that has no name. */
 const FIXED = [
   ['Nesting levels of a sent message', 'term/etf/tags.ts', 'MAX_TERM_DEPTH'],
-  ['Nesting levels in a message to or from a browser, whose list of arguments is one', 'browser/protocol.ts', 'MAX_DEPTH'],
+  [
+    'Nesting levels in a message to or from a browser, whose list of arguments is one',
+    'browser/protocol.ts',
+    'MAX_DEPTH',
+  ],
   ['Arguments of a call', 'process/pending-calls.ts', 'MAX_ARGUMENTS'],
   ['Arguments of a call from a browser', 'web/messages.ts', 'MAX_ARGUMENTS'],
   ['Characters of a key from a browser', 'web/messages.ts', 'MAX_KEY'],

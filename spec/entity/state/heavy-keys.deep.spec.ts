@@ -61,8 +61,7 @@ function cases(placeOf: () => string): void {
     await run('objects', [[1, 'addItems', 400_000]], 4_096);
     await run('events', [[600, 'say']], 8_192);
     await run('queued', [[600, 'queue']], 4_096);
-    for (const key of ['objects', 'events', 'queued'])
-      expect(await run(key, [COUNT])).toEqual([UNLOADABLE]);
+    for (const key of ['objects', 'events', 'queued']) expect(await run(key, [COUNT])).toEqual([UNLOADABLE]);
   }, 300_000);
 }
 
