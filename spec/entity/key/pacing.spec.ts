@@ -186,18 +186,30 @@ it('alarms, stops and moves take turns, however much of one kind waits', async (
   expect(done.slice(0, 3).toSorted()).toEqual(['alarms', 'moves', 'stops']);
 });
 
-it('no key starts for an alarm while much background work waits, but the alarms of running keys ring', async () => {
+it('the start of a key waits behind much background work, but the alarms of running keys ring', async () => {
   await using cluster = new SimCluster({ seed: 1, record: false });
   const background = { waiting: 1_000 };
   const pacer = new Pacer(cluster.clock, background);
   const done: string[] = [];
-  for (const rank of ['start', 'message'] as const) pacer.add('alarms', rank, () => done.push(rank));
+  for (const rank of ['start', 'start', 'message'] as const) pacer.add('alarms', rank, () => done.push(rank));
   await cluster.advance(1);
   expect(done).toEqual(['message']);
   background.waiting -= 1;
   pacer.tick(1);
   await cluster.advance(1);
-  expect(done).toEqual(['message', 'start']);
+  expect(done).toEqual(['message', 'start', 'start']);
+});
+
+it('one key starts for an alarm at each tick, even if the backlog of background work never ends', async () => {
+  await using cluster = new SimCluster({ seed: 1, record: false });
+  const pacer = new Pacer(cluster.clock, { waiting: 1_000 });
+  let starts = 0;
+  for (let at = 0; at < 5; at += 1) pacer.add('alarms', 'start', () => (starts += 1));
+  for (const ticks of [1, 2]) {
+    pacer.tick(ticks * 1_000);
+    await cluster.advance(1_000);
+    expect(starts).toBe(ticks);
+  }
 });
 
 it('a host remembers only so many far alarms, and all near ones', async () => {

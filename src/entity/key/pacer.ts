@@ -16,7 +16,10 @@ const CALLS_PER_WORK = 8;
 /** If no call ends for this time, the open ones hang, and no longer count. The other keys must go on. */
 const HANGS_MS = 2_000;
 
-/** While this much background work waits, a key that starts for an alarm would only fill the heap. */
+/**
+ * While this much background work waits, the keys that start for their alarms would fill the heap. Only one
+ * starts at each tick then, because such a backlog may never end.
+ */
 const MAX_BACKLOG = 1_000;
 
 const LANES = ['alarms', 'stops', 'moves'] as const;
@@ -31,6 +34,7 @@ export class Pacer {
   readonly #background: { readonly waiting: number };
   /** By lane and rank. */
   readonly #queues = LANES.map(() => RANKS.map(() => new Mailbox<() => void>()));
+  readonly #starts = this.#queues[LANES.indexOf('alarms')]![RANKS.indexOf('start')]!;
   /** The lane that has had the last turn. */
   #lane = 0;
   #waiting = 0;
@@ -42,6 +46,8 @@ export class Pacer {
   /** The calls of the storage that have ended since the last work began. */
   #ended = 0;
   #isScheduled = false;
+  /** Set from a tick until the next start of a key. */
+  #owesStart = false;
 
   constructor(clock: Clock, background = { waiting: 0 }) {
     this.#clock = clock;
@@ -85,6 +91,7 @@ export class Pacer {
   tick(nowMs: number): void {
     if (this.#hasProgress || this.#open.count < AT_STORAGE) this.#aliveMs = nowMs;
     this.#hasProgress = false;
+    this.#owesStart = true;
     if (nowMs - this.#aliveMs >= HANGS_MS) {
       this.#open = { count: 0 };
       this.#aliveMs = nowMs;
@@ -94,8 +101,7 @@ export class Pacer {
 
   /** The queue that must wait for the backlog of background work. */
   get #held(): Mailbox<() => void> | undefined {
-    if (this.#background.waiting < MAX_BACKLOG) return undefined;
-    return this.#queues[LANES.indexOf('alarms')]![RANKS.indexOf('start')];
+    return this.#owesStart || this.#background.waiting < MAX_BACKLOG ? undefined : this.#starts;
   }
 
   get #hasWork(): boolean {
@@ -120,6 +126,7 @@ export class Pacer {
       this.#lane = (this.#lane + 1) % LANES.length;
       const queue = this.#queues[this.#lane]!.find(({ length }) => length > 0);
       if (queue === undefined || queue === this.#held) continue;
+      if (queue === this.#starts) this.#owesStart = false;
       room -= 1;
       this.#waiting -= 1;
       queue.shift()();
