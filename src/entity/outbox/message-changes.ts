@@ -92,15 +92,15 @@ export function allows(command: TaskCommand, message: StoredSend): boolean {
  */
 export function afterRetry(message: StoredSend, isForced: boolean): StoredSend {
   const { failures: _, error: __, dueMs: ___, stuck, ...retried } = message;
-  const { sinceMs, isHeld: ____, ...unsent } = retried;
+  const { sinceMs } = retried;
   // The `sinceMs` of a refusal without `needsForce` proves nothing, because 0.3.0 always keeps it.
   const mayHaveCommitted = needsForce(message) || (sinceMs !== undefined && stuck?.needsForce !== undefined);
   if (!isRefused(message) || (mayHaveCommitted && !isForced)) return retried;
   // After a restore, the same retry gives the same key.
-  return { ...unsent, id: idFrom(`retry ${message.id}`).toString('base64url') };
+  return { ...unattempted(retried), id: idFrom(`retry ${message.id}`).toString('base64url') };
 }
 
-/** Returns a send that has had no attempt, without what it has stored for one. */
+/** Returns the send without what it has stored for an attempt. */
 export const unattempted = ({ sinceMs: _, isHeld: __, ...send }: StoredSend): StoredSend => send;
 
 /** Returns the message during an attempt, neither due nor stuck. It is the same object if nothing changes. */
