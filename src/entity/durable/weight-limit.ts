@@ -1,7 +1,7 @@
 /**
  * Keeps one key with `state` from filling the heap of its OS process. Its *weight* (`../state/weight.ts`)
- * counts the state, the feeds, the runs with their results, the queued runs, the outbox, and the tables if
- * the storage does not keep their rows apart.
+ * counts the state, the alarms, the feeds, the runs with their results, the queued runs, the outbox, and the
+ * tables if the storage does not keep their rows apart.
  *
  * - A commit point that adds weight fails if the key would then weigh more than `MAX_SHARE` of the heap.
  * - Long before that, heavy feeds move their older events out of the heap, if the storage can take them.

@@ -352,7 +352,7 @@ export class Router implements AddressRouter {
   }
 
   get awaitsStarts(): boolean {
-    return [...this.#core.hosted.values()].some(({ starts }) => !starts.isEmpty);
+    return this.#core.hosted.values().some(({ starts, backlog }) => !starts.isEmpty || backlog.hasGates);
   }
 
   /** Whether messages wait because this node has no table of owners yet. */
