@@ -193,21 +193,35 @@ export class HeldReceipts implements WorkingPart {
     } catch (error) {
       sender.error = textOf(error);
     }
-    const settle = (): void => {
+    this.#settle(() => {
       const keptIds = new Set(kept);
       for (const [at, number] of numbers.entries())
         if (sender.numbers.has(number) && !keptIds.has(questions[at]!.id)) this.#release(number);
       this.#questions -= 1;
       this.#answered(sender);
       if (this.#hasBacklog && this.#questions <= MAX_QUESTIONS / 2) this.#askDue();
-    };
+    });
+  }
+
+  /** Called when this host has deleted the row of a send from SQL, which saves the question. */
+  sendEnded(id: string): void {
+    if (!this.#numbers.has(id)) return;
+    this.#settle(() => {
+      if (this.#numbers.has(id)) this.#release(this.#numbers.get(id)!);
+      if (this.#senders.size === 0) this.wakeMs = undefined;
+      this.#needsWrite = true;
+    });
+  }
+
+  #settle(change: () => void): void {
     const { handlers, transaction } = this.#parts;
     // A commit point costs as much as the question, and only rows and a process that will leave need one.
     if (!this.#list.isAllInHead || transaction.existence !== 'exists' || handlers.phase !== 'idle')
-      return this.#handle(settle);
-    if (this.#isClosed) return;
-    settle();
-    this.#flushLater();
+      this.#handle(change);
+    else if (!this.#isClosed) {
+      change();
+      this.#flushLater();
+    }
   }
 
   #send(address: string, questions: readonly Question[]): Promise<string[]> {

@@ -15,7 +15,7 @@ import type { BacklogRequest, BacklogResult, TakenSend } from '../../storage/inb
 
 const LONG_QUEUE = 1_000;
 /** Resumed sends fill the queue up to this length, when half of it is free. */
-const SHORT_QUEUE = 100;
+const SHORT_QUEUE = 250;
 /** Near a long queue, a statement takes only this many sends. */
 const LAST_SENDS = 50;
 /** The most gates for which one statement looks. */
