@@ -186,30 +186,29 @@ it('alarms, stops and moves take turns, however much of one kind waits', async (
   expect(done.slice(0, 3).toSorted()).toEqual(['alarms', 'moves', 'stops']);
 });
 
-it('the start of a key waits behind much background work, but the alarms of running keys ring', async () => {
+it("keys start for their alarms in rounds behind their own entity's work, and not behind another's", async () => {
   await using cluster = new SimCluster({ seed: 1, record: false });
-  const background = { waiting: 1_000 };
-  const pacer = new Pacer(cluster.clock, background);
-  const done: string[] = [];
-  for (const rank of ['start', 'start', 'message'] as const) pacer.add('alarms', rank, () => done.push(rank));
+  const { clock } = cluster;
+  const pacer = new Pacer(clock);
+  const started: string[] = [];
+  const waiting: (() => void)[] = [];
+  const [bulk, other] = [1, 2].map(
+    () =>
+      new AlarmStarts({
+        ...{ clock, pacer, hasStorage: true, owns: () => true, hasProcess: () => false },
+        start: (key) => started.push(key),
+        afterBackground: (go) => waiting.push(go),
+      }),
+  );
+  for (let at = 0; at < 10_000; at += 1) bulk!.start(`${at}`);
+  other!.start('first');
+  await cluster.advance(5_000);
+  other!.start('second');
   await cluster.advance(1);
-  expect(done).toEqual(['message']);
-  background.waiting -= 1;
-  pacer.tick(1);
+  expect([started.indexOf('first'), started.at(-1), started.length]).toEqual([1, 'second', 251]);
+  waiting.shift()!();
   await cluster.advance(1);
-  expect(done).toEqual(['message', 'start', 'start']);
-});
-
-it('one key starts for an alarm at each tick, even if the backlog of background work never ends', async () => {
-  await using cluster = new SimCluster({ seed: 1, record: false });
-  const pacer = new Pacer(cluster.clock, { waiting: 1_000 });
-  let starts = 0;
-  for (let at = 0; at < 5; at += 1) pacer.add('alarms', 'start', () => (starts += 1));
-  for (const ticks of [1, 2]) {
-    pacer.tick(ticks * 1_000);
-    await cluster.advance(1_000);
-    expect(starts).toBe(ticks);
-  }
+  expect(started).toHaveLength(501);
 });
 
 it('a host remembers only so many far alarms, and all near ones', async () => {

@@ -1,5 +1,6 @@
 /** Starts the keys of one entity that have no process when their alarms are due. */
 import type { Clock } from '../../platform/clock.ts';
+import { Mailbox } from '../../process/index.ts';
 import type { StoredTask } from '../../storage/stored-tasks.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { FailingAlarms } from './failing-alarms.ts';
@@ -13,6 +14,11 @@ const MAX_TIMES = 20_000;
 const FIRST_PAUSE_MS = 1_000;
 /** The pause if that happens again within this time. Then the setup is the likely cause. */
 const LONG_PAUSE_MS = 60_000;
+/**
+ * After so many starts, the next one waits behind the entity's background work. Keys that start faster than
+ * their alarms and steps get time slices would fill the heap.
+ */
+const STARTS_PER_ROUND = 250;
 
 interface Host {
   readonly hasStorage: boolean;
@@ -21,6 +27,8 @@ interface Host {
   owns(key: string): boolean;
   hasProcess(key: string): boolean;
   start(key: string): void;
+  /** Calls `go` when the entity's background work that waits now has begun. */
+  afterBackground(go: () => void): void;
 }
 
 /** The writes of a key that have failed since the last result of a step was stored, and the last error. */
@@ -59,7 +67,10 @@ export class AlarmStarts {
   readonly lostWrites = new Map<string, LostWrites>();
   readonly failing: FailingAlarms;
   readonly #host: Host;
-  /** The keys whose start waits in the pacer. */
+  /** Only the first one waits in the pacer, so the entities take turns there. */
+  readonly #starts = new Mailbox<() => void>();
+  #startCount = 0;
+  /** The keys that `start` has put into that queue. */
   readonly #starting = new Set<string>();
   /** The keys whose start has failed lately, with the end of their pause on the node's clock. */
   readonly #pauses = new Map<string, number>();
@@ -108,14 +119,36 @@ export class AlarmStarts {
 
   /** Called once a second. */
   tick(): void {
-    const { pacer, owns, clock } = this.#host;
-    if (!this.#isWalking) pacer.walk('alarms', 'start', this.#startDue());
+    const { owns, clock } = this.#host;
+    if (!this.#isWalking) this.#walk(this.#startDue());
     for (const key of this.failing.keys()) if (!owns(key)) this.failing.forget(key, () => true);
     for (const key of this.lostWrites.keys()) if (!owns(key)) this.lostWrites.delete(key);
     for (const key of this.stuckAlarms.keys()) if (!owns(key)) this.stuckAlarms.delete(key);
     for (const key of this.stuckSends.keys()) if (!owns(key)) this.stuckSends.delete(key);
     for (const [key, endMs] of this.#pauses)
       if (endMs + LONG_PAUSE_MS < clock.nowMs()) this.#pauses.delete(key);
+  }
+
+  #add(start: () => void): void {
+    this.#starts.push(start);
+    if (this.#starts.length === 1) this.#askForTurn();
+  }
+
+  #askForTurn(): void {
+    const ask = (): void => this.#host.pacer.add('alarms', 'start', this.#startNext);
+    this.#startCount += 1;
+    if (this.#startCount % STARTS_PER_ROUND === 0) this.#host.afterBackground(ask);
+    else ask();
+  }
+
+  readonly #startNext = (): void => {
+    this.#starts.at(0)!();
+    this.#starts.shift();
+    if (this.#starts.length > 0) this.#askForTurn();
+  };
+
+  #walk(starts: Iterator<void>): void {
+    if (!starts.next().done) this.#add(() => this.#walk(starts));
   }
 
   /** The process sets its own timer, so it starts a tick early. */
@@ -134,7 +167,7 @@ export class AlarmStarts {
     if (this.#starting.has(key) || this.skipped.has(key) || !this.#isNeeded(key)) return;
     if (this.#pauses.get(key)! > this.#host.clock.nowMs()) return;
     this.#starting.add(key);
-    this.#host.pacer.add('alarms', 'start', () => {
+    this.#add(() => {
       this.#starting.delete(key);
       if (this.#isNeeded(key)) this.#host.start(key);
     });
@@ -142,7 +175,7 @@ export class AlarmStarts {
 
   /** Resolves when the starts that wait now have begun. */
   started(): Promise<void> {
-    return new Promise((resolve) => this.#host.pacer.add('alarms', 'start', resolve));
+    return new Promise((resolve) => this.#add(resolve));
   }
 
   /** How long `tick` has no key to start. */

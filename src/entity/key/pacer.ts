@@ -16,12 +16,6 @@ const CALLS_PER_WORK = 8;
 /** If no call ends for this time, the open ones hang, and no longer count. The other keys must go on. */
 const HANGS_MS = 2_000;
 
-/**
- * While this much background work waits, the keys that start for their alarms would fill the heap. Only one
- * starts at each tick then, because such a backlog may never end.
- */
-const MAX_BACKLOG = 1_000;
-
 const LANES = ['alarms', 'stops', 'moves'] as const;
 export type Lane = (typeof LANES)[number];
 
@@ -31,10 +25,8 @@ export type Rank = (typeof RANKS)[number];
 
 export class Pacer {
   readonly #clock: Clock;
-  readonly #background: { readonly waiting: number };
   /** By lane and rank. */
   readonly #queues = LANES.map(() => RANKS.map(() => new Mailbox<() => void>()));
-  readonly #starts = this.#queues[LANES.indexOf('alarms')]![RANKS.indexOf('start')]!;
   /** The lane that has had the last turn. */
   #lane = 0;
   #waiting = 0;
@@ -46,12 +38,9 @@ export class Pacer {
   /** The calls of the storage that have ended since the last work began. */
   #ended = 0;
   #isScheduled = false;
-  /** Set from a tick until the next start of a key. */
-  #owesStart = false;
 
-  constructor(clock: Clock, background = { waiting: 0 }) {
+  constructor(clock: Clock) {
     this.#clock = clock;
-    this.#background = background;
   }
 
   /** Counts a load or a write of the storage. Pass the result to `callEnded`. */
@@ -91,7 +80,6 @@ export class Pacer {
   tick(nowMs: number): void {
     if (this.#hasProgress || this.#open.count < AT_STORAGE) this.#aliveMs = nowMs;
     this.#hasProgress = false;
-    this.#owesStart = true;
     if (nowMs - this.#aliveMs >= HANGS_MS) {
       this.#open = { count: 0 };
       this.#aliveMs = nowMs;
@@ -99,18 +87,9 @@ export class Pacer {
     this.#schedule();
   }
 
-  /** The queue that must wait for the backlog of background work. */
-  get #held(): Mailbox<() => void> | undefined {
-    return this.#owesStart || this.#background.waiting < MAX_BACKLOG ? undefined : this.#starts;
-  }
-
-  get #hasWork(): boolean {
-    return this.#waiting > (this.#held?.length ?? 0);
-  }
-
   get #room(): number {
     const share = Math.min(Math.floor(this.#ended / CALLS_PER_WORK), AT_STORAGE);
-    return this.#hasWork ? Math.max(AT_STORAGE - this.#open.count, share) : 0;
+    return this.#waiting > 0 ? Math.max(AT_STORAGE - this.#open.count, share) : 0;
   }
 
   #schedule(): void {
@@ -122,11 +101,10 @@ export class Pacer {
   readonly #run = (): void => {
     let room = this.#room;
     this.#ended = 0;
-    while (room > 0 && this.#hasWork) {
+    while (room > 0 && this.#waiting > 0) {
       this.#lane = (this.#lane + 1) % LANES.length;
       const queue = this.#queues[this.#lane]!.find(({ length }) => length > 0);
-      if (queue === undefined || queue === this.#held) continue;
-      if (queue === this.#starts) this.#owesStart = false;
+      if (queue === undefined) continue;
       room -= 1;
       this.#waiting -= 1;
       queue.shift()();
