@@ -41,6 +41,8 @@ export interface Shadow {
 /** The weight of an object, and of each value in it, apart from the bytes of strings. */
 const OBJECT_WEIGHT = 200;
 const VALUE_WEIGHT = 32;
+/** New shadows up to this weight are no danger to the heap. */
+const HARMLESS_WEIGHT = 500_000;
 
 /** The stored value puts a few levels around a state. */
 const MAX_DEPTH = MAX_TERM_DEPTH - 8;
@@ -50,9 +52,6 @@ const NO_KEYS: readonly string[] = [];
 const codec = new StateCodec();
 
 const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
-/** `Object.is`, which is slow for all but numbers. */
-const is = (one: unknown, other: unknown): boolean =>
-  one === other ? one !== 0 || Object.is(one, other) : Object.is(one, other);
 
 /** Atoms, pids and the like cannot change. */
 export const canChange = (term: object): boolean =>
@@ -90,14 +89,14 @@ function holdsSame({ object, kind, prototype, keys, values }: Shadow): boolean {
     if (Object.getPrototypeOf(object) !== prototype) return false;
     if (keys.length > MANY_FIELDS) return holdsSameFields(object as Record<string, unknown>, keys, values);
     for (const key in object) {
-      if (key !== keys[at] || !is(object[key as keyof object], values[at])) return false;
+      if (key !== keys[at] || !Object.is(object[key as keyof object], values[at])) return false;
       at += 1;
     }
   } else if (kind === 'array') {
     const array = object as readonly unknown[];
     for (; at < array.length; at += 1) {
       const one = array[at];
-      if (!is(one, values[at]) || (one === undefined && !(at in array))) return false;
+      if (!Object.is(one, values[at]) || (one === undefined && !(at in array))) return false;
     }
     if (hasNames(array)) return false;
   } else return holdsSameOther(object, kind, values);
@@ -115,7 +114,7 @@ function holdsSameFields(
   for (let at = 0; at < keys.length; at += 1) {
     const key = keys[at]!;
     const value = record[key];
-    if (!is(value, values[at])) return false;
+    if (!Object.is(value, values[at])) return false;
     if (names === undefined ? value === undefined && !(key in record) : names[at] !== key) return false;
   }
   return true;
@@ -130,11 +129,11 @@ function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]):
   let at = 0;
   if (kind === 'map') {
     for (const [key, value] of object as Map<unknown, unknown>)
-      if (!is(key, values[at++]) || !is(value, values[at++])) return false;
+      if (!Object.is(key, values[at++]) || !Object.is(value, values[at++])) return false;
     if (nameIn(object) !== undefined) return false;
   } else if (kind === 'set') {
-    for (const member of object as Set<unknown>) if (!is(member, values[at++])) return false;
-  } else if (kind === 'date') return is((object as Date).getTime(), values[0]);
+    for (const member of object as Set<unknown>) if (!Object.is(member, values[at++])) return false;
+  } else if (kind === 'date') return Object.is((object as Date).getTime(), values[0]);
   else if (kind === 'bytes') return (values[0] as Buffer).equals(bytesIn(object as Bytes));
   else return !canChange(object) || encodingOf(object)?.equals(values[0] as Buffer) === true;
   return at === values.length;
@@ -190,10 +189,11 @@ function keysOf(record: object, like: Shadow | undefined): readonly string[] {
 class Capture {
   /** Whether an object is in a place where it was not before. */
   hasMoved = false;
-  #beforeChange: (() => void) | undefined;
+  #newWeight = 0;
+  #ifHeavy: (() => void) | undefined;
 
-  constructor(beforeChange?: () => void) {
-    this.#beforeChange = beforeChange;
+  constructor(ifHeavy?: () => void) {
+    this.#ifHeavy = ifHeavy;
   }
 
   /** @param like - a shadow that may have the same shape, such as that of the previous element */
@@ -220,12 +220,18 @@ class Capture {
     return inner === undefined ? before : { object, kind, prototype, keys, values, inner, bytes, weight };
   }
 
+  #willRecord({ length, size }: { readonly length?: number; readonly size?: number }): void {
+    this.#newWeight += OBJECT_WEIGHT + VALUE_WEIGHT * (length ?? size ?? 0);
+    if (this.#newWeight <= HARMLESS_WEIGHT) return;
+    this.#ifHeavy?.();
+    this.#ifHeavy = undefined;
+  }
+
   #read(object: object, before: Shadow | undefined, depth: number, like: Shadow | undefined): Shadow {
-    this.#beforeChange?.();
-    this.#beforeChange = undefined;
     const kind = kindOf(object);
     const prototype: object | null = Object.getPrototypeOf(object);
     const keys = kind === 'record' ? keysOf(object, like) : NO_KEYS;
+    this.#willRecord(kind === 'record' || isLeaf(kind) ? keys : object);
     const values = valuesOf(object, kind);
     if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
     if (kind === 'map' && nameIn(object) !== undefined) throw FAULT;
@@ -273,7 +279,7 @@ function checkOnce({ object, kind, inner }: Shadow, seen: Set<object>): void {
  * Returns the shadow of an object as it is now.
  * @param path - the name of the object in errors
  * @param isAudited - whether `audit` follows, which finds an object in two places with less work
- * @param beforeChange - called at the first change, before any new shadow is made. It may throw
+ * @param ifHeavy - called once, before the new shadows take much of the heap. It may throw
  * @throws EncodeError if it cannot be stored, or has one object in two places
  */
 export function capture(
@@ -281,10 +287,10 @@ export function capture(
   before: Shadow | undefined,
   path: string,
   isAudited = false,
-  beforeChange?: () => void,
+  ifHeavy?: () => void,
 ): Shadow {
   try {
-    const run = new Capture(beforeChange);
+    const run = new Capture(ifHeavy);
     const shadow = run.shadowOf(object, before, 0);
     if (run.hasMoved && !isAudited) checkOnce(shadow, new Set());
     return shadow;
@@ -363,7 +369,8 @@ export function isEqual(one: Shadow, other: Shadow): boolean {
     const mine = inner?.[at];
     const theirs = other.inner?.[at];
     return (
-      keys[at] === other.keys[at] && (mine && theirs ? isEqual(mine, theirs) : is(value, other.values[at]))
+      keys[at] === other.keys[at] &&
+      (mine && theirs ? isEqual(mine, theirs) : Object.is(value, other.values[at]))
     );
   });
 }
