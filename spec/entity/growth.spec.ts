@@ -138,14 +138,14 @@ it('a call beside 200 open untils calls each condition once, and looks only at t
 });
 
 it('a small change of a large state needs no search for its weight, and a large one does', () => {
-  const state = { count: 0, items: range(5_000).map((id) => ({ id })), more: new Set<number>() };
+  const state = { count: 0, items: range(2_000).map((id) => ({ id })), more: new Set<number>() };
   const shadow = capture(state, undefined, 'state');
   const ifHeavy = vi.fn();
   state.count += 1;
   state.items.push({ id: -1 });
   capture(state, shadow, 'state', true, ifHeavy);
   expect(ifHeavy).not.toHaveBeenCalled();
-  for (const id of range(20_000)) state.more.add(id);
+  for (const id of range(5_000)) state.more.add(id);
   capture(state, shadow, 'state', true, ifHeavy);
   expect(ifHeavy).toHaveBeenCalledTimes(1);
 });

@@ -42,7 +42,7 @@ export interface Shadow {
 const OBJECT_WEIGHT = 200;
 const VALUE_WEIGHT = 32;
 /** New shadows up to this weight are no danger to the heap. */
-const HARMLESS_WEIGHT = 500_000;
+const HARMLESS_WEIGHT = 100_000;
 
 /** The stored value puts a few levels around a state. */
 const MAX_DEPTH = MAX_TERM_DEPTH - 8;
