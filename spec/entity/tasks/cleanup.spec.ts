@@ -129,60 +129,83 @@ describe('a shield that begins at an error', () => {
       return c.scope('undo', () => c.scope('inner', undo, { timeout: 3_100 }), shieldFor(3_200));
     }),
   );
-  const pollUntilReleased = (poll: (c: Any) => Promise<unknown>) => (c: Any) => {
-    let isReleased = false;
-    const loop = async () => {
-      while (!isReleased) await poll(c);
-    };
-    const undone = saga(room)(c).then(() => {
-      isReleased = true;
-    });
-    return Promise.all([loop(), undone]);
-  };
   it.each<[string, (c: Any) => Promise<unknown>]>([
-    ['steps', (c) => c.work('poll', SECOND)],
-    ['calls', (c) => c.supplier().order(SECOND)],
-    ['scopes', (c) => c.scope('round', () => c.work('poll', SECOND), SHIELD)],
-    ['steps and empty sleeps', (c) => c.work('poll', SECOND).then(() => c.sleep('none', 0))],
-  ])('begins although a branch loops over %s until it has ended', async (_, poll) => {
-    const { story } = await play(pollUntilReleased(poll), { crash: MINUTE });
-    expect(story.replaceAll('poll ', '')).toBe('room release done');
-  });
+    ['beside another step', (c) => c.work('quote', 2 * SECOND).then(() => c.work('seat', 3 * SECOND))],
+    ['beside no other step', (c) => c.sleep('pause', 2 * SECOND)],
+  ])(
+    'waits after the error of an async function that has failed %s, and is awaited late',
+    async (_, wait) => {
+      const body = async (c: Any) => {
+        const flight = (async () => await c.refuse('flight', SECOND))();
+        flight.catch(() => {});
+        await wait(c);
+        await Promise.all([flight, room(c)]).catch(() => release(c));
+      };
+      for (const faults of [{}, { crash: 1_500 }, { crash: 7 * SECOND }])
+        expect((await play(body, faults)).story).toMatch(/room release done$/);
+    },
+  );
+  check(
+    'waits after a sleep of its branch',
+    'room release done',
+    saga(room, undefined, (c) => c.sleep('pause', SECOND).then(() => release(c))),
+  );
+  check(
+    'waits after a step of its branch, during which the other branch has begun its next step',
+    'quote log room release done',
+    saga(chain, undefined, (c) => c.work('log', 3 * SECOND).then(() => release(c))),
+  );
+  check('waits for a step that has begun after the error', 'log room release done', (c) =>
+    Promise.all([Promise.reject(new ReplyError('no')), room(c)]).catch(() => logged(c)),
+  );
   const rooms = (count: number) => async (c: Any) => {
     for (let n = 0; n < count; n += 1) await c.work('room', 2 * SECOND);
   };
-  const slowly = (c: Any) => {
-    const refund = ({ attempt }: Any) => attempt > 7 || Promise.reject(new Error('503'));
-    return c.scope('undo', () => c.step('refund', refund).then(() => c.work('release', 9 * SECOND)), SHIELD);
-  };
-  it.each<Faults>([{}, { crash: MINUTE }, { crash: 4 * MINUTE }])(
-    'lets a long branch book 100 rooms, and none during or after the cleanup, with the faults %j',
-    async (faults) =>
-      expect((await play(saga(rooms(150), undefined, slowly), faults)).story).toBe(
-        `${'room '.repeat(100)}release done`,
-      ),
-  );
-  const refunds = async (c: Any) => {
-    for (let n = 0; n < 120; n += 1) await c.work('refund', 3 * SECOND);
-  };
-  check(
-    'keeps a long branch paused however many steps the cleanup has',
-    `${'room '.repeat(100)}${'refund '.repeat(120)}done`,
-    saga(rooms(150), undefined, (c) => c.scope('undo', () => refunds(c), SHIELD)),
+  it.each<Faults>([{}, { crash: 4 * MINUTE }])(
+    'waits for all steps of a long branch, with the faults %j',
+    async (faults) => {
+      const body = saga(rooms(150), undefined, (c) => release(c).then(() => c.work('mail', 9 * SECOND)));
+      expect((await play(body, faults)).story).toBe(`${'room '.repeat(150)}release mail done`);
+    },
   );
   check(
     'waits for any number of short branches',
     `${'quote '.repeat(120)}${'room '.repeat(120)}release done`,
     saga((c) => Promise.all(Array.from({ length: 120 }, () => chain(c)))),
   );
-  it('lets a step go first that a deploy has inserted into a run of 0.3.0', async () => {
-    using _ = beginByOldRules();
-    const undo = async (c: Any) => {
-      if (c.isNew) await c.work('added', 0, { oldRuns: 'run' });
+  const pollUntilReleased = (poll: (c: Any) => Promise<unknown>) => (c: Any) => {
+    let isReleased = false;
+    const loop = async () => {
+      while (!isReleased) await poll(c);
+    };
+    return Promise.all([loop(), saga(room)(c).then(() => (isReleased = true))]);
+  };
+  const look = (c: Any) => c.step('look', () => new Promise((resolve) => setTimeout(resolve, 10)));
+  check(
+    'begins beside a branch that polls for its end, and sleeps',
+    'room release done',
+    pollUntilReleased((c) => look(c).then(() => c.sleep('pause', SECOND))),
+  );
+  it('makes the run stuck if that branch never sleeps, and runs at a cancellation', {
+    tags: 'slow',
+  }, async () => {
+    const { story, lines } = await play(pollUntilReleased(look), { cancel: HOUR });
+    expect(lines.join()).toContain('the shield "undo" follows an error, and has waited for 10000 steps');
+    expect(story).toBe('room release failed');
+  });
+  check('may poll for the end of a long branch', `${'room '.repeat(103)}release done`, (c) => {
+    let isOver = false;
+    const undo = async () => {
+      while (!isOver) await look(c);
       await c.work('release');
     };
-    const body = saga(room, undefined, (c) => c.scope('undo', () => undo(c), SHIELD));
-    expect((await play(body, { deploy: 3 * SECOND })).story).toBe('added room release done');
+    const book = () => rooms(103)(c).then(() => (isOver = true));
+    return saga(book, undefined, () => c.scope('undo', undo, SHIELD))(c);
+  });
+  it('does not wait in a run of 0.3.0, in which a branch may poll without a sleep', async () => {
+    using _ = beginByOldRules();
+    const body = pollUntilReleased((c) => c.work('poll', 4 * SECOND));
+    expect((await play(body, { crash: 500 })).story).toBe('release poll room done');
   });
   const sayRelease = (c: Any) =>
     c.scope('undo', () => c.say('release') ?? c.work('mail', 9 * SECOND), SHIELD);
@@ -206,47 +229,30 @@ describe('a shield that begins at an error', () => {
     const body = (c: Any) => saga(poll)(c).then(() => Promise.reject(new ReplyError('no')));
     expect((await play(body)).story).toBe('release failed');
   });
-  check('lets a paused branch go on while it sleeps', `${'room '.repeat(103)}release done`, (c) => {
-    let isOver = false;
-    const undo = async () => {
-      while (!isOver) await c.step('look', () => {}).then(() => c.sleep('pause', SECOND));
-      await c.work('release');
-    };
-    const book = () => rooms(103)(c).then(() => (isOver = true));
-    return saga(book, undefined, () => c.scope('undo', undo, SHIELD))(c);
-  });
 });
 
-check('a shield that follows no error runs beside other steps', 'transfer room done', (c) =>
-  Promise.all([
-    c.work('room', 9 * SECOND),
-    c
-      .refuse('first', SECOND)
-      .catch(() => c.sleep('pause', SECOND))
-      .then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
-  ]),
-);
-
-check('a shield in another branch than an error does not wait', 'quote transfer room done', (c) =>
-  Promise.all([
-    c.work('room', 9 * SECOND),
-    c.refuse('first', SECOND).catch(() => {}),
-    c.work('quote', 2 * SECOND).then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
-  ]),
-);
-
-check(
-  'a shield does not wait once the steps beside an error have ended',
-  'quote next transfer room done',
-  (c) =>
+describe('a shield that follows no error', () => {
+  const beside = (c: Any) =>
     Promise.all([
-      c.work('quote', 2 * SECOND).then(() => c.work('room', 9 * SECOND)),
+      c.work('room', 9 * SECOND),
+      c.work('quote', SECOND).then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
+    ]);
+
+  check('runs beside other steps', 'quote transfer room done', beside);
+  check('begins beside a step that runs until it is aborted', 'quote transfer done', (c) => {
+    const transfer = c.work('quote', SECOND).then(() => c.scope('s', () => c.work('transfer'), SHIELD));
+    return Promise.race([c.step('watch', () => new Promise(() => {})), transfer]);
+  });
+  check(
+    'does so after an error that the body has caught with no other wait',
+    'log quote transfer room done',
+    (c) =>
       c
         .refuse('first', SECOND)
-        .catch(() => c.work('next', 3 * SECOND))
-        .then(() => c.scope('s', () => c.work('transfer'), SHIELD)),
-    ]),
-);
+        .catch(() => c.work('log'))
+        .then(() => beside(c)),
+  );
+});
 
 describe('the timeout of a shield', () => {
   const OUTAGE = { crash: 2 * SECOND, downMs: MINUTE };

@@ -79,7 +79,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     watchReplyErrors(() => {
       const body = currentOrigin();
       // A replay runs no update, so only the recorded error of an update may count.
-      if (body instanceof Body && !body.isUpdating) body.#errorGiven = body.#order.given;
+      if (body instanceof Body && !body.isUpdating) body.#noteFailure();
     });
   }
 
@@ -105,17 +105,15 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   readonly #order: ResultOrder;
   readonly #replay: Replay;
   readonly #updates: Updates;
-  readonly #unawaited = new UnawaitedSteps(() => {
-    this.#errorGiven = this.#order.given;
-  });
+  readonly #unawaited = new UnawaitedSteps();
   readonly #strict: BodyChecks | undefined;
   /**
-   * Set while the running branch follows its own `ReplyError`, or an error of a step, update or scope:
-   * `given` at that error.
+   * Whether a shield may be the answer to an error of a step, update or scope, or to the body's `ReplyError`.
+   *
+   * - `recent`: the body had no other wait at that error. It counts until the body has a single wait again.
+   * - `lasting`: the body had other waits. The promise of an async function may keep that error for any time.
    */
-  #errorGiven: number | undefined;
-  /** For the next call of the running branch: see `Pending`. */
-  #besideCompensation = 0;
+  #failure: 'none' | 'recent' | 'lasting' = 'none';
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
 
@@ -286,7 +284,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.waits.delete(step.index);
     this.#withAttempts.delete(step.index);
     this.scopes?.removeWait(wait);
-    this.#resumeBranch(wait);
+    if (this.#failure === 'recent' && this.waits.size === 0) this.#failure = 'none';
     this.staleCondition = end.value === true && this.#isStale(wait.plan) ? step : undefined;
     try {
       if (end.outcome === 'cancelled') this.#giveCancellation(step, wait);
@@ -296,16 +294,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     }
   }
 
-  /** A branch follows its error through its next steps and scopes, until the steps beside that error end. */
-  #resumeBranch({ errorGiven, besideCompensation }: Pending): void {
-    this.#besideCompensation = this.scopes?.compensations.size ? besideCompensation + 1 : 0;
-    const hasSibling = errorGiven !== undefined && this.#oldestGiven <= errorGiven;
-    this.#errorGiven = hasSibling ? errorGiven : undefined;
-  }
-
-  /** How many results the body had got when it began its oldest open `step` or `call`. */
-  get #oldestGiven(): number {
-    return this.#withAttempts.values().next().value?.given ?? Infinity;
+  #noteFailure(): void {
+    if (this.#failure !== 'lasting') this.#failure = this.waits.size > 0 ? 'lasting' : 'recent';
   }
 
   #giveCancellation(step: StepRecord, wait: Wait): void {
@@ -322,10 +312,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   #leave(scope: Scope): void {
     const error = this.scopes!.leave(scope);
-    this.#resumeBranch(scope.pending);
     if (error === undefined) scope.pending.resolve(scope.end!.value);
     else {
-      this.#errorGiven = isCancellation(error) ? undefined : this.#order.given;
+      if (!isCancellation(error)) this.#noteFailure();
       this.#unawaited.excuseWaits();
       if (scope.hasTimedOut && error !== scope.end!.error) this.thrownBy = labelOf(scope.record);
       this.#reject(scope.record, scope.pending, error);
@@ -361,7 +350,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
     this.#noteError(step);
-    this.#errorGiven = this.#order.given;
+    this.#noteFailure();
     // The step has used up its attempts, or has thrown a `ReplyError`.
     throw outcome === 'exhausted' ? stepFailedError(step) : replyFrom(copyAgain(value as ReplyParts));
   }
@@ -505,26 +494,23 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (record === undefined) return never();
     this.scopes ??= new Scopes();
     const pending = new Pending(record.given, this.scopes.current?.pending, this.#run.head.rules);
-    pending.errorGiven = this.#errorGiven;
-    pending.besideCompensation = this.#besideCompensation;
     this.#unawaited.addWait(record, pending.promise);
     // `touched` tells `open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
     this.scopes.enter(record, pending, (scope) => {
-      scope.awaitsSiblings =
-        record.isShield === true && this.#errorGiven !== undefined && this.#withAttempts.size > 0;
-      if (scope.awaitsSiblings) scope.tree.compensations.add(scope);
-      const gate = this.#hasGate(scope) && this.#wait(GATE, { kind: 'sleep' }, {}, 0);
+      const gate = this.#hasGate(record) && this.#wait(GATE, { kind: 'sleep' }, {}, 0);
       void this.#runInScope(scope, gate ? () => gate.then(() => run()) : run);
     });
     return pending.promise;
   };
 
-  /** A replay follows the record, because a deploy may have changed what runs beside the scope. */
-  #hasGate({ record, awaitsSiblings }: Scope): boolean {
+  /** Whether a scope is a compensation (`compensations.ts`). */
+  #hasGate({ index, isShield, isInserted }: StepRecord): boolean {
     const { steps, head } = this.#run;
-    if (record.index < steps.length) return isGate(steps[record.index + 1]);
-    return awaitsSiblings && head.rules !== undefined && !record.isInserted;
+    // A replay follows the record, because a deploy may have changed what runs beside the scope.
+    if (index < steps.length) return isGate(steps[index + 1]);
+    if (!isShield || isInserted || head.rules === undefined) return false;
+    return this.#failure !== 'none' && this.#withAttempts.size > 0;
   }
 
   async #runInScope(scope: Scope, run: () => unknown): Promise<void> {
@@ -550,13 +536,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#fail(otherReceiver(step, plan.to), labelOf(step));
     if (step === undefined || this.problem !== undefined) return never();
     const wait = new Wait(step.given, this.scopes?.ownerOf(step), plan, this.#run.head.rules);
-    wait.besideCompensation = this.#besideCompensation;
     this.waits.set(step.index, wait);
     this.scopes?.addWait(wait);
-    if (hasAttempts(plan.kind)) {
-      this.#withAttempts.set(step.index, wait);
-      wait.errorGiven = this.#errorGiven;
-    } else this.#unawaited.addWait(step, wait.promise);
+    if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
+    else this.#unawaited.addWait(step, wait.promise);
     if (step.isInserted) this.#order.addInserted(step.index, plan.kind);
     if (step.end !== undefined) this.#order.addReady(step.index);
     // `touched` tells `open-steps.ts` that the body has reached this open step.

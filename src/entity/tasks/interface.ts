@@ -131,9 +131,8 @@ export interface ScopeOptions {
   /**
    * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
    * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation.
-   * If the body begins a shield at the error of a step, or at its own `ReplyError`, the shield's function
-   * first waits for the other steps and calls of the run. A branch that has got 100 results meanwhile
-   * pauses instead, while the shield has steps. @default false
+   * After the error of a step, or the body's own `ReplyError`, a shield first waits for the other steps and
+   * calls of the run. @default false
    */
   readonly shield?: boolean | undefined;
 }

@@ -7,8 +7,8 @@
  *
  * A step that is due may have to wait for a *permit* of its limiter. Or it is *held*: its run has too many
  * open calls, or the host has *paused* the key's steps because the key is about to move. Last, it may have to
- * wait for a *slot*, if its task has the option `perNode`. Before all that, the steps of a compensation wait
- * for the other steps of their run (`compensations.ts`). No such delay uses up a shield's time
+ * wait for a *slot*, if its task has the option `perNode`. Before all that, a compensation waits
+ * for the other steps of its run (`compensations.ts`). No such delay uses up a shield's time
  * (`shield-timeouts.ts`).
  *
  * Usually the *agenda* names the few steps that need a look, and forgets each one that it hands out. A step
@@ -148,19 +148,16 @@ export class OpenSteps {
 
   #watchShields(nowMs: number): void {
     const run = this.#run;
-    this.#compensations ??= new Compensations(run, this.body, this.attempts);
+    this.#compensations ??= new Compensations(this.#task, run, this.body, this.attempts);
     this.#shieldTimeouts ??= new ShieldTimeouts(run, (scope) => this.#agenda.keep(scope));
     if (this.#isFirstLook) this.#shieldTimeouts.afterReplay(nowMs);
   }
 
   #beginCompensations(compensations: Compensations, nowMs: number): void {
-    // A released step is held again if it is in a further compensation.
-    for (let freed = compensations.release(); freed.length > 0; freed = compensations.release())
-      for (const index of freed) {
-        if (this.#isClosed) return;
-        this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
-        this.#lookAt(index, nowMs);
-      }
+    for (const index of compensations.release()) {
+      this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
+      this.#task.endStep(index, { outcome: 'value' });
+    }
   }
 
   /** Takes an index, because the look at a scope may have replaced the record of a step inside. */
@@ -181,7 +178,11 @@ export class OpenSteps {
       else if (!this.attempts.open.has(index)) this.#lookAtDue(step, plan, nowMs);
       return;
     }
-    if (isGate(step) && this.#isHeld(step)) return;
+    if (isGate(step) && this.#compensations !== undefined) {
+      this.#compensations.hold(step);
+      this.#shieldTimeouts!.delay(step, 'siblings');
+      return;
+    }
     const condition = plan.kind === 'until' ? plan.condition : undefined;
     const isMet = condition !== undefined && this.#checkCondition(step, condition);
     if (this.#isClosed) return;
@@ -189,14 +190,7 @@ export class OpenSteps {
     else this.#task.endStep(index, { outcome: 'value', ...(plan.kind === 'until' && { value: isMet }) });
   }
 
-  #isHeld(step: StepRecord): boolean {
-    const delay = this.#compensations?.hold(step);
-    if (delay !== undefined) this.#shieldTimeouts!.delay(step, delay);
-    return delay !== undefined;
-  }
-
   #lookAtDue(step: StepRecord, plan: AttemptPlan, nowMs: number): void {
-    if (this.#isHeld(step)) return;
     this.#attempt(step, plan);
     if (this.attempts.open.has(step.index)) this.#shieldTimeouts?.endDelay(step, nowMs);
     else this.#shieldTimeouts?.delay(step, 'queue');

@@ -52,10 +52,6 @@ export class Pending {
   readonly outer: Pending | undefined;
   /** The scopes in which the branch that makes this call had already lost a race. */
   lostIn: readonly Pending[] | undefined;
-  /** Set if the branch that makes this call has got an error: how many results the body had with that. */
-  errorGiven: number | undefined;
-  /** How many results in a row the branch that makes this call has got while a compensation was open. */
-  besideCompensation = 0;
   resolve!: (value: unknown) => void;
   #reject!: (error: unknown) => void;
 

@@ -71,8 +71,6 @@ export class Scope {
   wrapsOldSteps = false;
   /** The steps that wait to get this scope's cancellation, by index. `cancelled-steps.ts` keeps this set. */
   readonly parked = new Set<number>();
-  /** Whether it is a compensation whose steps may not begin yet (`compensations.ts`). */
-  awaitsSiblings = false;
   /** Whether this scope's own deadline has cancelled a wait. */
   hasTimedOut = false;
   /** A cancellation from outside that a wait inside has thrown. `isLate`: after the end of the function. */
@@ -132,8 +130,6 @@ function hasUnawaitedWork(scope: Scope, returned: Scope): boolean {
 export class Scopes {
   /** The scopes that have not left, by the index of their record. */
   readonly open = new Map<number, Scope>();
-  /** Those of them that are compensations (`compensations.ts`). */
-  readonly compensations = new Set<Scope>();
   /** The scopes whose phase has changed, or whose parked steps may be ready. Each commit empties this set. */
   readonly changed = new Set<Scope>();
   /**
@@ -302,7 +298,6 @@ export class Scopes {
     this.#setMustFinish(scope, false);
     this.#noteBranch(scope.pending);
     this.open.delete(scope.record.index);
-    this.compensations.delete(scope);
     this.changed.add(scope);
     // A passed scope may still have waits, which the outer scope must find.
     if (scope.waitCount === 0) scope.outer?.inner.delete(scope);

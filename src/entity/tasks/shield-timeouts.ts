@@ -11,13 +11,13 @@ import { isCancelled, isShielded, scopeAround, timeoutOf } from './scope-machine
 import { awaitsChild, hasAttempts, isFailing, phaseOf } from './step-machine.ts';
 
 /** A queue, or a compensation that waits for its siblings. */
-export type Delay = 'queue' | { readonly compensationIndex: number };
+type Delay = 'queue' | 'siblings';
 
-/** Siblings hold up a whole compensation with the scopes inside, and may belong to a shield further out. */
-function restartsBy(delay: Delay | undefined, scope: StepRecord): boolean {
+/** Siblings delay only the scope of the gate, because they may belong to a shield further out. */
+function restartsBy(delay: Delay | undefined, step: StepRecord, scope: StepRecord): boolean {
   // With a timeout of 0, the next deadline would be due at once, again and again.
   if (delay === undefined || (scope.dueMs ?? scope.beganMs) === scope.beganMs) return false;
-  return delay === 'queue' ? scope.isShield === true : scope.index >= delay.compensationIndex;
+  return delay === 'queue' ? scope.isShield === true : scope.index === step.scope;
 }
 
 export class ShieldTimeouts {
@@ -62,7 +62,7 @@ export class ShieldTimeouts {
     // Each retry asks its limiter again, so a step that keeps failing would never time out.
     if (delay === undefined || step.failures !== undefined) return;
     for (let scope = scopeAround(this.#run, step); scope !== undefined; scope = scopeAround(this.#run, scope))
-      if (restartsBy(delay, scope)) this.#restart(scope.index, nowMs);
+      if (restartsBy(delay, step, scope)) this.#restart(scope.index, nowMs);
   }
 
   /**
@@ -72,7 +72,7 @@ export class ShieldTimeouts {
   extends(scope: StepRecord, nowMs: number, runningMs: (index: number) => number): boolean {
     const run = this.#run;
     const steps = run.openStepsIn(scope.index).filter((step) => !isCancelled(run, step));
-    if (!steps.some(({ index }) => restartsBy(this.#delayed.get(index), scope))) return false;
+    if (!steps.some((step) => restartsBy(this.#delayed.get(step.index), step, scope))) return false;
     // A step that hangs may have the very permit or slot for which the others wait.
     if (steps.some(({ index }) => runningMs(index) >= timeoutOf(scope))) return false;
     this.#restart(scope.index, nowMs);
