@@ -1,4 +1,5 @@
 import { type ChildProcess, spawn } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { once } from 'node:events';
 import { mkdtemp, readdir, readFile, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -60,15 +61,33 @@ export class ElixirCluster {
     const script = path('fixtures/shell.exs');
     const shell = await spawnElixir({ name: 'app@127.0.0.1', cookie, epmdPort, script, args: [] });
     const cluster = new ElixirCluster(lab, await mkdtemp(join(tmpdir(), 'beamish-')), shell);
-    if (commit !== undefined) extract(commit, [LIBRARY], cluster.folder);
-    const library = commit === undefined ? path(`../../${LIBRARY}`) : join(cluster.folder, LIBRARY);
-    // `call.ex` needs a guard of `run.ex`.
-    const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
-    for (const file of ['reply_error.ex', 'stream.ex', ...parts, 'entity.ex'])
-      await cluster.run(await readFile(join(library, file), 'utf8'));
-    if (commit === undefined) await cluster.run(await readFile(join(library, 'application.ex'), 'utf8'));
+    await cluster.#load(commit);
     await cluster.run(HELPERS);
     return cluster;
+  }
+
+  /** Compiling the library takes seconds, so later nodes load the modules that the first one has compiled. */
+  async #load(commit: string | undefined): Promise<void> {
+    if (commit !== undefined) extract(commit, [LIBRARY], this.folder);
+    const library = commit === undefined ? path(`../../${LIBRARY}`) : join(this.folder, LIBRARY);
+    // `call.ex` needs a guard of `run.ex`.
+    const parts = (await readdir(join(library, 'entity'))).reverse().map((file) => `entity/${file}`);
+    const files = ['reply_error.ex', 'stream.ex', ...parts, 'entity.ex'];
+    if (commit === undefined) files.push('application.ex');
+    const sources = await Promise.all(files.map((file) => readFile(join(library, file), 'base64')));
+    const saved = join(process.env.BEAMISH_COMPILED!, `elixir-${hash('sha256', sources.join())}`);
+    const outcome = await this.run(`
+      saved = ${JSON.stringify(saved)}
+      if File.exists?(saved) do
+        for {name, code} <- :erlang.binary_to_term(File.read!(saved)), do: {:module, _} = :code.load_binary(name, [], code)
+      else
+        modules = Enum.flat_map(${JSON.stringify(sources)}, &Code.compile_string(Base.decode64!(&1)))
+        # An Elixir in a sandbox may be unable to write there.
+        File.write(saved <> System.pid(), :erlang.term_to_binary(modules))
+        File.rename(saved <> System.pid(), saved)
+      end
+      :ok`);
+    if (outcome !== ':ok') throw new Error(`Elixir cannot load the library: ${outcome}`);
   }
 
   /** Returns the value as `inspect` prints it, `{:exit, reason}`, or `{:error, message}`. */

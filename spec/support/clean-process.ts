@@ -1,6 +1,7 @@
 /** The spec files of `quick` and `system` share their processes. What one of them leaves there must not slow down or break the next one. */
 import crypto from 'node:crypto';
 import { syncBuiltinESMExports } from 'node:module';
+import { join } from 'node:path';
 import { context, propagation, trace } from '@opentelemetry/api';
 
 /** A key takes a tenth of a second to derive, and many tests have the same secrets. */
@@ -12,6 +13,9 @@ crypto.scryptSync = (...args) => {
   return Buffer.from(keys.get(id)!);
 };
 syncBuiltinESMExports();
+
+// The programs that tests start share their compiled code, which saves a third or more of each start.
+process.env.NODE_COMPILE_CACHE = join(process.env.BEAMISH_COMPILED!, 'compile-cache');
 
 export function cleanProcess(): void {
   // OpenTelemetry accepts only the first provider that registers.

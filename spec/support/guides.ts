@@ -92,7 +92,12 @@ export async function expectToRun(
   const [unshare, ...args] = [...UNSHARE, ...inNetwork, process.execPath, path];
   const { stdout } = await promisify(execFile)(unshare, args, {
     cwd: dirname(path),
-    env: { PATH: process.env.PATH, HOME: folder, ...variables },
+    env: {
+      PATH: process.env.PATH,
+      HOME: folder,
+      NODE_COMPILE_CACHE: process.env.NODE_COMPILE_CACHE,
+      ...variables,
+    },
   }).catch((error) => {
     // `node:test` reports its failures on stdout.
     throw new Error(`${error.message}${error.stdout}`);

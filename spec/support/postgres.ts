@@ -1,9 +1,10 @@
 /** A real PostgreSQL server and a real PgBouncer, each in a temporary folder and at a free port. */
 import { type ChildProcess, execFile, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { chownSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { chownSync, existsSync, mkdtempSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
+import { rename } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { postgresFolder } from './needs.ts';
@@ -34,6 +35,23 @@ const optionsIn = (folder: string) => ({
   cwd: folder,
   env: { ...process.env, HOME: folder, PATH: `${process.env.PATH}:/usr/sbin` },
 });
+
+const run = promisify(execFile);
+
+/** Gives `folder` the `data/` of a new server. Under Vitest, it copies what the first `initdb` has written. */
+async function initialize(folder: string, bin: string): Promise<void> {
+  const shared = process.env.BEAMISH_COMPILED;
+  const template = shared && join(shared, `postgres-${encodeURIComponent(bin).slice(-200)}`);
+  const data = join(folder, 'data');
+  if (template && existsSync(template)) return void (await run('cp', ['-Rp', template, data]));
+  const setup = ['-D', 'data', '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'];
+  await run(join(bin, 'initdb'), setup, optionsIn(folder));
+  if (!template) return;
+  const copy = `${template}-${basename(folder)}`;
+  await run('cp', ['-Rp', data, copy]);
+  // The rename fails if another test was faster.
+  await rename(copy, template).catch(() => {});
+}
 
 /** Resolves when the program has logged `text`. */
 function logged(child: ChildProcess, text: string): Promise<void> {
@@ -76,8 +94,7 @@ export class PostgresServer {
   /** Makes a new server and starts it. Call `close()` at the end. */
   static async create(options: ServerOptions = {}): Promise<PostgresServer> {
     const server = new PostgresServer(await freePort(), options);
-    const setup = ['-D', 'data', '-U', 'postgres', '-A', 'trust', '-E', 'UTF8', '--no-locale', '--no-sync'];
-    await promisify(execFile)(join(server.bin, 'initdb'), setup, optionsIn(server.folder));
+    await initialize(server.folder, server.bin);
     const hba = [...(options.hba ?? []), 'local all all trust', 'host all all all trust', ''];
     writeFileSync(join(server.folder, 'data/pg_hba.conf'), hba.join('\n'));
     await server.start();
