@@ -10,12 +10,6 @@ import Summary from './spec/support/summary.ts';
 
 const NEW_SEED = String(randomInt(1_000, 900_000_000));
 
-/**
- * A new folder in which the suites of plain `.ci/run` share transformed modules. A lasting one would go stale,
- * because `plainExports` puts names from other files into each module.
- */
-const TRANSFORMS = process.env.BEAMISH_TRANSFORMS;
-
 const CORES = availableParallelism();
 /** Where tests mostly wait, more workers than cores keep all cores busy. But each worker loads and optimizes the source again. */
 const WORKERS: Readonly<Record<Suite, number>> = {
@@ -101,7 +95,6 @@ export default defineConfig({
       ...Object.entries(DISGUISES).map(disguised),
     ],
     tags: [{ name: 'slow', description: '`npm test` and `.ci/run` without --all leave it out.' }],
-    ...(TRANSFORMS && { fsModuleCache: true, fsModuleCachePath: TRANSFORMS }),
     globalSetup: ['spec/support/compiled.ts'],
     setupFiles: ['spec/support/setup.ts'],
     env: {

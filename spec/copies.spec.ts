@@ -5,6 +5,7 @@ import * as first from '../src/index.ts';
 import { ErrorReason } from '../src/term/error-reason.ts';
 import { world } from './entity/tasks/world.ts';
 import { Nodes } from './support/nodes.ts';
+import { slowExcept } from './support/slow.ts';
 
 let second: typeof first;
 let nodes: Nodes;
@@ -168,7 +169,7 @@ describe('a second copy of the package', () => {
   });
 });
 
-describe.each([
+slowExcept(describe, 0).each([
   ['first', 'second'],
   ['second', 'first'],
   ['second', 'second'],

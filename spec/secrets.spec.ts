@@ -35,6 +35,7 @@ import { Authority, Files } from './support/certificates.ts';
 import { httpRequest, tokenOf } from './support/dashboard.ts';
 import { MARK, Witness } from './support/leaks.ts';
 import { freeUdpPort } from './support/ports.ts';
+import { slowExcept } from './support/slow.ts';
 
 const authority = new Authority();
 const { cert, key } = authority.issue({ hosts: ['127.0.0.1'] });
@@ -305,7 +306,7 @@ describe('a secret stays secret', () => {
     witness.expectNoLeak();
   });
 
-  it.each([
+  slowExcept(it, 0, 3).each([
     ['its credentials', '', { credentials: () => ({ token: MARK }) }, {}],
     ['its cookie', '', {}, { cookie: `theme=dark; session=${MARK}` }],
     ['its encoded cookie', '', {}, { cookie: `session=s%3A${MARK}.${MARK}%3D` }],

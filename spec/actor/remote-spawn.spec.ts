@@ -15,6 +15,7 @@ import {
 import { runtimeOf } from '../../src/node.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { seedsFor } from '../support/seeds.ts';
+import { slowExcept } from '../support/slow.ts';
 
 let cluster: SimCluster;
 let a: Node;
@@ -106,37 +107,40 @@ describe.each(seedsFor(20))('with seed %i', (seed) => {
     expect(counters(d)).toEqual([]);
   });
 
-  describe.each([{}, { name }, { monitor: true }, { link: true }])('and the options %j', (options) => {
-    const spawn = () =>
-      run(
-        new Promise((resolve) =>
-          a.spawn(async (self: Self) => {
-            self.trapExit = true;
-            resolve(self.spawnOn(b.name, Counter, [1], { ...options, timeout: 1_000 }));
-            await self.receive((message) => message instanceof Down);
-          }),
-        ),
-      );
+  slowExcept(describe, 0, 3).each([{}, { name }, { monitor: true }, { link: true }])(
+    'and the options %j',
+    (options) => {
+      const spawn = () =>
+        run(
+          new Promise((resolve) =>
+            a.spawn(async (self: Self) => {
+              self.trapExit = true;
+              resolve(self.spawnOn(b.name, Counter, [1], { ...options, timeout: 1_000 }));
+              await self.receive((message) => message instanceof Down);
+            }),
+          ),
+        );
 
-    it.each(['late', 'lost'])('a spawn whose reply is %s times out and leaves no orphan', async (how) => {
-      await connect();
-      if (how === 'late') cluster.pause(b.name);
-      else cluster.partitionOneWay([b.name], [a.name]);
-      await expect(spawn()).rejects.toMatchObject({ code: 'CallTimeoutError' });
-      if (how === 'late') cluster.resume(b.name);
-      await cluster.advance(200_000);
-      expect(counters(b)).toEqual([]);
-    });
+      it.each(['late', 'lost'])('a spawn whose reply is %s times out and leaves no orphan', async (how) => {
+        await connect();
+        if (how === 'late') cluster.pause(b.name);
+        else cluster.partitionOneWay([b.name], [a.name]);
+        await expect(spawn()).rejects.toMatchObject({ code: 'CallTimeoutError' });
+        if (how === 'late') cluster.resume(b.name);
+        await cluster.advance(200_000);
+        expect(counters(b)).toEqual([]);
+      });
 
-    it('a process that has started in time outlives the node of its caller, unless it is linked', async () => {
-      await connect();
-      await spawn();
-      await cluster.advance(2_000);
-      cluster.crash(a.name);
-      await cluster.advance(200_000);
-      expect(counters(b)).toHaveLength('link' in options ? 0 : 1);
-    });
-  });
+      it('a process that has started in time outlives the node of its caller, unless it is linked', async () => {
+        await connect();
+        await spawn();
+        await cluster.advance(2_000);
+        cluster.crash(a.name);
+        await cluster.advance(200_000);
+        expect(counters(b)).toHaveLength('link' in options ? 0 : 1);
+      });
+    },
+  );
 
   it('a remote supervisor starts a listed child with its options, and survives bad children', async () => {
     const top = await supervise(b, []);

@@ -12,6 +12,7 @@ import { collector, history, Nodes, once } from '../support/nodes.ts';
 import { Relay } from '../support/relay.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../support/releases/earlier.ts';
 import { runs, SEED } from '../support/seeds.ts';
+import { slowExcept } from '../support/slow.ts';
 import { watchedStreams } from '../support/watched-streams.ts';
 
 const CARD = '4242 4242 4242 4242';
@@ -164,18 +165,19 @@ describe('an attacker between two nodes', () => {
     return { a, b, forwarder, connect, ofA, ofB, bystanderGoesOn };
   }
 
-  it.each<NodeOptions>([{}, { authentication: 'bound' }, { cookie: ['first-cookie', 'second-cookie'] }])(
-    'cannot remove the offers, with the options %j',
-    async (options) => {
-      const { forwarder, connect, ofA, ofB } = await scene(options);
-      forwarder.pass = ({ kind, bytes }, to) => {
-        const offerAt = bytes.indexOf('BM\x04');
-        to.write(onWire({ kind, bytes: offerAt < 0 ? bytes : bytes.subarray(0, offerAt) }));
-      };
-      await expect(connect()).rejects.toThrow(/another Beamish node|not_allowed/);
-      expect([ofA, ofB]).toEqual([[], []]);
-    },
-  );
+  slowExcept(it, 0, 1).each<NodeOptions>([
+    {},
+    { authentication: 'bound' },
+    { cookie: ['first-cookie', 'second-cookie'] },
+  ])('cannot remove the offers, with the options %j', async (options) => {
+    const { forwarder, connect, ofA, ofB } = await scene(options);
+    forwarder.pass = ({ kind, bytes }, to) => {
+      const offerAt = bytes.indexOf('BM\x04');
+      to.write(onWire({ kind, bytes: offerAt < 0 ? bytes : bytes.subarray(0, offerAt) }));
+    };
+    await expect(connect()).rejects.toThrow(/another Beamish node|not_allowed/);
+    expect([ofA, ofB]).toEqual([[], []]);
+  });
 
   it.each(['initiator', 'acceptor'])('cannot add a plain message to the last frame of the %s', async (by) => {
     const { forwarder, connect, ofA, ofB, bystanderGoesOn } = await scene();

@@ -3,6 +3,7 @@ import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vites
 import { Contender, joined, whoOf } from '../support/contenders/contender.ts';
 import { Nodes } from '../support/nodes.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../support/releases/earlier.ts';
+import { slowExcept } from '../support/slow.ts';
 
 describe('beside a node of the last release', needsCommit(LAST_RELEASE), () => {
   let built: EarlierRelease;
@@ -114,14 +115,17 @@ describe('beside a node of the last release', needsCommit(LAST_RELEASE), () => {
     },
   );
 
-  it.each(['a new', 'the old'])('the name and the lock move on when %s node is killed', async (age) => {
-    await start();
-    const [first, next] = age === 'a new' ? [a, old] : [old, a];
-    await leadAndHold(first);
-    await first.kill();
-    // This ends long before `netTickTime`.
-    await expect.poll(() => next.ask('tryLock'), { timeout: 30_000 }).toBe(true);
-    expect([next.name, b.name]).toContain(await onlyLeader([next, b]));
-    expect(await next.ask('register', 'later')).toBe(true);
-  });
+  slowExcept(it, 1).each(['a new', 'the old'])(
+    'the name and the lock move on when %s node is killed',
+    async (age) => {
+      await start();
+      const [first, next] = age === 'a new' ? [a, old] : [old, a];
+      await leadAndHold(first);
+      await first.kill();
+      // This ends long before `netTickTime`.
+      await expect.poll(() => next.ask('tryLock'), { timeout: 30_000 }).toBe(true);
+      expect([next.name, b.name]).toContain(await onlyLeader([next, b]));
+      expect(await next.ask('register', 'later')).toBe(true);
+    },
+  );
 });

@@ -7,6 +7,7 @@ import { actor, at, entity, hosts, memory, type NodeOptions, type Storage, tuple
 import { heap } from '../../src/platform/node/heap.ts';
 import { compiled } from '../support/compiled.ts';
 import { history, Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -34,38 +35,41 @@ async function startSmall(options: NodeOptions) {
   return { node, name: small.name!, counter, events: history(node) };
 }
 
-describe.each(['msgpack', 'etf'] as const)('a node with a small heap and the payload %s', (payload) => {
-  it('refuses a call that cannot fit, and then takes one that needs half of the heap', async () => {
-    const { counter, events } = await startSmall({ payload });
-    await expect(counter.count(objects(1_200_000))).rejects.toThrow(REFUSAL);
-    expect(await counter.count(objects(450_000))).toBe(450_000);
-    expect(events).toEqual([]);
-  });
+slowExcept(describe, 0).each(['msgpack', 'etf'] as const)(
+  'a node with a small heap and the payload %s',
+  (payload) => {
+    it('refuses a call that cannot fit, and then takes one that needs half of the heap', async () => {
+      const { counter, events } = await startSmall({ payload });
+      await expect(counter.count(objects(1_200_000))).rejects.toThrow(REFUSAL);
+      expect(await counter.count(objects(450_000))).toBe(450_000);
+      expect(events).toEqual([]);
+    });
 
-  it('refuses a long list, text, map or object, but takes bytes', { tags: 'slow' }, async () => {
-    const { counter } = await startSmall({ payload });
-    const map = new Map(Array.from({ length: 2_200_000 }, (_, key) => [key, 1]));
-    const record = Object.fromEntries(Array.from({ length: 750_000 }, (_, key) => [`k${key}`, 1]));
-    for (const value of [record, new Array(9_000_000).fill(1), '€'.padEnd(35_000_000), map])
-      await expect(counter.count(value)).rejects.toThrow(REFUSAL);
-    expect(await counter.count(Buffer.alloc(70_000_000, 255))).toBe(70_000_000);
-  });
+    it('refuses a long list, text, map or object, but takes bytes', { tags: 'slow' }, async () => {
+      const { counter } = await startSmall({ payload });
+      const map = new Map(Array.from({ length: 2_200_000 }, (_, key) => [key, 1]));
+      const record = Object.fromEntries(Array.from({ length: 750_000 }, (_, key) => [`k${key}`, 1]));
+      for (const value of [record, new Array(9_000_000).fill(1), '€'.padEnd(35_000_000), map])
+        await expect(counter.count(value)).rejects.toThrow(REFUSAL);
+      expect(await counter.count(Buffer.alloc(70_000_000, 255))).toBe(70_000_000);
+    });
 
-  it('survives such a cast, call of an entity, reply and spawn', { tags: 'slow' }, async () => {
-    const { node, name, counter, events } = await startSmall({ payload });
-    const many = objects(1_200_000);
-    node.spawn(
-      actor('source', () => ({ get: () => many })),
-      [],
-      { name: 'source' },
-    );
-    node.cast(at(name, 'counter'), 'count', many);
-    await expect(node.client(Tally('k'), PATIENT).count(many)).rejects.toThrow(REFUSAL);
-    expect(await counter.fetch(node.name)).toMatch(REFUSAL);
-    await expect(node.spawnOn(name, Counter, [many] as never)).rejects.toThrow(/--max-old-space-size/);
-    expect(events).toEqual([]);
-  });
-});
+    it('survives such a cast, call of an entity, reply and spawn', { tags: 'slow' }, async () => {
+      const { node, name, counter, events } = await startSmall({ payload });
+      const many = objects(1_200_000);
+      node.spawn(
+        actor('source', () => ({ get: () => many })),
+        [],
+        { name: 'source' },
+      );
+      node.cast(at(name, 'counter'), 'count', many);
+      await expect(node.client(Tally('k'), PATIENT).count(many)).rejects.toThrow(REFUSAL);
+      expect(await counter.fetch(node.name)).toMatch(REFUSAL);
+      await expect(node.spawnOn(name, Counter, [many] as never)).rejects.toThrow(/--max-old-space-size/);
+      expect(events).toEqual([]);
+    });
+  },
+);
 
 describe.each(['msgpack', 'etf'] as const)(
   'a node whose heap seems full, with the payload %s,',

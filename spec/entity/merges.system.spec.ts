@@ -3,6 +3,7 @@ import { beforeEach, expect, it, onTestFinished } from 'vitest';
 import { copies, type EntityOptions, type EntitySelf, entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { variants } from '../support/seeds.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const KEYS = Array.from({ length: 10 }, (_, i) => `k${i}`);
@@ -54,7 +55,7 @@ async function savedInBothParts(options: EntityOptions) {
 }
 
 /** Both parts of a split have saved their own list. Methods still run when the parts connect again, and meanwhile keys move. */
-it.each(
+slowExcept(it, 0).each(
   variants(
     STORAGES.slice(0, 2).flatMap(([storage, options]) =>
       [A, B, 'both'].map((where) => [storage, where, options] as const),

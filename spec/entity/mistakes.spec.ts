@@ -12,6 +12,7 @@ import {
   startNode,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 
 let cluster: SimCluster;
 beforeEach(() => {
@@ -34,7 +35,7 @@ const listWith = (merge: (mine: string[], theirs: string[]) => string[]) =>
   );
 
 describe('the option merge', () => {
-  it.each([
+  slowExcept(it, 0).each([
     ['returns nothing', (mine: string[], theirs: string[]) => void mine.push(...theirs), 'returned nothing'],
     ['is asynchronous', async (mine: string[]) => mine, 'returned a promise, and not a state'],
     [

@@ -12,6 +12,7 @@ import {
   statechart,
 } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const MINUTE = 60_000;
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -120,7 +121,7 @@ async function keyOn(node: Node, Order: Order, wanted: string): Promise<string> 
 }
 
 describe('a statechart as an entity', () => {
-  it.each([
+  slowExcept(it, 1).each([
     ['without storage', undefined],
     ['with storage', memory()],
   ])('moves with its context, its children and the rest of its delays, %s', async (_, storage) => {

@@ -8,6 +8,7 @@ import { genDigest, isOurs, ourChallenge } from '../../src/wire/handshake/digest
 import * as m from '../../src/wire/handshake/messages.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { RawListener, RawPeer } from '../support/raw-peer.ts';
+import { slowExcept } from '../support/slow.ts';
 import { Lab } from './lab.ts';
 
 describeBeam('an Erlang node', () => {
@@ -61,7 +62,7 @@ describeBeam('an Erlang node', () => {
   }
 
   // The order of the names decides which of two connections stays.
-  it.each([
+  slowExcept(it, 0, 3, 6).each([
     ['its challenge looks like ours, and the Beamish node has the smaller name', 'a1', 1, {}, []],
     ['its challenge looks like ours, and the Beamish node has the greater name', 'z2', 1, {}, []],
     ['the challenges for two probes look like ours too', 'a3', 3, {}, []],

@@ -5,6 +5,7 @@ import { transformSync } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import plugin from '../../src/lint/index.ts';
 import { filesIn } from '../support/guides.ts';
+import { slowExcept } from '../support/slow.ts';
 import { ROOT } from '../support/suites.ts';
 import { eslint, inBody, inSetup, oxlint, type Program, rulesOf } from './linters.ts';
 
@@ -50,7 +51,7 @@ const examples = filesIn(ROOT, 'examples', '').flatMap((name) => {
   return language && !name.includes('.next') ? [{ name, language, code: read(name) } as Program] : [];
 });
 
-describe.each([
+slowExcept(describe, 1).each([
   ['ESLint', eslint],
   ['oxlint', oxlint],
 ] as const)('%s', (_name, lint) => {

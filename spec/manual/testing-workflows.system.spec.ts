@@ -25,7 +25,7 @@ function scenario() {
   };
 }
 
-it('`deploy` finds a renamed step, and accepts a release that keeps the name', async () => {
+it('`deploy` finds a renamed step, and accepts a release that keeps the name', { tags: 'slow' }, async () => {
   const deploying = (name: string) =>
     explore(() => {
       const { expenseWith, Expense, client, check } = scenario();

@@ -14,6 +14,7 @@ import { runtimeOf } from '../../src/node.ts';
 import { activeContext } from '../../src/platform/call-context.ts';
 import { compiled } from '../support/compiled.ts';
 import { Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 
 let nodes: Nodes;
 let request: AsyncLocalStorage<unknown>;
@@ -328,7 +329,7 @@ describe('a queue in aroundCall', () => {
     expect(await send([ada, ben, undefined])).toEqual([{ ...ada, ...more }, refusal, refusal]);
   });
 
-  it.each([
+  slowExcept(it, 0).each([
     'async ({ args }, next) => { await null; return queue(args[0], next); }',
     '({ args }, next) => Promise.resolve().then(() => queue(args[0], next))',
   ])('gives the first calls of a program no context of another, with %s', (aroundCall) => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { actor, at, CallTimeoutError, entity, hosts, ReplyError, withContext } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -53,7 +54,7 @@ async function world(cluster: SimCluster, kind: string, from: string, mailbox?: 
   return { a, node, to, ran, call, offer };
 }
 
-describe.each(PLACES)('%s, called from %s,', (kind, from) => {
+slowExcept(describe, 0, 3).each(PLACES)('%s, called from %s,', (kind, from) => {
   it('answers at its capacity under overload, and refuses the other calls before they run', async () => {
     await using cluster = new SimCluster({ seed: 1, record: false });
     const { offer, ran } = await world(cluster, kind, from);

@@ -10,6 +10,7 @@ import { atom } from '../../src/term/atom.ts';
 import { inspectTerm } from '../../src/term/print.ts';
 import { type Tuple, tuple } from '../../src/term/tuple.ts';
 import { Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 
 function oddError(properties: PropertyDescriptorMap): Error {
   return Object.defineProperties(new Error('odd'), properties);
@@ -105,69 +106,68 @@ beforeEach(async () => {
 });
 afterEach(() => nodes.close());
 
-describe.each(THROWN.map(([what, make, says], i) => ({ what, make, says, i })))(
-  '$what',
-  ({ make, says, i }) => {
-    it('becomes an exit reason whose text is well-formed', () => {
-      const text = describeReason(reasonOf(make()));
-      expect(text.isWellFormed()).toBe(true);
-      expect(describeReason(make()).isWellFormed()).toBe(true);
-    });
+slowExcept(describe, 0, 2, 4, 6, 8, 10).each(
+  THROWN.map(([what, make, says], i) => ({ what, make, says, i })),
+)('$what', ({ make, says, i }) => {
+  it('becomes an exit reason whose text is well-formed', () => {
+    const text = describeReason(reasonOf(make()));
+    expect(text.isWellFormed()).toBe(true);
+    expect(describeReason(make()).isWellFormed()).toBe(true);
+  });
 
-    it.each(['here', 'msgpack', 'etf'] as const)(
-      'ends only the actor that throws it, and monitors and callers get the reason: %s',
-      async (where) => {
-        const away = where === 'here' ? home : await nodes.start({ payload: where });
-        if (away !== home) await away.connect(home.name);
-        for (const method of ['now', 'later', 'exits', 'exitsWith', 'ends'] as const) {
-          const pid = home.spawn(Thrower);
-          const down = watched(away, pid);
-          await expect(away.call(pid, 'well')).resolves.toBe('well');
-          const failure = await away.call(pid, method, i).catch((error: unknown) => error);
-          expect(failure).toMatchObject({ code: 'ExitError' });
-          const { reason } = await down;
-          if (method === 'now' || method === 'later') expect(describeReason(reason)).toMatch(says);
-          expect(home.isAlive(pid)).toBe(false);
-        }
-        const survivor = home.spawn(Thrower);
-        await expect(away.call(survivor, 'well')).resolves.toBe('well');
-        expect(home.nodes()).toEqual(away === home ? [] : [away.name]);
-      },
-    );
-
-    it.each(['msgpack', 'etf'] as const)(
-      'does not end an actor that returns it as an answer or as its state: %s',
-      async (payload) => {
-        const away = await nodes.start({ payload });
-        await away.connect(home.name);
+  it.each(['here', 'msgpack', 'etf'] as const)(
+    'ends only the actor that throws it, and monitors and callers get the reason: %s',
+    async (where) => {
+      const away = where === 'here' ? home : await nodes.start({ payload: where });
+      if (away !== home) await away.connect(home.name);
+      for (const method of ['now', 'later', 'exits', 'exitsWith', 'ends'] as const) {
         const pid = home.spawn(Thrower);
-        // The caller gets the value, or an encode_error if the value cannot be encoded. If the answer is a revoked proxy, the actor
-        // crashes, because the node cannot check whether the proxy is a promise.
-        if (make !== revoked)
-          await away.call(pid, 'answers', i).catch((error: unknown) => {
-            expect(error).toMatchObject({ code: 'ExitError' });
-          });
-        for (const how of ['value', 'throw', 'exit'] as const) {
-          await away.call(pid, 'shows', i, how);
-          const answer = await stateOf(away, pid);
-          if (how !== 'value') expect(inspectTerm(answer)).toMatch(/^\{error,\{callback_failed,/);
-          await expect(away.call(pid, 'well')).resolves.toBe('well');
-        }
-      },
-    );
+        const down = watched(away, pid);
+        await expect(away.call(pid, 'well')).resolves.toBe('well');
+        const failure = await away.call(pid, method, i).catch((error: unknown) => error);
+        expect(failure).toMatchObject({ code: 'ExitError' });
+        const { reason } = await down;
+        if (method === 'now' || method === 'later') expect(describeReason(reason)).toMatch(says);
+        expect(home.isAlive(pid)).toBe(false);
+      }
+      const survivor = home.spawn(Thrower);
+      await expect(away.call(survivor, 'well')).resolves.toBe('well');
+      expect(home.nodes()).toEqual(away === home ? [] : [away.name]);
+    },
+  );
 
-    it('ends an actor that throws it in its setup or in onStop', async () => {
-      const young = home.spawn(Thrower, [i]);
-      expect((await watched(home, young)).pid).toBe(young);
-      stopsWith = i;
-      const old = home.spawn(Thrower);
-      const down = watched(home, old);
-      home.exit(old, 'shutdown');
-      await down;
-      expect(home.isAlive(old)).toBe(false);
-    });
-  },
-);
+  it.each(['msgpack', 'etf'] as const)(
+    'does not end an actor that returns it as an answer or as its state: %s',
+    async (payload) => {
+      const away = await nodes.start({ payload });
+      await away.connect(home.name);
+      const pid = home.spawn(Thrower);
+      // The caller gets the value, or an encode_error if the value cannot be encoded. If the answer is a revoked proxy, the actor
+      // crashes, because the node cannot check whether the proxy is a promise.
+      if (make !== revoked)
+        await away.call(pid, 'answers', i).catch((error: unknown) => {
+          expect(error).toMatchObject({ code: 'ExitError' });
+        });
+      for (const how of ['value', 'throw', 'exit'] as const) {
+        await away.call(pid, 'shows', i, how);
+        const answer = await stateOf(away, pid);
+        if (how !== 'value') expect(inspectTerm(answer)).toMatch(/^\{error,\{callback_failed,/);
+        await expect(away.call(pid, 'well')).resolves.toBe('well');
+      }
+    },
+  );
+
+  it('ends an actor that throws it in its setup or in onStop', async () => {
+    const young = home.spawn(Thrower, [i]);
+    expect((await watched(home, young)).pid).toBe(young);
+    stopsWith = i;
+    const old = home.spawn(Thrower);
+    const down = watched(home, old);
+    home.exit(old, 'shutdown');
+    await down;
+    expect(home.isAlive(old)).toBe(false);
+  });
+});
 
 function watched(node: Node, pid: AnyPid, order?: string): Promise<Down> {
   return new Promise((resolve) => {

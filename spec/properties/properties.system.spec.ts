@@ -88,8 +88,13 @@ function seedsOf(name: string): number[] {
 
 /** Properties that `.ci/run` leaves to `--all`, to keep its time limit. */
 const SLOW = [
+  'arbitratedReadsAreFresh',
   'costsAreBounded',
+  'denseEntities',
+  'denseNames',
   'deploysRepeatNothing',
+  'localBankBalances',
+  'plannedMovesKeepNewKeys',
   'portMapperOutagesEnd',
   'restartsKeepStates',
   'splitEntitiesMerge',

@@ -310,14 +310,17 @@ describe('a value arrives equal or is refused, by one table on each path', {
   );
   it(
     'with files()',
+    { tags: 'slow' },
     on(() => at(folder(), files)),
   );
   it(
     'with sqlite()',
+    { tags: 'slow' },
     on(() => at(join(folder(), 'states.db'), sqlite)),
   );
   it(
     'with copies()',
+    { tags: 'slow' },
     on(() => ({ open: () => copies(2) }), true),
   );
 

@@ -24,6 +24,7 @@ import {
 } from '../../src/testing/index.ts';
 import { ArbiterDatabase } from '../entity/placement/arbiter-database.ts';
 import { isDeep } from '../support/seeds.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
@@ -68,7 +69,7 @@ function reminders(idleTimeout = MINUTE) {
 }
 
 describe('idle time', () => {
-  it.each(['memory', 'copies', 'an arbiter'])(
+  slowExcept(it, 0).each(['memory', 'copies', 'an arbiter'])(
     'three hosts with %s wait for 30 days, and nothing happens but the alarms',
     async (kind) => {
       const { cluster, warnings, start } = simulate();

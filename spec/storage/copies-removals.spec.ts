@@ -6,6 +6,7 @@ import { inspectionOf } from '../../src/storage/abilities.ts';
 import type { Copy } from '../../src/storage/copies/copy.ts';
 import { holderOf } from '../../src/storage/copies/keeper.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 import { copyKeepers } from './storage-backends.ts';
 import { wholeValue } from './whole-value.ts';
 
@@ -32,14 +33,17 @@ describe('removed keys', () => {
     cluster.run(Promise.all(KEYS.map((key) => cluster.node(A).client(Cart(key), { retry })[method]())));
   const listed = async () => [...(await cluster.run(cluster.node(A).entityKeys(Cart)))];
 
-  it.each([false, true])('stay removed when a host returns from a partition (retry: %s)', async (retry) => {
-    cluster.partition([A, B], [C]);
-    await cluster.advance(20_000);
-    await all('remove', retry);
-    cluster.heal();
-    await cluster.advance(8_000);
-    expect(await listed()).toEqual([]);
-  });
+  slowExcept(it, 0).each([false, true])(
+    'stay removed when a host returns from a partition (retry: %s)',
+    async (retry) => {
+      cluster.partition([A, B], [C]);
+      await cluster.advance(20_000);
+      await all('remove', retry);
+      cluster.heal();
+      await cluster.advance(8_000);
+      expect(await listed()).toEqual([]);
+    },
+  );
 
   it('stay removed when the removal is forgotten, if a host was paused', { tags: 'slow' }, async () => {
     await cluster.advance(12_000);

@@ -11,6 +11,7 @@ import { writeBackup } from '../../src/storage/backup/index.ts';
 import { DATA_TABLES, load } from '../../src/storage/sqlite/file.ts';
 import { COPY, TRASH } from '../../src/storage/sqlite/rewrite-names.ts';
 import { Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const DAY_MS = 86_400_000;
 
@@ -54,7 +55,7 @@ async function sweep(storage: Storage, days: number, between?: () => unknown): P
 }
 
 describe('the rewrite of tables in SQLite', () => {
-  it.each([
+  slowExcept(it, 0).each([
     ['while the node runs', (storage: Storage) => sweep(storage, 1)],
     ['at a stop', (storage: Storage) => abilitiesOf(storage).sweeper!.finish!()],
   ])("erases stray copies in a large database with the app's tables, %s", async (_, erase) => {
@@ -89,70 +90,73 @@ describe('the rewrite of tables in SQLite', () => {
     expect(rowsOf(file, 'SELECT * FROM notes')).toHaveLength(1_501);
   });
 
-  it.each([1, 2, 3])('keeps each write of another program between its steps: seed %i', async (seed) => {
-    const { file, storage } = newStorage();
-    const Customer = entity('customer', { state: { city: '' }, index: ['city'] }, (self) => {
-      const [notes, visits] = [self.table<string, string>('notes'), self.feed<string>('visits')];
-      return {
-        set: (city: string) => {
-          self.state.city = city;
-          notes.set('city', city);
-          visits.push(city);
-        },
-      };
-    });
-    const nodes = await Nodes.open();
-    const node = await nodes.start({ entities: [Customer], storage });
-    await node.client(Customer('ada')).set('Oslo');
-    await nodes.close();
-
-    let state = seed;
-    const next = (below: number) => {
-      state = (state * 48_271) % 0x7fffffff;
-      return state % below;
-    };
-    const change = (): string => {
-      const [key, n] = [`'note/${next(1_500)}'`, next(1_000)];
-      return [
-        `INSERT INTO entities (key, state, shard) VALUES (${key}, x'01', 1) ON CONFLICT DO UPDATE SET state = '${n}'`,
-        `INSERT OR IGNORE INTO entities (key, state, shard, alarm) VALUES (${key}, x'02', 1, ${n})`,
-        `UPDATE entities SET terms = '["${n}","a"]', places = '["${n}"]', signature = 's' WHERE key = ${key}`,
-        `DELETE FROM entities WHERE key = ${key} AND ${n} < 300`,
-        `INSERT OR REPLACE INTO entity_receipts VALUES (${key}, '${n % 2}', 1e15 + ${n}, x'03')`,
-        `DELETE FROM entity_receipts WHERE key = ${key}`,
-        `INSERT OR REPLACE INTO entity_events VALUES (${key}, 0, ${n % 3}, '${n}')`,
-        `DELETE FROM entity_events WHERE key = ${key} AND number < 2`,
-        `INSERT OR REPLACE INTO entity_rows VALUES (1, CAST(${key} AS BLOB), '${n}')`,
-      ][next(9)]!;
-    };
-    const model = `${file}.model`;
-    using(file, (database) => database.exec(`VACUUM INTO '${model}'`));
-    const write = (count: number): void => {
-      const sql = `BEGIN; ${Array.from({ length: count }, change).join(';')}; COMMIT`;
-      for (const one of [file, model]) using(one, (database) => database.exec(sql));
-    };
-    const contentOf = (one: string) =>
-      DATA_TABLES.map((table) =>
-        rowsOf(one, `SELECT * FROM ${table} ORDER BY 1, 2, 3`.replace(/(places.*), 3/, '$1')),
-      );
-    const namesOf = () =>
-      rowsOf(file, "SELECT replace(name, '_2', '') AS name, tbl_name FROM sqlite_master ORDER BY 1");
-    write(15_000);
-    await sweep(storage, 0);
-    const names = namesOf();
-    let copies = 0;
-    for (const day of [1, 2]) {
-      await sweep(storage, day, async () => {
-        if (has(file, COPY)) copies += 1;
-        write(300);
-        if (next(4) === 0) await storage.close!();
+  slowExcept(it, 0).each([1, 2, 3])(
+    'keeps each write of another program between its steps: seed %i',
+    async (seed) => {
+      const { file, storage } = newStorage();
+      const Customer = entity('customer', { state: { city: '' }, index: ['city'] }, (self) => {
+        const [notes, visits] = [self.table<string, string>('notes'), self.feed<string>('visits')];
+        return {
+          set: (city: string) => {
+            self.state.city = city;
+            notes.set('city', city);
+            visits.push(city);
+          },
+        };
       });
-      expect(contentOf(file)).toEqual(contentOf(model));
-      expect(namesOf()).toEqual(names);
-    }
-    expect(copies).toBeGreaterThan(3 * DATA_TABLES.length);
-    expect(rowsOf(file, 'PRAGMA integrity_check')).toEqual([{ integrity_check: 'ok' }]);
-  });
+      const nodes = await Nodes.open();
+      const node = await nodes.start({ entities: [Customer], storage });
+      await node.client(Customer('ada')).set('Oslo');
+      await nodes.close();
+
+      let state = seed;
+      const next = (below: number) => {
+        state = (state * 48_271) % 0x7fffffff;
+        return state % below;
+      };
+      const change = (): string => {
+        const [key, n] = [`'note/${next(1_500)}'`, next(1_000)];
+        return [
+          `INSERT INTO entities (key, state, shard) VALUES (${key}, x'01', 1) ON CONFLICT DO UPDATE SET state = '${n}'`,
+          `INSERT OR IGNORE INTO entities (key, state, shard, alarm) VALUES (${key}, x'02', 1, ${n})`,
+          `UPDATE entities SET terms = '["${n}","a"]', places = '["${n}"]', signature = 's' WHERE key = ${key}`,
+          `DELETE FROM entities WHERE key = ${key} AND ${n} < 300`,
+          `INSERT OR REPLACE INTO entity_receipts VALUES (${key}, '${n % 2}', 1e15 + ${n}, x'03')`,
+          `DELETE FROM entity_receipts WHERE key = ${key}`,
+          `INSERT OR REPLACE INTO entity_events VALUES (${key}, 0, ${n % 3}, '${n}')`,
+          `DELETE FROM entity_events WHERE key = ${key} AND number < 2`,
+          `INSERT OR REPLACE INTO entity_rows VALUES (1, CAST(${key} AS BLOB), '${n}')`,
+        ][next(9)]!;
+      };
+      const model = `${file}.model`;
+      using(file, (database) => database.exec(`VACUUM INTO '${model}'`));
+      const write = (count: number): void => {
+        const sql = `BEGIN; ${Array.from({ length: count }, change).join(';')}; COMMIT`;
+        for (const one of [file, model]) using(one, (database) => database.exec(sql));
+      };
+      const contentOf = (one: string) =>
+        DATA_TABLES.map((table) =>
+          rowsOf(one, `SELECT * FROM ${table} ORDER BY 1, 2, 3`.replace(/(places.*), 3/, '$1')),
+        );
+      const namesOf = () =>
+        rowsOf(file, "SELECT replace(name, '_2', '') AS name, tbl_name FROM sqlite_master ORDER BY 1");
+      write(15_000);
+      await sweep(storage, 0);
+      const names = namesOf();
+      let copies = 0;
+      for (const day of [1, 2]) {
+        await sweep(storage, day, async () => {
+          if (has(file, COPY)) copies += 1;
+          write(300);
+          if (next(4) === 0) await storage.close!();
+        });
+        expect(contentOf(file)).toEqual(contentOf(model));
+        expect(namesOf()).toEqual(names);
+      }
+      expect(copies).toBeGreaterThan(3 * DATA_TABLES.length);
+      expect(rowsOf(file, 'PRAGMA integrity_check')).toEqual([{ integrity_check: 'ok' }]);
+    },
+  );
 
   it('goes on after a restart, and then waits for a day', async () => {
     const { file, storage } = newStorage();

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, copies, type EntitySelf, entity, type Node } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { overSeeds, seedsFor } from '../support/seeds.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const storage = copies(2);
 const Account = entity(
@@ -188,7 +189,7 @@ describe('a state with two copies', () => {
     },
   );
 
-  it.each([A, B])(
+  slowExcept(it, 0).each([A, B])(
     'is not saved by a process that was paused on %s while other nodes took over its key',
     async (name) => {
       await start(A, B, C);

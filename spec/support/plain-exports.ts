@@ -25,6 +25,8 @@ for (const _ in Object.create(__vite_ssr_exports__));`;
 export const plainExports: Plugin = {
   name: 'plain-exports',
   enforce: 'post',
+  // Vitest keeps transformed modules between runs, and `REPLACE` has names from other files.
+  configureVitest: ({ defineCacheKeyGenerator }) => defineCacheKeyGenerator(() => REPLACE),
   transform: (code, file) =>
     file.startsWith(SOURCE) && file.endsWith('.ts') ? { code: code + REPLACE, map: null } : undefined,
 };

@@ -2,9 +2,10 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { checkConvergence, type FaultPlan, faultPlan } from '../../src/testing/index.ts';
 import { runs, SEED } from '../support/seeds.ts';
+import { slowExcept } from '../support/slow.ts';
 import { APPS } from './planted-faults.ts';
 
-describe.each(Object.entries(APPS))('an app with %s', (_name, app) => {
+slowExcept(describe, 2, 3).each(Object.entries(APPS))('an app with %s', (_name, app) => {
   const property = (isCorrect: boolean) =>
     fc.property(faultPlan(), (plan) => checkConvergence(plan, app(plan, isCorrect)));
 

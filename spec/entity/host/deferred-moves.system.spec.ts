@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { isDeep } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -68,7 +69,7 @@ describe.each([
   ['onSave', 'timer'],
   ['onSave', 'alarm'],
 ])('with %s, a reply by a %s', (kind, how) => {
-  it.each([0, 3_000])('outlasts a drain, if it is deferred after %i ms', async (beforeMs) => {
+  slowExcept(it, 1).each([0, 3_000])('outlasts a drain, if it is deferred after %i ms', async (beforeMs) => {
     using lab = await start(JOBS[kind], [A, B]);
     const answers = lab.runAll(how, beforeMs);
     await lab.cluster.advance(100);
@@ -91,7 +92,7 @@ describe.each([
   });
 });
 
-describe.each(['state', 'onSave'])('with %s, a reply that needs another call', (kind) => {
+slowExcept(describe, 0).each(['state', 'onSave'])('with %s, a reply that needs another call', (kind) => {
   it.each([C, A])('gets that call from %s during a drain', async (from) => {
     using lab = await start(JOBS[kind], [A, B]);
     const answers = lab.runAll('call');

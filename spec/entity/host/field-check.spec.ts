@@ -3,6 +3,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { copies, entity, hosts, memory, type Storage, singleton, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 let cluster: SimCluster;
 let starts = 0;
@@ -53,7 +54,7 @@ function watched(inner = jsonStorage()) {
 
 const pass = (ms: number) => cluster.run(new Promise<void>((go) => void cluster.clock.setTimeout(go, ms)));
 
-describe.each([
+slowExcept(describe, 0).each([
   ['memory()', memory],
   ['a custom backend', jsonStorage],
 ])('with %s', (_, make) => {

@@ -9,7 +9,7 @@ describe('a rolling upgrade fails no call and repeats no effect', {
   ...needsCommit(LAST_RELEASE),
   timeout: 300_000,
 }, () => {
-  it('in the database of local()', async () => {
+  it('in the database of local()', { tags: 'slow' }, async () => {
     let data = '';
     await expectRoll({
       leader: 'old',

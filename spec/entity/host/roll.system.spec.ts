@@ -15,7 +15,9 @@ describe('a rolling upgrade fails no call and repeats no effect', {
     await expectRoll({ leader: 'old', placeIn: () => ['postgres', server.url] });
   });
 
-  it('in local()', () => expectRoll({ leader: 'new', placeIn: (folder) => ['local', folder] }));
+  it('in local()', { tags: 'slow' }, () =>
+    expectRoll({ leader: 'new', placeIn: (folder) => ['local', folder] }),
+  );
 
   it('in copies()', { tags: 'slow' }, () => expectRoll({ leader: 'old', placeIn: () => ['copies'] }));
 });

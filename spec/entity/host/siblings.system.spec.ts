@@ -24,6 +24,7 @@ import { compiled } from '../../support/compiled.ts';
 import { needsNamespaces, UNSHARE } from '../../support/namespaces.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { Program } from '../../support/program.ts';
+import { slowExcept, slowIf } from '../../support/slow.ts';
 
 let nodes: Nodes;
 let root: string;
@@ -87,7 +88,7 @@ const BACKENDS = [
 ];
 
 for (const { name, make } of BACKENDS)
-  describe(`hosts of one ${name}`, () => {
+  describe(`hosts of one ${name}`, slowIf(name === 'sqlite()'), () => {
     it("see each other's writes, and leave no list behind", async () => {
       const first = await start({ storage: make() });
       await till(first).add();
@@ -168,7 +169,7 @@ async function freeze(pid: number): Promise<void> {
 
 describe('a newcomer', () => {
   // The smallest name coordinates.
-  it.each(['a', 'z'])('named %s takes keys only from a host that leaves', async (name) => {
+  slowExcept(it, 0).each(['a', 'z'])('named %s takes keys only from a host that leaves', async (name) => {
     const server = await start({ name: nodes.name('m') });
     const script = await start({ name: nodes.name(name) });
     await nodes.logged(/^joined process/);
@@ -236,7 +237,7 @@ describe('a newcomer', () => {
 
 describe('a host of local() that cannot join', () => {
   const twin = { name: 'shop@127.0.0.1' };
-  it.each([
+  slowExcept(it, 0).each([
     ['cookie', {}, OTHER_COOKIE],
     ['same name', twin, twin],
     ['option listen', { listen: false, hidden: false }, {}],

@@ -14,6 +14,7 @@ import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { seedsFor } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { expectApart, hasStopped, type World } from './two-storages.ts';
 
 let nodes: Nodes;
@@ -88,7 +89,7 @@ it('a caller accepts the next host of a folder that each release reaches by its 
   }
 });
 
-it.each(['stopOnSignals', 'beamish start'])(
+slowExcept(it, 0).each(['stopOnSignals', 'beamish start'])(
   'a node that stops for its folder exits with 1: %s',
   async (how) => {
     const first = await nodes.start({ entities: [Account], storage: local(join(root, 'one')) });
@@ -142,7 +143,7 @@ describe.each(seedsFor(3))('production stays apart from a copy, with seed %i', {
 });
 
 describe('three hosts that start at once on PostgreSQL share the keys', needs('PostgreSQL'), () => {
-  it.each(['up', 'down'])('if the database is %s at their start', async (state) => {
+  slowExcept(it, 0).each(['up', 'down'])('if the database is %s at their start', async (state) => {
     const server = await newServer();
     if (state === 'down') await server.stop();
     const hosts = await Promise.all(

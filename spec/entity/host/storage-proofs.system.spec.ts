@@ -4,6 +4,7 @@ import { copies, entity, hosts, memory, type Node, type Storage, states } from '
 import { SimCluster } from '../../../src/testing/index.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
 import { seedsFor } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { outcome } from '../controlled.ts';
 import { expectApart, hasStopped } from './two-storages.ts';
 
@@ -236,7 +237,7 @@ describe('an open proof', () => {
   });
 });
 
-describe.each(['fails', 'hangs'] as const)('while a storage %s', (how) => {
+slowExcept(describe, 0).each(['fails', 'hangs'] as const)('while a storage %s', (how) => {
   const mixed = (name: string, storage: Storage, peers: string[]) =>
     start(name, undefined, peers, { entities: [Stock.with({ storage }), Room, Cache] });
   const brokenDisk = (inner: Storage) =>
@@ -588,33 +589,36 @@ describe('hosts of one storage', () => {
   });
 });
 
-describe.each([memory, jsonStorage])('production stays apart from a copy in random orders: %o', (create) => {
-  it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645, 517_746_712, 517_746_686]))(
-    'seed %i',
-    async (seed) => {
-      await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
-      // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
-      const lasting = (): Storage => ({
-        ...(Object.fromEntries(Object.entries(create())) as Storage),
-        place: '/data',
-      });
-      const storage = lasting();
-      const world = {
-        start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
-        run: <T>(promise: Promise<T>) => sim.run(promise),
-        pause: (ms: number) => sim.advance(ms),
-        production: () => storage,
-        copy: async () => {
-          const copy = lasting();
-          const accounts = (await storage.keys('account')).map((one) => `account/${one}`);
-          for (const key of [...accounts, 'beamish.place.beamish.stamps']) {
-            const [{ state }, { token }] = [await storage.open(key), await copy.open(key)];
-            if (state !== undefined) await copy.save(key, state, token, { shard: 0, alarm: undefined });
-          }
-          return () => copy;
-        },
-      };
-      await expectApart(world, seed);
-    },
-  );
-});
+slowExcept(describe, 0).each([memory, jsonStorage])(
+  'production stays apart from a copy in random orders: %o',
+  (create) => {
+    it.each(seedsFor(80, [7_113, 7_184, 7_150, 517_746_645, 517_746_712, 517_746_686]))(
+      'seed %i',
+      async (seed) => {
+        await using sim = new SimCluster({ seed, latencyMs: [1, 20] });
+        // Without its abilities, `memory()` stands for a storage that outlasts its hosts.
+        const lasting = (): Storage => ({
+          ...(Object.fromEntries(Object.entries(create())) as Storage),
+          place: '/data',
+        });
+        const storage = lasting();
+        const world = {
+          start: (name: string, options: object) => sim.start(full(name), { ...options, discovery: {} }),
+          run: <T>(promise: Promise<T>) => sim.run(promise),
+          pause: (ms: number) => sim.advance(ms),
+          production: () => storage,
+          copy: async () => {
+            const copy = lasting();
+            const accounts = (await storage.keys('account')).map((one) => `account/${one}`);
+            for (const key of [...accounts, 'beamish.place.beamish.stamps']) {
+              const [{ state }, { token }] = [await storage.open(key), await copy.open(key)];
+              if (state !== undefined) await copy.save(key, state, token, { shard: 0, alarm: undefined });
+            }
+            return () => copy;
+          },
+        };
+        await expectApart(world, seed);
+      },
+    );
+  },
+);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type EntityOptions, type EntitySelf, entity, hosts, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
 
@@ -42,7 +43,7 @@ async function world(cluster: SimCluster, options: EntityOptions = { storage: me
   return { Order, node, order, mail, rings };
 }
 
-describe.each([
+slowExcept(describe, 0, 2).each([
   ['with a storage', () => ({ storage: memory() })],
   ['with a storage and idle stops', () => ({ storage: memory(), idleTimeout: 500 })],
   ['without a storage', () => ({})],

@@ -2,13 +2,14 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, OptionsError } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { controlled } from '../controlled.ts';
 
 const MINUTE = 60_000;
 const NODE = 'a@a.sim';
 type Time = Parameters<EntitySelf['alarm']>[0];
 
-describe.each(['state', 'onSave'])('in an entity with %s', (kind) => {
+slowExcept(describe, 0).each(['state', 'onSave'])('in an entity with %s', (kind) => {
   async function start(...inSetup: Time[]) {
     const [cluster, disk] = [new SimCluster({ seed: 1 }), controlled()];
     const beganMs = cluster.clock.wallMs();

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { copies, type EntitySelf, entity, memory, startNode, statechart } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const MINUTE = 60_000;
@@ -271,7 +272,7 @@ describe('an alarm that was postponed', () => {
     expect(rung).toEqual(['alarm']);
   });
 
-  it.each([
+  slowExcept(it, 2).each([
     ['no storage', () => ({})],
     ['copies()', () => ({ storage: copies(2) })],
     ['a shared storage', () => ({ storage: memory() })],

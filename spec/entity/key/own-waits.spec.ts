@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, memory, type Storage } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
 type Code = (room: Any) => unknown;
@@ -186,7 +187,7 @@ it('with state, a method may wait for an event that its own timer commits', asyn
   expect(await lab.call('next')).toBe('tick');
 });
 
-describe.each(KINDS)('with %s', (kind) => {
+slowExcept(describe, 0, 1).each(KINDS)('with %s', (kind) => {
   it('a method gets the error however it awaits the read', async () => {
     using lab = await start(kind, ({ feed }) => ({
       helper: () => collect(feed.since()),

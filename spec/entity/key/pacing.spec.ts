@@ -12,6 +12,7 @@ import {
   type Storage,
 } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
 const KEYS = Array.from({ length: 400 }, (_, at) => `k${at}`);
@@ -57,7 +58,7 @@ async function world(cluster: SimCluster, options: EntityOptions, handlerMs = 0)
 }
 
 describe('work that nobody waits for has few calls at the storage', () => {
-  it.each([
+  slowExcept(it, 0).each([
     ['keys without a process', { idleTimeout: 1_000 }, 0],
     ['running keys', {}, 0],
     ['handlers that take a second and then save', {}, 1_000],

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, hosts, limiter, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
 const NAMES = ['jobs@a.sim', 'limits@b.sim'];
@@ -43,16 +44,19 @@ it('steps take turns in order, and their wait uses no attempt', async () => {
   expect([w.seen.most, w.seen.order, await w.statuses()]).toEqual([3, w.keys, new Set(['done'])]);
 });
 
-it.each(['pause', 'crash'] as const)('no window has too many starts, also after a %s', async (fault) => {
-  await using w = await world({ rate: { count: 5, per: 1_000 } });
-  await w.cluster.advance(1_000);
-  const name = NAMES[fault === 'pause' ? 0 : 1]!;
-  w.cluster[fault](name);
-  await w.cluster.advance(4_000);
-  await (fault === 'pause' ? w.cluster.resume(name) : w.cluster.restart(name));
-  await w.cluster.advance(60_000);
-  expect([mostWithin(w.seen.starts, 1_000), await w.statuses()]).toEqual([5, new Set(['done'])]);
-});
+slowExcept(it, 1).each(['pause', 'crash'] as const)(
+  'no window has too many starts, also after a %s',
+  async (fault) => {
+    await using w = await world({ rate: { count: 5, per: 1_000 } });
+    await w.cluster.advance(1_000);
+    const name = NAMES[fault === 'pause' ? 0 : 1]!;
+    w.cluster[fault](name);
+    await w.cluster.advance(4_000);
+    await (fault === 'pause' ? w.cluster.resume(name) : w.cluster.restart(name));
+    await w.cluster.advance(60_000);
+    expect([mostWithin(w.seen.starts, 1_000), await w.statuses()]).toEqual([5, new Set(['done'])]);
+  },
+);
 
 it('an attempt whose limiter is gone is aborted, and repeated without counting', async () => {
   await using w = await world({ concurrency: 1 }, { ms: 100_000, count: 2 });

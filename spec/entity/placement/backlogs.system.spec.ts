@@ -3,6 +3,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Messenger } from '../../../src/entity/host/messenger.ts';
 import { entity, memory } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { sendImport } from '../../support/slow-link.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
 import { A, B, C, KEYS } from './arbiter-lab.ts';
@@ -35,7 +36,7 @@ async function start(hasArbiter: boolean, names: readonly string[] = [A, B], opt
   return { cluster, events, answering, keysOn };
 }
 
-describe.each([true, false])('during an import on a slow link (arbiter: %s)', (hasArbiter) => {
+slowExcept(describe, 0).each([true, false])('during an import on a slow link (arbiter: %s)', (hasArbiter) => {
   it.each([
     { from: A, to: B, bursts: 1 },
     { from: B, to: A, bursts: 1 },

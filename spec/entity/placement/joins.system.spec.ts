@@ -2,6 +2,7 @@ import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, gossip, hosts, memory } from '../../../src/index.ts';
 import { oneProcessPerKey, SimCluster } from '../../../src/testing/index.ts';
 import { seedsFor, variants } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const names = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
@@ -102,20 +103,23 @@ describe('a node that gossip finds again after failed attempts runs no key alone
     }
   });
 
-  it.each([true, false])('if the only host has 12 connections to nodes with hidden: %s', async (hidden) => {
-    for (const seed of seedsFor(3)) {
-      await using cluster = new SimCluster({ seed, latencyMs: 20 });
-      const node = await cluster.start(A, options());
-      for (let at = 0; at < 12; at += 1) {
-        const tool = await cluster.start(`tool${at}`, { hidden, discovery: hidden ? hosts([]) : gossip() });
-        await cluster.run(tool.connect(A));
+  slowExcept(it, 0).each([true, false])(
+    'if the only host has 12 connections to nodes with hidden: %s',
+    async (hidden) => {
+      for (const seed of seedsFor(3)) {
+        await using cluster = new SimCluster({ seed, latencyMs: 20 });
+        const node = await cluster.start(A, options());
+        for (let at = 0; at < 12; at += 1) {
+          const tool = await cluster.start(`tool${at}`, { hidden, discovery: hidden ? hosts([]) : gossip() });
+          await cluster.run(tool.connect(A));
+        }
+        await cluster.run(node.call(Count('k'), 'add', 10));
+        await failures['it had a wrong cookie']!(cluster, seed);
+        const joining = await cluster.start(B, options());
+        expect(await cluster.run(joining.call(Count('k'), 'add', 1)), `seed ${seed}`).toBe(11);
       }
-      await cluster.run(node.call(Count('k'), 'add', 10));
-      await failures['it had a wrong cookie']!(cluster, seed);
-      const joining = await cluster.start(B, options());
-      expect(await cluster.run(joining.call(Count('k'), 'add', 1)), `seed ${seed}`).toBe(11);
-    }
-  });
+    },
+  );
 });
 
 it.each([1, 20, 60])(

@@ -5,6 +5,7 @@ import { runtimeOf } from '../../../src/node.ts';
 import { converged, SimCluster } from '../../../src/testing/index.ts';
 import { names } from '../../properties/common.ts';
 import { variants } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const [A, B, C, D] = names(4) as [string, string, string, string];
 const KEYS = [...'abcdefghijkl'];
@@ -65,7 +66,7 @@ function world(members: number, seed = 1) {
 }
 
 describe('no key runs twice', () => {
-  it.each(variants([9_000, 9_400, 9_800, 10_200, 10_600, 11_000, 11_400], 2))(
+  slowExcept(it, 0, 2).each(variants([9_000, 9_400, 9_800, 10_200, 10_600, 11_000, 11_400], 2))(
     'if a third node joins two coordinators that were split for %i ms',
     async (splitMs) => {
       const { overlaps, start, work, settle, answerMs } = world(3, splitMs);
@@ -167,7 +168,7 @@ describe('a quorum makes nobody wait', () => {
     expect(stops).toEqual([]);
   });
 
-  it.each(variants([0, 200, 400, 600, 800], 2))(
+  slowExcept(it, 0).each(variants([0, 200, 400, 600, 800], 2))(
     'if the coordinator loses power after %i ms: the others keep their processes',
     async (ms) => {
       const { settle, answerMs, stops } = world(3, ms + 1);
@@ -180,7 +181,7 @@ describe('a quorum makes nobody wait', () => {
     },
   );
 
-  it.each([
+  slowExcept(it, 0).each([
     [3, 3],
     [5, 4],
   ])('in a rolling deploy, with %i members of which %i run', async (members, count) => {

@@ -5,6 +5,7 @@ import { entity, memory, type Storage, states } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
 import { runs, SEED } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 type Fields = Record<string, unknown>;
 
@@ -156,7 +157,7 @@ async function deployAll(storage: Storage, steps: readonly Step[], hasRecord: bo
   }
 }
 
-it.each([
+slowExcept(it, 0).each([
   ['memory()', memory],
   ['a custom backend', jsonStorage],
 ])('no deploy on %s resets a field silently, and each rollback within a version passes', async (_, make) => {

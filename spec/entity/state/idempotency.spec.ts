@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { actor, type Deferred, entity, ReplyError } from '../../../src/index.ts';
 import { converged, SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { controlled, outcome } from '../controlled.ts';
 
 const Account = entity('account', { state: { amounts: [] as number[] } }, (self) => ({
@@ -90,7 +91,7 @@ it('a storage that stays broken gets few attempts, and the timeout says that the
   expect(disk.writes).toBeLessThan(15);
 });
 
-it.each(['crashes silently', 'crashes', 'stops'])(
+slowExcept(it, 1, 2).each(['crashes silently', 'crashes', 'stops'])(
   'no call with retry fails if its host %s during a write',
   async (how) => {
     await using cluster = new SimCluster();

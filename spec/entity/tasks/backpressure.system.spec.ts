@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, MINUTE, SECOND, world } from './world.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
@@ -88,7 +89,7 @@ describe('a busy receiver costs its senders no retry', () => {
 });
 
 describe('senders become stuck', () => {
-  it.each([0, 15])('if the receiver hangs after %i messages', async (hangsAt) => {
+  slowExcept(it, 1).each([0, 15])('if the receiver hangs after %i messages', async (hangsAt) => {
     using w = await shop({ hangsAt });
     await w.burst(20, 'send');
     await w.cluster.advance(15 * MINUTE);

@@ -1,6 +1,7 @@
 /** Cancellations that reach a body at a bad moment, or that it hides. */
 import { describe, expect, it } from 'vitest';
 import { entity, limiter, ReplyError, TaskCancelledError } from '../../../src/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, DAY, MINUTE, type Program, SECOND, world } from './world.ts';
 
 const LOGGED = { nodeOptions: {} };
@@ -60,7 +61,7 @@ describe('a cancellation that the body never recognizes', () => {
     ]);
   });
 
-  describe.each<[string, Program]>([
+  slowExcept(describe, 0, 2).each<[string, Program]>([
     ['a sleep', ({ sleep }) => sleep('next', DAY)],
     ['a condition', ({ until }) => until('next', () => false)],
     ['a slow step', ({ step, pause }) => step('next', () => pause(DAY), { timeout: 2 * DAY })],

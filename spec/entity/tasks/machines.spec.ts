@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { describe, expect, it } from 'vitest';
+import { describe, expect, it, onTestFinished } from 'vitest';
 import { cancelPhaseOf, firstHead, nextHead, RUN_EVENTS } from '../../../src/entity/tasks/run-machine.ts';
 import { mayBeInterrupted, nextStep, phaseOf, STEP_EVENTS } from '../../../src/entity/tasks/step-machine.ts';
 
@@ -30,6 +30,10 @@ describe('the step machine', () => {
 
   /** Returns each change of the phase that any order of events can cause. */
   function transitions(): Set<string> {
+    // Most events are refused, and their stack traces would take seconds.
+    const { stackTraceLimit } = Error;
+    Error.stackTraceLimit = 0;
+    onTestFinished(() => void Object.assign(Error, { stackTraceLimit }));
     const found = new Set<string>();
     const seen = new Set<string>();
     const steps = ['step', 'call', 'sleep'].map(begin);
@@ -39,7 +43,7 @@ describe('the step machine', () => {
         try {
           next = after(step, event);
         } catch (error) {
-          expect(error).toMatchObject({ code: 'ERR_ASSERTION' });
+          if (error.code !== 'ERR_ASSERTION') throw error;
           continue;
         }
         if (phaseOf(next) !== phaseOf(step)) found.add(`${phaseOf(step)} --> ${phaseOf(next)}`);

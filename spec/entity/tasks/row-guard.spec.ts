@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, type Table, type TaskContext } from '../../../src/index.ts';
 import { explore } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, refuse, type Self, sleep, start } from '../state/lab.ts';
 
 const PAUSE_MS = 60_000;
@@ -56,7 +57,7 @@ const numbered = (length: number, prefix: string) =>
   Array.from({ length }, (_, at) => `${prefix}${1_000 + at}`);
 const setAll = (keys: string[]) => (points: Points) => keys.map((key) => points.set(key, 5));
 
-describe.each([false, true])('with crashes: %s, a run is stuck', (crashes) => {
+slowExcept(describe, 1).each([false, true])('with crashes: %s, a run is stuck', (crashes) => {
   it.each<[string, Use, Use, Use]>([
     ['overwrites a changed row', get('ada'), set('ada'), set('ada')],
     ['overwrites a row that was missing', get('new'), set('new'), set('new')],

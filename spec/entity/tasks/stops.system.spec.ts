@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, limiter, memory, ReplyError } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
 const One = limiter('one', { concurrency: 1 });
@@ -26,23 +27,26 @@ function jobs(ms: number) {
   return { Job, begun, running };
 }
 
-it.each([1, 2])('a host that starts while all %i hosts drain repeats no step', async (hosts) => {
-  for (const seed of [1, 2, 3]) {
-    await using cluster = new SimCluster({ seed, record: false });
-    const { Job, begun } = jobs(900);
-    const options = { entities: [One, Job], storage: memory() };
-    const old: Any[] = [];
-    for (let at = 1; at <= hosts; at += 1) old.push(await cluster.start(`n${at}@h${at}.sim`, options));
-    await cluster.start('n3@client.sim');
-    await cluster.advance(5_000);
-    for (const key of 'ab') await cluster.run(old[0].client(Job(key)).start());
-    await cluster.advance(10);
-    for (const node of old) void node.stop({ drain: 5_000 });
-    await cluster.start('n4@new.sim', options);
-    await cluster.advance(15_000);
-    expect(begun.toSorted(), `seed ${seed}`).toEqual(['a', 'b']);
-  }
-});
+slowExcept(it, 0).each([1, 2])(
+  'a host that starts while all %i hosts drain repeats no step',
+  async (hosts) => {
+    for (const seed of [1, 2, 3]) {
+      await using cluster = new SimCluster({ seed, record: false });
+      const { Job, begun } = jobs(900);
+      const options = { entities: [One, Job], storage: memory() };
+      const old: Any[] = [];
+      for (let at = 1; at <= hosts; at += 1) old.push(await cluster.start(`n${at}@h${at}.sim`, options));
+      await cluster.start('n3@client.sim');
+      await cluster.advance(5_000);
+      for (const key of 'ab') await cluster.run(old[0].client(Job(key)).start());
+      await cluster.advance(10);
+      for (const node of old) void node.stop({ drain: 5_000 });
+      await cluster.start('n4@new.sim', options);
+      await cluster.advance(15_000);
+      expect(begun.toSorted(), `seed ${seed}`).toEqual(['a', 'b']);
+    }
+  },
+);
 
 const STOPS = [0, 5_000].flatMap((drain) =>
   ['alone', 'one of two', 'both'].flatMap((who) => [500, 60_000].map((ms) => ({ drain, who, ms }))),

@@ -1,5 +1,6 @@
 /** A step that fails while nothing awaits it. */
 import { describe, expect, it } from 'vitest';
+import { slowExcept } from '../../support/slow.ts';
 import { beginByOldRules, HOUR, play } from './sagas.ts';
 import { type Any, MINUTE, SECOND } from './world.ts';
 
@@ -62,29 +63,32 @@ const late = (next: (c: Any, failed: Promise<unknown>) => unknown) => (c: Any) =
   return c.sleep('rest', MINUTE).then(() => next(c, failed));
 };
 
-describe.each([{}, { crash: MINUTE + 500 }, { crash: 90 * SECOND }])('a late await, with %o,', (faults) => {
-  const storyOf = async (body: (c: Any) => Promise<unknown>) =>
-    (await play((c) => body(c).then(() => c.sleep('end', MINUTE)), faults)).story;
+slowExcept(describe, 0, 1).each([{}, { crash: MINUTE + 500 }, { crash: 90 * SECOND }])(
+  'a late await, with %o,',
+  (faults) => {
+    const storyOf = async (body: (c: Any) => Promise<unknown>) =>
+      (await play((c) => body(c).then(() => c.sleep('end', MINUTE)), faults)).story;
 
-  it('excuses no later step', async () => {
-    expect(await storyOf(late((c, failed) => failed.catch(() => forgets(c))))).toBe('stuck');
-  });
-
-  it('does not excuse the scope that throws its error', async () => {
-    expect(
-      await storyOf((c) => c.scope('s', () => late((_, failed) => failed)(c)) && c.work('a', 2 * MINUTE)),
-    ).toBe('a stuck');
-  });
-
-  it('excuses a step that has begun before the body gets the error', async () => {
-    const body = late(async (c, failed) => {
-      const isRefused = failed.catch(() => true);
-      const paid = c.refuse('pay', SECOND);
-      if (!(await isRefused)) await paid;
+    it('excuses no later step', async () => {
+      expect(await storyOf(late((c, failed) => failed.catch(() => forgets(c))))).toBe('stuck');
     });
-    expect(await storyOf(body)).toBe('done');
-  });
-});
+
+    it('does not excuse the scope that throws its error', async () => {
+      expect(
+        await storyOf((c) => c.scope('s', () => late((_, failed) => failed)(c)) && c.work('a', 2 * MINUTE)),
+      ).toBe('a stuck');
+    });
+
+    it('excuses a step that has begun before the body gets the error', async () => {
+      const body = late(async (c, failed) => {
+        const isRefused = failed.catch(() => true);
+        const paid = c.refuse('pay', SECOND);
+        if (!(await isRefused)) await paid;
+      });
+      expect(await storyOf(body)).toBe('done');
+    });
+  },
+);
 
 it('a run of 0.3.0 ends, and the log has the error', async () => {
   using _ = beginByOldRules();

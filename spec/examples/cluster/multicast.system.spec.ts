@@ -4,6 +4,7 @@ import { text } from 'node:stream/consumers';
 import { expect, it, onTestFinished } from 'vitest';
 import { AS_ROOT, needs } from '../../support/needs.ts';
 import { describeNetns } from '../../support/netns/lab.ts';
+import { slowIf } from '../../support/slow.ts';
 import { ROOT } from '../../support/suites.ts';
 
 /** Runs the demo in a new network namespace, whose firewall drops multicast at `hook`. */
@@ -22,7 +23,10 @@ describeNetns('`npm start` on a machine that blocks multicast', () => {
   const options = { ...needs('nftables'), timeout: 600_000 };
 
   for (const [hook, reason] of Object.entries({ input: 'do not arrive', output: 'EPERM' }))
-    it(`fails with \`--once\`, and gives the reason if the firewall drops its ${hook}`, options, async () => {
+    it(`fails with \`--once\`, and gives the reason if the firewall drops its ${hook}`, {
+      ...options,
+      ...slowIf(hook === 'input'),
+    }, async () => {
       const { output, code } = await runBlocked(hook, '--once');
       expect(output).toContain('FAILED: multicast is blocked');
       expect(output).toContain(reason);

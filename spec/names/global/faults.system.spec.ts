@@ -10,6 +10,7 @@ import {
   type SimNodeOptions,
 } from '../../../src/testing/index.ts';
 import { variants } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const ALONE = { discovery: {} };
 const PROMPTLY = { withinMs: 2_000 };
@@ -248,7 +249,7 @@ describe('a broken connection', () => {
   });
 });
 
-describe.each(['ac', 'ca'])('no repair undoes a disconnect() between %s', (roles) => {
+slowExcept(describe, 0).each(['ac', 'ca'])('no repair undoes a disconnect() between %s', (roles) => {
   const FAULTS: Record<string, (cluster: SimCluster, one: Node, other: Node) => unknown> = {
     'an unnoticed reset': (cluster, one, other) => cluster.reset(one.name, other.name),
     'a reset': async (cluster, one, other) => {

@@ -8,6 +8,7 @@ import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
 import { Relay } from '../../support/relay.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const Order = entity('order', { state: {} }, () => ({}));
 const urlAt = (port: number) => `postgres://postgres@127.0.0.1:${port}/postgres`;
@@ -75,7 +76,7 @@ describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(await b.global.trans(tuple('r', 'you'), () => 'free')).toBe('free');
   });
 
-  it.each(['server', 'bouncer'] as const)(
+  slowExcept(it, 1).each(['server', 'bouncer'] as const)(
     'a thousand held locks open one connection to the %s',
     async (to) => {
       const relay = await Relay.start(running[to].port);

@@ -431,7 +431,7 @@ describe('a lock on several nodes', () => {
     expect(await outcome).toMatch(/the holder of the lock, .*, has ended/);
   });
 
-  it('is freed when the node of its holder stops', async () => {
+  it('is freed when the node of its holder stops', { tags: 'slow' }, async () => {
     const [a, b, c] = await cluster('a', 'b', 'c');
     const inside = open();
     const held = (): Promise<never> => {

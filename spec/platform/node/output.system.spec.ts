@@ -4,6 +4,7 @@ import { existsSync, openSync } from 'node:fs';
 import { text } from 'node:stream/consumers';
 import { describe, expect, it } from 'vitest';
 import { logLine } from '../../../src/platform/node/output.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 /**
  * Runs a program whose standard output (`fd` 1) or standard error (2) fails. With `own`, the program also writes to the failing
@@ -48,11 +49,14 @@ describe.each([
   ['standard output', 1],
   ['standard error', 2],
 ] as const)('%s', (_, fd) => {
-  it.each(FAILURES)('fails with %s, and a write of the node does not end the program', async (failure) => {
-    const { said, code } = await run(fd, failure, false);
-    expect(said.split('\n').filter((line) => /^[A-Z]+$|^alive$/.test(line))).toEqual([failure, 'alive']);
-    expect(code).toBe(0);
-  });
+  slowExcept(it, 0).each(FAILURES)(
+    'fails with %s, and a write of the node does not end the program',
+    async (failure) => {
+      const { said, code } = await run(fd, failure, false);
+      expect(said.split('\n').filter((line) => /^[A-Z]+$|^alive$/.test(line))).toEqual([failure, 'alive']);
+      expect(code).toBe(0);
+    },
+  );
 
   it.each(FAILURES)(
     'fails with %s, and a write of the program itself ends the program, as it would without a node',

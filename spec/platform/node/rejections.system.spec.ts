@@ -8,6 +8,7 @@ import { describe, expect, it } from 'vitest';
 import { startNode } from '../../../src/index.ts';
 import { platformEnv } from '../../../src/platform/node/index.ts';
 import { compiled } from '../../support/compiled.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 interface Outcome {
   readonly said: unknown[];
@@ -101,7 +102,7 @@ describe('with asyncContext, an unhandled rejection', () => {
     expect([stderr, code]).toEqual(['', 0]);
   });
 
-  it.each(['throw', 'strict', 'warn', 'none', 'warn-with-error-code'])(
+  slowExcept(it, 0, 2).each(['throw', 'strict', 'warn', 'none', 'warn-with-error-code'])(
     'outside of all processes has the same effect as in a program without a node: %s',
     async (mode) => {
       const flag = `--unhandled-rejections=${mode}`;

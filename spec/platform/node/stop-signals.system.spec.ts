@@ -9,6 +9,7 @@ import { SimCluster } from '../../../src/testing/index.ts';
 import { compiled } from '../../support/compiled.ts';
 import { CONTAINER, describeContainer, process1Of } from '../../support/container.ts';
 import { keepErrorsOf } from '../../support/output.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 interface Running {
   readonly lines: string[];
@@ -41,7 +42,7 @@ function tests(isContainer: boolean): void {
   const by = (signal: NodeJS.Signals) =>
     isContainer ? [128 + constants.signals[signal], null] : [null, signal];
 
-  it.each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)(
+  slowExcept(it, 0).each(['SIGTERM', 'SIGINT', 'SIGHUP'] as const)(
     'lets all nodes of a program finish their work after %s, and then this signal ends the program',
     async (signal) => {
       const { send, lines, ended } = await start('works', isContainer);

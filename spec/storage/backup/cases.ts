@@ -8,6 +8,7 @@ import { statesIn } from '../../../src/entity/operations/states/index.ts';
 import { entity, files, local, memory, sqlite, states } from '../../../src/index.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
+import { slowIf } from '../../support/slow.ts';
 import { CLI, commandsOf, newFolder, newShell } from './manual.ts';
 
 type Kind = 'files' | 'SQLite';
@@ -60,26 +61,32 @@ const KILL = "process.kill(process.pid, 'SIGKILL')";
 export function backupCases(kind: Kind, rounds: number): void {
   const fileIn = (folder: string): string => join(folder, kind === 'files' ? 'keys/cart/ada' : 'keys');
 
-  it("a busy bank has its exact total after each of the manual's backups and restores", async () => {
-    const { cwd, run, startBank, audit } = await newShell();
-    const kill = await startBank(kind === 'files' ? 'files:data' : 'local:data');
-    expect(fs.statSync(join(cwd, 'data/keys')).isDirectory()).toBe(kind === 'files');
-    const names = Array.from({ length: rounds }, (_, at) => `day-${at}`);
-    const follow = (heading: string, name = names[0]!) => run(commandsOf(heading).replace('monday', name));
-    for (const name of names) expect(await follow('Back up a folder', name)).toMatch(/20 keys of .*data/);
-    await expect(states(local(join(cwd, 'new'))).restore(join(cwd, 'data'))).rejects.toThrow('live data of');
-    await expect(follow('Restore a folder')).rejects.toThrow(/process \d+ on .* hosts account/);
-    expect(await follow('A restore drill')).toMatch(/into the new storage .*drill.*account +20/s);
-    await kill();
-    const swapped = states(local(join(cwd, 'backups/day-0'))).restore(join(cwd, 'data'));
-    await expect(swapped).rejects.toThrow('is itself a backup');
-    const entries = [];
-    for (const name of names) {
-      expect(await follow('Restore a folder', name)).toMatch(/20 keys into .*data/);
-      entries.push(await audit('local:data'));
-    }
-    if (rounds > 1) expect(entries.at(-1)).toBeGreaterThan(entries[0]!);
-  });
+  it(
+    "a busy bank has its exact total after each of the manual's backups and restores",
+    slowIf(kind === 'files'),
+    async () => {
+      const { cwd, run, startBank, audit } = await newShell();
+      const kill = await startBank(kind === 'files' ? 'files:data' : 'local:data');
+      expect(fs.statSync(join(cwd, 'data/keys')).isDirectory()).toBe(kind === 'files');
+      const names = Array.from({ length: rounds }, (_, at) => `day-${at}`);
+      const follow = (heading: string, name = names[0]!) => run(commandsOf(heading).replace('monday', name));
+      for (const name of names) expect(await follow('Back up a folder', name)).toMatch(/20 keys of .*data/);
+      await expect(states(local(join(cwd, 'new'))).restore(join(cwd, 'data'))).rejects.toThrow(
+        'live data of',
+      );
+      await expect(follow('Restore a folder')).rejects.toThrow(/process \d+ on .* hosts account/);
+      expect(await follow('A restore drill')).toMatch(/into the new storage .*drill.*account +20/s);
+      await kill();
+      const swapped = states(local(join(cwd, 'backups/day-0'))).restore(join(cwd, 'data'));
+      await expect(swapped).rejects.toThrow('is itself a backup');
+      const entries = [];
+      for (const name of names) {
+        expect(await follow('Restore a folder', name)).toMatch(/20 keys into .*data/);
+        entries.push(await audit('local:data'));
+      }
+      if (rounds > 1) expect(entries.at(-1)).toBeGreaterThan(entries[0]!);
+    },
+  );
 
   it('a backup opens as a storage, and a restore undoes changes, additions and removals', async () => {
     const { data, backup, saved } = await prepared(kind);

@@ -7,6 +7,7 @@ import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { runs } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { Cart } from './cases.ts';
 import { commandsOf, newShell } from './manual.ts';
 
@@ -110,7 +111,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     );
   });
 
-  it.each(['beamish', 'public'])(
+  slowExcept(it, 1).each(['beamish', 'public'])(
     "the printed restore of %s drops none of the app's objects",
     async (schema) => {
       const { url, run } = await shellFor(`shared_${schema}`);

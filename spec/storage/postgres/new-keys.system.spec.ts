@@ -7,6 +7,7 @@ import type { AppendingStorage } from '../../../src/storage/appended.ts';
 import type { Change } from '../../../src/storage/arbiter.ts';
 import { idOf } from '../../../src/storage/postgres/columns.ts';
 import { needs } from '../../support/needs.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { APPEND, receipt, written } from '../storage-appends.ts';
 import { startNetwork } from './network.ts';
 import { DETAILS, holding, newSchema, roomKeys, storageAt, useServer, waitingForLocks } from './server.ts';
@@ -147,7 +148,7 @@ describe('a new key in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     expect(counts.map(({ keys }) => keys)).toEqual([8, 64, 64, 64]);
   });
 
-  describe.each(FIRST_WRITES)('whose first write has %s', (_, value) => {
+  slowExcept(describe, 0).each(FIRST_WRITES)('whose first write has %s', (_, value) => {
     it.each(['released', 'lost', 'released and claimed again'])(
       'is not stored by a host that has %s the shard',
       async (how) => {

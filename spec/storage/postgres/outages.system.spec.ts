@@ -11,6 +11,7 @@ import { type PostgresOptions, postgres } from '../../../src/storage/postgres/in
 import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { containing, DETAILS, fill, newSchema, storageAt, useServer } from './server.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
@@ -107,22 +108,25 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     };
 
     // An error without a listener would fail the whole run.
-    it.each(Object.keys(uses))('of %s ends no program, and the next statement works', async (name) => {
-      await storageAt(running.server.url, { schema }).open('room/1');
-      for (let cutAt = 1, hasCut = true; hasCut; cutAt += 1)
-        await Promise.all(
-          (cutAt % 3 === 0 ? (['terminates', 'closes', 'resets'] as const) : (['terminates'] as const)).map(
-            async (how) => {
-              using cutter = await startCutter(running.server.port, cutAt, how);
-              const { use, close } = uses[name as keyof typeof uses](cutter.url);
-              await use().catch((error) => expect(error.message).toContain('postgres() cannot use'));
-              hasCut = cutter.hasCut();
-              if (hasCut) await expect.poll(() => use().then(() => true)).toBe(true);
-              await close();
-            },
-          ),
-        );
-    });
+    slowExcept(it, 0).each(Object.keys(uses))(
+      'of %s ends no program, and the next statement works',
+      async (name) => {
+        await storageAt(running.server.url, { schema }).open('room/1');
+        for (let cutAt = 1, hasCut = true; hasCut; cutAt += 1)
+          await Promise.all(
+            (cutAt % 3 === 0 ? (['terminates', 'closes', 'resets'] as const) : (['terminates'] as const)).map(
+              async (how) => {
+                using cutter = await startCutter(running.server.port, cutAt, how);
+                const { use, close } = uses[name as keyof typeof uses](cutter.url);
+                await use().catch((error) => expect(error.message).toContain('postgres() cannot use'));
+                hasCut = cutter.hasCut();
+                if (hasCut) await expect.poll(() => use().then(() => true)).toBe(true);
+                await close();
+              },
+            ),
+          );
+      },
+    );
   });
 
   describe('synchronous_commit', () => {

@@ -2,6 +2,7 @@
 import { describe, it } from 'vitest';
 import { storageCases } from '../../../src/testing/index.ts';
 import { needs } from '../../support/needs.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { appendingCases, entityCases } from '../storage-appends.ts';
 import { newSchema, storageAt, useServer } from './server.ts';
 
@@ -10,7 +11,7 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   const settings = { default_transaction_isolation: 'serializable', bytea_output: 'escape' };
   const running = useServer({ settings });
 
-  describe.each(['server', 'bouncer'] as const)('at the %s', (to) => {
+  slowExcept(describe, 0).each(['server', 'bouncer'] as const)('at the %s', (to) => {
     const newPlace = (schema = newSchema()) => {
       return () => storageAt(running[to].url, { schema });
     };

@@ -6,6 +6,7 @@ import { type AnyEntity, entity, type Node, startNode } from '../../../src/index
 import { schemaScript, TABLES } from '../../../src/storage/postgres/schema.ts';
 import { AS_FINISHED } from '../../../src/storage/sweeper.ts';
 import { needs } from '../../support/needs.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { APPEND, receipt, written } from '../storage-appends.ts';
 import { hostAt, skipDays, sweep } from '../sweep-cases.ts';
 import { newSchema, storageAt, useServer } from './server.ts';
@@ -214,7 +215,7 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await pool.query('COMMIT');
   });
 
-  it.each(['the same', 'another'])(
+  slowExcept(it, 1).each(['the same', 'another'])(
     'a finished job gets no open and no write a day later, on %s node',
     async (which) => {
       const schema = newSchema();
@@ -231,7 +232,7 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     },
   );
 
-  it.each([
+  slowExcept(it, 0, 2).each([
     ['a feed with room', 1, false],
     ['a full feed', 50, false],
     ['a full feed, with an idempotency key,', 50, true],

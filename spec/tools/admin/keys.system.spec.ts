@@ -11,6 +11,7 @@ import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, ask, follow, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { HOSTILE, SOON } from '../task-cases.ts';
 import { nodes, setUp } from './changes-nodes.ts';
 import { shopWithHistory } from './shop.ts';
@@ -58,7 +59,7 @@ async function database() {
   return postgres(server.url);
 }
 
-describe.each([
+slowExcept(describe, 0, 3).each([
   ['memory()', memory, {}],
   ['copies()', copies, {}],
   ['a custom backend', custom, {}],

@@ -97,7 +97,9 @@ it('a frozen node prevents a change, but a stale registration does not', async (
   expect(await run(cancel)).toMatchObject({ code: 0 });
 });
 
-it('a frozen node prevents a change with TLS too, but a node without TLS does not', async () => {
+it('a frozen node prevents a change with TLS too, but a node without TLS does not', {
+  tags: 'slow',
+}, async () => {
   const production = await start('production', { entities: [Order], storage: memory(), tls: 'cookie' });
   await production.client(Order('1')).place();
   const frozen = await registerSilent('drill');

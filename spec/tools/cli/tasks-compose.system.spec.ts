@@ -7,6 +7,7 @@ import type { TaskPage, Timeline } from '../../../src/entity/operations/cluster-
 import { entity, files, limiter, memory, type Node, type Storage } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { Metrics } from '../../../src/tools/admin/metrics.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { bankOf } from '../compose-cases.ts';
 import { HOSTILE, SOON } from '../task-cases.ts';
 import { json, nodes, run, setUp, shop } from './run-command.ts';
@@ -93,7 +94,7 @@ it('`beamish tasks` says for which child a run waits, and how many runs are queu
     expect(line).not.toMatch(/[\p{Cc}\p{Cf}]/u);
 });
 
-describe.each([
+slowExcept(describe, 0).each([
   ['a key', false],
   ['a removed key', true],
 ])('the stuck sends of %s', (_, removes) => {

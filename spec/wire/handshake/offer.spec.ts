@@ -3,6 +3,7 @@ import type { AcceptorAction } from '../../../src/wire/handshake/acceptor.ts';
 import { ourChallenge } from '../../../src/wire/handshake/digest.ts';
 import type { Authentication, LocalNode } from '../../../src/wire/handshake/handshake.ts';
 import type { InitiatorAction } from '../../../src/wire/handshake/initiator.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { ALPHA, acceptor, BETA, initiator } from './pair.ts';
 
 const LOOPBACK = '127.0.0.1 50000 127.0.0.1 4811';
@@ -76,7 +77,7 @@ describe('two nodes that offer to encrypt', () => {
     expect(Buffer.concat(sent).includes(Buffer.from(key.subarray(0, 8)))).toBe(false);
   });
 
-  it.each<Scene>([{}, { authentication: 'bound' }, { probes: 'ours' }, { probes: 'all' }])(
+  slowExcept(it, 0, 3).each<Scene>([{}, { authentication: 'bound' }, { probes: 'ours' }, { probes: 'all' }])(
     'fail if any byte of an offer is changed or removed, with %j',
     (scene) => {
       const routes = [LOOPBACK, LOOPBACK.replace('50000', '50001')] as const;

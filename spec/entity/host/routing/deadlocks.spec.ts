@@ -2,6 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, entityAt, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { slowExcept } from '../../../support/slow.ts';
 
 const KEYS = ['ada', 'ben'];
 const otherOf = (key: string) => entityAt('pair', key === 'ada' ? 'ben' : 'ada');
@@ -55,7 +56,7 @@ const HANDLERS = {
   },
 };
 
-describe.each([
+slowExcept(describe, 0, 1, 2).each([
   ['state', 1],
   ['state', 2],
   ['onSave', 1],

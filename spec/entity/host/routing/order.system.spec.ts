@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { slowExcept } from '../../../support/slow.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const Log = entity('log', { state: { lines: [] as string[] } }, (self) => ({
@@ -29,7 +30,7 @@ async function afterFailover(cluster: SimCluster, from: string, retry: boolean) 
   return { log, first };
 }
 
-describe.each([
+slowExcept(describe, 0).each([
   ['a host', A],
   ['a node without entities', C],
 ])('a call from %s to a frozen owner', (_, from) => {

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, limiter, local, memory, type Storage, states } from '../../../../src/index.ts';
 import { Nodes } from '../../../support/nodes.ts';
+import { slowExcept } from '../../../support/slow.ts';
 import { bankOf } from '../../../tools/compose-cases.ts';
 import { SOON } from '../../../tools/task-cases.ts';
 import { done } from './cases.ts';
@@ -29,7 +30,7 @@ async function refusals(storage: Storage, name: string): Promise<Record<string, 
   return Object.fromEntries(failed.map(({ key, error }) => [key, error.split(', and a rename')[0]!]));
 }
 
-describe.each([
+slowExcept(describe, 1).each([
   ['memory()', (): Storage => memory()],
   ['local()', onDisk],
 ])('a rename in %s', (_, make) => {

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import type { Node } from '../../../src/index.ts';
 import { namesAgree, SimCluster } from '../../../src/testing/index.ts';
 import { variants } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const ALONE = { discovery: {} };
 /** In virtual time. Far less than one attempt to connect. */
@@ -42,37 +43,43 @@ const CHANGES: Record<string, (node: Node) => Promise<unknown>> = {
 };
 
 // The node with the greatest name is locked first.
-describe.each(['a@member.sim', 'z@member.sim'])('while a node cannot reach the new member %s', (name) => {
-  it.each(Object.keys(CHANGES))('its %s leaves the lock free, and reaches the member later', async (kind) => {
-    await using cluster = new SimCluster({ seed: 1 });
-    const { hub, cut, member, downs } = await start(cluster, name);
-    await joinCutOff(cluster, hub, cut, member);
-    const changed = CHANGES[kind]!(cut);
-    await expectFreeLock(cluster, hub, 16_000);
-    cluster.heal();
-    expect(await cluster.run(changed)).toBe(true);
-    await cluster.until(namesAgree, PROMPTLY);
-    expect(downs).toEqual([]);
-  });
+slowExcept(describe, 0).each(['a@member.sim', 'z@member.sim'])(
+  'while a node cannot reach the new member %s',
+  (name) => {
+    it.each(Object.keys(CHANGES))(
+      'its %s leaves the lock free, and reaches the member later',
+      async (kind) => {
+        await using cluster = new SimCluster({ seed: 1 });
+        const { hub, cut, member, downs } = await start(cluster, name);
+        await joinCutOff(cluster, hub, cut, member);
+        const changed = CHANGES[kind]!(cut);
+        await expectFreeLock(cluster, hub, 16_000);
+        cluster.heal();
+        expect(await cluster.run(changed)).toBe(true);
+        await cluster.until(namesAgree, PROMPTLY);
+        expect(downs).toEqual([]);
+      },
+    );
 
-  it.each(variants([1, 2, 3, 4], 4))(
-    'a join with it leaves both sides free, and ends later: seed %i',
-    async (seed) => {
-      await using cluster = new SimCluster({ seed });
-      const { hub, cut, member, downs } = await start(cluster, name);
-      const joiner = await cluster.start('joiner@joiner.sim', ALONE);
-      await joinCutOff(cluster, hub, cut, member);
-      await cluster.run(joiner.connect(cut.name));
-      await expectFreeLock(cluster, hub, 25_000);
-      // A change first waits five seconds for the join.
-      await cluster.run(joiner.global.register('joined', idle(joiner)), { withinMs: 7_000 });
-      cluster.heal();
-      await cluster.until(namesAgree, { withinMs: 15_000 });
-      expect(member.global.whereis('joined')?.node).toBe(joiner.name);
-      expect(downs).toEqual([]);
-    },
-  );
-});
+    it.each(variants([1, 2, 3, 4], 4))(
+      'a join with it leaves both sides free, and ends later: seed %i',
+      async (seed) => {
+        await using cluster = new SimCluster({ seed });
+        const { hub, cut, member, downs } = await start(cluster, name);
+        const joiner = await cluster.start('joiner@joiner.sim', ALONE);
+        await joinCutOff(cluster, hub, cut, member);
+        await cluster.run(joiner.connect(cut.name));
+        await expectFreeLock(cluster, hub, 25_000);
+        // A change first waits five seconds for the join.
+        await cluster.run(joiner.global.register('joined', idle(joiner)), { withinMs: 7_000 });
+        cluster.heal();
+        await cluster.until(namesAgree, { withinMs: 15_000 });
+        expect(member.global.whereis('joined')?.node).toBe(joiner.name);
+        expect(downs).toEqual([]);
+      },
+    );
+  },
+);
 
 const FAULTS: Record<string, (cluster: SimCluster, cut: string, member: string) => void> = {
   'drops all packets': (cluster, cut, member) => cluster.partition(cut, member),

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { entity } from '../../src/index.ts';
 import { explore } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 import { failureOf, ONE_SEED, PATIENT } from './explore/support.ts';
 
 beforeEach(() => void vi.spyOn(process.stderr, 'write').mockReturnValue(true));
@@ -26,7 +27,7 @@ const test = (world, options = {}) =>
     ...options,
   });
 
-it.each([
+slowExcept(it, 0, 2, 3, 4).each([
   ['an alarm', { entities: [Broken] }, /an alarm of mail\/a failed: .*no mail server \(without any fault\)/],
   ['an alarm without a handler', { entities: [mail(() => {})] }, /mail\/a has no handler for its alarm/],
   [

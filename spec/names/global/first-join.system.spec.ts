@@ -1,6 +1,7 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, child, global, gossip, hosts, type Node, supervisor } from '../../../src/index.ts';
 import { SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
+import { slowExcept } from '../../support/slow.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 const List = actor('list', () => {
@@ -132,7 +133,7 @@ describe('a starting node', () => {
   });
 });
 
-describe.each([
+slowExcept(describe, 0).each([
   ['a port mapper', { secret: 'sim' }],
   ['sealed gossip', { secret: 'sim', seal: 'secretbox' }],
 ] as const)('a starting node that has found a node through %s, and loses it', (_, options) => {

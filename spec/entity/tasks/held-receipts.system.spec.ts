@@ -4,6 +4,7 @@ import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { entity, hosts, memory, ReplyError, states } from '../../../src/index.ts';
 import { simulate } from '../../properties/common.ts';
 import { SEED } from '../../support/seeds.ts';
+import { slowExcept } from '../../support/slow.ts';
 import { controlled } from '../controlled.ts';
 import { type Any, DAY, MINUTE, SECOND } from './world.ts';
 
@@ -245,7 +246,7 @@ it.each([
   expect(await w.cluster.run(w.order().outcome())).toBe(outcome);
 });
 
-it.each([
+slowExcept(it, 0, 2).each([
   ['outbox', 'saveAndFail'],
   ['outbox', 'saveAndRefuse'],
   ['call', 'saveAndFail'],

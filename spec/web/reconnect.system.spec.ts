@@ -9,6 +9,7 @@ import { entity, memory, topic } from '../../src/index.ts';
 import { reader } from '../../src/react/reader.ts';
 import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 
 let nodes: Nodes;
 beforeEach(async () => {
@@ -264,7 +265,7 @@ it.each([{ retry: true }, { idempotencyKey: 'k' }])(
   },
 );
 
-it.each([{ retry: true }, { idempotencyKey: 'k' }])(
+slowExcept(it, 0).each([{ retry: true }, { idempotencyKey: 'k' }])(
   'after a lost answer, a generator does not run again, and the streams that resume open: %o',
   async (options) => {
     const { open, own, world } = await shop();

@@ -2,6 +2,7 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
 import { copies, entity, hosts } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const NAMES = ['a@10.0.0.1', 'b@10.0.0.2', 'c@10.0.0.3'];
 const KEYS = 30;
@@ -36,7 +37,7 @@ const lengths = async (node, Cart) => {
   return (await cluster.run(Promise.all(lists))).map(({ length }) => length);
 };
 
-it.each([
+slowExcept(it, 0, 3).each([
   [NAMES[0], 0, 50],
   [NAMES[0], 20, 50],
   [NAMES[2], 20, 50],

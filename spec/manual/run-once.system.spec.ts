@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { actor, child, entity, global, memory, singleton, supervisor } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { slowExcept } from '../support/slow.ts';
 
 /** For each way: the address of its actor, the options of a node, and what a node spawns. */
 function ways(setup) {
@@ -21,7 +22,7 @@ function ways(setup) {
 const ITSELF = 'by itself';
 const CALL = 'at the next call';
 
-it.each([
+slowExcept(it, 0, 3).each([
   [
     'a name with standbys',
     { start: ITSELF, crash: ITSELF, killMs: 500, silentMs: 12_000, names: ['mailer'] },

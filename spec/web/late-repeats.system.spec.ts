@@ -5,6 +5,7 @@ import { WebSocket } from 'ws';
 import { encode, type Marks } from '../../src/browser/protocol.ts';
 import { type AnyEntity, entity, memory, type Node } from '../../src/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 import { connected, HELLO } from './connected.ts';
 
 const HOUR = 3_600_000;
@@ -32,7 +33,7 @@ async function pay(at: Node, Till: AnyEntity, marks?: Marks): Promise<unknown> {
   }
 }
 
-describe.each(['its host', 'another node'])('a page that is connected to %s', (server) => {
+slowExcept(describe, 1).each(['its host', 'another node'])('a page that is connected to %s', (server) => {
   it.each([
     { ttl: undefined, commits: true, outcome: 1, sum: 1 },
     { ttl: undefined, commits: false, outcome: 1, sum: 1 },

@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, it } from 'vitest';
 import { actor, at, hosts, type Node, type NodeOptions } from '../../src/index.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { slowExcept } from '../support/slow.ts';
 
 const LONG = Buffer.alloc(300_000, 200);
 
@@ -108,22 +109,25 @@ it('a node opens no socket to a sender that does not listen', async () => {
   expect(opened).toEqual([]);
 });
 
-it.each(['connect', 'hosts'])('messages do not bypass a proxy whose address %s() has got', async (how) => {
-  const { node: b, opened } = await startCounting();
-  const proxy = createServer((socket) => {
-    const far = connect(b.port!, '127.0.0.1');
-    for (const one of [socket, far]) one.on('error', () => {});
-    socket.pipe(far).pipe(socket);
-  });
-  await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
-  nodes.atEnd(() => void proxy.close());
-  const { port } = proxy.address() as { port: number };
-  const a = await start(how === 'hosts' ? { discovery: hosts([{ name: b.name, port }]) } : {});
-  await (how === 'hosts' ? a.joined() : a.connect(b.name, { port }));
-  await stream(a, b);
-  await stream(a, b);
-  expect(opened).toEqual([]);
-});
+slowExcept(it, 0).each(['connect', 'hosts'])(
+  'messages do not bypass a proxy whose address %s() has got',
+  async (how) => {
+    const { node: b, opened } = await startCounting();
+    const proxy = createServer((socket) => {
+      const far = connect(b.port!, '127.0.0.1');
+      for (const one of [socket, far]) one.on('error', () => {});
+      socket.pipe(far).pipe(socket);
+    });
+    await new Promise<void>((resolve) => proxy.listen(0, '127.0.0.1', resolve));
+    nodes.atEnd(() => void proxy.close());
+    const { port } = proxy.address() as { port: number };
+    const a = await start(how === 'hosts' ? { discovery: hosts([{ name: b.name, port }]) } : {});
+    await (how === 'hosts' ? a.joined() : a.connect(b.name, { port }));
+    await stream(a, b);
+    await stream(a, b);
+    expect(opened).toEqual([]);
+  },
+);
 
 it('an encrypted connection does not go on in a plain socket', async () => {
   const env = platformEnv();
