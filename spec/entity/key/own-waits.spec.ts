@@ -187,7 +187,7 @@ it('with state, a method may wait for an event that its own timer commits', asyn
   expect(await lab.call('next')).toBe('tick');
 });
 
-slowExcept(describe, 0, 1).each(KINDS)('with %s', (kind) => {
+slowExcept(describe, 0).each(KINDS)('with %s', (kind) => {
   it('a method gets the error however it awaits the read', async () => {
     using lab = await start(kind, ({ feed }) => ({
       helper: () => collect(feed.since()),
