@@ -69,6 +69,8 @@ it.each([
 it('the dashboard changes tasks only with the option write, its token and its origin', async () => {
   const actions = [
     'retry-task',
+    'repeat-task',
+    'confirm-task',
     'cancel-task',
     'retry-tasks',
     'rerun-task',
@@ -112,13 +114,14 @@ it('the dashboard changes tasks only with the option write, its token and its or
   expect(JSON.stringify(nodes.log)).not.toContain('secret');
 });
 
-it('the dashboard learns that a retry has not repeated a call that has committed', async () => {
+async function stuckAtCommittedCall() {
   const Account = entity('account', { state: { count: 0 } }, (self) => ({
     async add() {
       self.state.count += 1;
       await self.save();
-      throw new Error('a bug');
+      if (self.state.count === 1) throw new Error('a bug');
     },
+    count: () => self.state.count,
   }));
   const Order = entity('order', { state: {} }, (self) => {
     const fulfil = self.task('fulfil', ({ call }) => call('pay', Account('ada'), { backoff: 1 }).add());
@@ -127,6 +130,32 @@ it('the dashboard learns that a retry has not repeated a call that has committed
   const node = await nodes.start({ admin: { write: true }, entities: [Account, Order], storage: memory() });
   await node.client(Order('a')).place();
   await expect.poll(() => node.client(Order('a')).status(), SOON).toBe('stuck');
+  const look = () => Promise.all([node.client(Order('a')).status(), node.client(Account('ada')).count()]);
+  return { node, look };
+}
+
+it.each([
+  ['Mark as committed', 1],
+  ['Force a retry', 2],
+])(
+  '"%s" gets a run past a call that has committed',
+  { ...needs('Chromium'), tags: 'slow' },
+  async (name, count) => {
+    const browser = await launchBrowser();
+    onTestFinished(() => browser.close());
+    const { node, look } = await stuckAtCommittedCall();
+    const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1200);
+    await page.getByRole('button', { name: 'Show the tasks' }).click();
+    await page.getByRole('button', { name: 'order/a' }).click();
+    await page.getByRole('button', { name }).click();
+    await page.getByRole('button', { name: /^Yes/ }).click();
+    await expect.poll(look, SOON).toEqual(['done', count]);
+    expect(errors).toEqual([]);
+  },
+);
+
+it('the dashboard learns that a retry has not repeated a call that has committed', async () => {
+  const { node } = await stuckAtCommittedCall();
   const error = expect.stringMatching(/was not retried.*--committed.*--force/);
   expect(await change(node, 'retry-task', ID)).toMatchObject({ error });
   expect(await change(node, 'retry-tasks', ID)).toMatchObject({ retried: 0, failed: [{ error }] });

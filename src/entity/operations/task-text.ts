@@ -153,12 +153,21 @@ const NO_RERUN = {
 export const succeededText = ({ steps, count }: Succeeded): string =>
   `${steps.map((step) => `"${step}"`).join(', ')}${count > steps.length ? ` and ${count - steps.length} more` : ''}`;
 
+const wouldRepeat = (succeeded: Succeeded): string =>
+  `the new run would repeat what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded)}`;
+
+/** Says what an operator accepts who forces this refused rerun. */
+export const repeatsText = ({ outcome, succeeded }: RerunOutcome): string =>
+  [outcome === 'cancelled' && 'somebody has cancelled that run', succeeded && wouldRepeat(succeeded)]
+    .filter(Boolean)
+    .join(', and ');
+
 /** Like `outcomeText`, for a rerun. */
 export function rerunText({ outcome, succeeded }: RerunOutcome): string {
   if (outcome === 'started') return 'has a new run with the input of the failed one';
   if (succeeded === undefined) return NO_RERUN[outcome as keyof typeof NO_RERUN];
   const why = outcome === 'needs force' ? 'was not rerun, because' : `${NO_RERUN[outcome]}, and`;
-  return `${why} the new run would repeat what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded)}`;
+  return `${why} ${wouldRepeat(succeeded)}`;
 }
 
 /** Says why a rerun of many runs leaves this one out. Somebody has wanted a cancelled run to end. */

@@ -17,6 +17,7 @@ import {
   type ListedStatus,
   outcomeText,
   type RunFilter,
+  repeatsText,
   rerunText,
   runsOf,
   SCANNED_KEYS,
@@ -26,7 +27,7 @@ import {
   UNFINISHED,
 } from '../inspect/tasks.ts';
 import { CLIENT_FLAGS, NODE_NAME, withClient } from './client.ts';
-import type { Command, Flag, Input, Io } from './command.ts';
+import type { Command, Flag, Input, Io, Terminal } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
 import { print, printable } from './output.ts';
@@ -70,7 +71,10 @@ const OWN_FLAGS = {
   },
   run: { type: 'string', value: 'ID', help: 'rerun: this run from show (default: the last run)' },
   all: { type: 'boolean', help: 'retry, rerun, cancel: all stuck, failed or open runs of an ENTITY' },
-  yes: { type: 'boolean', help: 'cancel --all: cancel the runs, instead of counting them' },
+  yes: {
+    type: 'boolean',
+    help: 'cancel --all: cancel the runs, instead of counting them; rerun --force: do not ask',
+  },
   force: {
     type: 'boolean',
     short: 'f',
@@ -131,7 +135,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
   rerun: {
     ...ONE_TASK,
     summary: 'starts a new run with the input of a failed one, which needs the task option keepInput',
-    flags: ['run', 'force'],
+    flags: ['run', 'force', 'yes'],
     bulkFlags: ['all', 'since', 'until', 'match'],
     run: (context) => (context.input.on('all') ? changeAll(context, 'rerun') : rerun(context)),
   },
@@ -165,6 +169,7 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     'retry refuses a call or send that may have committed, unless you add --committed or --force.',
     'rerun repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has run. A cancelled run needs --force. So does a step that could have its effect twice, in that run or in another run of the same task and key.',
+    'rerun --force prints what it repeats, and asks on a terminal. It is refused if the runs of the task change meanwhile.',
     'rerun ENTITY --all never forces: it lists the runs that need --force. It skips cancelled runs, and exits with 1 if one of the others cannot be rerun.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
     "With overlap: 'replace', cancel without --force also drops the run that waits.",
@@ -375,13 +380,36 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
     );
   const { entity, key, task, run: last } = choices[0] ?? all.find(isRun) ?? all[0]!;
   const id = { entity, key, task, run: run ?? last };
-  const result = await cluster.rerun(id, { run: id.run, isForced: input.on('force') });
-  const line = `task ${printable(task)} of ${printable(addressText(id))} ${printable(rerunText(result))}`;
+  const title = `task ${printable(task)} of ${printable(addressText(id))}`;
+  let result = await cluster.rerun(id, { run: id.run, isForced: false });
+  const needsForce = (result.succeeded ?? result.seen) !== undefined;
+  if (needsForce && input.on('force')) {
+    io.err(`${title}: ${printable(repeatsText(result))}`);
+    if (io.terminal && !input.on('yes') && !(await confirms(io.terminal, 'Rerun it?')))
+      throw new Error(`${title} was not rerun`);
+    result = await cluster.rerun(id, { run: id.run, isForced: true, seen: result.seen });
+  }
+  const line = `${title} ${printable(rerunText(result))}`;
   if (result.outcome !== 'started')
     throw new Error(
-      `${line}${(result.succeeded ?? result.seen) ? '. If that does no harm, add --force' : ''}`,
+      `${line}${needsForce && !input.on('force') ? '. If that does no harm, add --force' : ''}`,
     );
   print(input, io, id, () => [line]);
+}
+
+function confirms(terminal: Terminal, question: string): Promise<boolean> {
+  terminal.write(`${question} [y/N] `);
+  return new Promise((resolve) => {
+    const stop = terminal.listen(
+      ({ name, ctrl }) => {
+        const isYes = name === 'y' && !ctrl;
+        stop();
+        terminal.write(isYes ? 'y\n' : 'n\n');
+        resolve(isYes);
+      },
+      () => {},
+    );
+  });
 }
 
 /** Returns a function that prints a line to stderr, at most once a second. */

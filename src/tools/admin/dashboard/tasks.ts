@@ -32,7 +32,13 @@ import type { FailureList, KeyTasks, TaskAnswer, TaskCounts, TaskList } from './
 const PAGE_KEYS = 50;
 const MAX_STEPS = 10_000;
 const MAX_TIME = Number.MAX_SAFE_INTEGER;
-const VERBS = { retry: 'retries', cancel: 'cancels', end: 'ends' } as const;
+const VERBS = {
+  retry: 'retries',
+  repeat: 'forces a retry of',
+  confirm: 'confirms the message of',
+  cancel: 'cancels',
+  end: 'ends',
+} as const;
 
 /** For log lines. */
 export const quoted = (text: string): string => JSON.stringify(cut(text, 200));
@@ -132,6 +138,8 @@ export function taskActions(
   };
   return {
     'retry-task': (wish) => send(wish, 'retry'),
+    'repeat-task': (wish) => send(wish, 'repeat'),
+    'confirm-task': (wish) => send(wish, 'confirm'),
     'cancel-task': (wish) => send(wish, checkBoolean('force', wish.force as boolean) ? 'end' : 'cancel'),
     'rerun-task': async (wish): Promise<TaskAnswer> => {
       const [id, isForced] = [idOf(wish), checkBoolean('force', wish.force as boolean)];

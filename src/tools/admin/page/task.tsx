@@ -318,6 +318,23 @@ function changesOf(details: Timeline): readonly Change[] {
       },
     ];
   const canRetry = status === 'stuck' || ((kind === 'step' || kind === 'call') && dueAt !== undefined);
+  const subject = `${run} ${details.step}`;
+  const mayHaveCommitted =
+    status === 'stuck' && (details.isOutbox ? !isOtherSends(details) : kind === 'call');
+  const checked: Change[] = [
+    {
+      label: 'Mark as committed',
+      warning: `Check that the receiver has committed the message. It is not sent again${details.isOutbox ? '' : ', and the call returns undefined'}.`,
+      subject,
+      run: send('confirm-task'),
+    },
+    {
+      label: 'Force a retry',
+      warning: 'Check that the receiver has not committed the message. Otherwise it commits twice.',
+      subject,
+      run: send('repeat-task'),
+    },
+  ].filter(() => mayHaveCommitted);
   if (details.isOutbox) {
     const warning = isOtherSends(details)
       ? 'All failed sends of this key are sent again now.'
@@ -329,6 +346,7 @@ function changesOf(details: Timeline): readonly Change[] {
     };
     return [
       ...(canRetry ? [{ label: 'Retry', warning, run: send('retry-task') }] : []),
+      ...checked,
       ...(isOtherSends(details) ? [] : [drop]),
     ];
   }
@@ -347,5 +365,5 @@ function changesOf(details: Timeline): readonly Change[] {
     warning: 'The run fails at once. No more of its code runs, so it cannot compensate for its steps.',
     run: send('cancel-task', { force: true }),
   };
-  return [...(canRetry ? [retry] : []), ...(isCancelled ? [] : [cancel]), end];
+  return [...(canRetry ? [retry] : []), ...checked, ...(isCancelled ? [] : [cancel]), end];
 }
