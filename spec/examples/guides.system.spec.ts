@@ -34,10 +34,12 @@ const CHECKED_ELSEWHERE = [
 /** These programs run many simulations. `system` compiles them, and `deep` runs them. */
 const SLOW = [
   'docs/testing/membership.md 1',
+  'docs/testing/membership.md 2',
   'docs/testing/membership.md 3',
   'docs/testing/workflows.md 3',
   'src/testing/arbitrary/plans.ts 1',
   'src/testing/check.ts 1',
+  'src/testing/entities.ts 1',
   'src/testing/entities.ts 2',
   'src/testing/entities.ts 3',
   'src/testing/explore/index.ts 1',

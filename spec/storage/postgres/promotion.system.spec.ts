@@ -22,9 +22,9 @@ describe('a promotion after commits with synchronous_commit = local', needs('Pos
   });
   afterAll(() => server?.close());
 
-  const waitsForStandby = async (call: string) => {
-    const sql = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND strpos(query, $1) > 0";
-    return (await server.query(sql, [call])).length > 0;
+  const waitsForStandby = async (pattern: string) => {
+    const sql = "SELECT FROM pg_stat_activity WHERE wait_event = 'SyncRep' AND query ~ $1";
+    return (await server.query(sql, [pattern])).length > 0;
   };
 
   it('loses no acknowledged write and no answered renewal of the lease', async () => {
@@ -50,11 +50,13 @@ describe('a promotion after commits with synchronous_commit = local', needs('Pos
         .then((count) => (acknowledged = count))
         .catch(() => {})
         .finally(() => (hasEnded = true));
-      await eventually(async () => expect(hasEnded || (await waitsForStandby('.write('))).toBe(true));
+      await eventually(async () =>
+        expect(hasEnded || (await waitsForStandby('states SET|[.]write[(]'))).toBe(true),
+      );
       // A commit that waits is invisible. One may have reached the standby just before it stopped.
       const before = await renewals();
       await eventually(async () => {
-        renewalWaits = await waitsForStandby('.renew(');
+        renewalWaits = await waitsForStandby('[.]renew[(]');
         expect(renewalWaits || (await renewals()) > before + 1).toBe(true);
       });
     });

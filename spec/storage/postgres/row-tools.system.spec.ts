@@ -26,7 +26,7 @@ describe('rows in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
       FROM ${schema}.entity_rows`);
 
   rowCases(() => at(newSchema()));
-  keptCases(() => at(newSchema()));
+  describe('with open work', { tags: 'slow' }, () => keptCases(() => at(newSchema())));
   describe('through PgBouncer', () =>
     pagedRowCases(() => storageAt(running.bouncer.url, { schema: newSchema() })));
 

@@ -22,7 +22,7 @@ const Busy = actor('busy', () => ({
 }));
 
 const options = { cookie: 'k', listen: false, epmd: { mode: 'off' }, watchdog: 100 } as const;
-const other = await startNode({ ...options, name: 'other@127.0.0.1', watchdog: 60_000 });
+const other = await startNode({ ...options, name: 'other@127.0.0.1', watchdog: 4_000 });
 const node = await startNode({ ...options, name: 'shop@127.0.0.1' });
 const wait = { timeout: 60_000 };
 const busy = node.client<typeof Busy>(node.spawn(Busy, [], { name: 'stock' }), wait);

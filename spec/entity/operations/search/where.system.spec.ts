@@ -24,7 +24,7 @@ async function expectDamageStaysAlone(storage: Storage, damage: () => void): Pro
 
 describe('a search in files()', () => {
   whereCases(() => files(newPath()));
-  orderedCases(() => files(newPath()));
+  describe('in order', { tags: 'slow' }, () => orderedCases(() => files(newPath())));
 
   it('leaves out a damaged key, and logs it', async () => {
     const folder = newPath();
