@@ -79,6 +79,10 @@ ${table(
   ['What', 'Maximum'],
   [
     ['[Memory of one key](../operations/sizing.md#the-limit-of-one-key)', 'a sixth of the heap'],
+    [
+      "[Memory of the results of one key's runs](../operations/sizing.md#the-limit-of-one-key)",
+      'a third of the heap',
+    ],
     ...FIXED.map(([what, file, name]) => [what, constant(file, name)]),
   ],
 )}`;

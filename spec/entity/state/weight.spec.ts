@@ -11,6 +11,18 @@ const text = (units: number) => 'x'.repeat(units * UNIT);
 const refused = (cure: string) => expect.stringMatching(`heavy/k would take .* limit for one key.*${cure}`);
 const Absent = entity('absent', { state: {} }, () => ({ take: (_text: string) => {} }));
 
+const TOO_LARGE = "limit for one key's results is 2 MB, a third of the heap";
+const Child = entity('child', { state: { calls: 0 } }, (self) => {
+  const task = self.task('make', async ({ sleep }, units: number) => {
+    await sleep('work', 100);
+    return text(units);
+  });
+  return {
+    run: (units: number) => task.run(units),
+    answer: (units: number) => `${++self.state.calls}${text(units)}`,
+  };
+});
+
 /** One key, whose methods run code of the test. Its limit is 1 MB, until `restart` names another one. */
 async function start({
   setup = (_self: Any) => {},
@@ -32,7 +44,7 @@ async function start({
     const env = simEnv(network, name);
     const host = { ...env.host, heap: { limitBytes: 6 * limitMb * MIB } };
     node = await clock.run(
-      startNode({ name, env: { ...env, host }, entities: [Heavy], storage, log: 'silent' }),
+      startNode({ name, env: { ...env, host }, entities: [Heavy, Child], storage, log: 'silent' }),
     );
   }
   await restart();
@@ -44,7 +56,14 @@ async function start({
     await clock.advance(1_000);
     return await run((_, task) => task.error ?? task.status);
   };
-  return { clock, call, run, restart, status };
+  const retry = (force = false) =>
+    clock.run(
+      node
+        .tasks(Heavy)
+        .then(([task]: Any) => task.retry({ force }))
+        .catch(() => false),
+    );
+  return { clock, call, run, restart, status, retry };
 }
 
 const grow = (units: number) => (self: Any) => void self.state.texts.push(text(units));
@@ -169,6 +188,15 @@ describe('a key that is over the limit', () => {
   });
 });
 
+it('a key opens whose buffers alone are larger than the heap', async () => {
+  const { run, restart } = await start();
+  await restart(20);
+  await run((self) => self.feed('f').push(new Uint8Array(900_000)));
+  for (let at = 0; at < 5; at += 1) await run((self) => self.outbox(Absent('x')).take(new Uint8Array(MIB)));
+  await restart();
+  expect(await run(count)).toBe(0);
+});
+
 describe('a run', () => {
   function collector(steps: number) {
     const ran: string[] = [];
@@ -213,7 +241,101 @@ describe('a run', () => {
     ]);
   });
 
-  it('gets stuck at twice the limit if its steps have all begun', async () => {
+  it('has a cleanup that adds to a full key, up to half of the heap', { tags: 'slow' }, async () => {
+    let notes = 0;
+    const body = async ({ until, step, update }: Any, most: number) => {
+      try {
+        await until('never', () => false);
+      } finally {
+        for (notes = 0; notes < most; notes += 1) {
+          update('note', (state: Any) => void state.texts.push(text(5)));
+          await step('undo', () => {});
+        }
+        update('end', (state: Any) => void state.texts.push(text(5)));
+      }
+    };
+    for (const [most, end] of [
+      [2, expect.stringContaining('was cancelled')],
+      [Infinity, refused('its state')],
+    ]) {
+      const { run, status } = await start({ body });
+      await run((_, task) => task.start(most));
+      while ((await run(grow(3))) === undefined);
+      await run((_, task) => task.cancel());
+      expect([await status(), notes]).toEqual([end, Math.min(most, 14)]);
+    }
+  });
+
+  it.each([
+    ['is', () => text(210)],
+    ['has fields that are', () => Object.assign(new (class Rows {})(), { a: text(110), b: text(110) })],
+  ])('records a step whose result %s too large, and repeats it only by force', async (_, make) => {
+    let runs = 0;
+    const body = async ({ step }: Any) => (await step('fetch', () => (++runs === 1 ? make() : 'id'))).length;
+    const { run, restart, status, retry } = await start({ body });
+    await run((_, task) => task.start());
+    const stuck = expect.stringMatching(`too large to store.*retry --force.*${TOO_LARGE}`);
+    expect(await status()).toEqual(stuck);
+    await retry();
+    await restart();
+    expect([await status(), runs]).toEqual([stuck, 1]);
+    await retry(true);
+    expect([await status(), runs]).toEqual(['done', 2]);
+  });
+
+  const fanOut = {
+    steps: ({ step }: Any) => step('fetch', () => text(30)),
+    answers: ({ call }: Any, at: number) => call('fetch', Child(`${at}`)).answer(30),
+    children: ({ call }: Any, at: number) => call('fetch', Child(`${at}`)).run(30),
+  };
+  async function startFanOut(kind: keyof typeof fanOut) {
+    const got: string[] = [];
+    const body = async (context: Any) => {
+      const results = await Promise.all(Array.from({ length: 20 }, (_, at) => fanOut[kind](context, at)));
+      await context.step('sum', () => void got.push(...results.map((one) => one.slice(0, 1))));
+    };
+    const lab = await start({ body });
+    await lab.run((_, task) => task.start());
+    expect(await lab.status()).toMatch(/limit for one key/);
+    await lab.restart();
+    await lab.clock.advance(60_000);
+    expect(await lab.status()).toMatch(/limit for one key/);
+    return { ...lab, got };
+  }
+
+  it.each([
+    ['answers', '1'],
+    ['children', 'x'],
+  ] as const)(
+    'leaves the %s that do not fit at their keys, until the heap is larger',
+    { tags: 'slow' },
+    async (kind, first) => {
+      const { clock, restart, status, got } = await startFanOut(kind);
+      await restart(10);
+      await clock.advance(60_000);
+      expect([await status(), got]).toEqual(['done', Array(20).fill(first)]);
+    },
+  );
+
+  it.each(['steps', 'answers', 'children'] as const)(
+    'can be cancelled if its %s do not fit',
+    { tags: 'slow' },
+    async (kind) => {
+      const { run, status } = await startFanOut(kind);
+      await run((_, task) => task.cancel());
+      expect([await status(), await run(grow(30))]).toEqual([
+        expect.stringContaining('was cancelled'),
+        undefined,
+      ]);
+    },
+  );
+
+  it('gets stuck if what it returns to its caller is too large', async () => {
+    const { run } = await start({ body: () => text(220) });
+    expect(await run((_, task) => task.run())).toMatch(new RegExp(`stuck.*${TOO_LARGE}`));
+  });
+
+  it('gets stuck far over the limit if its steps have all begun', async () => {
     let ended = 0;
     const fetch = async (at: number) => {
       await new Promise<void>((resolve) => lab.clock.setTimeout(resolve, 200 * at));

@@ -5,8 +5,9 @@
  *
  * - A commit point that adds weight fails if the key would then weigh more than `MAX_SHARE` of the heap.
  * - Long before that, heavy feeds move their older events out of the heap, if the storage can take them.
- * - What Beamish records by itself always commits, such as the outcome of a step. So a key can be over the
- *   limit, and so can one that a larger heap has written. It opens if it fits, so that it can be shrunk.
+ * - The outcome of a step always commits, with its value up to `RESULTS_SHARE`. The cleanup of a cancelled
+ *   run commits up to `CLEANUP_SHARE`. So a key can be over the limit, and so can one that a larger heap has
+ *   written. It opens if it fits, so that it can be shrunk.
  */
 import { LimitError } from '../../errors.ts';
 import type { Envelope } from '../../storage/envelope.ts';
@@ -15,10 +16,14 @@ import { leastWeightOf, weightOf, weightOfState } from '../state/weight.ts';
 import type { StoredParts } from './envelopes.ts';
 
 const MAX_SHARE = 1 / 6;
+/** The results take this twice, because the function of a task gets copies. */
+const RESULTS_SHARE = 2 * MAX_SHARE;
 /** A key that needs more of the heap than this does not open. */
 const OPEN_SHARE = 0.7;
 /** For a moment, loading or changing a state takes so many times its weight. */
 const STATE_PEAK = 1.4;
+/** The heaviest state that opens. */
+const CLEANUP_SHARE = OPEN_SHARE / STATE_PEAK;
 /** The share of the limit from which heavy feeds become paged. */
 const PAGING_SHARE = 1 / 4;
 
@@ -64,6 +69,20 @@ export class WeightLimit implements Scale {
     if (this.weight + bytes <= PAGING_SHARE * this.maxWeight || handlers.running?.kind === 'setup') return;
     if (this.#key.store.keepsApart && life.definition.options.merge === undefined) usedFeeds?.pageHeavy();
     if (this.weight + bytes > this.maxWeight) throw this.#refusal(bytes);
+  }
+
+  checkResults(bytes: number): void {
+    const total = (this.#key.usedFeeds?.weightOfTasks ?? 0) + bytes;
+    const most = RESULTS_SHARE * this.#heapBytes;
+    if (total > most)
+      throw new LimitError(
+        LIMIT,
+        `the results in ${this.#key.fullKey} would take ${megabytes(total)} of memory, and the limit for one key's results is ${megabytes(most)}, a third of the heap. Return ids instead of data, or raise --max-old-space-size`,
+      );
+  }
+
+  creditOfCleanup(): number {
+    return Math.max(0, CLEANUP_SHARE * this.#heapBytes - Math.max(this.weight, this.maxWeight));
   }
 
   #refusal(bytes: number): LimitError {
@@ -115,7 +134,7 @@ export class WeightLimit implements Scale {
   /** Called with each page of rows. @throws LimitError if the key is loading, and does not fit */
   read(value: unknown): void {
     if (this.#loadedBytes === undefined) return;
-    this.#loadedBytes += weightOf(value);
+    this.#loadedBytes += weightOf(value, false);
     if (this.#loadedBytes > OPEN_SHARE * this.#heapBytes) throw this.unloadable();
   }
 

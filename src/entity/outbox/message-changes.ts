@@ -9,6 +9,7 @@
  * A *system message* is one of Beamish's own, and is retried without end unless it is optional. It has an
  * `asker` if its receiver has asked for it after a failure.
  */
+import { ReplyError } from '../../errors.ts';
 import { unstoredNeedsForce } from '../../storage/earlier/index.ts';
 import type { StoredSend } from '../../storage/stored-sends.ts';
 import type { TaskCommand } from '../key/key-state.ts';
@@ -64,9 +65,11 @@ export function afterFailure(
   if (isSend(message) && kindOfFailure(error) !== 'transient')
     return { ...failed, stuck: { atMs: nowMs, needsForce: hasLostOutcome(error) } };
   const policy = isSend(message) ? DEFAULT_POLICY : SYSTEM_POLICY;
+  // Each attempt writes the message anew, and a receiver without room for it will not have room soon.
+  const isTooLarge = error instanceof ReplyError && error.code === 'LimitError' && !isSend(message);
   return isExhausted(policy, failures)
     ? { ...failed, stuck: { atMs: nowMs, host, ...(isUndone(error) && { needsForce: false }) } }
-    : { ...failed, dueMs: nowMs + pauseAfter(policy, failures) };
+    : { ...failed, dueMs: nowMs + (isTooLarge ? policy.maxBackoff : pauseAfter(policy, failures)) };
 }
 
 /** Whether a message is stuck for this start of the node. Another start may have new code, and tries once. */

@@ -303,13 +303,31 @@ export function capture(
 /** Returns a copy. @throws EncodeError if the value cannot be stored */
 export function storable<T>(value: T, path: string): T {
   try {
-    if (isObject(value)) return copyFrom(new Capture().shadowOf(value, undefined, 0)) as T;
-    checkPrimitive(value);
-    return value;
+    return checkedCopy(value, 0) as T;
   } catch (error) {
     if (error === FAULT) explain(value, path, undefined, 0);
     throw error;
   }
+}
+
+/** Keeps no shadow, which would take several times the heap of the value. */
+function checkedCopy(object: unknown, depth: number): unknown {
+  if (!isObject(object)) {
+    checkPrimitive(object);
+    return object;
+  }
+  const kind = kindOf(object);
+  if (isLeaf(kind)) return copyFrom(new Capture().shadowOf(object, undefined, depth));
+  if (depth > MAX_DEPTH || (kind === 'array' && hasNames(object as unknown[]))) throw FAULT;
+  if (kind === 'map' && nameIn(object) !== undefined) throw FAULT;
+  const prototype: object | null = Object.getPrototypeOf(object);
+  const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
+  const values = valuesOf(object, kind);
+  for (let at = 0; at < values.length; at += 1) {
+    if (values[at] === undefined && kind === 'array' && !(at in object)) throw FAULT;
+    values[at] = checkedCopy(values[at], depth + 1);
+  }
+  return copyFrom({ object, kind, prototype, keys, values, inner: undefined, bytes: 0, weight: 0 });
 }
 
 /** Throws the error for the first fault. @param seen - undefined if an object may be in two places */

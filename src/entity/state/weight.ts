@@ -36,16 +36,19 @@ const LONG_TEXT = 200;
 const weightOfText = (text: string): number =>
   text.length > LONG_TEXT && WIDE.test(text) ? 2 * text.length : text.length;
 
-/** Of a value that can be stored. */
-export function weightOf(value: unknown): number {
+/**
+ * Of a value that can be stored.
+ * @param withBuffers - false leaves out the bytes of buffers, which take memory outside of the heap
+ */
+export function weightOf(value: unknown, withBuffers = true): number {
   if (typeof value === 'string') return 16 + weightOfText(value);
   if (typeof value !== 'object' || value === null) return 0;
   let bytes = OBJECT_BYTES;
   if (Array.isArray(value) || isSet(value) || isMap(value))
-    for (const one of value) bytes += SLOT_BYTES + weightOf(one);
+    for (const one of value) bytes += SLOT_BYTES + weightOf(one, withBuffers);
   else if (isPlain(value))
-    for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object]);
-  else bytes += 100 + ((value as Partial<ArrayBuffer>).byteLength ?? 0);
+    for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object], withBuffers);
+  else bytes += 100 + (withBuffers ? ((value as Partial<ArrayBuffer>).byteLength ?? 0) : 0);
   return bytes;
 }
 

@@ -35,7 +35,13 @@ import { stackOf, watchReplyErrors } from '../../errors.ts';
 import { inContext } from '../../platform/call-context.ts';
 import type { RejectionOwner } from '../../platform/index.ts';
 import { type ReplyParts, replyFrom } from '../../process/index.ts';
-import { labelOf, type StepKind, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
+import {
+  isUnstored,
+  labelOf,
+  type StepKind,
+  type StepRecord,
+  type Unstored,
+} from '../../storage/stored-tasks.ts';
 import { copyAgain } from '../../term/copy.ts';
 import { currentOrigin } from '../key/origins.ts';
 import { type BodyChecks, strictChecksOf } from '../key/strict-hooks.ts';
@@ -56,7 +62,7 @@ import { isStepOf } from './step-keys.ts';
 import { GATE, hasAttempts, isGate, mayHaveChild } from './step-machine.ts';
 import { stepFailedError } from './thrown.ts';
 import { endingErrorOf, UnawaitedSteps } from './unawaited.ts';
-import { standIn } from './unstored.ts';
+import { standIn, textOfUse } from './unstored.ts';
 import { Updates } from './updates.ts';
 
 /** How the function has ended. */
@@ -345,7 +351,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /** Returns or throws what the body gets for a step that was not cancelled. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
-    if (step.kind === 'unstored') return this.#standInFor(labelOf(step), value as Unstored);
+    if (isUnstored(step)) return this.#standInFor(step);
     if (outcome === 'value') return copyAgain(value);
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
@@ -356,17 +362,16 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   }
 
   /** Returns a proxy in place of a result that could not be stored. Only its plain fields may be used. */
-  #standInFor(label: string, unstored: Unstored): object {
-    return standIn(unstored, (field) => {
-      const part = field === undefined ? 'as a whole' : `for its field ${show(field)}`;
-      const text = `the run uses the result of "${label}" ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, and repeat it with \`beamish tasks retry --force\`. The step has had its effect, so only \`beamish tasks cancel --force\` gives up the run before that: ${unstored.why}`;
+  #standInFor(step: StepRecord): object {
+    return standIn(step.end!.value as Unstored, (field) => {
+      const text = textOfUse(step, field);
       const error = new TypeError(text);
       const user = currentOrigin();
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its
       // attempt is given up. A step of another run can get the stand-in through a shared variable, and just
       // fails.
       if (isStepOf(this.#run.head, user) && this.problem === undefined) user.givenUp ??= error;
-      this.problem ??= { text, step: label, usesUnstored: true };
+      this.problem ??= { text, step: labelOf(step), usesUnstored: true };
       this.#owner.wake();
       throw error;
     });

@@ -7,6 +7,7 @@ import type { WarningCode } from '../../platform/logger.ts';
 import { partsOfReply } from '../../process/index.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../storage/stored-tasks.ts';
 import { storable } from '../state/shadow.ts';
+import { RECORD_BYTES, weightOf } from '../state/weight.ts';
 
 /** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */
 export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack' | 'hasSent'> {
@@ -50,6 +51,23 @@ export class Undelivered extends Error {
     super(messageOf(cause), { cause });
     this.kind = kind;
   }
+}
+
+/** @throws LimitError if the key has no room for a result of this weight */
+export type Room = (bytes: number) => void;
+
+/**
+ * Call this before a result is copied. One that is no larger than the record of its step always fits.
+ * @throws LimitError
+ */
+export function checkRoom(value: unknown, room: Room): void {
+  let bytes = 0;
+  try {
+    bytes = weightOf(value);
+  } catch {
+    // The value contains itself, or a getter has thrown. `storable` says so.
+  }
+  if (bytes > RECORD_BYTES) room(bytes);
 }
 
 /** @throws EncodeError */

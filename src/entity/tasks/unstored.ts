@@ -3,32 +3,60 @@
  *
  * The step has had its effect, so it is done, and is recorded with the plain fields of its result, such as
  * `rows`. The task's function gets a *stand-in* with those fields, in the first process and in each replay.
- * Any other use of the stand-in makes the run stuck, so that it waits for an operator.
+ * Any other use of the stand-in makes the run stuck, so that it waits for an operator. A result for which the
+ * key has no room is recorded without any fields.
  */
 import { inspect, types } from 'node:util';
-import { BeamishError, messageOf } from '../../errors.ts';
-import type { StepRecord, Unstored } from '../../storage/stored-tasks.ts';
+import { show } from '../../checks.ts';
+import { BeamishError, LimitError, messageOf } from '../../errors.ts';
+import { labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { copyAgain } from '../../term/copy.ts';
 import { short } from '../outbox/retry.ts';
 import { storable } from '../state/shadow.ts';
-import { type Result, returned } from './results.ts';
+import { checkRoom, type Result, type Room, returned } from './results.ts';
 
 export const whyUnstorable = (cause: unknown): string =>
   short(cause instanceof BeamishError ? cause.message : `its result: ${messageOf(cause)}`);
 
 /** Returns the result of a step whose function has returned this value. */
-export function resultOfStep(value: unknown): Result {
+export function resultOfStep(value: unknown, room: Room): Result {
   try {
+    checkRoom(value, room);
     return returned(value);
   } catch (cause) {
-    const fields = plainFieldsOf(value);
-    const unstored: Unstored = {
-      why: whyUnstorable(cause),
-      isArray: Array.isArray(value),
-      ...(fields && { fields }),
-    };
-    return { outcome: 'value', value: unstored, isUnstored: true };
+    return unstoredResult(value, cause, room);
   }
+}
+
+export function unstoredResult(value: unknown, cause: unknown, room: Room): Result {
+  const isHeavy = cause instanceof LimitError;
+  let fields: Unstored['fields'];
+  try {
+    if (!isHeavy) fields = plainFieldsOf(value, room);
+  } catch (error) {
+    if (!(error instanceof LimitError)) throw error;
+    return unstoredResult(value, error, room);
+  }
+  const unstored: Unstored = {
+    why: whyUnstorable(cause),
+    isArray: Array.isArray(value),
+    ...(fields && { fields }),
+    ...(isHeavy && { isHeavy }),
+  };
+  return { outcome: 'value', value: unstored, isUnstored: true };
+}
+
+/** Returns why a run is stuck that has used the stand-in of this step. */
+export function textOfUse(step: StepRecord, field: string | undefined): string {
+  const { why, isHeavy } = step.end!.value as Unstored;
+  const part = field === undefined ? 'as a whole' : `for its field ${show(field)}`;
+  const uses = `the run uses the result of "${labelOf(step)}"`;
+  const giveUp = 'The step has had its effect, so only `beamish tasks cancel --force` gives up the run';
+  if (step.kind === 'call') return `${uses}, which was too large to store. ${giveUp}: ${why}`;
+  const cure = isHeavy
+    ? `${uses}, which was too large to store. Let the step return less`
+    : `${uses} ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data`;
+  return `${cure}, and repeat it with \`beamish tasks retry --force\`. ${giveUp} before that: ${why}`;
 }
 
 /**
@@ -46,14 +74,20 @@ export function resultOfRepeat({ unstored, error }: StepRecord, result: Result):
 const isPrivate = (name: string): boolean => name.startsWith('_') && name !== '_id';
 
 /** This calls no getter of the value, because that may consume a stream or make a query. */
-function plainFieldsOf(value: unknown): Unstored['fields'] {
+function plainFieldsOf(value: unknown, room: Room): Unstored['fields'] {
   if (typeof value !== 'object' || value === null || types.isProxy(value) || ArrayBuffer.isView(value))
     return undefined;
   const fields: Record<string, unknown> = {};
-  for (const [name, field] of Object.entries(Object.getOwnPropertyDescriptors(value))) {
+  let total = 0;
+  for (const name of Object.getOwnPropertyNames(value)) {
+    const field = Object.getOwnPropertyDescriptor(value, name)!;
     // Libraries also hide credentials in fields that are not enumerable.
     const isVisible = field.enumerable || (name === 'length' && Array.isArray(value));
     if (!('value' in field) || !isVisible || isPrivate(name)) continue;
+    checkRoom(field.value, (bytes) => {
+      total += bytes;
+      room(total);
+    });
     try {
       fields[name] = storable(field.value, name);
     } catch {

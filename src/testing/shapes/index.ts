@@ -10,7 +10,7 @@ import { OptionsError } from '../../errors.ts';
 import { runtimeOf } from '../../node.ts';
 import type { SimCluster } from '../../simulation/cluster.ts';
 import { callersFile } from '../../simulation/replay.ts';
-import { kindOf, type StepRecord } from '../../storage/stored-tasks.ts';
+import { isUnstored, kindOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { type ExploreOptions, FOR_ENTITIES, FOR_PROGRAMS, RECOVER_MS } from '../explore/index.ts';
 import { messageOfFailure, run, type Script } from '../explore/run.ts';
 import {
@@ -127,7 +127,7 @@ class SeenShapes {
     const { times = 0, returns = {} } = steps[name] ?? {};
     if (step.end?.outcome === 'value') {
       // For the body, a result that could not be stored is as good as none.
-      addValue(returns, 'result', step.kind === 'unstored' ? undefined : step.end.value);
+      addValue(returns, 'result', isUnstored(step) ? undefined : step.end.value);
     }
     steps[name] = { times: Math.max(times, step.count), returns };
   }
