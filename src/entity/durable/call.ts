@@ -78,7 +78,7 @@ function reasonForCaller(error: unknown): unknown {
 
 export class Call implements MethodCall {
   readonly kind = 'call';
-  isOwn = false;
+  isBuiltIn = false;
   /** The name of the method, for warnings. */
   method = '';
   /** What `run()` or `start()` has thrown because its task was busy. */

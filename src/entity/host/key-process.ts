@@ -35,7 +35,7 @@ import { isRetry, type KeyState, type TaskCommand, type TaskCommanded } from '..
 import type { StateOwner } from '../key/life.ts';
 import type { NewerKeys } from '../key/newer-keys.ts';
 import type { Origin } from '../key/origins.ts';
-import { Due, isOwn, WAKE } from '../key/own-messages.ts';
+import { Due, isNoteToSelf, WAKE } from '../key/own-messages.ts';
 import { OwnWaits, PATIENCE_MS, type WaitingKey } from '../key/own-waits.ts';
 import type { Lane } from '../key/pacer.ts';
 import { NewerStateError } from '../key/upgrade.ts';
@@ -334,9 +334,10 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   turn(): Promise<void> | undefined {
     const { mailbox } = this.process;
     const { phase, order } = this.#machine;
-    if (phase !== 'opening' && !isOwn(mailbox?.handling)) return undefined;
+    if (phase !== 'opening' && !isNoteToSelf(mailbox?.handling)) return undefined;
     if (order === 'shutdown' || order === 'partition') return undefined;
-    for (let at = 0; at < (mailbox?.length ?? 0); at += 1) if (!isOwn(mailbox!.at(at))) return undefined;
+    for (let at = 0; at < (mailbox?.length ?? 0); at += 1)
+      if (!isNoteToSelf(mailbox!.at(at))) return undefined;
     if (order === 'idle') return this.#cause === 'paced' ? this.#owner.turn(this.key, 'stops') : undefined;
     const isMove = order !== undefined || (phase === 'opening' && this.#cause === 'moved in');
     return this.#owner.turn(this.key, isMove ? 'moves' : 'alarms');
@@ -401,7 +402,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   hides(message: unknown): boolean {
-    return isOwn(message);
+    return isNoteToSelf(message);
   }
 
   beginsHandler(): boolean {
@@ -646,7 +647,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     const { process } = this;
     const messages: unknown[] = [];
     while (process.mailbox?.length) messages.push(process.system.answers.toCall(process, process.takeAt(0)));
-    return messages.filter((message) => !isOwn(message) && !(message instanceof Tick));
+    return messages.filter((message) => !isNoteToSelf(message) && !(message instanceof Tick));
   }
 
   /**

@@ -4,7 +4,7 @@
  * slice. Any other message ends that wait, because it must not overtake them.
  */
 import { type Mailbox, OWN_METHOD, PendingCall } from '../../process/index.ts';
-import { Due, isOwn } from './own-messages.ts';
+import { Due, isNoteToSelf } from './own-messages.ts';
 
 /** A longer mailbox would take too long to search. Its key shares the run queue with all others. */
 const MAX_MESSAGES = 256;
@@ -19,7 +19,7 @@ const isBackground = (message: unknown): boolean =>
 export function mayWait(mailbox: Mailbox): boolean {
   if (!isBackground(mailbox.at(0)) || mailbox.length > MAX_MESSAGES) return false;
   for (let at = 1; at < mailbox.length; at += 1)
-    if (!isBackground(mailbox.at(at)) && !isOwn(mailbox.at(at))) return false;
+    if (!isBackground(mailbox.at(at)) && !isNoteToSelf(mailbox.at(at))) return false;
   return true;
 }
 

@@ -21,4 +21,4 @@ export class Due {
   }
 }
 
-export const isOwn = (message: unknown): boolean => message === WAKE || message instanceof Due;
+export const isNoteToSelf = (message: unknown): boolean => message === WAKE || message instanceof Due;

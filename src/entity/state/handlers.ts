@@ -30,7 +30,7 @@ export interface Handler {
    */
   readonly kind?: 'setup' | 'call' | 'cron' | 'turn' | 'onStop' | undefined;
   /** Whether its code is that of Beamish, and leaves the state alone. */
-  readonly isOwn?: boolean;
+  readonly isBuiltIn?: boolean;
   /** Must make the commit point. If it throws, the handler counts as failed. */
   returned(value: unknown): unknown;
   /** Called after the undo. */
@@ -117,9 +117,9 @@ export class Handlers {
     };
   }
 
-  /** Runs a handler that `isOwn`. Without `work`, it only makes a commit point. */
+  /** Runs a handler that `isBuiltIn`. Without `work`, it only makes a commit point. */
   runOwn(work: () => void = () => {}): unknown {
-    return this.run(work, { ...this.plain(), isOwn: true });
+    return this.run(work, { ...this.plain(), isBuiltIn: true });
   }
 
   /**
@@ -150,7 +150,7 @@ export class Handlers {
     assert(this.#gate.held === 0, 'no output is held between handlers');
     this.#phase = 'running';
     this.#handler = handler;
-    this.#transaction.isUntouched = handler.isOwn === true;
+    this.#transaction.isUntouched = handler.isBuiltIn === true;
     this.#origin = new Origin(this.#process.pid);
     return this.#origin;
   }

@@ -39,8 +39,8 @@ export interface Shadow {
 }
 
 /** The weight of an object, and of each value in it, apart from the bytes of strings. */
-const OBJECT_WEIGHT = 200;
-const VALUE_WEIGHT = 32;
+export const OBJECT_WEIGHT = 200;
+export const VALUE_WEIGHT = 32;
 /** New shadows up to this weight are no danger to the heap. */
 const HARMLESS_WEIGHT = 100_000;
 

@@ -5,7 +5,7 @@
 import { isPlain } from '../../checks.ts';
 import { isMap, isSet } from '../../term/built-ins.ts';
 import { MAX_TERM_DEPTH } from '../../term/index.ts';
-import type { Shadow } from './shadow.ts';
+import { OBJECT_WEIGHT, type Shadow, VALUE_WEIGHT } from './shadow.ts';
 
 /**
  * Measured on Node.js 24, in bytes: an idle counter, and what is added by alarms, each `self.task()`, the
@@ -25,9 +25,6 @@ export const SPARE_BYTES = 10_000;
 
 const OBJECT_BYTES = 40;
 const SLOT_BYTES = 12;
-/** The same in a state, where each object has a shadow. */
-const SHADOWED_OBJECT_BYTES = 200;
-const SHADOWED_SLOT_BYTES = 32;
 
 /** V8 answers this without a search if the string has one byte for each character. */
 const WIDE = /[^\0-\xff]/;
@@ -63,18 +60,18 @@ export function leastWeightOf(value: unknown, most: number, depth = 0): number {
   if (typeof value === 'string') return value.length;
   if (typeof value !== 'object' || value === null) return 0;
   if (depth > MAX_TERM_DEPTH) return Number.NaN;
-  let bytes = SHADOWED_OBJECT_BYTES;
+  let bytes = OBJECT_WEIGHT;
   if (Array.isArray(value))
     for (let at = 0; at < value.length && bytes <= most; at += 1)
-      bytes += SHADOWED_SLOT_BYTES + leastWeightOf(value[at], most - bytes, depth + 1);
+      bytes += VALUE_WEIGHT + leastWeightOf(value[at], most - bytes, depth + 1);
   else if (isSet(value) || isMap(value))
     for (const one of value.values()) {
-      bytes += SHADOWED_SLOT_BYTES + leastWeightOf(one, most - bytes, depth + 1);
+      bytes += VALUE_WEIGHT + leastWeightOf(one, most - bytes, depth + 1);
       if (!(bytes <= most)) break;
     }
   else if (isPlain(value))
     for (const key in value) {
-      bytes += SHADOWED_SLOT_BYTES + leastWeightOf(value[key as keyof object], most - bytes, depth + 1);
+      bytes += VALUE_WEIGHT + leastWeightOf(value[key as keyof object], most - bytes, depth + 1);
       if (!(bytes <= most)) break;
     }
   return bytes;

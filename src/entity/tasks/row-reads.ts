@@ -84,11 +84,11 @@ export class RowReads {
     return this.#rows.get(idOf(table, key)) ?? this.#listings.findLast(isListed);
   }
 
-  /** Notes a change that the reader cannot know. @param isOwn - whether the same run has made it */
-  changed(change: RowChange, isOwn = false): void {
+  /** Notes a change that the reader cannot know. @param isSameRun - whether its run has made it */
+  changed(change: RowChange, isSameRun = false): void {
     const { table } = change;
-    const since = isOwn ? 'own' : change.type === 'set' ? 'set' : 'delete';
-    const isNews = (read: TableRead): boolean => read.since !== since && !(isOwn && read.since === 'set');
+    const since = isSameRun ? 'own' : change.type === 'set' ? 'set' : 'delete';
+    const isNews = (read: TableRead): boolean => read.since !== since && !(isSameRun && read.since === 'set');
     if (change.type === 'clear') {
       for (const read of this.#all()) if (read.table === table && isNews(read)) this.add({ ...read, since });
       return;
