@@ -47,6 +47,7 @@ export interface NodeView {
   /** See `TaskView`. */
   tasks(): {
     list(entity: string, statuses: Status[], after: string | undefined, limit: number): Promise<unknown>;
+    latestFailures(entity: string, limit: number): Promise<unknown>;
     stuckAlarms(entity: string): unknown;
     stuckSends(entity: string, after: string | undefined, limit: number): unknown;
     queued(entity: string, keys: string[]): unknown;
@@ -128,6 +129,8 @@ function taskFunctions(view: NodeView) {
       const wanted = Array.isArray(statuses) ? statuses.map((one) => oneOf(STATUSES, one)) : badarg();
       return view.tasks().list(text(entity), wanted, after === undefined ? after : text(after), count(limit));
     },
+    latestFailures: (entity: unknown, limit: unknown) =>
+      view.tasks().latestFailures(text(entity), count(limit)),
     stuckAlarms: (entity: unknown) => view.tasks().stuckAlarms(text(entity)),
     stuckSends: (entity: unknown, limit: unknown, after?: unknown) =>
       view.tasks().stuckSends(text(entity), after === undefined ? after : text(after), count(limit)),

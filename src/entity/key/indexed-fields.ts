@@ -30,6 +30,7 @@ import {
 import { isDate } from '../../term/built-ins.ts';
 import { copyOf } from '../../term/copy.ts';
 import type { Definition } from './definition.ts';
+import { failureTermsOf } from './failure-places.ts';
 import { upgraded, withDefaults } from './upgrade.ts';
 
 export type Where = Readonly<Record<string, unknown>>;
@@ -108,9 +109,9 @@ export class Fields {
       this.#orderTags.set(JSON.parse(text), ORDER_MARK + tagOf(text));
     this.orders = [...this.#orderTags.keys()];
     this.#ordered = index.filter((one) => typeof one !== 'string').flat();
-    this.#taskTerms = (['running', 'waiting', 'stuck', 'failed'] as const).map((status) =>
-      taskTerm(definition.name, status),
-    );
+    this.#taskTerms = (['running', 'waiting', 'stuck', 'failed'] as const)
+      .map((status) => taskTerm(definition.name, status))
+      .concat(failureTermsOf(definition.name));
   }
 
   /** A state of a newer version, as in a rolling deploy, counts as it is. @throws Error if `upgrade` fails */

@@ -10,16 +10,17 @@
  * database, so any of its hosts lists and changes them, even those to an entity that no node hosts.
  */
 
-import { messageOf, OptionsError } from '../../errors.ts';
+import { CallTimeoutError, messageOf, OptionsError } from '../../errors.ts';
 import { addressOf } from '../../process/index.ts';
 import { INBOX_TASK, type InboxCounts } from '../../storage/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
+import type { LatestFailures } from './search/index.ts';
 import { addressText, isOtherSends, needsForceText } from './task-text.ts';
 import type { ListedStatus, RunRow, StepRow, TaskCounts, TaskRow, Timeline } from './task-view.ts';
 
-export type { ListedStatus, RunRow, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
+export type { LatestFailures, ListedStatus, RunRow, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
 
 export const STATUSES: readonly ListedStatus[] = ['stuck', 'running', 'waiting', 'failed'];
 export const UNFINISHED: readonly ListedStatus[] = ['stuck', 'running', 'waiting'];
@@ -272,6 +273,17 @@ export class ClusterTasks {
       yield await this.#withQueued(entity, page);
       if (page.length < limit) return;
       after = page.at(-1)![0]!.key;
+    }
+  }
+
+  /** Undefined if only `pages` can tell, as without an index, or with a host of an earlier release. */
+  async latestFailures(entity: string, limit: number): Promise<LatestFailures<TaskRow> | undefined> {
+    try {
+      return await this.#read(entity, 'latestFailures', [limit]);
+    } catch (error) {
+      // A slow storage is not asked twice.
+      if ((error as Error | undefined)?.cause instanceof CallTimeoutError) throw error;
+      return undefined;
     }
   }
 

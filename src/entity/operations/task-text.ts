@@ -170,9 +170,7 @@ export function rerunText({ outcome, succeeded }: RerunOutcome): string {
   return `${why} ${wouldRepeat(succeeded)}`;
 }
 
-/** Says why a rerun of many runs leaves this one out. Somebody has wanted a cancelled run to end. */
-export const whyNoBulkRerun = ({ code, hasInput }: TaskRow): string | undefined =>
-  code === 'TaskCancelledError' ? 'cancelled' : hasInput ? undefined : 'no input';
+export { whyNoBulkRerun } from '../../storage/stored-tasks.ts';
 
 type RunOfReport = Pick<TaskRow, 'entity' | 'key' | 'task' | 'run'>;
 

@@ -86,7 +86,8 @@ const TERM_STATEMENTS = {
   // Not a part of `save`, because SQLite writes the index of a column that is set, also to the same value.
   setTerms: `UPDATE entities SET signature = $signature, terms = $terms, places = $places
     WHERE key = $key AND (signature <> $signature OR terms IS NOT $terms OR places IS NOT $places)`,
-  invalidate: `UPDATE entities SET signature = '' WHERE key = ?`,
+  // Without the mark, a trigger would delete the places, also those of failed tasks.
+  invalidate: `UPDATE entities SET signature = iif(places IS NULL, '', '${ORDER_MARK}') WHERE key = ?`,
   whole: `SELECT ${HEAD_COLUMNS}, terms, places FROM entities WHERE key = ?`,
   isUnchanged: 'SELECT 1 FROM entities WHERE key = ? AND signature = ? AND state IS ?',
   forwards: `${IN_RANGE} LIMIT ?`,
@@ -263,8 +264,8 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
         placed: rows.sql[reverse ? 'backwards' : 'forwards']
           .all(from, to, limit)
           .map(({ key, place }) => [key as string, place as string]),
-        untrusted: rows
-          .signatures(entity)
+        // `signatures` would add an index that each write must keep.
+        untrusted: (maxUntrusted === 0 ? [] : rows.signatures(entity))
           .filter((one) => !trusted.includes(one))
           .flatMap((one) => rows.keys(entity, one, toText(`${entity}/`), maxUntrusted)),
       })),

@@ -58,10 +58,7 @@ export function listLines(
   ];
 }
 
-export function failureLines(
-  io: Io,
-  { tasks, total, failed }: Failures & { readonly total: number },
-): string[] {
+export function failureLines(io: Io, { tasks, total, failed }: Failures): string[] {
   if (total === 0) return failed.length > 0 ? [] : ['no failed tasks'];
   const rows = tasks.map((row) => [
     new Date(row.stoppedAt!).toJSON(),

@@ -288,9 +288,8 @@ function checkRead({ failed }: Pick<TaskPage, 'failed'>): void {
 }
 
 async function failures({ input, io, cluster, args: [entity, task] }: Context): Promise<void> {
-  const found = await findFailures(cluster, entity, filterOf(input, task), scanOf(input));
-  const page = { ...found, tasks: found.tasks.slice(0, limitOf(input)), total: found.tasks.length };
-  print(input, io, page, () => failureLines(io, page));
+  const found = await findFailures(cluster, entity, filterOf(input, task), limitOf(input), scanOf(input));
+  print(input, io, found, () => failureLines(io, found));
   for (const name of found.cutOff)
     io.err(
       `beamish: the list is cut off: only the first ${scanOf(input) ?? SCANNED_KEYS} failed keys of ${name} were read, so even the latest failures may be missing. To read more, raise --scan`,

@@ -1,9 +1,10 @@
 /** What `sqlite()` and `postgres()` must do beyond `ordered-cases.ts`: read little, and keep their index. */
 import * as fc from 'fast-check';
-import { expect, it, vi } from 'vitest';
-import type { Storage } from '../../../../src/index.ts';
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { entity, ReplyError, type Storage, states } from '../../../../src/index.ts';
 import { indexOf } from '../../../../src/storage/abilities.ts';
 import { byCodePoint, byUnit } from '../../../../src/storage/sorted-keys.ts';
+import { ClusterTasks, findFailures } from '../../../../src/tools/inspect/tasks.ts';
 import { runs } from '../../../support/seeds.ts';
 import { Item, itemWith, keysOf, OPEN, openAt, setItems, textOf } from './ordered-cases.ts';
 import { log, searchOf, startWith } from './where-cases.ts';
@@ -20,7 +21,59 @@ export const manyItems = (count: number) =>
     Array.from({ length: count }, (_, at) => [`k${at}`, { status: 'open', at, owner: at % 100 }]),
   );
 
+const paymentWith = (options = {}) =>
+  entity('payment', { state: { cents: 0 }, ...options }, (self) => {
+    const body = async ({ step }, fails) => {
+      await step('charge', () => {
+        if (fails) throw new ReplyError('declined');
+      });
+    };
+    const tasks = { pay: self.task('pay', body, { keepInput: true }), tip: self.task('tip', body) };
+    return { run: (name, fails) => tasks[name].run(fails), remove: () => void self.remove() };
+  });
+
 export function indexedCases(make: () => Storage): void {
+  it('lists the latest failures without a read of the others, also after a change of the index', async () => {
+    const storage = make();
+    let Payment = paymentWith();
+    let node = await startWith(storage, Payment);
+    const run = (key: string, name: string, fails = true) =>
+      node.call(Payment(key), 'run', name, fails).catch(() => {});
+    const scans = vi.spyOn(ClusterTasks.prototype, 'pages');
+    onTestFinished(() => scans.mockRestore());
+    const check = async (scanCount = 0) => {
+      const cluster = await ClusterTasks.at({ node, timeoutMs: 30_000 }, node.name);
+      const scanned = await findFailures(cluster, 'payment', { match: 'declined' }, 3);
+      scans.mockClear();
+      expect(await findFailures(cluster, 'payment', {}, 3)).toEqual(scanned);
+      expect(scans).toHaveBeenCalledTimes(scanCount);
+      return [scanned.tasks.map(({ key, task }) => `${key} ${task}`), scanned.total, scanned.rerunnable];
+    };
+    expect(await check()).toEqual([[], 0, 0]);
+    for (const one of ['b tip', 'c pay', 'e pay', 'a pay', 'd pay', 'b pay', 'a tip']) {
+      await run(...(one.split(' ') as [string, string]));
+      const failedMs = Date.now();
+      await expect.poll(() => Date.now(), { interval: 1 }).toBeGreaterThan(failedMs + 1);
+    }
+    await run('d', 'pay', false);
+    await node.call(Payment('e'), 'remove');
+    const latest = [['a tip', 'b pay', 'a pay'], 5, 3];
+    expect(await check()).toEqual(latest);
+
+    await node.stop();
+    Payment = paymentWith({ index: ['cents'] });
+    node = await startWith(storage, Payment);
+    expect(await node.entityKeys(Payment, { where: { cents: 0 } })).toHaveLength(4);
+    expect(await check()).toEqual(latest);
+    await states(storage).reindex('payment');
+    expect(await check()).toEqual(latest);
+    // This write, like those of older code, gives the failures no places.
+    await node.stop();
+    await states(storage).put('payment/a', { cents: 1 });
+    node = await startWith(storage, Payment);
+    expect(await check(1)).toEqual(latest);
+  });
+
   it('pages through many odd keys in the order of JavaScript, and through their states by code point', async () => {
     const key = fc.tuple(fc.constantFrom('', '', '["a","', '😀', 'k'.repeat(798)), textOf(['\ud83d'], 3));
     const keys = fc.uniqueArray(

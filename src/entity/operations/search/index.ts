@@ -16,9 +16,12 @@ import { OptionsError } from '../../../errors.ts';
 import { indexOf, inspectionOf, isCopies } from '../../../storage/abilities.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import { FIELD_RECORDS } from '../../../storage/field-records.ts';
+import { startingWith } from '../../../storage/key-order.ts';
+import { inBatches } from '../../../storage/sorted-keys.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
 import { taskTerm } from '../../../storage/term-index.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
+import { failureTermsOf, hasFailed, placeOfFailure, startOfFailures } from '../../key/failure-places.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
 import { fieldsOf, matches } from '../../key/indexed-fields.ts';
 import { fieldSetOf, recordIn, refusalOf, suspectsOf } from '../../state/declared-fields.ts';
@@ -27,7 +30,7 @@ import type { Host } from '../host.ts';
 import { withLists } from '../states/rows.ts';
 import type { Needs, Value } from '../stored-value.ts';
 import { Indexer } from './indexer.ts';
-import { Lister, type Terms } from './lister.ts';
+import { Lister, PARALLEL, proposed, type Terms } from './lister.ts';
 import { OrderedSearch } from './ordered.ts';
 import { fillPage } from './pager.ts';
 import { Scan } from './scan.ts';
@@ -36,6 +39,14 @@ export interface KeyWithTasks {
   readonly key: string;
   /** All tasks of the key, also those with other statuses. */
   readonly tasks: readonly StoredTask[];
+}
+
+export interface LatestFailures<Task> {
+  /** The latest failure comes first. */
+  readonly tasks: readonly Task[];
+  /** These two count all failures. A rerun of all would try those of `rerunnable`. */
+  readonly total: number;
+  readonly rerunnable: number;
 }
 
 const COUNTED = ['running', 'waiting', 'stuck'] as const;
@@ -161,6 +172,44 @@ export class Search {
       limit: page.limit,
       pick: (key, { lists: { tasks = [] } = {} }) => (tasks.some(isWanted) ? { key, tasks } : undefined),
     });
+  }
+
+  /** Returns at least `limit` failures, if there are so many. Undefined unless the index has all places. */
+  async latestFailures(
+    entity: string,
+    limit: number,
+  ): Promise<LatestFailures<{ readonly key: string; readonly task: StoredTask }> | undefined> {
+    const index = indexOf(this.#definitionOf(entity).options.storage);
+    if (index === undefined) return undefined;
+    const terms = [taskTerm(entity, 'failed'), ...failureTermsOf(entity)];
+    const counts = await index.count(terms, entity);
+    const [total, rerunnable, others] = terms.map((term) =>
+      counts.reduce((sum, one) => sum + (one.term === term ? one.count : 0), 0),
+    ) as [number, number, number];
+    if (total !== rerunnable + others) return undefined;
+    if (total === 0) return { tasks: [], total, rerunnable };
+    const bounds = startingWith(startOfFailures(entity));
+    const { placed } = await index.range({
+      entity,
+      ...bounds,
+      reverse: true,
+      limit,
+      trusted: [],
+      maxUntrusted: 0,
+    });
+    async function* source() {
+      for (const some of inBatches(placed, PARALLEL)) yield { keys: some.map(proposed) };
+    }
+    const read = await fillPage(this.#host.system.logger, entity, source(), {
+      pick: (key, { lists }) => ({ key, failed: lists?.tasks?.filter(hasFailed) ?? [] }),
+    });
+    const byKey = new Map(read.map(({ key, failed }) => [key, failed]));
+    const tasks = placed.flatMap(({ key, place }) =>
+      (byKey.get(key) ?? []).flatMap((task) =>
+        placeOfFailure(entity, key, task) === place ? { key, task } : [],
+      ),
+    );
+    return { tasks, total, rerunnable };
   }
 
   /** Counts the tasks in the shards of this node. A slow count is kept, and renewed in the background. */

@@ -11,6 +11,7 @@ import { indexOf } from '../../../storage/abilities.ts';
 import { exists, open } from '../../../storage/envelope.ts';
 import type { EntryOf } from '../../../storage/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
+import { withFailures } from '../../key/failure-places.ts';
 import { fieldsOf, type Order } from '../../key/indexed-fields.ts';
 import type { Host } from '../host.ts';
 import { skip } from './pager.ts';
@@ -114,7 +115,7 @@ export class Indexer {
         rebuild.logged = line;
       }
       try {
-        return fields.merged(fields.entryOf(key, envelope), old);
+        return withFailures(name, key, envelope, fields.merged(fields.entryOf(key, envelope), old));
       } catch (error) {
         return skip(logger, name, key, error);
       }

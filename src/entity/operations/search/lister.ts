@@ -19,7 +19,7 @@ export function proposed({ key, matches, read }: Listed & Partial<Candidate>): P
 }
 
 /** How many keys a scan reads at a time. */
-const PARALLEL = 32;
+export const PARALLEL = 32;
 const MAX_CANDIDATES = 2_000;
 /** Longer than a starting host waits for its first lookup, and then for a host that is cut off. */
 const COPIES_MS = 50_000;

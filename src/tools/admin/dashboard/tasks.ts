@@ -23,7 +23,6 @@ import {
   SCANNED_KEYS,
   STATUSES,
   UNFINISHED,
-  whyNoBulkRerun,
 } from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
 import { problemOf } from './lists.ts';
@@ -44,16 +43,13 @@ const VERBS = {
 export const quoted = (text: string): string => JSON.stringify(cut(text, 200));
 
 /** @param query - its values are texts, and an empty one means no restriction */
-function failuresOf(cluster: ClusterTasks, query: Wish) {
+function failuresOf(cluster: ClusterTasks, query: Wish, limit: number) {
   const text = (name: string): string | undefined =>
     (query[name] ?? '') === '' ? undefined : checkText(name, query[name] as string, 'a text');
   const time = (name: string): number | undefined =>
     text(name) === undefined ? undefined : checkInteger(name, Number(text(name)), -MAX_TIME, MAX_TIME);
-  return findFailures(cluster, text('entity'), {
-    match: text('match'),
-    since: time('since'),
-    until: time('until'),
-  });
+  const filter = { match: text('match'), since: time('since'), until: time('until') };
+  return findFailures(cluster, text('entity'), filter, limit);
 }
 
 export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) {
@@ -77,17 +73,15 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
     failures: async (query: URLSearchParams): Promise<FailureList> => {
       const end = checkInteger('after', Number(query.get('after')), 0, 2 ** 32) + PAGE_KEYS;
       const cluster = await tasks();
-      const { tasks: all, ...found } = await failuresOf(cluster, Object.fromEntries(query));
+      const found = await failuresOf(cluster, Object.fromEntries(query), end);
       return {
         ...found,
         ...aboutAnswer(cluster),
-        tasks: all.slice(end - PAGE_KEYS, end),
-        next: all.length > end ? String(end) : undefined,
+        tasks: found.tasks.slice(end - PAGE_KEYS),
+        next: found.total > end ? String(end) : undefined,
         entities: cluster.entities,
         scanned: SCANNED_KEYS,
-        total: all.length,
-        rerunnable: all.filter((row) => !whyNoBulkRerun(row)).length,
-        latestAt: all[0]?.stoppedAt ?? 0,
+        latestAt: found.tasks[0]?.stoppedAt ?? 0,
       };
     },
     'key-tasks': async (query: URLSearchParams): Promise<KeyTasks> => {
@@ -155,7 +149,7 @@ export function taskActions(
     'rerun-tasks': async (wish) => {
       if (!isPlain(wish.filter)) return await changeSelected('rerun', wish);
       const cluster = await tasks();
-      const { tasks: rows, failed } = await failuresOf(cluster, wish.filter as Wish);
+      const { tasks: rows, failed } = await failuresOf(cluster, wish.filter as Wish, Infinity);
       if (failed.length > 0)
         throw new Error(`cannot list the tasks of ${failed[0]!.entity}: ${failed[0]!.error}`);
       log(`reruns up to ${rows.length} failed runs that match ${cut(JSON.stringify(wish.filter), 400)}`);
