@@ -57,8 +57,8 @@ const transfers = (kind: string): Row =>
   );
 const heap = (id: string, what: string): Row => rowsOf(MEMORY, id, 'bytes')(`${id}-heap`, `Heap of ${what}`);
 
-/** A call compares the whole state, and a write stores all alarms. The rest is flat. */
-const GROWTH_GOALS: Readonly<Record<string, number>> = { record: 15, array: 10, loneAlarm: 5 };
+/** A call compares the whole state. The rest is flat. */
+const GROWTH_GOALS: Readonly<Record<string, number>> = { record: 15, array: 10 };
 const growth = ([reading, what]: readonly [string, string]): Row =>
   rowsOf(workloads.GROWTH, reading, 'times')(
     `growth-${reading.replace(/[A-Z]/, (letter) => `-${letter.toLowerCase()}`)}`,
@@ -247,13 +247,13 @@ export const ROWS: readonly Row[] = [
   heap('member', 'a member of a group'),
   rowsOf(workloads.PRESENCE_GROWTH, 'factor', 'times')(
     'presence-growth',
-    'One more user in a presence of ten times the size',
-    { goal: 10 },
+    'Telling one reader of one more user, in a presence of ten times the size',
+    { goal: 2 },
   ),
   rowsOf(workloads.FAILURES_GROWTH, 'factor', 'times')(
     'failures-growth',
     "The dashboard's failures among ten times the failed keys",
-    { goal: 10 },
+    { goal: 2 },
   ),
   rowsOf(ELIXIR, 'large', 'calls/s')('elixir-large', 'Calls from Elixir with results of 100 KB', {
     rivals: ['line port'],

@@ -463,14 +463,14 @@ for a line with the answer. Each side has two Node.js processes.`,
 
 export const PRESENCE_GROWTH: Workload = {
   name: 'Growth of a presence',
-  method: `Thirty users enter one after another, beside 100 and then 1,000 readers on the same node. The figure is the factor by
-which the CPU time grows until each reader has the full list. Each reader must be told, so 10 is linear.`,
+  method: `Thirty users enter one after another, beside 100 and then 1,000 readers on the same node. Each reader must get each
+new list, so the figure is the factor by which the CPU time per user and reader grows.`,
   systems: { Beamish: single('growth-edges', 'presence', {}) },
 };
 
 export const FAILURES_GROWTH: Workload = {
   name: 'Growth of the list of failures',
-  method: `The dashboard lists the latest of 400 and then 4,000 failed runs in \`memory()\`. The figure is the factor by which the
-CPU time grows. Each failed key is read to sort and count the runs, so 10 is linear.`,
+  method: `The dashboard lists the latest 50 of 400 and then 4,000 failed runs in \`local()\`, and counts them all. The figure is
+the factor by which the CPU time grows.`,
   systems: { Beamish: single('growth-edges', 'failures', {}) },
 };

@@ -1,47 +1,44 @@
 /** By what factor the CPU time of an operation grows at ten times the size: presence, and the dashboard. */
-import { setTimeout as sleep } from 'node:timers/promises';
 import { beamish, PATIENT, startHost } from './beamish.mjs';
 import { callTimes, check, scaled } from './load.mjs';
 import { serve } from './serve.mjs';
+import { newFolder } from './servers.mjs';
 
-const { entity, memory, ReplyError } = beamish;
+const { entity, local, memory, ReplyError } = beamish;
 const JOINS = 30;
-const LISTINGS = 5;
+const LISTINGS = 30;
 
-/** Returns the CPU time of `act` in microseconds. `after` waits for the work that it has left. */
-async function usOf(count, act, after) {
+/** Returns the CPU time of `act` in microseconds. */
+async function usOf(count, act) {
   const before = process.cpuUsage();
   for (let at = 0; at < count; at += 1) await act();
-  await after?.();
   const { user, system } = process.cpuUsage(before);
   return (user + system) / count;
 }
 
-/** One more user, until each reader has a list with that user. */
+/** One more user, until each reader has a list with that user. The time is divided by the readers. */
 async function joinUs(users) {
   const Room = entity('room', { state: {} }, (self) => {
     const people = self.presence();
     return { join: (id) => people.enter({ id, name: `user ${id}` }) };
   });
   const node = await startHost([Room], memory());
-  const lengths = [];
-  const join = async () => {
-    const id = lengths.push(0) - 1;
-    const lists = await node.client(Room('lobby'), PATIENT).join(id);
-    lengths[id] = (await lists.next()).value.length;
-    const follow = async () => {
-      for await (const list of lists) lengths[id] = list.length;
-    };
-    follow().catch(() => {});
+  let readers = 0;
+  let told;
+  const read = async (id) => {
+    for await (const list of await node.client(Room('lobby'), PATIENT).join(id))
+      if (list.length === readers) told();
   };
-  const settled = async () => {
-    while (lengths.some((length) => length < lengths.length)) await sleep(5);
-  };
-  await Promise.all(Array.from({ length: users }, join));
-  await settled();
-  const us = await usOf(JOINS, join, settled);
+  const join = (count) =>
+    new Promise((resolve) => {
+      let left = readers + count;
+      told = () => --left > 0 || resolve();
+      for (let at = 0; at < count; at += 1) read(readers++).catch(() => {});
+    });
+  await join(users);
+  const us = await usOf(JOINS, () => join(1));
   await node.stop();
-  return us;
+  return us / (users + JOINS / 2);
 }
 
 /** The first page of the dashboard's failures. */
@@ -52,7 +49,8 @@ async function listingUs(keys) {
     });
     return { pay: () => pay.run() };
   });
-  const node = await startHost([Order], memory(), { admin: { port: 0 }, log: 'silent' });
+  // `memory()` has no indexes.
+  const node = await startHost([Order], local(newFolder()), { admin: { port: 0 }, log: 'silent' });
   let ids = 0;
   await callTimes(keys, () => Promise.allSettled([node.client(Order(`${ids++}`), PATIENT).pay()]));
   const url = new URL(`api/failures${new URL(node.adminUrl).search}`, node.adminUrl);

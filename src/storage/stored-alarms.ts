@@ -1,4 +1,16 @@
 /** The stored form of the alarms of a key. */
+import { KEPT } from './stored-sends.ts';
+
+/** A key with this kept list has all its alarms there, each as the JSON of a `KeptAlarm`. */
+export const ALARMS = `${KEPT}alarms`;
+
+/** The next time comes before one that is due. */
+export type KeptAlarm = readonly [
+  name: string,
+  times: readonly number[],
+  id: string | null,
+  schedule: readonly [cron: string, timeZone: string] | null,
+];
 
 export interface SavedAlarms {
   /** The time of each alarm, in milliseconds since 1970. */
@@ -51,6 +63,22 @@ export function toSaved(
     ...(moreAlarms.length > 0 && { moreAlarms }),
     ...(schedules.length > 0 && { schedules }),
     ...(alarmIds.length > 0 && { alarmIds }),
+  };
+}
+
+export const nameOfKept = (text: string): string => JSON.parse(text)[0];
+
+/** Returns all fields, so that they replace those of a head. */
+export function fromKept(texts: Iterable<string>): Required<SavedAlarms> {
+  const all = Array.from(texts, (text): KeptAlarm => JSON.parse(text));
+  return {
+    moreAlarms: [],
+    ...toSaved(
+      all.flatMap(([name, times]) => times.map((atMs): Entry => [name, atMs])),
+      [],
+    ),
+    schedules: all.flatMap(([name, , , schedule]) => (schedule ? [[JSON.stringify(name), ...schedule]] : [])),
+    alarmIds: all.flatMap(([name, , id]) => (id ? [[JSON.stringify(name), id]] : [])),
   };
 }
 

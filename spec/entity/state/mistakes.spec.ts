@@ -204,6 +204,15 @@ const CRON = { cron: '0 3 1 * *' };
 const many = (self, count) => Array.from({ length: count }, (_, at) => self.alarm({ in: 9e6 }, `a${at}`));
 
 it.each([
+  [{}, []],
+  [{ merge: (mine) => mine }, [expect.stringContaining('more than 1000 alarms')]],
+])('1,001 alarms are logged only if each write stores them: %o', async (options, lines) => {
+  using lab = await start(undefined, options as never);
+  await lab.run((self) => void many(self, 1_001));
+  expect(lab.log).toEqual(lines);
+});
+
+it.each([
   [
     'one time in place of a schedule',
     (self) => [self.alarm(CRON), self.alarm({ in: 9e6 })],
@@ -211,7 +220,6 @@ it.each([
   ],
   ['one time beside a schedule', (self) => [self.alarm(CRON), self.alarm({ in: 9e6 }, 'other')]],
   ['one time after a schedule', (self) => [CRON, undefined, { in: 9e6 }].map((at) => self.alarm(at))],
-  ['1,001 times', (self) => many(self, 1_001), 'more than 1000 alarms'],
 ])('alarms with %s', async (_, use, line) => {
   using lab = await start();
   await lab.run((self) => void use(self));

@@ -4,7 +4,7 @@
  * called when the wall clock has jumped.
  */
 import type { Clock, TimerHandle } from '../../platform/clock.ts';
-import { type SavedAlarms, toSaved } from '../../storage/stored-alarms.ts';
+import { type KeptAlarm, type SavedAlarms, toSaved } from '../../storage/stored-alarms.ts';
 import { nextTime, type Schedule } from './cron.ts';
 import { Timetable } from './timetable.ts';
 
@@ -130,10 +130,28 @@ export class Alarms {
     return toSaved([...this.#next.all(), ...this.#due.all()], schedules, ids);
   }
 
-  /** Returns a text of all that `saved` has of this name. */
+  /** As `saved`, with only the time of the earliest alarm. */
+  savedFirst(): SavedAlarms {
+    const firsts = [this.#next, this.#due].flatMap((times) => times.earliestFirst().take(1).toArray());
+    const [first] = firsts.sort((one, other) => one[1] - other[1]);
+    return toSaved(first === undefined ? [] : [[first[0], first[1]]], []);
+  }
+
+  names(): string[] {
+    return [...this.#next.all(), ...this.#due.all()].map(([name]) => name);
+  }
+
+  /** Returns all that `saved` has of this name, as JSON. */
   savedOf(name: string): string {
     const times = [this.#next.get(name), this.#due.get(name)].filter((atMs) => atMs !== undefined);
-    return JSON.stringify([times, this.#schedules.get(name), this.#ids.get(name)]);
+    const schedule = this.#schedules.get(name);
+    const id = this.#ids.get(name) ?? null;
+    return JSON.stringify([
+      name,
+      times,
+      id,
+      schedule ? [schedule.cron, schedule.timeZone] : null,
+    ] satisfies KeptAlarm);
   }
 
   repeats(name: string): boolean {

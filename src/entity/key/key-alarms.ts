@@ -28,9 +28,13 @@ export interface AlarmRunner {
   storeAlarms(): Promise<void>;
   /** Whether the handler can start runs and fill an outbox, whose ids come from that of the alarm. */
   readonly needsAlarmIds?: boolean;
+  /** Whether many alarms become rows, which a write leaves alone. */
+  readonly keepsAlarmsApart?: boolean;
 }
 
 export class KeyAlarms {
+  /** Set while the alarms are a kept list (`../state/kept-alarms.ts`): the names that it may lack. */
+  changed: Set<string> | undefined;
   readonly #life: Life;
   readonly #owner: StateOwner;
   readonly #kind: AlarmRunner;
@@ -51,12 +55,16 @@ export class KeyAlarms {
     return this.#life.process.system;
   }
 
-  /** Undefined if no alarm was ever set in this process. */
+  /** For the head of the key. Undefined if no alarm was ever set in this process. */
   saved(): SavedAlarms | undefined {
-    return this.#alarms?.saved();
+    return this.changed === undefined ? this.#alarms?.saved() : this.#alarms!.savedFirst();
   }
 
-  /** Returns a text that changes whenever the stored form of this one alarm does. */
+  names(): string[] {
+    return this.#alarms?.names() ?? [];
+  }
+
+  /** Returns the entry of a kept list, which changes whenever the stored form of this one alarm does. */
   savedOf(name: string): string {
     return this.#makeAlarms().savedOf(name);
   }
@@ -85,6 +93,7 @@ export class KeyAlarms {
 
   renewId(name: string): void {
     if (this.has(name)) this.#alarms!.renewId(name);
+    this.changed?.add(name);
   }
 
   /**
@@ -106,8 +115,12 @@ export class KeyAlarms {
     return this.#alarms?.timeOf(name) !== undefined;
   }
 
+  get size(): number {
+    return this.#alarms?.size ?? 0;
+  }
+
   get exist(): boolean {
-    return this.#alarms !== undefined && this.#alarms.size > 0;
+    return this.size > 0;
   }
 
   get weight(): number {
@@ -162,6 +175,7 @@ export class KeyAlarms {
     if (!this.#deaths.release(name)) return false;
     if (rings) this.#alarms!.restart();
     else this.#alarms!.skip(name);
+    this.changed?.add(name);
     await this.#kind.storeAlarms();
     this.forgetFailures();
     return true;
@@ -177,6 +191,7 @@ export class KeyAlarms {
   /** For a handler that has succeeded. */
   done(name: string): void {
     this.#alarms!.done(name);
+    this.changed?.add(name);
     this.#deaths.succeeded(name);
   }
 
@@ -211,13 +226,14 @@ export class KeyAlarms {
         what: `has replaced the cron schedule of its alarm "${name}" with one time, so it repeats no more`,
         cure: 'Give each alarm its own name, as in self.alarm(at, name). To end a schedule, set undefined first',
       });
-    if (alarms.size === MANY_ALARMS && !this.has(name) && at !== undefined)
+    if (alarms.size === MANY_ALARMS && !this.has(name) && at !== undefined && !this.#kind.keepsAlarmsApart)
       warn(this.#life, {
         code: 'TOO_MANY_ALARMS',
         what: `has more than ${MANY_ALARMS} alarms, and each write of the key stores all of them`,
-        cure: 'Keep the times in a table, and set one alarm for the earliest',
+        cure: 'Use the option state with SQLite or PostgreSQL, or set one alarm for the earliest time',
       });
     alarms.set(name, at, isSetup, causedId?.toString('base64url', 0, ID_BYTES));
+    this.changed?.add(name);
     // A postponed alarm must not hold back other suspects of a crash loop, or count as begun.
     const { counts } = this.#deaths;
     if (counts?.has({ alarm: name }) && !alarms.hasCome(name)) {

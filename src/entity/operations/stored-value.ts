@@ -1,7 +1,9 @@
 /** Reads one commit of a stored key by count and page, whether its lists have come with its head or not. */
 import type { Receipt, StoredEvent } from '../../storage/appended.ts';
-import type { Envelope } from '../../storage/envelope.ts';
+import type { Envelope, Lists } from '../../storage/envelope.ts';
 import { ENTRIES_PER_PAGE, type Snapshot } from '../../storage/reader.ts';
+import { allRowsOf } from '../../storage/rows.ts';
+import { KEPT } from '../../storage/stored-sends.ts';
 import { feedOf, type StepRecord, type StoredTask } from '../../storage/stored-tasks.ts';
 import { envelopeOf } from './states/values.ts';
 
@@ -54,6 +56,23 @@ export async function countEvents({ envelope, lists }: Value, feed: number): Pro
   if (feed < 0) return 0;
   const { feeds, events } = envelope.lists!;
   return await (lists?.countEvents(feed, feeds[feed]!.first) ?? events.filter(([at]) => at === feed).length);
+}
+
+/** Returns the names of the kept lists that have entries. */
+export function keptListsIn({ kept = [], tables = [] }: Partial<Lists> = {}): string[] {
+  const names = new Set([...kept.map(([list]) => list), ...tables.map(({ name }) => name)]);
+  return [...names].filter((name) => name.startsWith(KEPT));
+}
+
+/** Yields the entries of a kept list, from the head and from rows. The value must have its rows. */
+export async function* keptEntries(value: Value, list: string): AsyncGenerator<unknown> {
+  const { kept = [], tables, rows } = value.envelope.lists!;
+  for (const [name, , entry] of kept) if (name === list) yield entry;
+  const id = tables?.find(({ name }) => name === list)?.id;
+  if (id === undefined) return;
+  if (rows === undefined)
+    for await (const page of allRowsOf(id, value.rows!)) for (const row of page) yield row.value;
+  else for (const [table, , entry] of rows) if (table === id) yield entry;
 }
 
 export interface ListPage {

@@ -1,7 +1,11 @@
 /** The changes of a key's alarms, which wait for their commit point. */
+import type { Envelope } from '../../storage/envelope.ts';
+import { ALARMS, fromKept } from '../../storage/stored-alarms.ts';
 import type { AlarmTime } from '../key/alarms.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import { weightOfAlarm } from '../key/timetable.ts';
+import { KeptAlarms, MANY_ALARMS } from './kept-alarms.ts';
+import type { KeptLists } from './kept-lists.ts';
 import type { Part } from './transaction.ts';
 
 interface Change {
@@ -10,12 +14,32 @@ interface Change {
   apply(): void;
 }
 
-export class AlarmChanges implements Part {
-  readonly #alarms: KeyAlarms;
-  #changes: Change[] | undefined;
+/** `../durable/durable-key.ts` implements this. */
+interface AlarmsKey {
+  readonly alarms: KeyAlarms;
+  readonly keepsAlarmsApart: boolean;
+  readonly kept: KeptLists;
+  readonly usedKept: KeptLists | undefined;
+}
 
-  constructor(alarms: KeyAlarms) {
-    this.#alarms = alarms;
+export class AlarmChanges implements Part {
+  readonly #key: AlarmsKey;
+  #changes: Change[] | undefined;
+  #kept: KeptAlarms | undefined;
+
+  constructor(key: AlarmsKey) {
+    this.#key = key;
+  }
+
+  get #alarms(): KeyAlarms {
+    return this.#key.alarms;
+  }
+
+  /** Gives the key its stored alarms. Call this after the kept lists have loaded. */
+  load(stored: Envelope): void {
+    const list = this.#key.usedKept?.has(ALARMS) ? this.#key.kept.named<string>(ALARMS) : undefined;
+    this.#alarms.load(list === undefined ? stored : { ...stored, ...fromKept(list.entries.values()) });
+    this.#kept = list && new KeptAlarms(this.#alarms, list);
   }
 
   get hasChanges(): boolean {
@@ -55,7 +79,12 @@ export class AlarmChanges implements Part {
   }
 
   commit(): boolean {
-    return this.hasChanges && this.#apply(this.#changes!.splice(0));
+    const hasChanged = this.hasChanges && this.#apply(this.#changes!.splice(0));
+    const key = this.#key;
+    if (key.alarms.size > MANY_ALARMS && key.keepsAlarmsApart)
+      this.#kept ??= new KeptAlarms(key.alarms, key.kept.named(ALARMS));
+    if (this.#kept?.commit(key.keepsAlarmsApart) === false) this.#kept = undefined;
+    return hasChanged;
   }
 
   /** A removal needs no comparison, because the transaction stores it in any case. */

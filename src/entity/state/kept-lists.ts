@@ -1,6 +1,6 @@
 /**
  * Lists that a process has whole in memory, and whose changes cost the same however long they are: the
- * outbox, held receipts, and queues of tasks. `../../storage/stored-sends.ts` has their stored form.
+ * outbox, held receipts, queues of tasks, and many alarms. `../../storage/stored-sends.ts` has their form.
  *
  * A new entry is stored in the key's *head*, which is the value that each write replaces whole. A commit
  * point leaves a few there. The others become rows of a hidden table, and are written only when they change.

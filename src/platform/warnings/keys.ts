@@ -199,8 +199,9 @@ export const KEY_WARNINGS = {
    */
   ALARM_SCHEDULE_REPLACED: ['warn', 'process', 'hour'],
   /**
-   * A key has more than 1,000 alarms, and each write of the key stores all of them. Keep the times in a
-   * table, and set one alarm for the earliest.
+   * A key has more than 1,000 alarms, and each write of the key stores all of them. With the option `state`
+   * and without `merge`, SQLite and PostgreSQL store only the changes. Otherwise set one alarm for the
+   * earliest time.
    */
   TOO_MANY_ALARMS: ['warn', 'process', 'hour'],
 

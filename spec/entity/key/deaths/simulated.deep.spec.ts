@@ -1,6 +1,6 @@
 /** Steps and alarms that end their OS process, in simulated clusters. `deaths.system.spec.ts` has real ones. */
 import { describe, expect, it } from 'vitest';
-import { copies, entity, hosts, memory, type Node, type Storage } from '../../../../src/index.ts';
+import { copies, entity, hosts, memory, type Node, type Storage, states } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { explore } from '../../../../src/testing/index.ts';
 import { names, simulate } from '../../../properties/common.ts';
@@ -80,6 +80,7 @@ async function world(
         start: () => (kind === 'step' ? task.start() : ring(self)),
         look: () => task.status,
         ring: (ms: number) => self.alarm({ in: ms }, 'work'),
+        fill: () => void keysOf(100).map((name) => self.alarm({ in: 100 * HOUR }, name)),
         block: (ms: number) =>
           new Promise<void>((resolve) =>
             runtimeOf(running.get(name)!).processes.clock.setTimeout(resolve, ms),
@@ -455,6 +456,19 @@ it.each([SECOND, 10 * MINUTE])('cancel skips a stuck alarm that was set again in
   await w.call('bad', 'ring', ms);
   await w.live(MINUTE);
   expect(await w.command('cancel')).toMatchObject({ isApplied: true, status: 'failed' });
+  await w.live(HOUR);
+  expect([w.seen.deaths, await w.stuck()]).toEqual([5, []]);
+});
+
+it('cancel skips a stuck alarm among many for good', async () => {
+  const storage = memory();
+  using w = await world('alarm', { storage });
+  await w.call('bad', 'fill');
+  await w.begin('bad');
+  await w.live(HOUR);
+  expect(await w.command('cancel')).toMatchObject({ isApplied: true });
+  expect((await states(storage).show('job/bad'))!.alarms).toHaveLength(100);
+  await w.restart('crash');
   await w.live(HOUR);
   expect([w.seen.deaths, await w.stuck()]).toEqual([5, []]);
 });

@@ -13,7 +13,7 @@ import { escaped, unescaped } from '../escapes.ts';
 import type { Host } from '../host.ts';
 import type { Search } from '../search/index.ts';
 import { whyUnreadable } from '../search/scan.ts';
-import { alarmsOf, documentOf, type StoredState, shown } from '../states/shown.ts';
+import { alarmsOf, documentOf, keepsAlarms, type StoredState, shown } from '../states/shown.ts';
 import { type EntryPage, type EntryQuery, entriesOf, type ListId, listsOf } from './entries.ts';
 import { type IndexPage, type IndexQuery, indexesOf, indexPage } from './indexes.ts';
 
@@ -56,7 +56,10 @@ export class KeyView {
     if (why !== undefined) return why;
     return await this.#search.look(entity, unescaped(key), 'head', async (value) => {
       const envelope = value?.envelope;
-      const alarms = (envelope ? alarmsOf(envelope) : []).toSorted((one, other) => one.at - other.at);
+      const all = keepsAlarms(envelope)
+        ? this.#search.look(entity, unescaped(key), 'rows', alarmsOf)
+        : alarmsOf(value);
+      const alarms = (await all).toSorted((one, other) => one.at - other.at);
       const state = exists(envelope) ? valueText(envelope.state, STATE_CHARACTERS) : undefined;
       return {
         state,

@@ -9,11 +9,10 @@
 import { messageOf } from '../../../errors.ts';
 import type { Lists } from '../../../storage/envelope.ts';
 import { entityOf } from '../../../storage/reader.ts';
-import { allRowsOf } from '../../../storage/rows.ts';
 import { SortedKeys } from '../../../storage/sorted-keys.ts';
-import { KEPT, OUTBOX, type QueuedRun, type StoredSend } from '../../../storage/stored-sends.ts';
+import { OUTBOX, type QueuedRun, type StoredSend } from '../../../storage/stored-sends.ts';
 import { hasEnded, labelOf } from '../../../storage/stored-tasks.ts';
-import { latestSteps, type Value } from '../stored-value.ts';
+import { keptEntries, keptListsIn, latestSteps, type Value } from '../stored-value.ts';
 import { type Access, forEachKey } from './access.ts';
 
 /** Work of one key that involves another key. */
@@ -64,7 +63,7 @@ export async function strandedByRename(
     try {
       const lists = (await source.head(key))?.lists;
       const mayHaveWork =
-        lists && (lists.tasks?.some((task) => !hasEnded(task)) || lists.kept || keptTables(lists).length > 0);
+        lists && (lists.tasks?.some((task) => !hasEnded(task)) || keptListsIn(lists).length > 0);
       if (mayHaveWork) await source.look(key, 'rows', (value) => examine(key, value));
     } catch (error) {
       if (entityOf(key) === entity) stranded.set(key, messageOf(error));
@@ -89,27 +88,13 @@ async function* linksOf(lists: Lists, value: Value): AsyncGenerator<Link> {
         yield { to: step.limiter!, isMutual: true, verb: `${waits} a permit of` };
     }
   }
-  for await (const [list, entry] of keptEntries(lists, value.rows))
-    if (list === OUTBOX) {
-      const { to, isOptional } = entry as StoredSend;
-      if (!isOptional) yield { to, isMutual: false, verb: 'has a send in its outbox for' };
-    } else {
-      const parent = (entry as QueuedRun).caller?.parent;
-      if (parent) yield { to: parent.address, isMutual: true, verb: 'has queued a run as a child of' };
-    }
-}
-
-const keptTables = ({ tables = [] }: Lists): NonNullable<Lists['tables']> =>
-  tables.filter(({ name }) => name.startsWith(KEPT));
-
-/** Yields the entries of all kept lists, from the head and from rows. */
-async function* keptEntries(
-  lists: Lists,
-  readRows: Value['rows'],
-): AsyncGenerator<readonly [list: string, entry: unknown]> {
-  for (const [list, , entry] of lists.kept ?? []) yield [list, entry];
-  for (const { id, name } of keptTables(lists))
-    if (lists.rows === undefined)
-      for await (const page of allRowsOf(id, readRows!)) for (const { value } of page) yield [name, value];
-    else for (const [table, , entry] of lists.rows) if (table === id) yield [name, entry];
+  for (const list of keptListsIn(lists))
+    for await (const entry of keptEntries(value, list))
+      if (list === OUTBOX) {
+        const { to, isOptional } = entry as StoredSend;
+        if (!isOptional) yield { to, isMutual: false, verb: 'has a send in its outbox for' };
+      } else {
+        const parent = (entry as QueuedRun).caller?.parent;
+        if (parent) yield { to: parent.address, isMutual: true, verb: 'has queued a run as a child of' };
+      }
 }

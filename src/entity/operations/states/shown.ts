@@ -1,9 +1,9 @@
 /** What `states().show()` returns and `beamish states show` prints. */
 import { type Envelope, exists } from '../../../storage/envelope.ts';
-import { entriesOf } from '../../../storage/stored-alarms.ts';
+import { ALARMS, entriesOf, fromKept } from '../../../storage/stored-alarms.ts';
 import { isTaskFeed } from '../../../storage/stored-tasks.ts';
 import { RESERVED } from '../../state/rows.ts';
-import { countEvents, type Value } from '../stored-value.ts';
+import { countEvents, keptEntries, keptListsIn, type Value } from '../stored-value.ts';
 import { toJson } from './json.ts';
 
 /** What a storage backend holds for one key. */
@@ -33,11 +33,19 @@ export interface StoredState {
   readonly idempotencyKeys: number;
 }
 
-export function alarmsOf(envelope: Envelope): StoredState['alarms'] {
+export const keepsAlarms = (envelope: Envelope | undefined): boolean =>
+  keptListsIn(envelope?.lists).includes(ALARMS);
+
+/** The value must have its rows if it `keepsAlarms`. */
+export async function alarmsOf(value: Value | undefined): Promise<StoredState['alarms']> {
+  if (value === undefined) return [];
+  const saved = keepsAlarms(value.envelope)
+    ? fromKept((await Array.fromAsync(keptEntries(value, ALARMS))) as string[])
+    : value.envelope;
   const schedules = new Map(
-    envelope.schedules?.map(([name, cron, timeZone]) => [JSON.parse(name), { cron, timeZone }]),
+    saved.schedules?.map(([name, cron, timeZone]) => [JSON.parse(name), { cron, timeZone }]),
   );
-  return entriesOf(envelope).map(([name, at]) => ({ name, at, ...schedules.get(name) }));
+  return entriesOf(saved).map(([name, at]) => ({ name, at, ...schedules.get(name) }));
 }
 
 export async function shown(value: Value | undefined): Promise<StoredState | undefined> {
@@ -56,7 +64,7 @@ export async function shown(value: Value | undefined): Promise<StoredState | und
   return {
     state,
     version,
-    alarms: alarmsOf(envelope),
+    alarms: await alarmsOf(value),
     ...(tasks.length > 0 && {
       tasks: tasks.map(({ name, status, error }) => ({
         name,
