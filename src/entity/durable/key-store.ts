@@ -49,7 +49,7 @@ export class KeyStore implements Written, RowsOwner {
    */
   wakeMs: number | undefined;
   readonly #key: StoreOwner;
-  /** The heap of the receipts, in bytes. They count only if the storage cannot look one up. */
+  /** The heap of the receipts, in bytes. If the storage can look one up, only a first write counts them. */
   #receiptsWeight = 0;
 
   constructor(key: StoreOwner) {
@@ -99,6 +99,7 @@ export class KeyStore implements Written, RowsOwner {
   take(isWhole: boolean): Envelope | undefined {
     this.wakeMs = this.withWakesOfParts(this.wakeMs);
     const envelope = envelopeOf(this.#key, isWhole);
+    if (!this.#key.gate.hasWritten) this.#receiptsWeight = weightOf(envelope?.lists?.receipts);
     this.wakeMs = earliest(this.wakeMs, envelope && firstAlarm(envelope));
     if (envelope === undefined || !this.#isLeftToSweep(envelope)) return envelope;
     return { ...envelope, lists: { ...envelope.lists!, ...AS_FINISHED } };
@@ -154,7 +155,7 @@ export class KeyStore implements Written, RowsOwner {
   // ---- Memory ----
 
   #weighReceipts(stored: Envelope | undefined): void {
-    if (this.writer.findReceipt === undefined) this.#receiptsWeight = weightOf(stored?.lists?.receipts);
+    this.#receiptsWeight = this.writer.findReceipt === undefined ? weightOf(stored?.lists?.receipts) : 0;
   }
 
   grows(bytes: number): void {

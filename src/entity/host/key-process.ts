@@ -354,10 +354,17 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     }
     const { background } = system.scheduler;
     if (!mayWait(mailbox!) || this.order !== undefined || isReceiving) return false;
-    if (background.begin() || advanceOwn(mailbox!)) return false;
-    if (this.#slice === undefined) background.add(this.entity, () => this.#runInSlice());
+    if ((!this.#owner.starts.isFlooded && background.begin()) || advanceOwn(mailbox!)) return false;
+    if (this.#slice === undefined) this.#awaitSlice();
     this.#slice = 'awaited';
     return true;
+  }
+
+  #awaitSlice(): void {
+    const { starts } = this.#owner;
+    this.process.system.scheduler.background.add(this.entity, () =>
+      starts.isFlooded ? starts.afterFlood(() => this.#awaitSlice()) : this.#runInSlice(),
+    );
   }
 
   #runInSlice(): void {

@@ -110,6 +110,9 @@ export class StartQueue {
   /** An open is found by its process, a write by its promise. */
   readonly #running = new Map<object, RunningPart>();
   #runningBytes = 0;
+  /** The part of that which the first writes of heavy keys take, and the deliveries that wait for those. */
+  #heavyBytes = 0;
+  readonly #delayed: (() => void)[] = [];
   /** By the name of the entity. */
   readonly #expectedBytes = new Map<string, number>();
   readonly #waiting = new Map<HeldMessages, Waiting>();
@@ -192,6 +195,29 @@ export class StartQueue {
     this.#expect(entity, weight);
     this.#begin(write, 'write', weight, this.#system.clock.nowMs());
     write.then(end, end);
+    if (weight > UNKNOWN_BYTES) this.#watchHeavy(write, heapOf(weight));
+  }
+
+  #watchHeavy(write: Promise<void>, bytes: number): void {
+    const end = (): void => {
+      this.#heavyBytes -= bytes;
+      if (this.#heavyBytes < this.#budget.startBytes / 2) for (const go of this.#delayed.splice(0)) go();
+    };
+    this.#heavyBytes += bytes;
+    write.then(end, end);
+  }
+
+  /**
+   * Whether deliveries must wait. Keys that were light when they opened, such as the children of one run, can
+   * otherwise fill the heap faster than the storage takes their data.
+   */
+  get isFlooded(): boolean {
+    return this.#heavyBytes > this.#budget.startBytes;
+  }
+
+  /** Call this only while `isFlooded`. */
+  afterFlood(go: () => void): void {
+    this.#delayed.push(go);
   }
 
   #expect(entity: string, weight: number): void {
