@@ -61,6 +61,6 @@ export function sqliteIndex(ask: Ask<IndexRequests>, codec: StateCodec, file: st
       const texts = await ask('keyPage', [entity, { after, limit, reverse, isByUnit }]);
       return texts.map((text) => listed(entity, text));
     },
-    count: (terms) => ask('count', [terms]),
+    count: (terms, _entity, inAll = false) => ask('count', [terms, inAll]),
   };
 }

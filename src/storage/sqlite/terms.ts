@@ -98,6 +98,7 @@ const TERM_STATEMENTS = {
   sample: `SELECT count(*) AS count FROM (SELECT 1 FROM entity_terms WHERE term = ? AND key > ? LIMIT ${SAMPLE})`,
   entry: 'SELECT signature, terms FROM entities WHERE key = ?',
   count: 'SELECT term, shard, sum(times) AS count FROM entity_terms WHERE term = ? GROUP BY shard',
+  total: 'SELECT term, 0 AS shard, sum(times) AS count FROM entity_terms WHERE term = ? GROUP BY term',
 } as const;
 
 type Statements = Prepared<typeof TERM_STATEMENTS>;
@@ -182,7 +183,7 @@ export interface IndexRequests {
   find(query: TermQuery): Promise<[text: string, matches: boolean | undefined][]>;
   range(query: RangeQuery): Promise<{ placed: [text: string, place: string][]; untrusted: string[] }>;
   keyPage(entity: string, page: SentPage): Promise<string[]>;
-  count(terms: readonly Term[]): Promise<TermCount[]>;
+  count(terms: readonly Term[], inAll: boolean): Promise<TermCount[]>;
 }
 
 export interface Entries {
@@ -270,9 +271,11 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
           .flatMap((one) => rows.keys(entity, one, toText(`${entity}/`), maxUntrusted)),
       })),
     keyPage: (entity, page) => run((rows) => pageOfKeys(rows.keySql, entity, page)),
-    count: (terms) =>
+    count: (terms, inAll) =>
       run((rows) =>
-        rows.exists ? terms.flatMap((term) => rows.sql.count.all(term) as unknown as TermCount[]) : [],
+        rows.exists
+          ? terms.flatMap((term) => rows.sql[inAll ? 'total' : 'count'].all(term) as unknown as TermCount[])
+          : [],
       ),
   };
 }

@@ -182,7 +182,7 @@ export class Search {
     const index = indexOf(this.#definitionOf(entity).options.storage);
     if (index === undefined) return undefined;
     const terms = [taskTerm(entity, 'failed'), ...failureTermsOf(entity)];
-    const counts = await index.count(terms, entity);
+    const counts = await index.count(terms, entity, true);
     const [total, rerunnable, others] = terms.map((term) =>
       counts.reduce((sum, one) => sum + (one.term === term ? one.count : 0), 0),
     ) as [number, number, number];
