@@ -6,7 +6,8 @@ import { newFolder } from './servers.mjs';
 
 const { entity, local, memory, ReplyError } = beamish;
 const JOINS = 30;
-const LISTINGS = 30;
+const LISTINGS = 10;
+const ROUNDS = 8;
 
 /** Returns the CPU time of `act` in microseconds. */
 async function usOf(count, act) {
@@ -55,8 +56,9 @@ async function listingUs(keys) {
   await callTimes(keys, () => Promise.allSettled([node.client(Order(`${ids++}`), PATIENT).pay()]));
   const url = new URL(`api/failures${new URL(node.adminUrl).search}`, node.adminUrl);
   const list = async () => check('the failed runs', (await (await fetch(url)).json()).total, keys);
-  await list();
-  const us = await usOf(LISTINGS, list);
+  // The first rounds still pay for the runs, as in garbage collection.
+  let us = Infinity;
+  for (let round = 0; round < ROUNDS; round += 1) us = Math.min(us, await usOf(LISTINGS, list));
   await node.stop();
   return us;
 }
