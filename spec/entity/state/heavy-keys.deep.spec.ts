@@ -103,20 +103,21 @@ function cases(placeOf: () => string): void {
     expect(await run('huge', [STATUS, REMOVE, STATUS])).toEqual([stuck, 'ok', 'idle']);
   });
 
-  it.each(['queue', 'send'])('%s() is refused, and the key opens after a restart', async (method) => {
-    expect(await run(method, [[700, method]])).toEqual([refused('queued runs or messages')]);
-    expect(await run(method, [COUNT, REMOVE])).toEqual([0, 'ok']);
-  });
-
   it('a key from a larger heap opens and shrinks if it fits, and otherwise fails only its calls', async () => {
-    await run('fits', [[1, 'addItems', 200_000]], 4_096);
+    await run('fits', [[1, 'addItems', 220_000]], 4_096);
     const calls = [[1, 'addItems', 1], [2, 'shrink'], COUNT, REMOVE];
-    expect(await run('fits', calls)).toEqual([refused('its state'), 'ok', 199_998, 'ok']);
+    expect(await run('fits', calls)).toEqual([refused('its state'), 'ok', 219_998, 'ok']);
     await run('objects', [[1, 'addItems', 400_000]], 4_096);
     await run('events', [[600, 'say']], 8_192);
     await run('queued', [[600, 'queue']], 4_096);
     for (const key of ['objects', 'events', 'queued']) expect(await run(key, [COUNT])).toEqual([UNLOADABLE]);
   }, 300_000);
+
+  // This comes last, because the outbox outlives the removal, and takes heap in each later program.
+  it.each(['queue', 'send'])('%s() is refused, and the key opens after a restart', async (method) => {
+    expect(await run(method, [[700, method]])).toEqual([refused('queued runs or messages')]);
+    expect(await run(method, [COUNT, REMOVE])).toEqual([0, 'ok']);
+  });
 }
 
 describe('with local()', () => {

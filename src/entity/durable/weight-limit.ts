@@ -21,7 +21,7 @@ const RESULTS_SHARE = 2 * MAX_SHARE;
 /** A key that needs more of the heap than this does not open. */
 const OPEN_SHARE = 0.7;
 /** For a moment, loading or changing a state takes so many times its weight. */
-const STATE_PEAK = 1.55;
+const STATE_PEAK = 1.4;
 /** A state of this weight still opens. */
 const CLEANUP_SHARE = 1 / 2;
 /** The share of the limit from which heavy feeds become paged. */
