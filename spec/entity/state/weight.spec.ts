@@ -283,6 +283,18 @@ describe('a run', () => {
     expect([await status(), runs]).toEqual(['done', 2]);
   });
 
+  it('does not copy or weigh a result that contains itself again and again', async () => {
+    let reads = 0;
+    const fetch = () => {
+      const page: Any = { rows: [Object.defineProperty({}, 'id', { enumerable: true, get: () => ++reads })] };
+      return Object.assign(page, { page });
+    };
+    const { run, status } = await start({ body: async ({ step }: Any) => (await step('fetch', fetch)).rows });
+    await run((_, task) => task.start());
+    expect(await status()).toBe('done');
+    expect(reads).toBeLessThan(20);
+  });
+
   const fanOut = {
     steps: ({ step }: Any) => step('fetch', () => text(30)),
     answers: ({ call }: Any, at: number) => call('fetch', Child(`${at}`)).answer(30),

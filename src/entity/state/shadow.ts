@@ -295,7 +295,7 @@ export function capture(
     if (run.hasMoved && !isAudited) checkOnce(shadow, new Set());
     return shadow;
   } catch (error) {
-    if (error === FAULT) explain(object, path, new Map(), 0);
+    if (error === FAULT) explain(object, path, new Map());
     throw error;
   }
 }
@@ -303,41 +303,47 @@ export function capture(
 /** Returns a copy. @throws EncodeError if the value cannot be stored */
 export function storable<T>(value: T, path: string): T {
   try {
-    return checkedCopy(value, 0) as T;
+    return checkedCopy(value, []) as T;
   } catch (error) {
-    if (error === FAULT) explain(value, path, undefined, 0);
+    if (error === FAULT) explain(value, path);
     throw error;
   }
 }
 
-/** Keeps no shadow, which would take several times the heap of the value. */
-function checkedCopy(object: unknown, depth: number): unknown {
+/**
+ * Keeps no shadow, which would take several times the heap of the value.
+ * @param around - the objects that contain it. `MAX_DEPTH` copies of a cycle could fill the heap
+ */
+function checkedCopy(object: unknown, around: object[]): unknown {
   if (!isObject(object)) {
     checkPrimitive(object);
     return object;
   }
   const kind = kindOf(object);
-  if (isLeaf(kind)) return copyFrom(new Capture().shadowOf(object, undefined, depth));
-  if (depth > MAX_DEPTH || (kind === 'array' && hasNames(object as unknown[]))) throw FAULT;
+  if (isLeaf(kind)) return copyFrom(new Capture().shadowOf(object, undefined, around.length));
+  if (around.length > MAX_DEPTH || around.includes(object)) throw FAULT;
+  if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
   if (kind === 'map' && nameIn(object) !== undefined) throw FAULT;
   const prototype: object | null = Object.getPrototypeOf(object);
   const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
   const values = valuesOf(object, kind);
+  around.push(object);
   for (let at = 0; at < values.length; at += 1) {
     if (values[at] === undefined && kind === 'array' && !(at in object)) throw FAULT;
-    values[at] = checkedCopy(values[at], depth + 1);
+    values[at] = checkedCopy(values[at], around);
   }
+  around.pop();
   return copyFrom({ object, kind, prototype, keys, values, inner: undefined, bytes: 0, weight: 0 });
 }
 
 /** Throws the error for the first fault. @param seen - undefined if an object may be in two places */
-function explain(value: unknown, path: string, seen: Map<object, string> | undefined, depth: number): void {
+function explain(value: unknown, path: string, seen?: Map<object, string>, around: object[] = []): void {
   const refuse = (what: string, advice: string): never => {
     throw new EncodeError(`${what} cannot be stored. ${advice}`, path);
   };
   if (typeof value === 'function' || typeof value === 'symbol') refuse(`a ${typeof value}`, 'Use plain data');
   if (!isObject(value)) return;
-  if (depth > MAX_DEPTH)
+  if (around.length > MAX_DEPTH || (seen === undefined && around.includes(value)))
     throw new EncodeError('a value contains itself, or is nested too deeply', path.slice(0, 80));
   const kind = kindOf(value);
   if (kind === 'other') {
@@ -359,8 +365,10 @@ function explain(value: unknown, path: string, seen: Map<object, string> | undef
   const keys = Object.keys(value);
   if (kind === 'map' && keys.length > 0)
     refuse(`a Map with the property ${JSON.stringify(keys[0]!.slice(0, 80))}`, 'Use map.set(key, value)');
+  around.push(value);
   for (const [at, one] of valuesOf(value, kind).entries())
-    explain(one, path + stepTo(kind, at, keys[at]), seen, depth + 1);
+    explain(one, path + stepTo(kind, at, keys[at]), seen, around);
+  around.pop();
 }
 
 export function stepTo(kind: Kind, at: number, key = ''): string {

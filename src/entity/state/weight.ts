@@ -36,16 +36,20 @@ const weightOfText = (text: string): number =>
 /**
  * Of a value that can be stored.
  * @param withBuffers - false leaves out the bytes of buffers, which take memory outside of the heap
+ * @param around - pass `[]` for a value that may contain itself, which then throws
  */
-export function weightOf(value: unknown, withBuffers = true): number {
+export function weightOf(value: unknown, withBuffers = true, around?: object[]): number {
   if (typeof value === 'string') return 16 + weightOfText(value);
   if (typeof value !== 'object' || value === null) return 0;
+  if (around?.includes(value)) throw new TypeError('a value contains itself');
+  around?.push(value);
   let bytes = OBJECT_BYTES;
   if (Array.isArray(value) || isSet(value) || isMap(value))
-    for (const one of value) bytes += SLOT_BYTES + weightOf(one, withBuffers);
+    for (const one of value) bytes += SLOT_BYTES + weightOf(one, withBuffers, around);
   else if (isPlain(value))
-    for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object], withBuffers);
+    for (const key in value) bytes += SLOT_BYTES + weightOf(value[key as keyof object], withBuffers, around);
   else bytes += 100 + (withBuffers ? ((value as Partial<ArrayBuffer>).byteLength ?? 0) : 0);
+  around?.pop();
   return bytes;
 }
 

@@ -63,7 +63,7 @@ export type Room = (bytes: number) => void;
 export function checkRoom(value: unknown, room: Room): void {
   let bytes = 0;
   try {
-    bytes = weightOf(value);
+    bytes = weightOf(value, true, []);
   } catch {
     // The value contains itself, or a getter has thrown. `storable` says so.
   }
