@@ -41,10 +41,13 @@ describeBeam('an Elixir node that gossips like libcluster', () => {
     return lines;
   }
 
+  // Each group and each secret has a test that is not slow.
   for (const group of ['230.1.1.251', '233.252.1.32'])
     for (const secret of ['', 'sésame', 'sésame\n'])
-      it(`forms a cluster with a Beamish node in the multicast group ${group}, ${secret === '' ? 'without a secret' : `with the secret ${JSON.stringify(secret)}`}`, // Each group and each secret has one test that is not slow.
-      { ...needs('Elixir'), ...slowIf((group === '230.1.1.251') === (secret === '')) }, async () => {
+      it(`forms a cluster with a Beamish node in the multicast group ${group}, ${secret === '' ? 'without a secret' : `with the secret ${JSON.stringify(secret)}`}`, {
+        ...needs('Elixir'),
+        ...slowIf((group === '230.1.1.251') === (secret === '')),
+      }, async () => {
         const { port } = await freeGossipPort();
         const lines = await elixir('elixir@127.0.0.1', port, group, secret);
         await using node = await startNode({

@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { memory, states } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { StateCodec } from '../../../src/storage/state-codec.ts';
+import { controlled } from '../controlled.ts';
 import { start } from './lab.ts';
 
 const MINUTE = 60_000;
@@ -62,4 +63,31 @@ it('a removed key loses its many alarms', async () => {
   await lab.stored();
   await lab.cluster.advance(2 * MINUTE);
   expect(lab.rung).toEqual([]);
+});
+
+it.each([
+  ['before', 100],
+  ['after', 101],
+] as const)('a write that fails %s the storage has it loses none of many alarms', async (when, count) => {
+  const disk = controlled();
+  using lab = await start(undefined, { storage: disk.storage } as never);
+  await lab.run(setAll(namesOf(100), { in: 5 * MINUTE }));
+  disk.fail(when);
+  await lab.run(setAll(['a70', 'new'], { in: 4 * MINUTE }));
+  await lab.cluster.advance(6 * MINUTE);
+  expect([lab.rung.length, new Set(lab.rung).size]).toEqual([count, count]);
+});
+
+it('many alarms return to the head when their entity gets the option merge', async () => {
+  const storage = memory();
+  {
+    using lab = await start(undefined, { storage } as never);
+    await lab.run(setAll(namesOf(100), { in: MINUTE }));
+  }
+  using lab = await start(undefined, { storage, merge: (mine) => mine } as never);
+  await lab.run(() => {});
+  await lab.stored('other');
+  expect((await storage.open('account/ada')).state).not.toHaveProperty('tables');
+  await lab.cluster.advance(2 * MINUTE);
+  expect(lab.rung).toEqual(namesOf(100));
 });

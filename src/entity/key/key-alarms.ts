@@ -15,7 +15,7 @@ import { Due } from './own-messages.ts';
 import { warn } from './warnings.ts';
 
 /** With this many, each write of the key takes about a millisecond longer. */
-const MANY_ALARMS = 1_000;
+const SLOW_ALARMS = 1_000;
 const ID_BYTES = 12;
 
 export type AlarmHandler = (name: string, details: { readonly attempt: number }) => unknown;
@@ -33,7 +33,7 @@ export interface AlarmRunner {
 }
 
 export class KeyAlarms {
-  /** Set while the alarms are a kept list (`../state/kept-alarms.ts`): the names that it may lack. */
+  /** Set while the alarms are a kept list (`../state/kept-alarms.ts`): the names whose entries may be old. */
   changed: Set<string> | undefined;
   readonly #life: Life;
   readonly #owner: StateOwner;
@@ -226,10 +226,10 @@ export class KeyAlarms {
         what: `has replaced the cron schedule of its alarm "${name}" with one time, so it repeats no more`,
         cure: 'Give each alarm its own name, as in self.alarm(at, name). To end a schedule, set undefined first',
       });
-    if (alarms.size === MANY_ALARMS && !this.has(name) && at !== undefined && !this.#kind.keepsAlarmsApart)
+    if (alarms.size === SLOW_ALARMS && !this.has(name) && at !== undefined && !this.#kind.keepsAlarmsApart)
       warn(this.#life, {
         code: 'TOO_MANY_ALARMS',
-        what: `has more than ${MANY_ALARMS} alarms, and each write of the key stores all of them`,
+        what: `has more than ${SLOW_ALARMS} alarms, and each write of the key stores all of them`,
         cure: 'Use the option state with SQLite or PostgreSQL, or set one alarm for the earliest time',
       });
     alarms.set(name, at, isSetup, causedId?.toString('base64url', 0, ID_BYTES));

@@ -6,7 +6,10 @@ import { nameOfKept } from '../../storage/stored-alarms.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import type { KeptList } from './kept-lists.ts';
 
-/** Between these counts, the alarms stay where they are. */
+/**
+ * Between these counts, the alarms stay where they are. Above `FEW_ALARMS` the list always has rows, without
+ * which `envelopeOf` could leave it out.
+ */
 export const MANY_ALARMS = 64;
 const FEW_ALARMS = 16;
 

@@ -1,6 +1,6 @@
-/** What `states()` does with the outbox and the queued runs of a key. */
+/** What `states()` does with the outbox, the queued runs and the many alarms of a key. */
 import { expect, it, onTestFinished } from 'vitest';
-import { memory, type Storage, states } from '../../../../src/index.ts';
+import { entity, memory, type Storage, states } from '../../../../src/index.ts';
 import { Nodes } from '../../../support/nodes.ts';
 import { bankOf } from '../../../tools/compose-cases.ts';
 import { SOON } from '../../../tools/task-cases.ts';
@@ -11,6 +11,35 @@ const SIZES = { small: { count: 2 }, mixed: { count: 6 }, large: { count: 3, pad
 
 /** @param make - returns a new, empty storage */
 export function keptCases(make: () => Storage): void {
+  it('copy, rename and put keep many alarms, and a key goes on with them in each storage', async () => {
+    const nodes = await Nodes.open();
+    onTestFinished(() => nodes.close());
+    const names = Array.from({ length: 100 }, (_, at) => `a${at}`);
+    const rung: string[] = [];
+    async function set(name: string, storage: Storage, some: string[], ms: number): Promise<void> {
+      const Clock = entity(name, { state: {} }, (self) => {
+        self.onAlarm((alarm) => void rung.push(alarm));
+        return { set: () => void some.map((alarm) => self.alarm({ in: ms }, alarm)) };
+      });
+      const node = await nodes.start({ entities: [Clock], storage });
+      await node.client(Clock('1')).set();
+      if (ms === 0) await expect.poll(() => rung.at(-1), SOON).toBe(some.at(-1));
+      await node.stop();
+    }
+    const [source, storage, back] = [memory(), make(), memory()];
+    await set('clock', source, names, 3_600_000);
+    expect(await states(source).copy(storage, { entities: ['clock'], as: 'watch' })).toEqual(done(1));
+    await states(storage).put('watch/1', { isNew: true });
+    await set('watch', storage, names.slice(0, 10), 0);
+    expect(await states(storage).copy(back, { entities: ['watch'] })).toEqual(done(1));
+    await set('watch', back, names.slice(10, 20), 0);
+    const { alarms } = (await states(back).show('watch/1'))!;
+    expect([rung, alarms.map(({ name }) => name).sort()]).toEqual([
+      names.slice(0, 20),
+      names.slice(20).sort(),
+    ]);
+  });
+
   it('copy and put keep queued runs and sends, also those of a removed key', async () => {
     const nodes = await Nodes.open();
     onTestFinished(() => nodes.close());
