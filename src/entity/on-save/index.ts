@@ -102,7 +102,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       (exists(this.#saved) && this.#saved.lists?.tables)
     )
       throw new Error(
-        `${this.life.fullKey} was stored with feeds, tables or tasks by an entity with the option state, and the code here has none: update this node`,
+        `${this.life.fullKey} was stored with feeds, tables, tasks or many alarms by an entity with the option state, and the code here has none: update this node`,
       );
     if (this.#saved === ONLY_IF_STORED) {
       this.alarms.forgetFailures();
