@@ -89,7 +89,7 @@ export class WeightLimit implements Scale {
     const { fullKey, transaction, usedFeeds, usedKept, usedRows } = this.#key;
     const runs = usedFeeds?.weightOfTasks ?? 0;
     const parts: [bytes: number, cure: string][] = [
-      [bytes, 'Add less at a time, and keep large values outside, or in self.table()'],
+      [bytes, 'Add less at a time, and keep large values outside, or in self.table(). Let steps return ids'],
       [
         weightOfState(transaction.shadow),
         'Most of it is its state. Shrink that, move collections into self.table(), or use more keys',
@@ -97,7 +97,7 @@ export class WeightLimit implements Scale {
       [this.#key.alarms.weight, 'Most of it is its alarms. Keep the times in a table, and set one alarm'],
       [
         runs,
-        'Most of it is the arguments and results of its runs. Let steps return ids, divide the work among several runs, or cancel the run',
+        'Most of it is the arguments and results of its runs. Let steps return ids, divide the work among several runs, or cancel the run, which drops the results that do not fit',
       ],
       [
         (usedFeeds?.lastingWeight ?? 0) - runs,

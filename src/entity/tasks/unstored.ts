@@ -54,7 +54,7 @@ export function textOfUse(step: StepRecord, field: string | undefined): string {
   const giveUp = 'The step has had its effect, so only `beamish tasks cancel --force` gives up the run';
   if (step.kind === 'call') return `${uses}, which was too large to store. ${giveUp}: ${why}`;
   const cure = isHeavy
-    ? `${uses}, which was too large to store. Let the step return less`
+    ? `${uses}, which was too large to store. Let the step return less, or raise the heap`
     : `${uses} ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data`;
   return `${cure}, and repeat it with \`beamish tasks retry --force\`. ${giveUp} before that: ${why}`;
 }
