@@ -76,7 +76,13 @@ it('a host delivers a backlog without further renewals, and goes on as soon as i
     await new Promise<void>((resolve) => system.clock.setTimeout(resolve, 1));
     return { sends: page.map((lane) => sendOf(lane, nowMs)), after: page[count - 1] };
   });
-  const host = { system, budget: KeyBudget.prototype, isEnding: false, isSingleton: () => false };
+  const host = {
+    system,
+    budget: KeyBudget.prototype,
+    isEnding: false,
+    isSingleton: () => false,
+    sendEnded() {},
+  };
   new Inbox(host, () => ({ take }) as never, watchOn(system)).due(['job']);
   await cluster.advance(5_000);
   take.mockClear();
@@ -100,11 +106,15 @@ it('a send that succeeds needs no write for its mark, and one that has failed lo
   }));
   const take = vi.fn(async (_: Take) => ({ sends: sends.splice(0), after: undefined }));
   const stored = (field) => take.mock.calls.flatMap(([request]) => request[field]);
-  const host = { system, budget: { admits: () => true }, isEnding: false, isSingleton: () => false };
+  const sendEnded = vi.fn();
+  const budget = { admits: () => true };
+  const host = { system, budget, isEnding: false, isSingleton: () => false, sendEnded };
   const inbox = new Inbox(host, () => ({ take }) as never, watchOn(system));
   inbox.due(['job']);
   await cluster.advance(59_000);
   expect([stored('outcomes').length, stored('marks')]).toEqual([2, []]);
+  // The send that has failed keeps its row, and so its receipt.
+  expect(sendEnded.mock.calls.map(([{ key }]) => key)).toEqual(['quick']);
   await cluster.advance(2_000);
   expect(stored('marks')).toMatchObject([{ id: 'fail', marks: [] }]);
   expect(inbox.isIdle).toBe(true);
