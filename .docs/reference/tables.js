@@ -48,6 +48,13 @@ const FIXED = [
   ['Shards of an entity', 'storage/shards.ts', 'SHARDS'],
   ['Indexed fields of an entity', 'entity/key/index-checks.ts', 'MAX_FIELDS'],
   ["Bytes of a row's key in a table", 'storage/key-order.ts', 'MAX_KEY_BYTES'],
+  ['Tables of a key', 'entity/state/rows.ts', 'MAX_TABLES'],
+  [
+    'Steps in a row of other branches while a shield waits to compensate',
+    'entity/tasks/compensations.ts',
+    'MAX_ROUNDS',
+  ],
+  ['Cancellations that a loop in a task catches', 'entity/tasks/cancelled-steps.ts', 'MAX_THROWS'],
   ['Queued runs of one task of a key', 'entity/tasks/task-api.ts', 'MAX_QUEUED'],
   ["Messages to one receiver in a key's outbox", 'entity/outbox/outbox.ts', 'MAX_SENDS'],
   [
@@ -83,6 +90,9 @@ ${table(
       "[Memory of the results of one key's runs](../operations/sizing.md#the-limit-of-one-key)",
       'a third of the heap',
     ],
+    ['Memory of a key during the cleanup of a cancelled run', 'half of the heap'],
+    ['Memory of a stored key that starts', '70 % of the heap'],
+    ['[Memory in use while calls start new keys](../concepts/placement.md#memory)', '80 % of the heap'],
     ...FIXED.map(([what, file, name]) => [what, constant(file, name)]),
   ],
 )}`;

@@ -246,6 +246,7 @@ describe('a change of a table', () => {
       for (const key of range(1, count)) t(self).set(key, 'x'.repeat(100_000));
     };
     await lab.run(write(9));
+    await lab.run((self) => self.feed('large', { paged: true }).push('x'.repeat(1_200_000)));
     expect(lab.log).toEqual([]);
     await lab.run(write(12));
     expect(lab.log).toEqual([expect.stringMatching(/lab\/k writes about 1.2 MB of rows.*self.save\(\)/)]);

@@ -1,6 +1,6 @@
 /** The limit of a key's weight. `heavy-keys.deep.spec.ts` tries it on a real heap. */
 import { describe, expect, it } from 'vitest';
-import { entity, memory, ReplyError, type Storage, startNode } from '../../../src/index.ts';
+import { entity, LimitError, memory, ReplyError, type Storage, startNode } from '../../../src/index.ts';
 import { SimNetwork, simEnv } from '../../../src/testing/index.ts';
 import type { Any } from './lab.ts';
 
@@ -12,13 +12,18 @@ const refused = (cure: string) => expect.stringMatching(`heavy/k would take .* l
 const Absent = entity('absent', { state: {} }, () => ({ take: (_text: string) => {} }));
 
 const TOO_LARGE = "limit for one key's results is 2 MB, a third of the heap";
-const Child = entity('child', { state: { calls: 0 } }, (self) => {
+const Child = entity('child', { state: { calls: 0 } }, (self, id) => {
   const task = self.task('make', async ({ sleep }, units: number) => {
     await sleep('work', 100);
     return text(units);
   });
+  const booking = self.task('book', async ({ sleep }, units: number) => {
+    await sleep('work', 100);
+    return { data: text(units), id };
+  });
   return {
     run: (units: number) => task.run(units),
+    book: (units: number) => booking.run(units),
     answer: (units: number) => `${++self.state.calls}${text(units)}`,
   };
 });
@@ -48,7 +53,13 @@ async function start({
     );
   }
   await restart();
-  const call = (code: Any): Any => node.client(Heavy('k')).run(codes.push(code) - 1);
+  async function connect(): Promise<Any> {
+    const name = 'b@b.sim';
+    const other = await clock.run(startNode({ name, env: simEnv(network, name), log: 'silent' }));
+    await clock.run(other.connect('a@a.sim'));
+    return other;
+  }
+  const call = (code: Any, from = node): Any => from.client(Heavy('k')).run(codes.push(code) - 1);
   /** Resolves with the result, or with the message of the error. */
   const run = (code: (self: Any, task: Any) => unknown): Promise<Any> =>
     clock.run(call(code).catch((error: Error) => error.message));
@@ -63,7 +74,7 @@ async function start({
         .then(([task]: Any) => task.retry({ force }))
         .catch(() => false),
     );
-  return { clock, call, run, restart, status, retry };
+  return { clock, call, connect, run, restart, status, retry };
 }
 
 const grow = (units: number) => (self: Any) => void self.state.texts.push(text(units));
@@ -77,6 +88,7 @@ describe('a commit', () => {
       for (let name = from; name < to; name += 1) self.alarm(at, `${name}`);
       return 'set';
     };
+    expect(await run(set(0, 1_100, { in: 1e6 }))).toEqual(refused('Add less'));
     expect(await run(set(0, 900, { in: 1e6 }))).toBe('set');
     expect(await run(set(900, 1_500, { in: 1e6 }))).toEqual(refused('its alarms'));
     expect(await run(set(0, 900, { in: 2e6 }))).toBe('set');
@@ -105,6 +117,15 @@ describe('a commit', () => {
     }
     const seen = await run((self) => [count(self), self.state.status, self.feed('f').state().events.length]);
     expect(seen).toEqual([1, '', 1]);
+  });
+
+  it('gives a caller on another node the LimitError as a cause', async () => {
+    const { clock, call, connect } = await start();
+    const client = await connect();
+    const causeOf = (code: Any) => clock.run(call(code, client).catch((error: Error) => error.cause));
+    const cause = await causeOf(grow(200));
+    expect(cause).toBeInstanceOf(LimitError);
+    expect(cause).toMatchObject({ message: refused('Add less'), limit: 'max-old-space-size' });
   });
 
   it('is refused before a handler has made far too much', async () => {
@@ -341,6 +362,93 @@ describe('a run', () => {
       ]);
     },
   );
+
+  describe('whose results were dropped', () => {
+    const IDS = ['a', 'b', 'c'];
+    const CANCELLED = expect.stringMatching(/was cancelled, and cannot use the result .* has had its effect/);
+    const makers = {
+      children: ({ call }: Any, id: string) => call('book', Child(id)).book(110),
+      steps: ({ step }: Any, id: string) => step('book', () => ({ data: text(210), id })),
+    };
+    type Code = (context: Any, book: (id: string) => Promise<Any>) => Promise<unknown>;
+    /** Cancels a saga that is stuck. Its cleanup has no shield, and is replayed before its last steps. */
+    async function cancelSaga(kind: keyof typeof makers, work: Code, undo = (booking: Any) => booking.id) {
+      const undone: string[] = [];
+      const body = async (context: Any) => {
+        const booked: Any[] = [];
+        const book = async (id: string) => booked[booked.push(await makers[kind](context, id)) - 1];
+        try {
+          await work(context, book);
+        } catch (error) {
+          await context.sleep('pause', 5_000);
+          for (const id of booked.map(undo)) await context.step('undo', () => undone.push(id));
+          throw error;
+        }
+      };
+      const { clock, run, restart, status } = await start({ body });
+      await run((_, task) => task.start());
+      expect(await status()).toMatch(/limit for one key/);
+      await run((_, task) => task.cancel());
+      await status();
+      await restart();
+      await clock.advance(10_000);
+      return [await status(), undone.sort(), await run((self) => self.state.status)];
+    }
+    const sizeOf = (bookings: Any[]) => bookings.reduce((sum, { data }) => sum + data.length, 0);
+    const all: Code = ({ scope }, book) => scope('all', () => Promise.all(IDS.map(book)));
+    const afterScope: Code = async (context, book) => sizeOf((await all(context, book)) as Any);
+    const uses: Record<string, Code> = {
+      'after a scope': afterScope,
+      'in each branch of a scope': (context, book) => all(context, async (id) => sizeOf([await book(id)])),
+      'in a scope that swallows the errors': ({ scope }, book) =>
+        scope('all', () => Promise.allSettled(IDS.map(async (id) => sizeOf([await book(id)])))),
+      'in an update': async ({ update }, book) => {
+        const bookings = await Promise.all(IDS.map(book));
+        update('sum', (state: Any) => note(state, 'half') + sizeOf(bookings));
+      },
+    };
+
+    describe.each(['children', 'steps'] as const)('from %s', { tags: 'slow' }, (kind) => {
+      it.each(Object.keys(uses))('gets its cancellation at their use %s, and undoes each', async (where) => {
+        expect(await cancelSaga(kind, uses[where]!)).toEqual([CANCELLED, IDS, '']);
+      });
+
+      it('gets stuck if its cleanup needs them', async () => {
+        const stuck = expect.stringMatching(/uses the result.*too large to store.*cancel --force/);
+        expect(await cancelSaga(kind, afterScope, (one) => one.data[0])).toEqual([stuck, [], '']);
+      });
+    });
+
+    it('gets its cancellation from a step that uses one', async () => {
+      const work: Code = async ({ step }, book) => {
+        const booking = await book('a');
+        await step('sum', () => sizeOf([booking]));
+      };
+      expect(await cancelSaga('steps', work)).toEqual([expect.stringContaining('was cancelled'), ['a'], '']);
+    });
+
+    const inBranches: Code = (_, book) => Promise.all(IDS.map(async (id) => sizeOf([await book(id)])));
+
+    it('lets a shield wait for the other branches, if they have no scope', { tags: 'slow' }, async () => {
+      const work: Code = (context, book) =>
+        inBranches(context, book).catch(async (error) => {
+          await context.scope('undo', () => context.step('first', () => {}), { shield: true });
+          throw error;
+        });
+      expect(await cancelSaga('children', work)).toEqual([CANCELLED, IDS, '']);
+    });
+
+    it('gets stuck, and skips no cleanup, without a scope and a shield', { tags: 'slow' }, async () => {
+      const stuck = expect.stringContaining('has the cleanup in a shield');
+      expect(await cancelSaga('children', inBranches)).toEqual([stuck, [], '']);
+    });
+
+    it('gets stuck if a shield needs one', async () => {
+      const work: Code = ({ scope }, book) =>
+        scope('must', async () => sizeOf([await book('a')]), { shield: true });
+      expect(await cancelSaga('steps', work)).toEqual([expect.stringContaining('cancel --force'), [], '']);
+    });
+  });
 
   it('gets stuck if what it returns to its caller is too large', async () => {
     const { run } = await start({ body: () => text(220) });

@@ -4,7 +4,7 @@ import { ALARMS, fromKept } from '../../storage/stored-alarms.ts';
 import type { AlarmTime } from '../key/alarms.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import { weightOfAlarm } from '../key/timetable.ts';
-import { KeptAlarms, MANY_ALARMS } from './kept-alarms.ts';
+import { KeptAlarms, MANY_ALARMS, weightOfKeptAlarm } from './kept-alarms.ts';
 import type { KeptLists } from './kept-lists.ts';
 import type { Part } from './transaction.ts';
 
@@ -53,7 +53,8 @@ export class AlarmChanges implements Part {
 
   /** Returns what `set` adds to the weight of the key. */
   growthBy(name: string, at: AlarmTime | undefined): number {
-    return ((at === undefined ? 0 : 1) - (this.#alarms.has(name) ? 1 : 0)) * weightOfAlarm(name);
+    const weight = weightOfAlarm(name) + (this.#key.keepsAlarmsApart ? weightOfKeptAlarm(name) : 0);
+    return ((at === undefined ? 0 : 1) - (this.#alarms.has(name) ? 1 : 0)) * weight;
   }
 
   set(name: string, at: AlarmTime | undefined, isSetup: boolean, causedId?: Buffer): void {

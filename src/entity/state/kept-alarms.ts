@@ -13,6 +13,9 @@ import type { KeptList } from './kept-lists.ts';
 export const MANY_ALARMS = 64;
 const FEW_ALARMS = 16;
 
+/** What the entry of an alarm adds to the weight of the list. */
+export const weightOfKeptAlarm = (name: string): number => 300 + name.length;
+
 export class KeptAlarms {
   readonly #alarms: KeyAlarms;
   readonly #list: KeptList<string>;

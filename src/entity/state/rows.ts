@@ -82,8 +82,11 @@ export class Rows implements Part {
   #readCount = 0;
   /** Whether a table may have changed that goes with the key. The others ask for their own writes. */
   #changesKey = false;
-  /** About the bytes of the changes since the last commit point, and of those from the last `take` to it. */
-  readonly #bytes = { live: 0, committed: 0 };
+  /**
+   * About the bytes of the changes since the last commit point, of those among them in the user's tables, and
+   * of the changes from the last `take` to that point.
+   */
+  readonly #bytes = { live: 0, ofUser: 0, committed: 0 };
   /** What the write in flight has. */
   #taken: Tables;
 
@@ -118,7 +121,7 @@ export class Rows implements Part {
   /** The value must be storable, and must never change. @throws OptionsError if there are too many tables */
   set(name: string, key: Ordered, value: unknown): void {
     this.#change(name, valueAt(this.#live, name) ?? this.#newTable(name), key, { value });
-    this.#bytes.live += bytesOf(value);
+    this.#count(name, bytesOf(value));
   }
 
   delete(name: string, key: Ordered): void {
@@ -138,8 +141,13 @@ export class Rows implements Part {
     if (!this.#owner.keepsApart) this.#owner.grows(growthBy(table, key, change));
     const changes = withValue(table.changes, key, change);
     this.#live = withValue(this.#live, name, { ...table, changes, version: ++this.#versions });
-    this.#bytes.live += key.length / 2;
+    this.#count(name, key.length / 2);
     this.#changesKey ||= !outlivesKey(name);
+  }
+
+  #count(name: string, bytes: number): void {
+    this.#bytes.live += bytes;
+    if (!name.startsWith(RESERVED)) this.#bytes.ofUser += bytes;
   }
 
   #newTable(name: string): Table {
@@ -188,16 +196,18 @@ export class Rows implements Part {
   savepoint(): () => void {
     const live = this.#live;
     const hadChanges = this.hasChanges;
-    const bytes = this.#bytes.live;
+    const { live: bytes, ofUser } = this.#bytes;
     return () => {
       this.#live = hadChanges ? live : this.#committed;
       this.#bytes.live = bytes;
+      this.#bytes.ofUser = ofUser;
     };
   }
 
   undo(): void {
     this.#live = this.#committed;
     this.#bytes.live = 0;
+    this.#bytes.ofUser = 0;
     this.#changesKey = false;
   }
 
@@ -205,10 +215,10 @@ export class Rows implements Part {
     if (!this.hasChanges) return false;
     const { fullKey, process } = this.#owner.life;
     const bytes = this.#bytes;
-    if (bytes.live > LARGE_BYTES)
+    if (bytes.ofUser > LARGE_BYTES)
       process.system.logger.report(
         'TABLE_WRITE_LARGE',
-        `${fullKey} writes about ${(bytes.live / 1e6).toFixed(1)} MB of rows at once. They stay in memory until then, and other writes wait. Change fewer rows in one call, or call await self.save() between batches`,
+        `${fullKey} writes about ${(bytes.ofUser / 1e6).toFixed(1)} MB of rows at once. They stay in memory until then, and other writes wait. Change fewer rows in one call, or call await self.save() between batches`,
         { key: fullKey },
       );
     const hasChanged = this.#changesKey;
@@ -216,6 +226,7 @@ export class Rows implements Part {
     this.#committed = this.#live;
     bytes.committed += bytes.live;
     bytes.live = 0;
+    bytes.ofUser = 0;
     return hasChanged;
   }
 

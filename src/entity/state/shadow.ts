@@ -177,6 +177,18 @@ function checkPrimitive(value: unknown): number {
   throw FAULT;
 }
 
+/** As `valuesOf`, for an object that the storage could give back as it is, apart from the values in it. */
+function checkedValuesOf(object: object, kind: Kind): unknown[] {
+  const values = valuesOf(object, kind);
+  if (kind === 'array') {
+    if (hasNames(object as unknown[])) throw FAULT;
+    for (let at = values.indexOf(undefined); at >= 0; at = values.indexOf(undefined, at + 1))
+      if (!(at in object)) throw FAULT;
+  } else if (kind === 'map' ? nameIn(object) !== undefined : kind === 'other' && values[0] === undefined)
+    throw FAULT;
+  return values;
+}
+
 /** Returns the names of a record's fields. Records of one shape share that array, which saves a third. */
 function keysOf(record: object, like: Shadow | undefined): readonly string[] {
   const keys = Object.keys(record);
@@ -232,11 +244,8 @@ class Capture {
     const prototype: object | null = Object.getPrototypeOf(object);
     const keys = kind === 'record' ? keysOf(object, like) : NO_KEYS;
     this.#willRecord(kind === 'record' || isLeaf(kind) ? keys : object);
-    const values = valuesOf(object, kind);
-    if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
-    if (kind === 'map' && nameIn(object) !== undefined) throw FAULT;
+    const values = checkedValuesOf(object, kind);
     if (isLeaf(kind)) {
-      if (values[0] === undefined) throw FAULT;
       const bytes = (values[0] as Buffer).length ?? 9;
       return {
         object,
@@ -262,8 +271,7 @@ class Capture {
         inner[at] = previous;
         bytes += inner[at]!.bytes;
         weight += inner[at]!.weight - inner[at]!.bytes;
-      } else if (value === undefined && kind === 'array' && !(at in object)) throw FAULT;
-      else bytes += checkPrimitive(value);
+      } else bytes += checkPrimitive(value);
     }
     return { object, kind, prototype, keys, values, inner, bytes, weight: weight + bytes };
   }
@@ -319,19 +327,14 @@ function checkedCopy(object: unknown, around: object[]): unknown {
     checkPrimitive(object);
     return object;
   }
-  const kind = kindOf(object);
-  if (isLeaf(kind)) return copyFrom(new Capture().shadowOf(object, undefined, around.length));
   if (around.length > MAX_DEPTH || around.includes(object)) throw FAULT;
-  if (kind === 'array' && hasNames(object as unknown[])) throw FAULT;
-  if (kind === 'map' && nameIn(object) !== undefined) throw FAULT;
+  const kind = kindOf(object);
   const prototype: object | null = Object.getPrototypeOf(object);
   const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
-  const values = valuesOf(object, kind);
+  const values = checkedValuesOf(object, kind);
   around.push(object);
-  for (let at = 0; at < values.length; at += 1) {
-    if (values[at] === undefined && kind === 'array' && !(at in object)) throw FAULT;
-    values[at] = checkedCopy(values[at], around);
-  }
+  if (!isLeaf(kind))
+    for (let at = 0; at < values.length; at += 1) values[at] = checkedCopy(values[at], around);
   around.pop();
   return copyFrom({ object, kind, prototype, keys, values, inner: undefined, bytes: 0, weight: 0 });
 }

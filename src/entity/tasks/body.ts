@@ -57,12 +57,14 @@ import { Replay } from './replay.ts';
 import { ResultOrder } from './result-order.ts';
 import type { Problem, Result } from './results.ts';
 import type { Run } from './run.ts';
-import { type Scope, Scopes, Wait } from './scopes.ts';
-import { isStepOf } from './step-keys.ts';
+import type { CancelPhase } from './run-machine.ts';
+import { cancellerOf } from './scope-machine.ts';
+import { findOutwards, type Scope, Scopes, Wait } from './scopes.ts';
+import { isStepOf, stepKeyOf } from './step-keys.ts';
 import { GATE, hasAttempts, isGate, mayHaveChild } from './step-machine.ts';
 import { stepFailedError } from './thrown.ts';
 import { endingErrorOf, UnawaitedSteps } from './unawaited.ts';
-import { standIn, textOfUse } from './unstored.ts';
+import { isDropped, standIn, textOfDrop, textOfUse } from './unstored.ts';
 import { Updates } from './updates.ts';
 
 /** How the function has ended. */
@@ -78,6 +80,9 @@ const never = (): Promise<never> => new Promise(() => {});
 
 const FOREIGN_AWAIT =
   'the body awaits something that is not a step, call, sleep or until, and would repeat it after a restart. Write await step(name, () => …), or await sleep(name, ms)';
+
+const EARLY_CLEANUP =
+  'begins after one branch has used a dropped result and so got the cancellation, while others still wait. Deploy code that has the cleanup in a shield, or the branches in a scope()';
 
 /** As an `Origin`, a body marks its code across `await`s: `run` enters it, and `isCurrent` says who calls. */
 export class Body extends TaskBodyScope implements RejectionOwner {
@@ -120,6 +125,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
    * - `lasting`: the body had other waits. The promise of an async function may keep that error for any time.
    */
   #failure: 'none' | 'recent' | 'lasting' = 'none';
+  /**
+   * What the body has got of its run's cancellation. Like the rest of a replay, this depends only on results.
+   *
+   * - `partly`: the use of a dropped result has thrown it. Open waits and scopes stay cancelled.
+   * - `wholly`: a wait has thrown it, or none of those is left. What follows is the cleanup.
+   */
+  #gotCancellation: 'no' | 'partly' | 'wholly' = 'no';
   /** `done`: the function has returned, and its run ends with that value. */
   #phase: 'new' | 'started' | 'done' = 'new';
 
@@ -165,6 +177,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** The first `sleep`, `until` or `scope` whose promise the body has not used. */
   get unawaited(): StepRecord | undefined {
     return this.#unawaited.waits[0];
+  }
+
+  /** The run's phase, with what this turn has yet to record. */
+  get cancelPhase(): CancelPhase {
+    return this.#gotCancellation === 'wholly' && this.#run.cancelPhase === 'requested'
+      ? 'thrown'
+      : this.#run.cancelPhase;
   }
 
   get isUpdating(): boolean {
@@ -219,7 +238,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     if (end === undefined) return false;
     // After `self.remove()`, the open steps end anyway. The run then ends as an uncancelled
     // one, so that its caller gets the outcome.
-    const cancelPhase = this.#owner.parts.transaction.isRemoving ? 'none' : this.#run.cancelPhase;
+    const cancelPhase = this.#owner.parts.transaction.isRemoving ? 'none' : this.cancelPhase;
     if (cancelPhase !== 'none') for (const index of children) if (this.waits.has(index)) return false;
     if (cancelPhase === 'thrown') return this.#withAttempts.size === 0 && !this.canGoOn;
     if (end.error !== undefined) return true;
@@ -261,6 +280,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     const end = (how: Omit<End, 'given'>): void => {
       // Outside of a turn, only a foreign promise can have let the function go on.
       if (!this.isInTurn) this.#fail(FOREIGN_AWAIT);
+      this.#completeCancellation();
       this.end = { ...how, given: this.#order.given };
     };
     const body = async () => await this.#code.body(context as TaskContext<object>, ...args);
@@ -307,7 +327,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   #giveCancellation(step: StepRecord, wait: Wait): void {
     const by = (step.end!.value ?? 'run') as Cause;
     const error = by === 'run' ? this.cancelled.errorOf(this.#run, step) : cancellation(this.#run, by);
-    const canceller = this.scopes?.noteCancellation(wait, by, error);
+    const canceller = this.scopes?.noteCancellation(wait.scope, by, error);
+    if (by === 'run') this.#gotCancellation = 'wholly';
     // A leftover of a function that has ended, such as the loser of a race, is no error of the body.
     if (by !== 'run' && !canceller?.hasTimedOut) wait.reject(error);
     else {
@@ -349,12 +370,13 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     }
   }
 
-  /** Returns or throws what the body gets for a step that was not cancelled. */
+  /** Returns or throws what the body gets for an update, or for a wait that was not cancelled. */
   #resultOf(step: StepRecord, { outcome, value }: Result): unknown {
     if (isUnstored(step)) return this.#standInFor(step);
     if (outcome === 'value') return copyAgain(value);
     // An old run has skipped a step that a deploy has added.
     if (outcome === 'skipped') return step.kind === 'until' ? false : undefined;
+    if (outcome === 'cancelled') throw this.#cancelAtUse(this.#run.steps.find(isDropped) ?? step);
     this.#noteError(step);
     this.#noteFailure();
     // The step has used up its attempts, or has thrown a `ReplyError`.
@@ -364,7 +386,8 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   /** Returns a proxy in place of a result that could not be stored. Only its plain fields may be used. */
   #standInFor(step: StepRecord): object {
     return standIn(step.end!.value as Unstored, (field) => {
-      const text = textOfUse(step, field);
+      if (isDropped(step) && this.#run.cancelPhase !== 'none') this.#throwIfCancelled(step);
+      const text = textOfUse(step, field, this.#run.cancelPhase !== 'none');
       const error = new TypeError(text);
       const user = currentOrigin();
       // Whatever a later step of this run makes of the error must not be recorded as its outcome, so its
@@ -375,6 +398,39 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.#owner.wake();
       throw error;
     });
+  }
+
+  /**
+   * Throws the run's cancellation into code that uses a dropped result, as the next wait would. A shield and
+   * a cleanup must not be skipped, so they get none.
+   */
+  #throwIfCancelled(dropped: StepRecord): void {
+    const run = this.#run;
+    const user = currentOrigin();
+    if (isStepOf(run.head, user)) {
+      const step = run.openSteps().find((one) => stepKeyOf(run.head, one) === user.step!.idempotencyKey);
+      if (step !== undefined && cancellerOf(run, step) === 'run') throw cancellation(run);
+      return;
+    }
+    if (!this.isInTurn || this.end !== undefined || !(this.isCurrent || this.isUpdating)) return;
+    this.#completeCancellation();
+    const shield = findOutwards(this.scopes?.current, ({ record }) => record.isShield === true);
+    if (shield !== undefined || this.#gotCancellation === 'wholly') return;
+    throw this.isUpdating ? this.#updates.cancel(cancellation(run)) : this.#cancelAtUse(dropped);
+  }
+
+  #cancelAtUse(dropped: StepRecord): Error {
+    const error = this.cancelled.errorOf(this.#run, dropped, textOfDrop(dropped));
+    this.scopes?.noteCancellation(this.scopes.current, 'run', error);
+    this.#noteError(dropped);
+    this.#noteFailure();
+    if (this.#gotCancellation === 'no') this.#gotCancellation = 'partly';
+    return error;
+  }
+
+  #completeCancellation(): void {
+    if (this.#gotCancellation !== 'partly' || this.end !== undefined) return;
+    if (this.waits.size === 0 && !this.scopes?.open.size) this.#gotCancellation = 'wholly';
   }
 
   /** Ends a turn, and checks the place at which the body has come to rest. */
@@ -593,6 +649,10 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     else if (!this.isCurrent)
       this.#fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
     else if (!this.isInTurn) this.#fail(FOREIGN_AWAIT, name);
+    this.#completeCancellation();
+    // This may be the cleanup, which the cancellation of the other branches would skip.
+    if (this.#gotCancellation === 'partly' && kind !== 'update' && !isShield && !this.scopes?.current)
+      this.#fail(`${kind}("${name}") ${EARLY_CLEANUP}`, name);
     if (this.problem !== undefined) return undefined;
     const { scopes } = this;
     const isTooLate = oldRuns === 'run' && hasAttempts(kind) && scopes?.replaysFailure;

@@ -2,7 +2,7 @@
 import { ReplyError } from '../../errors.ts';
 import { labelOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import type { RunOutcome } from './callers.ts';
-import { checkRoom, type Result, type Room } from './results.ts';
+import { checkRoom, type Result } from './results.ts';
 import { isCancelled } from './scope-machine.ts';
 import { awaitsChild } from './step-machine.ts';
 import type { Task } from './task.ts';
@@ -15,12 +15,15 @@ import { unstoredResult, whyUnstorable } from './unstored.ts';
  */
 function resultOf(task: Task, step: StepRecord, { outcome, value }: RunOutcome): Result {
   const { transaction } = task.owner.parts;
-  const room: Room = (bytes) => transaction.scale.checkResults(bytes);
   try {
-    checkRoom(value, room);
-    return { outcome: outcome === 'value' ? 'value' : 'error', ...(value !== undefined && { value }) };
+    const weight = checkRoom(value, transaction.scale);
+    return {
+      outcome: outcome === 'value' ? 'value' : 'error',
+      ...(value !== undefined && { value, weight }),
+    };
   } catch (cause) {
-    if (outcome === 'value' && isCancelled(task.run!, step)) return unstoredResult(value, cause, room);
+    if (outcome === 'value' && isCancelled(task.run!, step))
+      return unstoredResult(value, cause, transaction.scale);
     const text = `"${labelOf(step)}" cannot take the outcome of its child, which ${step.to} keeps`;
     if (task.isActive) task.markStuck({ text, step: labelOf(step), cause });
     transaction.commit();

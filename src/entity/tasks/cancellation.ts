@@ -30,10 +30,10 @@ export const isCancellation = (error: unknown): error is TaskCancelledError =>
 /** Why a wait throws. For a closing run that is `end`, so here `run` always means `cancel()`. */
 export type Cause = Canceller | 'end';
 
-export function cancellation({ head, steps }: Run, by: Cause = 'run'): TaskCancelledError {
+export function cancellation({ head, steps }: Run, by: Cause = 'run', more = ''): TaskCancelledError {
   if (by === 'end') return new TaskCancelledError(`the body of the task "${head.name}" has ended`);
   const scope = by === 'run' ? '' : `the scope "${labelOf(steps[by]!)}" of `;
-  return new TaskCancelledError(`${scope}the task "${head.name}" was cancelled`);
+  return new TaskCancelledError(`${scope}the task "${head.name}" was cancelled${more}`);
 }
 
 /** What one body has done with the cancellation of its run. */
@@ -46,12 +46,12 @@ export class Cancelled {
     return this.#isRecognized ? undefined : this.#first;
   }
 
-  errorOf(run: Run, step: StepRecord): Error {
+  errorOf(run: Run, step: StepRecord, more?: string): Error {
     const recognize = (): void => {
       this.#isRecognized = true;
     };
     this.#first ??= step;
-    const error = cancellation(run);
+    const error = cancellation(run, 'run', more);
     let { code } = error;
     return Object.defineProperties(error, {
       [RECOGNIZE]: { value: recognize },

@@ -13,7 +13,11 @@ import { RECORD_BYTES, weightOf } from '../state/weight.ts';
 export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack' | 'hasSent'> {
   /** Set if the step's own value cannot be stored. `value` is then an `Unstored`. */
   readonly isUnstored?: true;
+  /** The weight of `value`, if it is known already. It is not stored. */
+  readonly weight?: number;
 }
+
+export const weightOfResult = ({ weight, value }: Result): number => weight ?? weightOf(value);
 
 /** The end of an attempt without a result. */
 export interface Failure {
@@ -53,26 +57,36 @@ export class Undelivered extends Error {
   }
 }
 
-/** @throws LimitError if the key has no room for a result of this weight */
-export type Room = (bytes: number) => void;
+export interface Room {
+  /** @throws LimitError if the key has no room for a result of this weight */
+  checkResults(bytes: number): void;
+}
 
 /**
  * Call this before a result is copied. One that is no larger than the record of its step always fits.
- * @throws LimitError
+ * Returns its weight. @throws LimitError
  */
-export function checkRoom(value: unknown, room: Room): void {
+export function checkRoom(value: unknown, room: Room): number {
   let bytes = 0;
   try {
     bytes = weightOf(value, true, []);
   } catch {
     // The value contains itself, or a getter has thrown. `storable` says so.
   }
-  if (bytes > RECORD_BYTES) room(bytes);
+  if (bytes > RECORD_BYTES) room.checkResults(bytes);
+  return bytes;
 }
 
 /** @throws EncodeError */
 export const returned = (value: unknown): Result =>
   value === undefined ? { outcome: 'value' } : { outcome: 'value', value: storable(value, 'result') };
+
+/** As `returned`, for the value of an attempt. @throws EncodeError, LimitError */
+export function weighed(value: unknown, room: Room): Result {
+  if (value === undefined) return { outcome: 'value' };
+  const weight = checkRoom(value, room);
+  return { outcome: 'value', value: storable(value, 'result'), weight };
+}
 
 /** @throws EncodeError */
 export const refused = (error: ReplyError): Result => ({

@@ -174,12 +174,12 @@ export class Run {
     [this.#needsWrite, this.#hasNewChild] = [needsWrite, true];
   }
 
-  endStep(index: number, atMs: number, { isUnstored, ...result }: Result): void {
+  endStep(index: number, atMs: number, { isUnstored, weight, ...result }: Result): void {
     const end = { order: this.#nextOrder, atMs, ...result };
     this.#record(nextStep(this.steps[index]!, { type: 'end', end, isUnstored }));
     if (end.value === undefined) return;
     this.#recentBytes += bytesOf(end.value);
-    this.newWeight += weightOf(end.value);
+    this.newWeight += weight ?? weightOf(end.value);
   }
 
   changeScope(index: number, event: Exclude<ScopeEvent, { type: 'end' }>): void {

@@ -225,9 +225,9 @@ export class Scopes {
     this.#lostIn = [...this.#toCheck].filter(hasLostIn).map((scope) => scope.pending);
   }
 
-  /** Tells the scopes around a wait that it throws a cancellation. Returns the scope `by`, if that is one. */
-  noteCancellation(wait: Wait, by: Cause, error: Error): Scope | undefined {
-    for (let { scope } = wait; scope !== undefined; scope = scope.outer) {
+  /** Tells the scopes from `inner` outwards that a cancellation is thrown. Returns the scope `by`, if any. */
+  noteCancellation(inner: Scope | undefined, by: Cause, error: Error): Scope | undefined {
+    for (let scope = inner; scope !== undefined; scope = scope.outer) {
       if (scope.phase !== 'left') this.#setMustFinish(scope, true);
       if (scope.record.index === by) {
         // Before the phase `closing`, only the deadline cancels.

@@ -3,17 +3,21 @@
  *
  * The step has had its effect, so it is done, and is recorded with the plain fields of its result, such as
  * `rows`. The task's function gets a *stand-in* with those fields, in the first process and in each replay.
- * Any other use of the stand-in makes the run stuck, so that it waits for an operator. A result for which the
- * key has no room is recorded without any fields.
+ * Any other use of the stand-in makes the run stuck, so that it waits for an operator.
+ *
+ * A result for which the key has no room is *dropped*, but for a few small fields, such as the id that an
+ * undo needs. Its step still succeeds, so that a saga notes that undo. In a cancelled run, any other use
+ * throws the cancellation (`body.ts`).
  */
 import { inspect, types } from 'node:util';
-import { show } from '../../checks.ts';
+import { isPlain, show } from '../../checks.ts';
 import { BeamishError, LimitError, messageOf } from '../../errors.ts';
-import { labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
+import { isUnstored, labelOf, type StepRecord, type Unstored } from '../../storage/stored-tasks.ts';
 import { copyAgain } from '../../term/copy.ts';
 import { short } from '../outbox/retry.ts';
 import { storable } from '../state/shadow.ts';
-import { checkRoom, type Result, type Room, returned } from './results.ts';
+import { RECORD_BYTES } from '../state/weight.ts';
+import { checkRoom, type Result, type Room, weighed } from './results.ts';
 
 export const whyUnstorable = (cause: unknown): string =>
   short(cause instanceof BeamishError ? cause.message : `its result: ${messageOf(cause)}`);
@@ -21,8 +25,7 @@ export const whyUnstorable = (cause: unknown): string =>
 /** Returns the result of a step whose function has returned this value. */
 export function resultOfStep(value: unknown, room: Room): Result {
   try {
-    checkRoom(value, room);
-    return returned(value);
+    return weighed(value, room);
   } catch (cause) {
     return unstoredResult(value, cause, room);
   }
@@ -32,7 +35,7 @@ export function unstoredResult(value: unknown, cause: unknown, room: Room): Resu
   const isHeavy = cause instanceof LimitError;
   let fields: Unstored['fields'];
   try {
-    if (!isHeavy) fields = plainFieldsOf(value, room);
+    fields = isHeavy ? smallFieldsOf(value) : plainFieldsOf(value, room);
   } catch (error) {
     if (!(error instanceof LimitError)) throw error;
     return unstoredResult(value, error, room);
@@ -46,17 +49,27 @@ export function unstoredResult(value: unknown, cause: unknown, room: Room): Resu
   return { outcome: 'value', value: unstored, isUnstored: true };
 }
 
+export const isDropped = (step: StepRecord): boolean =>
+  isUnstored(step) && (step.end?.value as Unstored | undefined)?.isHeavy === true;
+
+/** Continues the text of a cancellation. */
+export const textOfDrop = (step: StepRecord): string =>
+  `, and cannot use the result of "${labelOf(step)}", which was too large to store. That step has had its effect`;
+
 /** Returns why a run is stuck that has used the stand-in of this step. */
-export function textOfUse(step: StepRecord, field: string | undefined): string {
+export function textOfUse(step: StepRecord, field: string | undefined, needsForce: boolean): string {
   const { why, isHeavy } = step.end!.value as Unstored;
   const part = field === undefined ? 'as a whole' : `for its field ${show(field)}`;
   const uses = `the run uses the result of "${labelOf(step)}"`;
   const giveUp = 'The step has had its effect, so only `beamish tasks cancel --force` gives up the run';
-  if (step.kind === 'call') return `${uses}, which was too large to store. ${giveUp}: ${why}`;
-  const cure = isHeavy
-    ? `${uses}, which was too large to store. Let the step return less, or raise the heap`
-    : `${uses} ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data`;
-  return `${cure}, and repeat it with \`beamish tasks retry --force\`. ${giveUp} before that: ${why}`;
+  const repeat = 'and repeat it with `beamish tasks retry --force`';
+  if (!isHeavy)
+    return `${uses} ${part}, but only its plain fields are stored. Use only those. Or let the step return plain data, ${repeat}. ${giveUp} before that: ${why}`;
+  const cure =
+    step.kind === 'call'
+      ? 'Deploy code that does without it'
+      : `Let the step return less, or raise the heap, ${repeat}`;
+  return `${uses}, which was too large to store. ${cure}. ${needsForce ? giveUp : 'Or cancel the run'}: ${why}`;
 }
 
 /**
@@ -84,10 +97,7 @@ function plainFieldsOf(value: unknown, room: Room): Unstored['fields'] {
     // Libraries also hide credentials in fields that are not enumerable.
     const isVisible = field.enumerable || (name === 'length' && Array.isArray(value));
     if (!('value' in field) || !isVisible || isPrivate(name)) continue;
-    checkRoom(field.value, (bytes) => {
-      total += bytes;
-      room(total);
-    });
+    total += checkRoom(field.value, { checkResults: (bytes) => room.checkResults(total + bytes) });
     try {
       fields[name] = storable(field.value, name);
     } catch {
@@ -95,6 +105,23 @@ function plainFieldsOf(value: unknown, room: Room): Unstored['fields'] {
     }
   }
   return Object.keys(fields).length > 0 ? fields : undefined;
+}
+
+/** Returns the first fields of a record that are no objects, as far as they fit into the record of a step. */
+function smallFieldsOf(value: unknown): Unstored['fields'] {
+  if (typeof value !== 'object' || value === null || types.isProxy(value) || !isPlain(value))
+    return undefined;
+  const fields: [string, unknown][] = [];
+  let left = RECORD_BYTES;
+  for (const name in value) {
+    const field = Object.getOwnPropertyDescriptor(value, name)?.value;
+    const isSimple = field === null || ['string', 'number', 'boolean'].includes(typeof field);
+    const bytes = name.length + (typeof field === 'string' ? field.length : 8);
+    if (!isSimple || bytes > left || isPrivate(name)) continue;
+    left -= bytes;
+    fields.push([name, field]);
+  }
+  return fields.length > 0 ? Object.fromEntries(fields) : undefined;
 }
 
 /** @param onUse - must throw. It gets the name of the field, if the code reads one */

@@ -31,6 +31,7 @@ export class Updates {
   /** Undefined until the first update. */
   #copies: UpdateCopies | undefined;
   readonly #fail: Fail;
+  #cancellation: Error | undefined;
   /** The entity's data after the last update, or else at the start of the turn. Undefined between turns. */
   #savepoint: Savepoint | undefined;
 
@@ -85,13 +86,19 @@ export class Updates {
     }
   }
 
+  /** Returns the error. If the running update throws it, that update is undone, and ends as `cancelled`. */
+  cancel(error: Error): Error {
+    this.#cancellation = error;
+    return error;
+  }
+
   /** Counts the messages, runs and alarms of this turn. Each stored one has an id from its update. */
   #countSent(): number {
     const { gate, handlers } = this.#owner.parts;
     return gate.held + countCausedIds(handlers.running!);
   }
 
-  /** A `ReplyError` undoes the update, and is its result. Other errors pass. */
+  /** A `ReplyError` or the error of `cancel` undoes the update, and is its result. Other errors pass. */
   #changeState(change: (state: object) => unknown): Result {
     const { transaction, handlers } = this.#owner.parts;
     const sentBefore = this.#countSent();
@@ -108,8 +115,9 @@ export class Updates {
       transaction.value = this.#copies!.detach(transaction.value, this.#savepoint!.shadow);
       return this.#countSent() === sentBefore ? result : { ...result, hasSent: true };
     } catch (error) {
-      if (!(error instanceof ReplyError)) throw error;
-      const result = refused(error);
+      const isCancelled = this.#cancellation !== undefined && error === this.#cancellation;
+      if (!isCancelled && !(error instanceof ReplyError)) throw error;
+      const result: Result = isCancelled ? { outcome: 'cancelled' } : refused(error as ReplyError);
       this.#savepoint!.undo();
       return result;
     }
