@@ -1,6 +1,7 @@
 /** Tests what a message costs: bytes and writes. These numbers do not depend on the speed of the machine. */
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { actor, at, type Node, type NodeOptions, tuple } from '../../src/index.ts';
+import { actor, at, type Node, type NodeOptions, type Pid, type Self, tuple } from '../../src/index.ts';
+import type { Clock } from '../../src/platform/clock.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import type { Stream, StreamConnectOptions } from '../../src/platform/streams.ts';
 import { atom } from '../../src/term/atom.ts';
@@ -134,6 +135,44 @@ describe('a big message to another node', () => {
     const after = written(a);
     expect((after.bytes - before.bytes) / 8).toBeLessThan(data.length + 17 * 24 + 200);
     expect(after.writes - before.writes).toBeLessThan(8 * 8);
+  });
+
+  const Echo = actor('echo', () => ({ echo: (value: unknown) => value }));
+  const LONG = new Uint8Array(600_000);
+
+  it.each<[string, (self: Self, echo: Pid) => unknown]>([
+    ['calls and replies', (self, echo) => self.call(echo, 'echo', LONG)],
+    ['spawns with links', (self, echo) => self.spawnOn(echo.node, Echo, [LONG] as never, { link: true })],
+    [
+      'messages between other signals',
+      (self, echo) => {
+        const ref = self.monitor(echo);
+        self.link(echo);
+        self.cast(echo, 'echo', 1);
+        const echoed = self.call(echo, 'echo', LONG);
+        self.demonitor(ref);
+        self.unlink(echo);
+        return echoed;
+      },
+    ],
+  ])('is sent without pauses if no small message waits: %s', async (_, send) => {
+    const env = nodes.options().env!;
+    let pauses = 0;
+    const setTimeout: Clock['setTimeout'] = (fn, delayMs) => {
+      if (delayMs === 1) pauses++;
+      return env.clock.setTimeout(fn, delayMs);
+    };
+    const clock = { ...env.clock, setTimeout };
+    const { a, b } = await pair({ env: { ...env, clock }, actors: [Echo], registry: false });
+    const echo = await a.spawnOn(b.name, Echo, []);
+    pauses = 0;
+    await new Promise((resolve, reject) => {
+      const sendAll = async (self: Self) => {
+        for (let i = 0; i < 3; i++) await send(self, echo);
+      };
+      a.spawn((self: Self) => sendAll(self).then(resolve, reject));
+    });
+    expect(pauses).toBe(0);
   });
 
   it('is sent from buffers that are used again for later messages', async () => {

@@ -243,7 +243,7 @@ describe('the send buffer of a connection', () => {
     expect(timers.size).toBe(0);
   });
 
-  it('sends fewer fragments per turn while small frames are sent too', () => {
+  it('sends fewer fragments per turn while small messages overtake them', () => {
     const bulk = new BulkQueue();
     const { buffer, state, send, turn, tickTimers, pendingTurns, written } = setUp(100_000_000, bulk);
     const turnBytes = (): number => {
@@ -251,14 +251,10 @@ describe('the send buffer of a connection', () => {
       turn();
       return written.reduce((sum, { length }) => sum + length, 0);
     };
-    // Long frames that were sent before the fragments do not count as small frames.
-    bulk.longBytes = 70_000;
-    send(70_000);
-    turn();
-    expect(bulk.longBytes).toBe(0);
     bulk.message(PID, Buffer.alloc(4_000_000), 0, 65_536);
     buffer.wrote();
     expect(turnBytes()).toBeGreaterThan(500_000);
+    bulk.isOvertaken = true;
     send(50);
     expect(turnBytes()).toBeLessThan(350_000);
     // The small frame is sent first. More fragments follow after a millisecond.

@@ -37,13 +37,13 @@ const LONG_BYTES = 1024 * 1024;
  */
 const BULK_BYTES = 513 * 1024;
 /**
- * While small frames are sent too, the stream gets only this many bytes of fragments per millisecond: 256
- * MiB/s. A higher rate would fill the buffers of both operating systems with tens of megabytes, and small
- * frames would have to wait until these are sent.
+ * While small messages overtake long ones, the stream gets only this many bytes of fragments per millisecond:
+ * 256 MiB/s. A higher rate would fill the buffers of both operating systems with tens of megabytes, and small
+ * messages would have to wait until these are sent.
  */
 const SHARED_BULK_BYTES = 257 * 1024;
 const SHARED_PAUSE_MS = 1;
-/** `SHARED_BULK_BYTES` applies for this time after each small frame. */
+/** `SHARED_BULK_BYTES` applies for this time after each such message. */
 const SHARED_FOR_MS = 25;
 /**
  * While more than `limits.highWaterBytes` are unsent, we check in this interval, because the stream may not
@@ -75,7 +75,7 @@ export class SendBuffer {
   #isScheduled = false;
   #isAboveHighWater = false;
   #isClosed = false;
-  #smallFrameAtMs = Number.NEGATIVE_INFINITY;
+  #overtakenAtMs = Number.NEGATIVE_INFINITY;
   #pauseTimer: TimerHandle | undefined;
   #checkTimer: TimerHandle | undefined;
   #writtenBefore = 0;
@@ -155,9 +155,9 @@ export class SendBuffer {
     if (bytes === 0 || this.#isClosed) return;
     const { writer } = this;
     const bulk = this.#bulk;
-    if (bulk !== undefined) {
-      if (bulk.bytes > 0 && bytes > bulk.longBytes) this.#smallFrameAtMs = this.#clock.nowMs();
-      bulk.longBytes = 0;
+    if (bulk?.isOvertaken) {
+      bulk.isOvertaken = false;
+      this.#overtakenAtMs = this.#clock.nowMs();
     }
     this.#returnBuffers();
     this.writtenBytes += bytes;
@@ -208,7 +208,7 @@ export class SendBuffer {
     this.#isScheduled = false;
     this.flush();
     if (this.#canSendBulk) {
-      const isShared = this.#clock.nowMs() - this.#smallFrameAtMs < SHARED_FOR_MS;
+      const isShared = this.#clock.nowMs() - this.#overtakenAtMs < SHARED_FOR_MS;
       this.#sendBulk(isShared ? SHARED_BULK_BYTES : BULK_BYTES);
       if (isShared) this.#pauseTimer = this.#clock.setTimeout(this.#onPauseEnd, SHARED_PAUSE_MS);
     }

@@ -180,15 +180,23 @@ describe('messages above 256 KiB between Beamish nodes', () => {
     }
   });
 
-  it('are counted in longBytes while they are in the buffer for small frames', () => {
+  it.each<[string, boolean, (wire: Wire) => unknown]>([
+    ['a small message', true, ({ encoder, writer }) => encoder.sendSender(writer, other, them, data(10))],
+    ['a small call', true, ({ encoder, writer }) => encoder.call(writer, other, them, ref, data(10))],
+    ['a small reply', true, ({ encoder, writer }) => encoder.reply(writer, other, ref, data(10))],
+    ['the reply to a spawn', true, ({ encoder, writer }) => encoder.spawnReply(writer, ref, them, 0, other)],
+    ['their own sender', false, ({ encoder, writer }) => encoder.sendSender(writer, us, them, data(10))],
+    ['a long frame', false, ({ encoder, writer }) => encoder.reply(writer, other, ref, data(200 * KIB))],
+    ['a long call', false, ({ encoder, writer }) => encoder.call(writer, other, them, ref, data(300 * KIB))],
+    ['a monitor', false, ({ encoder, writer }) => encoder.monitor(writer, other, them, ref)],
+    ['a demonitor', false, ({ encoder, writer }) => encoder.demonitor(writer, other, them, ref)],
+    ['a link', false, ({ encoder, writer }) => encoder.link(writer, other, them)],
+  ])('make way for %s: %s', (_, makesWay, write) => {
     const wire = new Wire({ packed });
-    const { encoder, writer, bulk } = wire;
-    encoder.sendSender(writer, us, them, data(300 * KIB));
-    expect(bulk.longBytes).toBe(writer.position);
-    encoder.sendSender(writer, other, them, data(200 * KIB));
-    expect(bulk.longBytes).toBe(writer.position);
-    encoder.sendSender(writer, other, them, data(10));
-    expect(bulk.longBytes).toBeLessThan(writer.position);
+    wire.encoder.sendSender(wire.writer, us, them, data(10));
+    wire.encoder.sendSender(wire.writer, us, them, data(300 * KIB));
+    write(wire);
+    expect(wire.bulk.isOvertaken).toBe(makesWay);
   });
 
   it('arrive complete and in order for each sender, whatever their lengths are', {

@@ -31,11 +31,8 @@ export class BulkQueue {
   #messageBytes = 0;
   /** The length of the longest message since the queue was last empty. */
   #longestBytes = 0;
-  /**
-   * How many bytes of long frames are in the buffer for small frames. The owner of that buffer resets this
-   * number to 0.
-   */
-  longBytes = 0;
+  /** Set when a small message passes this queue. The owner of the queue resets it. */
+  isOvertaken = false;
   /** In the order of their turns. */
   readonly #senders = new Map<Pid, SenderQueue>();
   /** Frames from registered names. */
