@@ -393,6 +393,18 @@ export function exactMessageOf(error: Error): string {
   }
 }
 
+/** Returns an error whose stack has at most this many frames. */
+export function withFrames<T extends Error>(frames: number, make: () => T): T {
+  const { stackTraceLimit } = Error;
+  // An assignment would throw under `--frozen-intrinsics`.
+  Reflect.set(Error, 'stackTraceLimit', frames);
+  try {
+    return make();
+  } finally {
+    Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
+  }
+}
+
 export function stackOf(thrown: unknown): string {
   return textOf(() => {
     if (!isError(thrown)) return thrown;

@@ -79,3 +79,34 @@ describe('the stack', () => {
     );
   });
 });
+
+it('only a normal exit captures no stack, and other errors keep theirs', async () => {
+  const framesOf = (reason: string) =>
+    new Promise((resolve) =>
+      here.spawn((self) => {
+        try {
+          self.exit(reason);
+        } catch (error) {
+          resolve(error.stack.includes('stacks.spec.ts'));
+        }
+      }),
+    );
+  expect([await framesOf('normal'), await framesOf('sold out')]).toEqual([false, true]);
+  expect(new Error().stack).toContain('stacks.spec.ts');
+});
+
+it('a node remembers the latest failed setups, however many actors have ended normally since', async () => {
+  const Brief = actor('brief', (self, reason: string) => self.exit(reason));
+  const spawn = (reason: string) => here.spawnOn(here.name, Brief, [reason]);
+  const reasonOf = (pid) => here.call(pid, 'get').catch((error) => String(error.reason));
+  const spawnMany = async (reason: string) => {
+    const pids = await Promise.all(Array.from({ length: 5_000 }, () => spawn(reason)));
+    await reasonOf(pids.at(-1));
+    return pids.at(-2);
+  };
+  const oldest = await spawn('shutdown');
+  await spawnMany('normal');
+  expect(await reasonOf(oldest)).toBe('shutdown');
+  const latest = await spawnMany('shutdown');
+  expect([await reasonOf(oldest), await reasonOf(latest)]).toEqual(['noproc', 'shutdown']);
+});

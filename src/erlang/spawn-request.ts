@@ -38,6 +38,7 @@ import {
   Mfa,
   mailboxToTerm,
   NOPROC,
+  NumberTable,
   type Process,
   type ProcessSystem,
   type RemoteSpawner,
@@ -146,7 +147,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
   readonly #outbound: Outbound;
   readonly #actors: ReadonlyMap<string, AnyActor>;
   readonly #exports: Exports;
-  readonly #pending = new Map<string, Pending>();
+  readonly #pending = new NumberTable<Pending>();
 
   constructor(
     processes: ProcessSystem,
@@ -359,7 +360,8 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
     const guard = endsLate && !ties?.link && (isActor || !ties?.monitor) ? this.#makeGuard() : undefined;
     const from = isActor ? caller : (guard ?? caller);
     const leader = (ties && processes.groupLeaderOf(ties.parent)) ?? processes.whereis('user') ?? caller;
-    const request = processes.makeRef();
+    const number = processes.refs.next();
+    const request = processes.refs.ref(number);
     if (ties?.link === true || from === guard) spawnOptions.push(LINK);
     if (isActor && guard !== undefined) spawnOptions.push(tuple(BEAMISH_GUARD, guard));
     if (ties?.monitor === true) spawnOptions.push(MONITOR);
@@ -399,7 +401,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
         resolve,
         reject: (error) => reject(error instanceof Atom ? refused(error) : error),
       };
-      this.#pending.set(request.key, pending);
+      this.#pending.set(number, pending);
       return (error) => {
         pending.abandoned = error !== undefined;
       };
@@ -408,9 +410,10 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
 
   /** Makes the link and the monitor at once, because the next message may be the exit of the new process. */
   replied(request: Ref, flags: number, result: Pid | Atom): void {
-    const pending = this.#pending.get(request.key);
+    const number = this.#processes.refs.numberOf(request) ?? 0;
+    const pending = this.#pending.get(number);
     if (pending === undefined) return;
-    this.#pending.delete(request.key);
+    this.#pending.delete(number);
     if (!(result instanceof Pid)) {
       pending.reject(result);
       return;
@@ -441,9 +444,9 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
   }
 
   nodeDown(nodeName: string): void {
-    for (const [key, pending] of [...this.#pending]) {
+    for (const [number, pending] of this.#pending.entries()) {
       if (pending.node !== nodeName) continue;
-      this.#pending.delete(key);
+      this.#pending.delete(number);
       pending.reject(
         new ConnectionError(`the connection to ${nodeName} was lost before it answered the spawn`),
       );

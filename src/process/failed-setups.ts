@@ -1,5 +1,6 @@
 import { Pid } from '../term/identifiers.ts';
 import type { Process } from './process.ts';
+import { NORMAL } from './reasons.ts';
 
 const MAX_REMEMBERED = 4_096;
 
@@ -12,15 +13,18 @@ const keyOf = (to: Pid | string): string =>
  */
 export class FailedSetups {
   readonly #reasons = new Map<string, unknown>();
+  /** A new iterator for each key would pass all deleted entries again. */
+  #oldest: Iterator<string> | undefined;
 
   /** Call this before the process runs. */
   watch(process: Process): void {
-    const keys = [process.pid, ...(process.extra.names ?? [])].map(keyOf);
+    const addresses = [process.pid, ...(process.extra.names ?? [])];
     const stopWatching = process.system.whenEnded(process, (reason) => {
-      for (const key of keys) this.#reasons.set(key, reason);
-      for (const oldest of this.#reasons.keys()) {
-        if (this.#reasons.size <= MAX_REMEMBERED) break;
-        this.#reasons.delete(oldest);
+      if (reason === NORMAL) return;
+      for (const to of addresses) this.#reasons.set(keyOf(to), reason);
+      while (this.#reasons.size > MAX_REMEMBERED) {
+        this.#oldest ??= this.#reasons.keys();
+        this.#reasons.delete(this.#oldest.next().value);
       }
     });
     process.extra.onReady = stopWatching;

@@ -95,6 +95,7 @@ export { asStorageWait, type MeasuredMethods } from './method-meter.ts';
 export type { Handover } from './name-handovers.ts';
 export type { NamedChild } from './named-in-drain.ts';
 export { claimName, letRun } from './named-start.ts';
+export { NumberTable } from './number-table.ts';
 export {
   type Durable,
   IDEMPOTENCY_BEGUN,

@@ -16,6 +16,7 @@ import { Tuple } from '../term/tuple.ts';
 import type { CallTiming } from './call-timing.ts';
 import { childToTerm } from './child-term.ts';
 import { type At, type Global, type RoutedAddress, withKey } from './destination.ts';
+import { NumberTable } from './number-table.ts';
 import type { Once } from './once.ts';
 import type { PlainCallOptions } from './options.ts';
 import type { Deadline } from './overload.ts';
@@ -336,7 +337,7 @@ export class PendingCalls {
   readonly #settled: (call: PendingCall) => void;
   readonly #late: LateTexts;
   readonly #queues = new Map<number, TimeoutQueue>();
-  readonly #byNumber = new Map<number, PendingCall>();
+  readonly #byNumber = new NumberTable<PendingCall>();
   /** Set by `admin/`. */
   measure: ((durationMs: number, failed: boolean) => void) | undefined = undefined;
   /** Set by `simulation/`. */

@@ -5,7 +5,7 @@
  */
 
 import { checkDelay, checkOneOf, checkOptions } from '../checks.ts';
-import { ExitError, NotSpawnableError } from '../errors.ts';
+import { ExitError, NotSpawnableError, withFrames } from '../errors.ts';
 import { iterable } from '../inbox.ts';
 import { activeContext, type CallContext, NO_CONTEXT } from '../platform/call-context.ts';
 import { atom } from '../term/atom.ts';
@@ -45,7 +45,7 @@ import {
 import { Tick } from './pending-calls.ts';
 import { DEAD, type Process } from './process.ts';
 import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './program.ts';
-import { describePid, describeReason, NOPROC, toReason } from './reasons.ts';
+import { describePid, describeReason, NOPROC, NORMAL, toReason } from './reasons.ts';
 import type { SpawnTies } from './services.ts';
 import { Down, type NodeType } from './system-messages.ts';
 import { nameOfTopic, type SubscribeOptions, Subscriber, type Subscription, type Topic } from './topics.ts';
@@ -452,7 +452,10 @@ export class Self {
     if (args.length === 1) {
       const reason = toReason(args[0]);
       const pid = describePid(process.pid);
-      throw new ExitError(reason, pid, `process ${pid} exits with ${describeReason(reason)}`);
+      const exit = (): ExitError =>
+        new ExitError(reason, pid, `process ${pid} exits with ${describeReason(reason)}`);
+      // Nothing logs a normal exit, and its stack would cost as much as the rest of a short process.
+      throw reason === NORMAL ? withFrames(0, exit) : exit();
     }
     const [pid, reason] = args;
     process.system.signals.exit(process, pid, toReason(reason));

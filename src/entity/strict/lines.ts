@@ -1,5 +1,6 @@
 /** Finds the user's line in a stack that may lead through Node.js and libraries. */
 import { fileURLToPath } from 'node:url';
+import { withFrames } from '../../errors.ts';
 import { OWN_FOLDER } from '../../platform/own-files.ts';
 import type { Life } from '../key/life.ts';
 import { FRAME, placeOf, type Site } from '../key/warnings.ts';
@@ -19,14 +20,7 @@ export const isOwnFile = (file: string): boolean =>
 export const isInPackage = (file: string): boolean => /[\\/]node_modules[\\/]/.test(file);
 
 /** Returns the present site, with a stack that is long enough to lead through a library. */
-export function deepSite(): Site {
-  const { stackTraceLimit } = Error;
-  // An assignment would throw under `--frozen-intrinsics`.
-  Reflect.set(Error, 'stackTraceLimit', FRAMES_TO_USER);
-  const site = new Error();
-  Reflect.set(Error, 'stackTraceLimit', stackTraceLimit);
-  return site;
-}
+export const deepSite = (): Site => withFrames(FRAMES_TO_USER, () => new Error());
 
 /**
  * Returns the places of a stack outside of this package, the nearest first: `/shop/main.ts:3:14`.
