@@ -17,7 +17,7 @@ const PANELS = [
   ['Durable calls to one key', OVER_HTTP, 'http-local-one', 'http-postgres-one'],
   ['Durable calls to 1,000 keys (rivetkit: 100)', OVER_HTTP, 'http-local-many', 'http-postgres-many'],
   ['Workflows', 'workflows of five steps per second, 64 at a time', 'workflows'],
-  ['Calls between two nodes', 'calls per second, 64 callers', 'remote-calls'],
+  ['Calls between two nodes', 'small calls per second, 64 callers', 'remote-calls', 'small-many'],
   ['Jobs added one by one', 'empty jobs per second, 64 producers', 'jobs', 'jobs-redis'],
   ['Jobs added in bulk', 'empty jobs per second, 10,000 added at once', 'bulk-jobs'],
 ] as const;

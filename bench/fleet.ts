@@ -14,6 +14,8 @@ interface WorkerOptions {
   readonly flags?: readonly string[];
   /** Makes each disk sync of the worker and its servers so much slower. */
   readonly syncDelayMs?: number;
+  /** Starts the worker in a new network namespace, in which all interfaces are down. */
+  readonly hasOwnNetwork?: boolean;
 }
 
 interface Answer {
@@ -50,8 +52,12 @@ export class Worker {
   readonly #exited: Promise<void>;
   #nextId = 1;
 
-  constructor(program: string, env: NodeJS.ProcessEnv, { flags = [], syncDelayMs }: WorkerOptions) {
-    const wrapper = syncDelayMs === undefined ? [] : slowDisk(syncDelayMs);
+  constructor(program: string, env: NodeJS.ProcessEnv, options: WorkerOptions) {
+    const { flags = [], syncDelayMs, hasOwnNetwork = false } = options;
+    const wrapper = [
+      ...(hasOwnNetwork ? ['unshare', '--net'] : []),
+      ...(syncDelayMs === undefined ? [] : slowDisk(syncDelayMs)),
+    ];
     const [execPath, ...execArgv] = [...wrapper, process.execPath, ...flags];
     this.#process = fork(new URL(`./workers/${program}.mjs`, import.meta.url), {
       execPath,

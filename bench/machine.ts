@@ -47,12 +47,16 @@ function syncMs(): number {
   return median(timesMs);
 }
 
+/** Its command fails where this user may not create network namespaces. */
+export const VETH = 'veth by iproute2';
+
 /** Commands that print the version of a program. */
 const PROGRAMS: Readonly<Record<string, () => readonly string[]>> = {
   PostgreSQL: () => [join(postgresFolder() ?? '', 'postgres'), '--version'],
   Redis: () => ['redis-server', '--version'],
   strace: () => ['strace', '--version'],
   'Erlang/OTP': () => ['erl', '-noinput', '-eval', 'io:put_chars(erlang:system_info(otp_release)), halt().'],
+  [VETH]: () => ['unshare', '--net', 'sh', '-c', 'ip link add type veth && ip -V | cut -d- -f2'],
   Elixir: () => ['elixir', '--short-version'],
 };
 

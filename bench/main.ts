@@ -1,18 +1,19 @@
 /**
  * `npm run bench`: measures Beamish and its rivals on this machine, prints the figures, and saves them in
- * results.json, RESULTS.md and headline.svg. NOTES.md lists the options.
+ * results.json, RESULTS.md, headline.svg and a table of the README. NOTES.md lists the options.
  *
  * A row (`rows.ts`) shows one reading of a workload (`workloads.ts`). The systems of a workload take turns for
  * several rounds (`rounds.ts`). Each measurement has new processes (`fleet.ts`), which run the programs of
  * `workers/` with a fresh build of Beamish (`build.ts`).
  */
-import { writeFileSync } from 'node:fs';
+import { spawnSync } from 'node:child_process';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { parseArgs } from 'node:util';
 import { type Build, buildBeamish } from './build.ts';
 import { chart } from './chart.ts';
 import { Fleet, withinLimit } from './fleet.ts';
 import { describeMachine, versionOf } from './machine.ts';
-import { markdownPage, tableOfRows, tableOfRuns } from './page.ts';
+import { markdownPage, renewReadme, tableOfRows, tableOfRuns } from './page.ts';
 import {
   type Figure,
   NO_RESULTS,
@@ -64,6 +65,22 @@ function chosenRows(): readonly Row[] {
 function writePages(results: Results): void {
   writeFileSync(new URL('RESULTS.md', import.meta.url), markdownPage(results));
   writeFileSync(new URL('headline.svg', import.meta.url), chart(results));
+  const readme = new URL('../README.md', import.meta.url);
+  writeFileSync(readme, renewReadme(readFileSync(readme, 'utf8'), results));
+}
+
+/**
+ * Restate's server contacts the internet even with its telemetry off. So where that is allowed, this program
+ * starts again in a network namespace that has only loopback. The user stays the same, for PostgreSQL's sake.
+ */
+function leaveNetwork(): void {
+  if (process.env.BENCH_IS_OFFLINE !== undefined) return;
+  const user = process.getuid!() === 0 ? [] : ['--map-current-user', '--keep-caps'];
+  const unshare = ['unshare', ...user, '--net', 'sh', '-c', 'ip link set lo up && exec "$@"', 'sh'];
+  const program = [process.execPath, ...process.execArgv, ...process.argv.slice(1)];
+  if (spawnSync('env', [...unshare, 'true']).status === 0)
+    process.execve!('/usr/bin/env', ['env', 'BENCH_IS_OFFLINE=1', ...unshare, ...program], process.env);
+  console.error('This user cannot create a network namespace, so the rivals can reach the network.');
 }
 
 function buildOf(commit = options.commit): Build {
@@ -79,6 +96,7 @@ async function measureAll(rows: readonly Row[]): Promise<void> {
     throw new Error(
       `the benchmark needs Node.js ${NODE_MAJOR} on Linux, not ${process.version} on ${process.platform}`,
     );
+  leaveNetwork();
   const saves = !options['no-save'] && !options.quick && options.commit === undefined;
   const run = describeRun(rows, rounds);
   const [before, figures] = [readResults(), [] as Omit<Figure, 'run'>[]];
@@ -134,7 +152,7 @@ async function measureSystem(title: string, system: System, attempts: number): P
       await fleet.end();
     }
   }
-  const reason = missing === undefined ? 'it failed' : `${missing} is not installed`;
+  const reason = missing === undefined ? 'it failed' : `${missing} is not available`;
   console.error(`${title}: not measured, because ${reason}`);
   process.exitCode = 1;
   return reason;

@@ -1,4 +1,5 @@
 /** The rows of RESULTS.md. A row without a goal is here because the README or the manual cites it, or to set a rival beside a goal. */
+import * as remote from './remote.ts';
 import * as workloads from './workloads.ts';
 
 export interface Row {
@@ -56,6 +57,32 @@ const transfers = (kind: string): Row =>
     { ours: `${kind}()`, rivals: [`0.3.0, ${kind}()`], goal: 0.9 },
   );
 const heap = (id: string, what: string): Row => rowsOf(MEMORY, id, 'bytes')(`${id}-heap`, `Heap of ${what}`);
+
+const besideErlang = (goal?: number): Details => ({
+  rivals: ['Erlang'],
+  ...(goal !== undefined && { goal }),
+});
+const echoes = (workload: workloads.Workload, id: string, what: string, one: number, many: number): Row[] => [
+  rowsOf(workload, 'one', 'calls/s')(`${id}-one`, `Remote calls with ${what}, one caller`, besideErlang(one)),
+  rowsOf(workload, 'many', 'calls/s')(
+    `${id}-many`,
+    `Remote calls with ${what}, 64 callers`,
+    besideErlang(many),
+  ),
+];
+const spawns = (reading: string, what: string, goal: number): Row =>
+  rowsOf(remote.SPAWNS, reading, 'spawns/s')(
+    `spawn-${reading}`,
+    `Remote spawns of an actor that ${what}, 64 callers`,
+    besideErlang(goal),
+  );
+const acrossNetwork = (reading: string, what: string): Row =>
+  rowsOf(remote.NETWORK, reading, 'calls/s')(
+    `network-${reading}`,
+    `Calls with ${what} across a network, 64 callers; only Beamish encrypts`,
+    besideErlang(),
+  );
+const smallCalls = rowsOf(remote.SMALL, 'many', 'calls/s');
 
 /** A call compares the whole state. The rest is flat. */
 const GROWTH_GOALS: Readonly<Record<string, number>> = { record: 15, array: 10 };
@@ -167,12 +194,27 @@ export const ROWS: readonly Row[] = [
     'CPU time of an outbox message to one receiver, against one to many',
     { goal: 2 },
   ),
-  rowsOf(workloads.REMOTE_CALLS, 'perSecond', 'calls/s')(
-    'remote-calls',
-    'Remote calls of a plain actor, 64 callers',
-    { rivals: ['Moleculer'], goal: 2 },
+  smallCalls('remote-calls', 'Small remote calls, 64 callers', { rivals: ['Moleculer'], goal: 2.2 }),
+  smallCalls('small-many', 'Small remote calls, 64 callers', besideErlang(2.5)),
+  rowsOf(remote.SMALL, 'one', 'calls/s')('small-one', 'Small remote calls, one caller', besideErlang()),
+  rowsOf(remote.RECORDS, 'many', 'calls/s')(
+    'records-moleculer',
+    'Remote calls with 1,300 records, 64 callers',
+    {
+      rivals: ['Moleculer'],
+      goal: 1.4,
+    },
   ),
-  rowsOf(workloads.ENCRYPTED_CALLS, 'smallUs', 'µs')(
+  ...echoes(remote.RECORDS, 'records', '1,300 records', 0.7, 0.55),
+  ...echoes(remote.TEXT, 'text', '100 KB of text', 0.9, 0.6),
+  ...echoes(remote.BYTES, 'bytes', '100 KB of bytes', 0.45, 0.45),
+  ...echoes(remote.MEGABYTE, 'megabyte', '1 MB of bytes', 0.25, 0.5),
+  spawns('killed', 'is then killed', 1.4),
+  spawns('brief', 'ends at once', 0.85),
+  acrossNetwork('small', 'a number'),
+  acrossNetwork('records', '1,300 records'),
+  acrossNetwork('bytes', '100 KB of bytes'),
+  rowsOf(remote.ENCRYPTED, 'smallUs', 'µs')(
     'encrypted-cpu',
     'CPU time of a small encrypted call, 64 callers',
     {
@@ -180,7 +222,7 @@ export const ROWS: readonly Row[] = [
       goal: 1.2,
     },
   ),
-  rowsOf(workloads.ENCRYPTED_CALLS, 'longUs', 'µs')(
+  rowsOf(remote.ENCRYPTED, 'bytesUs', 'µs')(
     'encrypted-long-cpu',
     'CPU time of an encrypted call with 100 KB each way',
     {

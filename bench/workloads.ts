@@ -271,47 +271,10 @@ export const START: Workload = {
   systems: withRelease(single('start', 'start', {})),
 };
 
-const remoteCalls = (kind: string, ...needs: string[]): System => ({
-  needs,
-  async measure(fleet) {
-    const port = await fleet.start('actors').ask('listen', { kind });
-    return await fleet.start('actors').ask('remote', { kind, port });
-  },
-});
-
-export const REMOTE_CALLS: Workload = {
-  name: 'Remote calls',
-  method:
-    'An actor in a second process adds 1 to a number. Moleculer uses its TCP transporter, without a broker.',
-  systems: { Beamish: remoteCalls('beamish'), Moleculer: remoteCalls('moleculer', 'moleculer') },
-};
-
-const echoes = (isEncrypted: boolean): System => ({
-  needs: [],
-  async measure(fleet) {
-    const [server, client] = [fleet.start('actors'), fleet.start('actors')];
-    await client.ask('join', { port: await server.ask('listen', { kind: 'beamish' }), isEncrypted });
-    const cpuUs = async () => (await server.ask<number>('cpuUs')) + (await client.ask<number>('cpuUs'));
-    const usOfCall = async (bytes: number, count: number): Promise<number> => {
-      await client.ask('echo', { bytes, count });
-      const before = await cpuUs();
-      const calls = await client.ask<number>('echo', { bytes, count });
-      return ((await cpuUs()) - before) / calls;
-    };
-    return { smallUs: await usOfCall(0, 500_000), longUs: await usOfCall(100_000, 5_000) };
-  },
-});
-
-export const ENCRYPTED_CALLS: Workload = {
-  name: 'Encrypted calls',
-  method: `An actor in a second process returns its argument, a number or 100 KB of bytes. The CPU time is that of both processes.
-Both connections use loopback. For the encrypted one, the caller reports another address for its socket, so the nodes switch to TLS.`,
-  systems: { Beamish: echoes(true), 'plain text': echoes(false) },
-};
-
 export const LOCAL_CALLS: Workload = {
   name: 'Local calls',
-  method: 'One caller calls such an actor on its own node. In Erlang, the actor is a `gen_server`.',
+  method:
+    'One caller calls an actor on its own node, which adds 1 to a number. In Erlang, the actor is a `gen_server`.',
   systems: { Beamish: single('actors', 'local', {}), Erlang: single('beam', 'erlang', {}, 'Erlang/OTP') },
 };
 

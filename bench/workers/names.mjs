@@ -1,15 +1,11 @@
 /** One node of a cluster with global names: a Beamish node in this process, or an Erlang node beside it. */
-import { spawn } from 'node:child_process';
 import { subscribe } from 'node:diagnostics_channel';
-import { once } from 'node:events';
-import { connect } from 'node:net';
-import { createInterface } from 'node:readline';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { fileURLToPath } from 'node:url';
 import { beamish, onLoopback } from './beamish.mjs';
+import { startEpmd, startErlang } from './erlang.mjs';
 import { callFor, callTimes, check, elapsedMs, scaled } from './load.mjs';
 import { serve } from './serve.mjs';
-import { freePorts, HOST, retry, start } from './servers.mjs';
+import { freePorts, HOST } from './servers.mjs';
 
 /** The default of both systems. */
 const TICK_SECONDS = 60;
@@ -69,32 +65,10 @@ function beamishNode(index, ports) {
 
 /** The first node also starts the port mapper. */
 async function erlangNode(index, [epmdPort]) {
-  if (index === 0) start('epmd', ['-port', `${epmdPort}`, '-address', HOST]);
-  await retry(() => once(connect(epmdPort, HOST).end(), 'connect'));
-  const flags = [
-    `-setcookie ${onLoopback().cookie} -kernel inet_dist_use_interface {127,0,0,1}`,
-    '+sbwt none +sbwtdcpu none +sbwtdio none',
-  ];
-  const script = fileURLToPath(new URL('../names.escript', import.meta.url));
-  const { stdin, stdout } = spawn('escript', [script, nameOf(index), `${scaled(TICK_SECONDS)}`], {
-    env: {
-      ...process.env,
-      ERL_EPMD_PORT: `${epmdPort}`,
-      ERL_FLAGS: flags.join(' '),
-      ERL_CRASH_DUMP_SECONDS: '0',
-    },
-    stdio: ['pipe', 'pipe', 'inherit'],
-  });
-  const lines = createInterface({ input: stdout })[Symbol.asyncIterator]();
-  const run = async (call) => {
-    stdin.write(`${call}.\n`);
-    for (;;) {
-      const { value, done } = await lines.next();
-      if (done) throw new Error(`the Erlang node has ended during ${call}`);
-      // The other lines are its log.
-      if (/^=\d+$/.test(value)) return Number(value.slice(1));
-    }
-  };
+  if (index === 0) startEpmd(epmdPort);
+  const args = [nameOf(index), `${scaled(TICK_SECONDS)}`];
+  const flags = '+sbwt none +sbwtdcpu none +sbwtdio none';
+  const run = await startErlang('names.escript', args, { epmdPort, flags });
   await run('{members, 0}');
   const peers = `[${namesBelow(index).map((name) => `'${name}'`)}]`;
 
