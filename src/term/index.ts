@@ -9,8 +9,8 @@
 export { Atom, atom, MAX_ATOM_CHARACTERS } from './atom.ts';
 export { AtomMap, atoms } from './atom-map.ts';
 export { BitString, bytes, text } from './binary.ts';
-export { allocateLong } from './bytes/buffer-pool.ts';
 export { LengthFramer } from './bytes/framer.ts';
+export { allocateLong, recycleLong } from './bytes/long-memory.ts';
 export { ByteWriter } from './bytes/writer.ts';
 export { copyTerm, type DecodeOptions, decodeTerm, type EncodeOptions, encodeTerm } from './etf/codec.ts';
 export { TermDecoder, type TermDecoderOptions } from './etf/decode.ts';

@@ -99,19 +99,16 @@ describe('binaries in a chunk whose memory is never reused', () => {
   const bytesOf = (call: Call | undefined): Uint8Array =>
     call?.find((part) => part instanceof Uint8Array) as Uint8Array;
 
-  it('are not copied if they are at least half of the chunk', () => {
-    const incoming = new Incoming();
+  it('are not copied if they are long, unless the chunk has other messages too', () => {
     const long = blob(50_000, 1);
-    const short = blob(2_000, 2);
-    const chunk = Buffer.from(
-      Uint8Array.from(streamOf([long, short].map((data) => ({ sender: 1, data })))).buffer,
-    );
-    incoming.read(chunk);
-    const [first, second] = incoming.calls.map(bytesOf);
-    expect(first).toEqual(long);
-    expect(first!.buffer).toBe(chunk.buffer);
-    expect(second).toEqual(short);
-    expect(second!.buffer.byteLength).toBe(2_000);
+    for (const messages of [[long], [long, blob(2_000, 2)]]) {
+      const incoming = new Incoming();
+      const chunk = new Uint8Array(streamOf(messages.map((data) => ({ sender: 1, data }))));
+      incoming.read(chunk);
+      const first = bytesOf(incoming.calls[0]);
+      expect(Buffer.compare(first, long)).toBe(0);
+      expect(first.buffer === chunk.buffer).toBe(messages.length === 1);
+    }
   });
 });
 
@@ -184,7 +181,7 @@ describe('a stream in chunks of any size', () => {
     expect(Buffer.compare(got, data)).toBe(0);
     expect(incoming.targetBytes).toBeGreaterThan(3 * MIB);
     expect(got.byteOffset).toBeGreaterThan(0);
-    expect(got.buffer.byteLength).toBeLessThan(1.1 * data.length);
+    expect(got.buffer.byteLength).toBeLessThan(2 * data.length);
     expect(Object.getPrototypeOf(got)).toBe(Uint8Array.prototype);
   });
 

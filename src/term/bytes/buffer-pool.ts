@@ -1,8 +1,10 @@
+import { Spares } from './long-memory.ts';
+
 /** The size of an idle connection's buffer. */
 const SMALLEST_BYTES = 64 * 1024;
 /** The next larger size. Growing in smaller steps would copy the bytes more often. */
 const LARGE_BYTES = 512 * 1024;
-/** Larger buffers are not kept, since long messages are rare. */
+/** Larger buffers, and those above `KEPT_BYTES` in all, are kept only until the garbage collector runs. */
 const LARGEST_BYTES = 4 * 1024 * 1024;
 const KEPT_BYTES = 8 * 1024 * 1024;
 
@@ -13,11 +15,15 @@ const KEPT_BYTES = 8 * 1024 * 1024;
 export class BufferPool {
   readonly #kept: Buffer[] = [];
   #bytes = 0;
+  readonly #spares = new Spares();
 
   take(bytes: number): Buffer {
     const size = sizeFor(bytes);
     const at = this.#kept.findLastIndex(({ length }) => length === size);
-    if (at < 0) return Buffer.allocUnsafeSlow(size);
+    if (at < 0) {
+      const spare = this.#spares.take(size);
+      return spare === undefined ? Buffer.allocUnsafeSlow(size) : Buffer.from(spare);
+    }
     const [found] = this.#kept.splice(at, 1);
     this.#bytes -= size;
     return found!;
@@ -26,7 +32,11 @@ export class BufferPool {
   /** The caller must not use the buffer any more. */
   give(buffer: Buffer): void {
     const { length } = buffer;
-    if (length > LARGEST_BYTES || this.#bytes + length > KEPT_BYTES || sizeFor(length) !== length) return;
+    if (sizeFor(length) !== length) return;
+    if (length > LARGEST_BYTES || this.#bytes + length > KEPT_BYTES) {
+      this.#spares.give(buffer.buffer);
+      return;
+    }
     this.#kept.push(buffer);
     this.#bytes += length;
   }
@@ -42,25 +52,4 @@ function sizeFor(bytes: number): number {
   let size = LARGE_BYTES;
   while (size < bytes) size *= 2;
   return size;
-}
-
-const COLLECT_AFTER_BYTES = 4 * 1024 * 1024;
-
-let allocatedBytes = 0;
-
-/**
- * Allocates memory with arbitrary content for a long incoming message.
- *
- * V8 has a cheap garbage collection, which checks only new objects, and a collection of the whole heap.
- * Memory of buffers rarely starts the cheap collection. So while many long messages arrive, V8 collects the
- * whole heap again and again. If the user has started Node.js with `--expose-gc`, we avoid that by asking for
- * the cheap collection early enough.
- */
-export function allocateLong(bytes: number): Buffer {
-  allocatedBytes += bytes;
-  if (allocatedBytes >= COLLECT_AFTER_BYTES) {
-    allocatedBytes = 0;
-    void globalThis.gc?.({ type: 'minor' });
-  }
-  return Buffer.allocUnsafeSlow(bytes);
 }

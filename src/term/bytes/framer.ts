@@ -7,7 +7,7 @@
  * valid until the next call of `next`.
  */
 import { LimitError } from '../../errors.ts';
-import { allocateLong } from './buffer-pool.ts';
+import { allocateLong, recycleLong } from './long-memory.ts';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -37,10 +37,7 @@ export class LengthFramer {
   target: ((buffer: Buffer, start: number, end: number, length: number) => Buffer | undefined) | undefined;
   /** True if the rest of the current frame is in the memory that `target` returned. */
   isInTarget = false;
-  /**
-   * True if the current frame is long and its memory is never reused, so that the caller may keep parts of
-   * it.
-   */
+  /** True if the current frame is long and alone in its memory, so that the caller may `keepLong` it. */
   isOwn = false;
   /**
    * Whether `next` returns the beginning of a frame that is too long, and skips the rest. Otherwise it throws
@@ -96,6 +93,10 @@ export class LengthFramer {
    * @throws LimitError if the announced length is more than `limitBytes`, unless `skipsLongFrames` is set
    */
   next(): boolean {
+    if (this.isOwn) {
+      recycleLong(this.buffer);
+      this.#release();
+    }
     if (this.#gathered > 0 || this.#fillsTarget) return this.#gather();
     if (this.#excessBytes > 0) this.#skip();
     const chunk = this.#chunk;
@@ -117,7 +118,7 @@ export class LengthFramer {
     this.buffer = chunk;
     this.start = at + prefix;
     this.end = this.start + length;
-    this.isOwn = this.#ownsChunk && length >= OWN_BYTES;
+    this.isOwn = length >= OWN_BYTES && this.#ownsChunk && prefix + length === chunk.buffer.byteLength;
     this.isInTarget = false;
     this.#read = this.end;
     return true;
@@ -178,7 +179,7 @@ export class LengthFramer {
     this.buffer = this.#part;
     this.start = this.#fillsTarget ? 0 : this.prefixBytes;
     this.end = this.#wanted;
-    this.isOwn = this.#wanted >= OWN_BYTES;
+    this.isOwn = this.#wanted >= OWN_BYTES && !this.#fillsTarget;
     this.isInTarget = this.#fillsTarget;
     this.#fillsTarget = false;
     this.#part = EMPTY;
@@ -217,6 +218,7 @@ export class LengthFramer {
     const bytes = Math.min(wanted, Math.max(FIRST_BYTES, needed * 4));
     const grown = wanted >= OWN_BYTES ? allocateLong(bytes) : Buffer.allocUnsafe(bytes);
     grown.set(this.#part.subarray(0, this.#gathered));
+    if (this.#part.length >= OWN_BYTES) recycleLong(this.#part);
     this.#part = grown;
   }
 }

@@ -9,10 +9,7 @@ export class TermCursor {
   buffer: Buffer = EMPTY;
   position = 0;
   end = 0;
-  /**
-   * True if the buffer's memory is never reused. Decoded binaries may then stay in it instead of being
-   * copied.
-   */
+  /** True if the buffer is one message, and begins its memory. A long binary may then stay in it. */
   isOwn = false;
   /** Set while a long message is read. */
   guard: HeapGuard | undefined = undefined;

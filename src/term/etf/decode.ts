@@ -13,6 +13,7 @@ import { DecodeError, LimitError } from '../../errors.ts';
 import { type Atom, atom, FALSE, NIL, TRUE, UNDEFINED } from '../atom.ts';
 import { AtomMap, setOwn } from '../atom-map.ts';
 import { BitString } from '../binary.ts';
+import { keepLong } from '../bytes/long-memory.ts';
 import { Float } from '../float.ts';
 import { ExternalFun, OpaqueFun } from '../fun.ts';
 import { Pid } from '../identifiers.ts';
@@ -254,12 +255,12 @@ export class TermDecoder extends IdentifierReader {
 
   /**
    * Returns a part of the buffer that the program may keep. It is a copy, unless the buffer is ours (`isOwn`)
-   * and the part is at least half of its memory. @internal
+   * and the part is more than half of its memory. So no two results share memory. @internal
    */
   copy(b: Buffer, start: number, length: number): Uint8Array {
-    if (this.isOwn && length >= b.buffer.byteLength >> 1)
-      return new Uint8Array(b.buffer, b.byteOffset + start, length);
-    return copyOf(b, start, length);
+    if (!this.isOwn || 2 * length <= b.buffer.byteLength) return copyOf(b, start, length);
+    keepLong(b);
+    return new Uint8Array(b.buffer, b.byteOffset + start, length);
   }
 
   /** BIT_BINARY_EXT: length u32, number of used bits in the last byte u8, bytes. */

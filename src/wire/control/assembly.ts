@@ -10,7 +10,7 @@
  */
 import { DecodeError, LimitError } from '../../errors.ts';
 import type { Atom } from '../../term/atom.ts';
-import { allocateLong } from '../../term/index.ts';
+import { allocateLong, recycleLong } from '../../term/index.ts';
 
 export interface AssemblyLimits {
   readonly frameBytes: number;
@@ -31,7 +31,7 @@ const SHORT_BYTES = 2_048;
 const EMPTY = Buffer.alloc(0);
 
 export interface Whole {
-  /** No other code uses this memory. */
+  /** From `allocateLong`, unless the message is too long. */
   readonly data: Buffer;
   readonly refs: readonly Atom[];
   /** Set if the message is above a limit. `data` is then only its beginning. */
@@ -81,9 +81,11 @@ class IncompleteMessage {
     // grows again when the second one arrives.
     const missing = this.nextFragment - 1;
     const expected = needed + (missing === 1 && this.bytes === 0 ? SHORT_BYTES : missing * fragmentBytes);
-    const size = Math.max(needed, Math.min(expected, needed * ALLOCATE_AHEAD, limitBytes));
-    const grown = allocateLong(size);
+    // Memory that cannot hold the whole message stays small, because its bytes must be copied.
+    const wanted = expected <= needed * ALLOCATE_AHEAD ? expected : needed * 4;
+    const grown = allocateLong(Math.max(needed, Math.min(wanted, limitBytes)));
     grown.set(this.data);
+    recycleLong(this.#data);
     this.#data = grown;
   }
 }

@@ -16,7 +16,7 @@ import { DecodeError, LimitError, messageOf } from '../../errors.ts';
 import type { Heap } from '../../platform/index.ts';
 import type { Atom } from '../../term/atom.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
-import { COMPRESSED, NEW_PID_EXT, PID_EXT, type TermDecoder } from '../../term/index.ts';
+import { COMPRESSED, NEW_PID_EXT, PID_EXT, recycleLong, type TermDecoder } from '../../term/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { MSGPACK_MAGIC } from '../payload/heads.ts';
 import type { PayloadCodec } from '../payload/payload.ts';
@@ -100,7 +100,7 @@ export class DistDecoder {
 
   /**
    * Decodes the frame in `buffer[start..end)`, without its length, and calls the sink.
-   * @param isOwn - whether the memory of the buffer is never reused. Then long binaries are not copied
+   * @param isOwn - whether the frame is alone in its memory. Then a long binary may stay there
    * @param tooLong - set if these bytes are only the beginning of the frame
    * @throws DecodeError for a wrong frame or control tuple, LimitError for too many incomplete messages. The
    *   connection must be closed then
@@ -191,9 +191,10 @@ export class DistDecoder {
 
   #joined(whole: Whole | undefined): void {
     if (whole === undefined) return;
-    this.#terms.isOwn = true;
+    this.#terms.isOwn = whole.tooLong === undefined;
     this.#tooLong = whole.tooLong;
     this.#message(whole.refs, whole.data, 0, 0, whole.data.length);
+    recycleLong(whole.data);
   }
 
   /**
