@@ -7,6 +7,8 @@
  * comes when the sender has usually stored the outcome, and a further one whenever the wait has doubled. A
  * release rides on the next write, and the receipt then stays for `idempotencyTtl`, against late copies.
  *
+ * An outbox or an inbox on the same node saves the question: it calls `sendEnded` after its write.
+ *
  * A held receipt is also stored like any other, so this list matters only after that one has expired.
  */
 import type { TimerHandle } from '../../platform/clock.ts';
@@ -203,14 +205,15 @@ export class HeldReceipts implements WorkingPart {
     });
   }
 
-  /** Called when this host has deleted the row of a send from SQL, which saves the question. */
-  sendEnded(id: string): void {
-    if (!this.#numbers.has(id)) return;
+  /** Called when a sender on this node has stored an outcome. Returns whether that saves a question. */
+  sendEnded(id: string): boolean {
+    if (!this.#numbers.has(id)) return false;
     this.#settle(() => {
       if (this.#numbers.has(id)) this.#release(this.#numbers.get(id)!);
       if (this.#senders.size === 0) this.wakeMs = undefined;
       this.#needsWrite = true;
     });
+    return true;
   }
 
   #settle(change: () => void): void {

@@ -127,6 +127,7 @@ export class KeyStore implements Written, RowsOwner {
 
   written(envelope: Envelope | undefined): void {
     this.#key.usedRows?.written();
+    this.#key.usedOutbox?.written();
     this.#key.usedReceipts?.written(envelope?.lists?.receipts ?? []);
     this.wakeMs = envelope === undefined || isFinished(envelope.lists) ? undefined : dueMsOf(envelope);
     this.#key.owner.alarms.set(this.life.key, this.wakeMs);

@@ -34,7 +34,7 @@ function mayRepeat(
 ): string[] {
   dueQuestions?.came(questions.length);
   // The answer must wait until the storage knows of each outcome that it is based on.
-  if (questions.some(({ id, step }) => step !== undefined || usedOutbox?.arrived.has(id)))
+  if (questions.some(({ id, step }) => step !== undefined || usedOutbox?.hasArrived(id)))
     store.writer.flushSoon();
   const sends = usedOutbox?.openIdsTo(to) ?? [];
   const isOpen = ({ id, step }: Question): boolean =>

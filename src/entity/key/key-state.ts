@@ -104,8 +104,8 @@ export interface KeyState {
   readonly isWorking: boolean;
   /** Whether a call of Beamish is about to come. The key may be evicted then, but is not idle. */
   readonly expectsCall?: boolean;
-  /** Releases the held receipt with this id, because its send from SQL has left the table. */
-  sendEnded?(id: string): void;
+  /** Releases a held receipt, because its sender has stored the outcome. Returns whether the key held it. */
+  sendEnded?(id: string): boolean;
   /** Undefined unless the key has a run, or has used a task. */
   readonly tasks?:
     | {
