@@ -148,6 +148,48 @@ describe.each(WAYS)('a message by %s', (way) => {
   });
 });
 
+it('a sender on the same node releases the receipt with the write that removes its send', async () => {
+  using cluster = simulate(SEED, { record: false });
+  const Pair: Any = entity('pair', { state: { n: 0 } }, (self) => ({
+    send: () => void self.outbox(Pair('y')).add(),
+    add: () => ++self.state.n,
+  }));
+  const storage = memory();
+  const { save } = storage;
+  const writes = new Map<string, { asksMs?: number; end: () => void }>();
+  storage.save = async (key, value: Any, ...rest) => {
+    if (key.startsWith('pair/'))
+      await new Promise<void>((end) => writes.set(key, { asksMs: value.asksMs, end }));
+    await save.call(storage, key, value, ...rest);
+  };
+  const node = await cluster.start('a@a.sim', { entities: [Pair], storage });
+  const call = async (key: string, method: string) => {
+    node.client(Pair(key))[method]();
+    await cluster.advance(10);
+  };
+  const endWrite = async (key: string) => {
+    writes.get(`pair/${key}`)!.end();
+    await cluster.advance(10);
+  };
+  const isHeld = async () => {
+    await call('y', 'add');
+    await endWrite('y');
+    return writes.get('pair/y')!.asksMs !== undefined;
+  };
+  await cluster.advance(5 * SECOND);
+  await call('x', 'send');
+  await endWrite('x');
+  // The send arrives during a write of its sender, which therefore still has it.
+  await call('x', 'add');
+  await endWrite('y');
+  await endWrite('x');
+  expect(await isHeld()).toBe(true);
+  await call('x', 'add');
+  expect(await isHeld()).toBe(true);
+  await endWrite('x');
+  expect(await isHeld()).toBe(false);
+});
+
 describe('many sends to one receiver', () => {
   const deposits = (count: number): string[] => Array(count).fill('deposit');
 

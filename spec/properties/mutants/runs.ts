@@ -211,7 +211,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a send leaves before its commit is durable',
     OUTBOX,
-    'if (numbers.length > 0) gate.pass({ send: () => life.process.ownScope.run(() => queueMicrotask(begin)) });',
+    'gate.pass({ send: () => life.process.ownScope.run(() => queueMicrotask(begin)) });',
     'life.process.ownScope.run(() => queueMicrotask(begin));',
     1,
   ),

@@ -54,7 +54,7 @@ interface Sender {
   error?: string | undefined;
 }
 
-const sinceOf = ([, , sinceMs]: HeldReceipt): number => sinceMs;
+const sinceOf = (held: HeldReceipt): number => held[2];
 const questionOf = ([id, , , , , , place]: HeldReceipt): Question => ({ id, ...place });
 
 /** @param releasedMs - from when on the receipt's own time counts */
@@ -312,7 +312,7 @@ export class HeldReceipts implements WorkingPart {
 
   /** Returns an entry in the form of a task for each sender whose receipts have been held for long. */
   stored(): StoredTask[] {
-    const [oldest] = this.#list.entries.values();
+    const oldest = this.#list.entries.values().next().value;
     if (oldest === undefined || sinceOf(oldest) > this.#parts.nowMs - SHOWN_AFTER_MS) return [];
     const entries = new Map<string, StoredTask>();
     for (const [, sender, sinceMs] of this.#list.entries.values()) {
