@@ -55,6 +55,19 @@ describe('after a long message, two connected nodes', () => {
     await expectMemoryFree(before);
   });
 
+  it.each<[string, NodeOptions, (a: Node, b: Node) => unknown]>([
+    ['at a tick', { netTickTime: 4_000 }, () => {}],
+    ['when the connection ends', {}, (a, b) => a.disconnect(b.name)],
+  ])('give back the buffers that wait for later messages %s', async (_, options, then) => {
+    const [a, b] = await pair(options);
+    const before = await heldBytes();
+    const length = lengthAt(b, 'sink');
+    a.send(at(b.name, 'sink'), 'x'.repeat(KEPT_BYTES));
+    expect(await length).toBe(KEPT_BYTES);
+    await then(a, b);
+    await expectMemoryFree(before);
+  });
+
   it('keep nothing of it in memory if it was too long to be sent', async () => {
     const [a, b] = await pair({ limits: { frameBytes: BYTES } });
     const before = await heldBytes();

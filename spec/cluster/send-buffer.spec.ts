@@ -153,18 +153,18 @@ describe('the send buffer of a connection', () => {
     // The test compares the buffers with `===`, because `toBe` would print a megabyte if they differ.
     for (let i = 0; i < 20; i++) send(65_600);
     turn();
-    expect(buffer.writer.buffer === memory).toBe(true);
+    expect(buffer.writer.buffer.buffer === memory.buffer).toBe(true);
     state.accepts = false;
     send(50);
     turn();
-    expect(buffer.writer.buffer === memory).toBe(true);
+    expect(buffer.writer.buffer.buffer === memory.buffer).toBe(true);
     state.accepts = true;
     state.bufferedBytes = 0;
     send(50);
     turn();
     expect(buffer.writer.buffer.length).toBe(64 * 1024);
     for (let i = 0; i < 8; i++) send(65_600);
-    expect(buffer.writer.buffer === memory).toBe(true);
+    expect(buffer.writer.buffer.buffer === memory.buffer).toBe(true);
   });
 
   it('uses memory again if the stream never reports that it is empty', () => {
@@ -210,7 +210,7 @@ describe('the send buffer of a connection', () => {
     const memory = buffer.writer.buffer;
     buffer.close();
     turn();
-    for (let i = 0; i < 10; i++) expect(pool.take(memory.length) === memory).toBe(false);
+    for (let i = 0; i < 10; i++) expect(pool.take(memory.length).buffer === memory.buffer).toBe(false);
   });
 
   it('does not keep the memory of a very long frame', () => {

@@ -31,8 +31,7 @@ export interface ConnectionSettings {
   readonly clock: Clock;
   readonly random: Random;
   readonly telemetry: Telemetry;
-  /** @default each connection has its own */
-  readonly buffers?: BufferPool;
+  readonly buffers: BufferPool;
   /** @default undeclared */
   role?(): Role;
   /** Where this node listens, if it has global names. */

@@ -1,6 +1,8 @@
+import { GCProfiler } from 'node:v8';
 import * as fc from 'fast-check';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { LengthFramer } from '../../../src/term/bytes/framer.ts';
+import { Spares } from '../../../src/term/bytes/long-memory.ts';
 import { ByteWriter } from '../../../src/term/bytes/writer.ts';
 import { TermDecoder } from '../../../src/term/etf/decode.ts';
 import { internPid } from '../../../src/term/identifiers.ts';
@@ -8,7 +10,6 @@ import { BulkQueue } from '../../../src/wire/control/bulk.ts';
 import { DistDecoder } from '../../../src/wire/control/decode.ts';
 import { DistEncoder } from '../../../src/wire/control/encode.ts';
 import { MsgpackPayload } from '../../../src/wire/payload/msgpack.ts';
-import { heldBytes } from '../../support/collected.ts';
 import { runs } from '../../support/seeds.ts';
 import { ALL, recorder } from './recorder.ts';
 import { them } from './wire.ts';
@@ -18,7 +19,7 @@ const LIMITS = { frameBytes: 64 * MIB, fragmentedBytes: 128 * MIB, fragmentedMes
 const READ_BUFFER = Buffer.alloc(256 * 1024);
 
 /** One direction of a connection, from the encoder to the decoder. */
-function link(isPacked: boolean) {
+function link(isPacked: boolean, spares = new Spares()) {
   const bulk = new BulkQueue();
   const writer = new ByteWriter();
   const encoder = new DistEncoder({ features: ALL, frameBytes: LIMITS.frameBytes, headers: true, bulk });
@@ -26,8 +27,17 @@ function link(isPacked: boolean) {
   const packed = isPacked ? new MsgpackPayload({ terms }) : undefined;
   encoder.packed = packed;
   const { sink, calls } = recorder();
-  const decoder = new DistDecoder({ peer: 'a@h', terms, packed, sink, headers: true, fragments: LIMITS });
+  const decoder = new DistDecoder({
+    peer: 'a@h',
+    terms,
+    packed,
+    sink,
+    headers: true,
+    fragments: LIMITS,
+    spares,
+  });
   const framer = new LengthFramer(4, LIMITS.frameBytes, 'frameBytes');
+  framer.spares = spares;
   framer.target = (buffer, start, end, length) => decoder.target(buffer, start, end, length);
   return {
     send: (sender: number, value: unknown) =>
@@ -75,7 +85,8 @@ it('received values stay as they were sent, share no memory, and show nothing of
     messages: fc.array(fc.tuple(fc.nat(2), parts), { minLength: 1, maxLength: 3 }),
   });
   const property = fc.property(fc.array(turn, { minLength: 2, maxLength: 6 }), (turns) => {
-    const links = [link(false), link(true)];
+    const spares = new Spares();
+    const links = [link(false, spares), link(true, spares)];
     const sent: [string, number][][] = [];
     const received: [number, ...(string | Uint8Array)[]][] = [];
     for (const { isPacked, isOwn, cuts, messages } of turns) {
@@ -132,12 +143,25 @@ it.each([
   expect(allocate.mock.calls.filter(([bytes]) => bytes > 10_000)).toEqual([]);
 });
 
-it('the garbage collector frees the memory that waits for later messages', { tags: 'slow' }, async () => {
+it('at most 32 MiB wait for later messages, the newest ones', () => {
+  const spares = new Spares();
+  const given = Array.from({ length: 40 }, () => new ArrayBuffer(MIB));
+  for (const memory of [...given, new ArrayBuffer(33 * MIB)]) spares.give(memory);
+  expect([spares.take(33 * MIB), spares.take(MIB + 1), spares.take(MIB / 2)].map(Boolean)).not.toContain(
+    true,
+  );
+  const taken = given.map(() => given.indexOf(spares.take(MIB) as ArrayBuffer));
+  expect(taken).toEqual(given.map((_, i) => (i < 32 ? 39 - i : -1)));
+});
+
+it.each([20_000, 1_000_000])('binaries of %i bytes get collected as young objects', { tags: 'slow' }, (size) => {
   const { send, written, read } = link(true);
-  send(1, 'x'.repeat(20 * MIB));
+  for (let bytes = 0; bytes < 1_000_000; bytes += size) send(1, new Uint8Array(size));
   const stream = written();
-  const before = await heldBytes();
-  expect(read(stream)).toHaveLength(1);
-  await vi.waitFor(async () => expect((await heldBytes()) - before).toBeLessThan(MIB), { timeout: 10_000 });
-  expect(read(stream)).toHaveLength(1);
+  const profiler = new GCProfiler();
+  profiler.start();
+  for (let i = 0; i < 400; i++) read(stream, [READ_BUFFER.length]);
+  const kinds = profiler.stop().statistics.map(({ gcType }) => gcType);
+  const cheap = kinds.filter((kind) => kind === 'Scavenge').length;
+  expect(cheap).toBeGreaterThan(kinds.length - cheap);
 });

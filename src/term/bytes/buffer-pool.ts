@@ -4,41 +4,41 @@ import { Spares } from './long-memory.ts';
 const SMALLEST_BYTES = 64 * 1024;
 /** The next larger size. Growing in smaller steps would copy the bytes more often. */
 const LARGE_BYTES = 512 * 1024;
-/** Larger buffers, and those above `KEPT_BYTES` in all, are kept only until the garbage collector runs. */
 const LARGEST_BYTES = 4 * 1024 * 1024;
-const KEPT_BYTES = 8 * 1024 * 1024;
+const LEAST_KEPT_MS = 1_000;
 
 /**
- * Keeps buffers for later use. To get new memory from the operating system takes eight times as long as to
- * copy bytes into it (320 µs per MiB instead of 40 µs). This would limit the speed of long messages.
+ * Keeps the buffers of a node's connections for later use. To get new memory from the operating system takes
+ * eight times as long as to copy bytes into it (320 µs per MiB instead of 40 µs). This would limit the speed
+ * of long messages.
  */
 export class BufferPool {
-  readonly #kept: Buffer[] = [];
-  #bytes = 0;
-  readonly #spares = new Spares();
+  readonly #outgoing = new Spares();
+  /** Apart from the others, because the program may keep it, and should get young memory. */
+  readonly incoming = new Spares();
+  #clearedAtMs = Number.NEGATIVE_INFINITY;
 
   take(bytes: number): Buffer {
     const size = sizeFor(bytes);
-    const at = this.#kept.findLastIndex(({ length }) => length === size);
-    if (at < 0) {
-      const spare = this.#spares.take(size);
-      return spare === undefined ? Buffer.allocUnsafeSlow(size) : Buffer.from(spare);
-    }
-    const [found] = this.#kept.splice(at, 1);
-    this.#bytes -= size;
-    return found!;
+    const spare = this.#outgoing.take(size);
+    return spare === undefined ? Buffer.allocUnsafeSlow(size) : Buffer.from(spare);
   }
 
   /** The caller must not use the buffer any more. */
   give(buffer: Buffer): void {
-    const { length } = buffer;
-    if (sizeFor(length) !== length) return;
-    if (length > LARGEST_BYTES || this.#bytes + length > KEPT_BYTES) {
-      this.#spares.give(buffer.buffer);
-      return;
-    }
-    this.#kept.push(buffer);
-    this.#bytes += length;
+    if (sizeFor(buffer.length) === buffer.length) this.#outgoing.give(buffer.buffer);
+  }
+
+  /** Each connection calls this now and then, so that unused memory returns to the system. */
+  expire(nowMs: number): void {
+    if (nowMs - this.#clearedAtMs < LEAST_KEPT_MS) return;
+    this.#clearedAtMs = nowMs;
+    this.clear();
+  }
+
+  clear(): void {
+    this.#outgoing.clear();
+    this.incoming.clear();
   }
 }
 

@@ -7,7 +7,7 @@
  * valid until the next call of `next`.
  */
 import { LimitError } from '../../errors.ts';
-import { allocateLong, recycleLong } from './long-memory.ts';
+import { allocateLong, recycleLong, type Spares } from './long-memory.ts';
 
 const EMPTY = Buffer.alloc(0);
 
@@ -26,6 +26,8 @@ export class LengthFramer {
   prefixBytes: 2 | 4;
   limitBytes: number;
   limitName: string;
+  /** Without it, each long frame gets new memory. */
+  spares: Spares | undefined;
   buffer: Buffer = EMPTY;
   start = 0;
   end = 0;
@@ -216,7 +218,7 @@ export class LengthFramer {
 
   #grow(wanted: number, needed: number): void {
     const bytes = Math.min(wanted, Math.max(FIRST_BYTES, needed * 4));
-    const grown = wanted >= OWN_BYTES ? allocateLong(bytes) : Buffer.allocUnsafe(bytes);
+    const grown = wanted >= OWN_BYTES ? allocateLong(bytes, this.spares) : Buffer.allocUnsafe(bytes);
     grown.set(this.#part.subarray(0, this.#gathered));
     if (this.#part.length >= OWN_BYTES) recycleLong(this.#part);
     this.#part = grown;

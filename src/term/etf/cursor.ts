@@ -11,6 +11,8 @@ export class TermCursor {
   end = 0;
   /** True if the buffer is one message, and begins its memory. A long binary may then stay in it. */
   isOwn = false;
+  /** The bytes of all binaries that were copied. The owner of the decoder may reset it. */
+  copiedBytes = 0;
   /** Set while a long message is read. */
   guard: HeapGuard | undefined = undefined;
 

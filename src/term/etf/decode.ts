@@ -258,7 +258,10 @@ export class TermDecoder extends IdentifierReader {
    * and the part is more than half of its memory. So no two results share memory. @internal
    */
   copy(b: Buffer, start: number, length: number): Uint8Array {
-    if (!this.isOwn || 2 * length <= b.buffer.byteLength) return copyOf(b, start, length);
+    if (!this.isOwn || 2 * length <= b.buffer.byteLength) {
+      this.copiedBytes += length;
+      return copyOf(b, start, length);
+    }
     keepLong(b);
     return new Uint8Array(b.buffer, b.byteOffset + start, length);
   }

@@ -10,7 +10,7 @@
  */
 import { DecodeError, LimitError } from '../../errors.ts';
 import type { Atom } from '../../term/atom.ts';
-import { allocateLong, recycleLong } from '../../term/index.ts';
+import { allocateLong, recycleLong, type Spares } from '../../term/index.ts';
 
 export interface AssemblyLimits {
   readonly frameBytes: number;
@@ -48,8 +48,10 @@ class IncompleteMessage {
   /** The message is above a limit, and was already returned. Its other fragments are ignored. */
   isRefused = false;
   #data: Buffer = EMPTY;
+  readonly #spares: Spares | undefined;
 
-  constructor(nextFragment: number, refs: readonly Atom[]) {
+  constructor(nextFragment: number, refs: readonly Atom[], spares: Spares | undefined) {
+    this.#spares = spares;
     this.nextFragment = nextFragment;
     this.refs = refs;
   }
@@ -83,23 +85,26 @@ class IncompleteMessage {
     const expected = needed + (missing === 1 && this.bytes === 0 ? SHORT_BYTES : missing * fragmentBytes);
     // Memory that cannot hold the whole message stays small, because its bytes must be copied.
     const wanted = expected <= needed * ALLOCATE_AHEAD ? expected : needed * 4;
-    const grown = allocateLong(Math.max(needed, Math.min(wanted, limitBytes)));
+    const grown = allocateLong(Math.max(needed, Math.min(wanted, limitBytes)), this.#spares);
     grown.set(this.data);
     recycleLong(this.#data);
-    this.#data = grown;
+    // Reused memory may be larger, which can save the next copy.
+    this.#data = Buffer.from(grown.buffer);
   }
 }
 
 export class Assembly {
   readonly #limits: AssemblyLimits;
+  readonly #spares: Spares | undefined;
   readonly #incomplete = new Map<bigint, IncompleteMessage>();
   #bytes = 0;
   #received = 0;
   #dropped = 0;
   #targetSequence = 0n;
 
-  constructor(limits: AssemblyLimits) {
+  constructor(limits: AssemblyLimits, spares?: Spares) {
     this.#limits = limits;
+    this.#spares = spares;
   }
 
   get size(): number {
@@ -134,7 +139,7 @@ export class Assembly {
         'fragmentedMessages',
         `more than ${fragmentedMessages} messages are incomplete (limits.fragmentedMessages)`,
       );
-    this.#incomplete.set(sequence, new IncompleteMessage(Number(fragment), refs));
+    this.#incomplete.set(sequence, new IncompleteMessage(Number(fragment), refs, this.#spares));
   }
 
   /**

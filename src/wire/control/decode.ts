@@ -16,7 +16,15 @@ import { DecodeError, LimitError, messageOf } from '../../errors.ts';
 import type { Heap } from '../../platform/index.ts';
 import type { Atom } from '../../term/atom.ts';
 import { Pid, type Ref } from '../../term/identifiers.ts';
-import { COMPRESSED, NEW_PID_EXT, PID_EXT, recycleLong, type TermDecoder } from '../../term/index.ts';
+import {
+  COMPRESSED,
+  countAsYoung,
+  NEW_PID_EXT,
+  PID_EXT,
+  recycleLong,
+  type Spares,
+  type TermDecoder,
+} from '../../term/index.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { MSGPACK_MAGIC } from '../payload/heads.ts';
 import type { PayloadCodec } from '../payload/payload.ts';
@@ -44,6 +52,8 @@ export interface DistDecoderOptions {
    */
   readonly headers?: boolean;
   readonly fragments?: AssemblyLimits | undefined;
+  /** Without it, each message in fragments gets new memory. */
+  readonly spares?: Spares | undefined;
   /** A payload that does not fit into it is `Unreadable`, unless the sink calls the payload essential. */
   readonly heap?: Heap | undefined;
 }
@@ -95,7 +105,8 @@ export class DistDecoder {
     this.#heap = options.heap;
     if (options.sink !== undefined) this.sink = options.sink;
     if (options.headers) this.#atoms = new AtomReader();
-    if (options.headers && options.fragments !== undefined) this.#assembly = new Assembly(options.fragments);
+    if (options.headers && options.fragments !== undefined)
+      this.#assembly = new Assembly(options.fragments, options.spares);
   }
 
   /**
@@ -231,9 +242,12 @@ export class DistDecoder {
     this.#joined(this.#assembly?.targetFilled());
   }
 
-  /** Drops the last frame, so that an idle connection does not keep it in memory. */
+  /** Call it after each chunk. Drops the last frame, so that an idle connection does not keep it. */
   release(): void {
-    this.#terms.release();
+    const terms = this.#terms;
+    terms.release();
+    countAsYoung(terms.copiedBytes);
+    terms.copiedBytes = 0;
   }
 
   /** The most frequent operations come first. */
