@@ -1,6 +1,15 @@
 /** Tests what a message costs: bytes and writes. These numbers do not depend on the speed of the machine. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
-import { actor, at, type Node, type NodeOptions, type Pid, type Self, tuple } from '../../src/index.ts';
+import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import {
+  actor,
+  at,
+  type Node,
+  type NodeOptions,
+  type Pid,
+  type Self,
+  topic,
+  tuple,
+} from '../../src/index.ts';
 import type { Clock } from '../../src/platform/clock.ts';
 import { platformEnv } from '../../src/platform/node/index.ts';
 import type { Stream, StreamConnectOptions } from '../../src/platform/streams.ts';
@@ -197,3 +206,28 @@ describe('a big message to another node', () => {
     expect(memory.size).toBeLessThan(8);
   });
 });
+
+it.each([10, 100_000, 1_000_000])(
+  'a published value of %i bytes is encoded once for all nodes',
+  async (bytes) => {
+    const news = topic<{ text: string }>('news');
+    const a = await nodes.start();
+    const readers = [await nodes.start(), await nodes.start(), await nodes.start({ payload: 'etf' })];
+    const subscriptions = readers.map((reader) => reader.subscribe(news));
+    for (const { name } of readers) await a.connect(name);
+    await vi.waitUntil(() => a.groups.members('news').length === 3, { timeout: 30_000, interval: 5 });
+    let reads = 0;
+    const texts = ['a', 'b'].map((letter) => letter.repeat(bytes));
+    for (const text of texts)
+      a.publish(news, {
+        get text() {
+          reads++;
+          return text;
+        },
+      });
+    // The node with another format needs a check and an encoding of its own, unless it is the first.
+    expect(reads).toBe(2 * (a.groups.members('news')[0]!.node === readers[2]!.name ? 2 : 3));
+    for (const subscription of subscriptions)
+      for (const text of texts) expect((await subscription.next()).value.text === text).toBe(true);
+  },
+);

@@ -98,6 +98,7 @@ export class TopicDelivery {
     // A value that one member cannot get reaches none.
     const copy = local.length > 0 ? messages.copy(value) : undefined;
     if (remote.length > 1) this.#checkFor(remote, value, remote[0]!.node);
+    const shared = remote.some((member) => member.node !== remote[0]!.node) ? sink.share?.(value) : undefined;
     const reached: string[] = [];
     for (const member of remote) {
       if (reached.includes(member.node)) continue;
@@ -106,9 +107,10 @@ export class TopicDelivery {
         this.#shed(member.node, topic);
       } else if (sink.hasTopics?.(member.node) === true) {
         reached.push(member.node);
-        sink.sendTraced!(from.pid, new At(member.node, PUBLISHED), value, topic);
+        sink.sendTraced!(from.pid, new At(member.node, PUBLISHED), shared ?? value, topic);
       } else sink.send(from.pid, member, value);
     }
+    shared?.release();
     if (local.length > 0) this.#deliver(from.pid, local, copy);
   }
 
