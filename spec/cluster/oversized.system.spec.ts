@@ -40,7 +40,7 @@ slowExcept(describe, 0).each(['msgpack', 'etf'] as const)(
   (payload) => {
     it('refuses a call that cannot fit, and then takes one that needs half of the heap', async () => {
       const { counter, events } = await startSmall({ payload });
-      await expect(counter.count(objects(1_200_000))).rejects.toThrow(REFUSAL);
+      await expect(counter.count(objects(2_200_000))).rejects.toThrow(REFUSAL);
       expect(await counter.count(objects(450_000))).toBe(450_000);
       expect(events).toEqual([]);
     });
@@ -56,7 +56,7 @@ slowExcept(describe, 0).each(['msgpack', 'etf'] as const)(
 
     it('survives such a cast, call of an entity, reply and spawn', { tags: 'slow' }, async () => {
       const { node, name, counter, events } = await startSmall({ payload });
-      const many = objects(1_200_000);
+      const many = objects(2_200_000);
       node.spawn(
         actor('source', () => ({ get: () => many })),
         [],

@@ -2,6 +2,8 @@
 import { inspect } from 'node:util';
 import { EncodeError } from '../errors.ts';
 
+/** Up to this length, `Object.keys` is faster than `Object.values`. */
+const SHORT_ARRAY = 4;
 /** From this length on, `inspect` is faster than `Object.values`, because it can skip the elements. */
 const LONG_ARRAY = 256;
 const NAMES_ONLY = { maxArrayLength: 0, depth: 0, customInspect: false, colors: false, showHidden: false };
@@ -28,7 +30,7 @@ export function hasNames(array: readonly unknown[]): boolean {
     return false;
   }
   if (length >= LONG_ARRAY && inspect(array, NAMES_ONLY) === `[ ... ${length} more items ]`) return false;
-  return Object.values(array).length > length;
+  return (length <= SHORT_ARRAY ? Object.keys(array) : Object.values(array)).length > length;
 }
 
 /** Says what an array has that cannot arrive, and what to do. Returns undefined if it has only elements. */

@@ -14,11 +14,13 @@ export { allocateLong, recycleLong, type Spares } from './bytes/long-memory.ts';
 export { ByteWriter } from './bytes/writer.ts';
 export { countAsYoung } from './bytes/young-generation.ts';
 export { copyTerm, type DecodeOptions, decodeTerm, type EncodeOptions, encodeTerm } from './etf/codec.ts';
+export { compile, isPlainKey, USES_BEFORE_COMPILING } from './etf/compile.ts';
 export { TermDecoder, type TermDecoderOptions } from './etf/decode.ts';
 export { encodeInto } from './etf/encode.ts';
 export { checkForOldNode, explained, type RicherFormat } from './etf/explain.ts';
 export type { AtomIndexes } from './etf/identifier-writer.ts';
 export { writeAtom, writePid, writeRef } from './etf/identifier-writer.ts';
+export { MAX_SHAPE_KEYS, Shape } from './etf/shapes.ts';
 export {
   COMPRESSED,
   MAX_TERM_DEPTH,

@@ -1,6 +1,5 @@
 /**
- * Decodes terms. Each connection has its own decoder, which remembers atoms, pids and the keys of maps that
- * arrive repeatedly.
+ * Decodes terms. Each connection has its own decoder, which remembers atoms and pids that arrive repeatedly.
  *
  * Results are copies of the caller's bytes, except for long binaries if `isOwn` is set. All methods throw
  * only `DecodeError`, or the `LimitError` of a guard. After an error the decoder can be used again.
@@ -11,7 +10,7 @@
  */
 import { DecodeError, LimitError } from '../../errors.ts';
 import { type Atom, atom, FALSE, NIL, TRUE, UNDEFINED } from '../atom.ts';
-import { AtomMap, setOwn } from '../atom-map.ts';
+import { setOwn } from '../atom-map.ts';
 import { BitString } from '../binary.ts';
 import { keepLong } from '../bytes/long-memory.ts';
 import { Float } from '../float.ts';
@@ -22,9 +21,11 @@ import { hasEqualKeys } from '../order.ts';
 import { elementsFor, Tuple } from '../tuple.ts';
 import { encodeFun } from './encode.ts';
 import { IdentifierReader } from './identifier-reader.ts';
-import { type Shape, Shapes } from './shapes.ts';
+import { MAX_SHAPE_KEYS, Shape } from './shapes.ts';
 import * as tags from './tags.ts';
 import { textOf } from './text.ts';
+
+type Fields = Record<string, unknown>;
 
 /** How terms are decoded. */
 export interface TermDecoderOptions {
@@ -46,6 +47,9 @@ const NAME_SERVER = atom('global_name_server');
 /** Copies of at least this size use memory that was not cleared first, which is faster. */
 const UNCLEARED_BYTES = 4_096;
 
+/** A `DataView` reads floats faster than a buffer does, but only a long message is worth making one. */
+const VIEWED_BYTES = 4_096;
+
 export class TermDecoder extends IdentifierReader {
   private readonly bytesOnly: boolean;
   private readonly maxDepth: number;
@@ -60,7 +64,7 @@ export class TermDecoder extends IdentifierReader {
    * one.
    */
   outermost: readonly unknown[] | undefined;
-  private readonly shapes = new Shapes();
+  private view: DataView | undefined;
 
   constructor(options: TermDecoderOptions = {}) {
     super();
@@ -70,6 +74,7 @@ export class TermDecoder extends IdentifierReader {
 
   override begin(buffer: Buffer, start: number, end: number): void {
     super.begin(buffer, start, end);
+    this.view = undefined;
     this.keyDepth = 0;
     this.receiver = undefined;
     this.outermost = undefined;
@@ -77,6 +82,7 @@ export class TermDecoder extends IdentifierReader {
 
   override release(): void {
     super.release();
+    this.view = undefined;
     this.outermost = undefined;
   }
 
@@ -183,7 +189,7 @@ export class TermDecoder extends IdentifierReader {
         this.position = p + 1;
         this.need(8);
         this.position = p + 9;
-        return this.float(b.readDoubleBE(p + 1));
+        return this.float(this.floatAt(p + 1));
       }
       default:
         this.position = p + 1;
@@ -218,6 +224,14 @@ export class TermDecoder extends IdentifierReader {
         this.position--;
         return this.fail(`unknown tag ${tag}; the sender may be a newer version`);
     }
+  }
+
+  /** @internal */
+  floatAt(at: number): number {
+    const b = this.buffer;
+    if (this.view === undefined && this.end - at < VIEWED_BYTES) return b.readDoubleBE(at);
+    this.view ??= new DataView(b.buffer, b.byteOffset);
+    return this.view.getFloat64(at);
   }
 
   private float(value: number): number | Float {
@@ -306,7 +320,7 @@ export class TermDecoder extends IdentifierReader {
   private list(depth: number): unknown {
     const inner = this.deeper(depth);
     let count = this.count(1, 'list');
-    const elements = this.guard?.arrayFor(count) ?? [];
+    const elements = this.guard?.arrayFor(count) ?? elementsFor(count);
     for (let i = 0; ; count += this.count(1, 'list')) {
       for (; i < count; i++) elements[i] = this.term(inner);
       const tag = this.peekTag();
@@ -347,83 +361,62 @@ export class TermDecoder extends IdentifierReader {
     const inner = this.deeper(depth);
     if (arity === 0) return {};
     const tag = this.peekTag();
-    if (tag === tags.BINARY_EXT) return this.record(arity, inner);
-    return isAtomTag(tag) ? this.atomMap(arity, inner) : this.mixedMap(new Map(), arity, inner);
+    if (tag !== tags.BINARY_EXT && !isAtomTag(tag)) return this.mixedMap(new Map(), arity, inner);
+    const empty = tag === tags.BINARY_EXT ? Shape.OBJECT : Shape.ATOM_MAP;
+    if (arity > MAX_SHAPE_KEYS) return this.fields(empty, empty.begin([]), 0, arity, inner);
+    const values = new Array<unknown>(arity);
+    let shape = empty;
+    for (let i = 0; i < arity; i++) {
+      const next = tag === tags.BINARY_EXT ? this.knownText(shape) : this.knownAtom(shape);
+      if (next === undefined) return this.fields(empty, shape.begin(values), i, arity, inner);
+      shape = next;
+      values[i] = this.term(inner);
+    }
+    return shape.make(values);
   }
 
-  private record(arity: number, inner: number): unknown {
-    const record: Record<string, unknown> = {};
-    let shape: Shape | undefined = this.shapes.empty;
-    for (let i = 0; i < arity; i++) {
-      const likely: Shape | undefined = shape?.likely;
-      let key: string;
-      if (likely !== undefined && this.takeKey(likely.key)) {
-        shape = likely;
-        key = likely.key;
-      } else {
-        const at = this.position;
-        const found = this.peekTag() === tags.BINARY_EXT ? this.binary(false) : undefined;
-        if (typeof found !== 'string') {
-          this.position = at;
-          return this.mixedMap(new Map(Object.entries(record)), arity - i, inner);
-        }
-        shape = this.nextShape(shape, found, record);
-        key = shape?.key ?? found;
+  /** Reads the next key only if it leads to a known shape, as `knownAtom` does. */
+  private knownText(shape: Shape): Shape | undefined {
+    const b = this.buffer;
+    const start = this.position + 5;
+    if (start >= this.end || b[start - 5] !== tags.BINARY_EXT) return undefined;
+    const length = (b[start - 4]! << 24) | (b[start - 3]! << 16) | (b[start - 2]! << 8) | b[start - 1]!;
+    const next = length > 0 && length <= this.end - start ? shape.withText(b, start, length) : undefined;
+    if (next !== undefined) this.position = start + length;
+    return next;
+  }
+
+  private knownAtom(shape: Shape): Shape | undefined {
+    const at = this.position;
+    const next = isAtomTag(this.peekTag()) ? shape.withAtom(this.readAtom()) : undefined;
+    if (next === undefined) this.position = at;
+    return next;
+  }
+
+  /** Reads the rest of a map that has no known shape. */
+  private fields(empty: Shape, record: Fields, from: number, arity: number, inner: number): unknown {
+    const hasAtoms = empty === Shape.ATOM_MAP;
+    for (let i = from; i < arity; i++) {
+      const at = this.position;
+      const tag = this.peekTag();
+      let key: unknown;
+      if (hasAtoms && isAtomTag(tag)) key = this.readAtom().name;
+      else if (!hasAtoms && tag === tags.BINARY_EXT) key = this.binary(false);
+      if (typeof key !== 'string') {
+        this.position = at;
+        const map = new Map<unknown, unknown>();
+        for (const name of Object.keys(record))
+          map.set(hasAtoms ? valueOfAtom(atom(name)) : name, record[name]);
+        return this.mixedMap(map, arity - i, inner);
       }
+      if (Object.hasOwn(record, key))
+        this.fail(`a map has the key ${hasAtoms ? `'${key}'` : JSON.stringify(key)} twice`);
       const value = this.term(inner);
       this.guard?.reserveField(i, key);
       if (key === '__proto__') setOwn(record, key, value);
       else record[key] = value;
     }
-    return record;
-  }
-
-  /** Reads the next binary if it is equal to `key`, which has at most 255 ASCII characters. */
-  private takeKey(key: string): boolean {
-    const b = this.buffer;
-    const start = this.position + 5;
-    const { length } = key;
-    const stop = start + length;
-    if (stop > this.end || b[start - 1] !== length || b[start - 5] !== tags.BINARY_EXT) return false;
-    if (b[start - 2] !== 0 || b[start - 3] !== 0 || b[start - 4] !== 0) return false;
-    for (let i = 0; i < length; i++) if (key.charCodeAt(i) !== b[start + i]) return false;
-    this.position = stop;
-    return true;
-  }
-
-  /**
-   * Returns the shape (a remembered list of keys) that has the keys of `shape` and then this key, or
-   * undefined if the key is not remembered. Fails if the map has the key already.
-   */
-  private nextShape(
-    shape: Shape | undefined,
-    key: string,
-    record: Record<string, unknown>,
-  ): Shape | undefined {
-    let next = shape?.next.get(key);
-    // All keys of a known shape are different.
-    if (next === undefined) {
-      if (Object.hasOwn(record, key)) this.fail(`a map has the key ${JSON.stringify(key)} twice`);
-      next = shape && this.shapes.add(shape, key);
-    }
-    if (shape !== undefined && next !== undefined) shape.likely = next;
-    return next;
-  }
-
-  private atomMap(arity: number, inner: number): unknown {
-    const record = new AtomMap();
-    for (let i = 0; i < arity; i++) {
-      if (!isAtomTag(this.peekTag())) {
-        const pairs = Object.entries(record).map(([key, value]) => [valueOfAtom(atom(key)), value] as const);
-        return this.mixedMap(new Map(pairs), arity - i, inner);
-      }
-      const key = this.readAtom().name;
-      if (Object.hasOwn(record, key)) this.fail(`a map has the key '${key}' twice`);
-      const value = this.term(inner);
-      if (key === '__proto__') setOwn(record, key, value);
-      else record[key] = value;
-    }
-    return record;
+    return arity > MAX_SHAPE_KEYS ? record : empty.learn(record);
   }
 
   private mixedMap(map: Map<unknown, unknown>, remaining: number, inner: number): Map<unknown, unknown> {

@@ -76,6 +76,9 @@ const PID = Pid.prototype;
 const REF = Ref.prototype;
 const ATOM_MAP = AtomMap.prototype;
 
+const MAX_KEY_ATOMS = 1_024;
+const keyAtoms = new Map<string, Atom>();
+
 function writeTerm(w: ByteWriter, value: unknown, depth: number, indexes: AtomIndexes | undefined): void {
   switch (typeof value) {
     case 'string':
@@ -124,7 +127,7 @@ function writeObject(w: ByteWriter, value: object, depth: number, indexes: AtomI
       writeRef(w, value as Ref, indexes);
       return;
     case ATOM_MAP:
-      writeAtomMap(w, value as AtomMap, depth, indexes);
+      writeRecord(w, value as AtomMap, depth, indexes, true);
       return;
     default:
       writeOther(w, value, depth, indexes);
@@ -155,7 +158,7 @@ function writeOther(w: ByteWriter, value: object, depth: number, indexes: AtomIn
   else if (value instanceof Atom) writeAtom(w, value, indexes);
   else if (value instanceof Pid) writePid(w, value, indexes);
   else if (value instanceof Ref) writeRef(w, value, indexes);
-  else if (value instanceof AtomMap) writeAtomMap(w, value, depth, indexes);
+  else if (value instanceof AtomMap) writeRecord(w, value, depth, indexes, true);
   else if (isPlain(value)) writeRecord(w, value as Record<string, unknown>, depth, indexes);
   else throw new EncodeError('not a term');
 }
@@ -187,13 +190,13 @@ function writeText(w: ByteWriter, text: string): void {
 }
 
 function writeLongText(w: ByteWriter, text: string): void {
-  if (!text.isWellFormed()) throw new EncodeError('half of a surrogate pair');
   // For long text, it takes less time to count the bytes first than to reserve three times the memory.
   w.reserve(5 + (text.length < 65_536 ? text.length * 3 : Buffer.byteLength(text)));
   const at = w.position;
   const length = w.buffer.write(text, at + 5);
-  w.buffer[at] = tags.BINARY_EXT;
-  w.buffer.writeUInt32BE(length, at + 1);
+  // Only ASCII has a byte for each unit.
+  if (length !== text.length && !text.isWellFormed()) throw new EncodeError('half of a surrogate pair');
+  writeHead(w.buffer, at, tags.BINARY_EXT, length);
   w.position = at + 5 + length;
 }
 
@@ -212,12 +215,23 @@ function writeNumber(w: ByteWriter, value: number): void {
     w.position = p + 2;
     return;
   }
-  b[p] = tags.INTEGER_EXT;
-  b[p + 1] = integer >> 24;
-  b[p + 2] = integer >> 16;
-  b[p + 3] = integer >> 8;
-  b[p + 4] = integer;
+  writeHead(b, p, tags.INTEGER_EXT, integer);
   w.position = p + 5;
+}
+
+/** Writes a tag and 32 bits into reserved space. */
+function writeHead(b: Buffer, at: number, tag: number, value: number): void {
+  b[at] = tag;
+  b[at + 1] = value >> 24;
+  b[at + 2] = value >> 16;
+  b[at + 3] = value >> 8;
+  b[at + 4] = value;
+}
+
+function appendHead(w: ByteWriter, tag: number, value: number): void {
+  if (w.position + 5 > w.buffer.length) w.reserve(5);
+  writeHead(w.buffer, w.position, tag, value);
+  w.position += 5;
 }
 
 function writeWideNumber(w: ByteWriter, value: number): void {
@@ -256,8 +270,7 @@ function writeBigInt(w: ByteWriter, value: bigint): void {
     w.u8(tags.SMALL_BIG_EXT);
     w.u8(bytes.length);
   } else {
-    w.u8(tags.LARGE_BIG_EXT);
-    w.u32(bytes.length);
+    appendHead(w, tags.LARGE_BIG_EXT, bytes.length);
   }
   w.u8(value < 0n ? 1 : 0);
   w.bytes(bytes);
@@ -265,14 +278,12 @@ function writeBigInt(w: ByteWriter, value: bigint): void {
 
 function writeBinary(w: ByteWriter, bytes: Uint8Array): void {
   w.reserve(5 + bytes.length);
-  w.u8(tags.BINARY_EXT);
-  w.u32(bytes.length);
+  appendHead(w, tags.BINARY_EXT, bytes.length);
   w.bytes(bytes);
 }
 
 function writeBitString(w: ByteWriter, value: BitString): void {
-  w.u8(tags.BIT_BINARY_EXT);
-  w.u32(value.bytes.length);
+  appendHead(w, tags.BIT_BINARY_EXT, value.bytes.length);
   w.u8(value.bits);
   w.bytes(value.bytes);
 }
@@ -289,8 +300,7 @@ function writeTuple(
     w.buffer[w.position++] = tags.SMALL_TUPLE_EXT;
     w.buffer[w.position++] = length;
   } else {
-    w.u8(tags.LARGE_TUPLE_EXT);
-    w.u32(length);
+    appendHead(w, tags.LARGE_TUPLE_EXT, length);
   }
   writeAll(w, elements, depth, indexes);
 }
@@ -340,8 +350,7 @@ function writeElements(
   depth: number,
   indexes: AtomIndexes | undefined,
 ): void {
-  w.u8(tags.LIST_EXT);
-  w.u32(list.length);
+  appendHead(w, tags.LIST_EXT, list.length);
   writeAll(w, list, depth, indexes);
 }
 
@@ -363,25 +372,26 @@ function writeRecord(
   record: Record<string, unknown>,
   depth: number,
   indexes: AtomIndexes | undefined,
+  hasAtoms = false,
 ): void {
   const keys = Object.keys(record);
-  w.u8(tags.MAP_EXT);
-  w.u32(keys.length);
+  appendHead(w, tags.MAP_EXT, keys.length);
   for (let i = 0; i < keys.length; i++) {
     const key = keys[i]!;
-    writeText(w, key);
+    if (hasAtoms) writeAtom(w, atomOfKey(key), indexes);
+    else writeText(w, key);
     writeTerm(w, record[key], depth + 1, indexes);
   }
 }
 
-function writeAtomMap(w: ByteWriter, record: AtomMap, depth: number, indexes: AtomIndexes | undefined): void {
-  const keys = Object.keys(record);
-  w.u8(tags.MAP_EXT);
-  w.u32(keys.length);
-  for (const key of keys) {
-    writeAtom(w, atom(key), indexes);
-    writeTerm(w, record[key], depth + 1, indexes);
-  }
+/** `atom()` takes several times as long, because its table is weak. */
+function atomOfKey(key: string): Atom {
+  const known = keyAtoms.get(key);
+  if (known !== undefined) return known;
+  if (keyAtoms.size === MAX_KEY_ATOMS) keyAtoms.clear();
+  const made = atom(key);
+  keyAtoms.set(key, made);
+  return made;
 }
 
 function writeMap(
@@ -397,8 +407,7 @@ function writeMap(
   }
   const start = w.position;
   const { size } = map;
-  w.u8(tags.MAP_EXT);
-  w.u32(size);
+  appendHead(w, tags.MAP_EXT, size);
   let count = 0;
   let simple = true;
   for (const [key, value] of map) {

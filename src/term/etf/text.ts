@@ -4,6 +4,15 @@ const { fromCharCode } = String;
 
 /** Node.js decodes longer text. For shorter text, a loop in JavaScript is faster than that call. */
 const SHORT_TEXT = 24;
+/** For each length, an array for the codes of the characters. */
+const CODES = Array.from({ length: SHORT_TEXT + 1 }, (_, length) => Array.from({ length }, () => 0));
+
+/** Text up to this length often repeats, as tags do. One string for all of them saves garbage collections. */
+const WORD = 7;
+const SLOT_BITS = 10;
+/** The bytes of each slot's last word, in two numbers, and its string if it has come twice. */
+const wordBytes = new Int32Array(2 << SLOT_BITS);
+const words = new Array<string | undefined>(1 << SLOT_BITS).fill(undefined);
 
 /**
  * From this length on, bytes are checked before they are decoded. The check is much faster than decoding, and
@@ -15,7 +24,7 @@ const LONG_TEXT = 512;
 export function textOf(b: Buffer, start: number, length: number): string | undefined {
   const stop = start + length;
   if (length <= SHORT_TEXT) {
-    const text = shortAscii(b, start, stop);
+    const text = length <= WORD ? word(b, start, length) : shortText(b, start, length);
     if (text !== undefined) return text;
   }
   if (length >= LONG_TEXT) {
@@ -32,32 +41,66 @@ export function textOf(b: Buffer, start: number, length: number): string | undef
 function beginsAsText(b: Buffer, start: number): boolean {
   let stop = start + LONG_TEXT;
   // Do not stop inside a character, which has at most four bytes.
-  while (stop > start + LONG_TEXT - 4 && (b[stop]! & 0xc0) === 0x80) stop--;
+  while (stop > start + LONG_TEXT - 4 && continues(b[stop]!)) stop--;
   return isUtf8(b.subarray(start, stop));
 }
 
-/** Builds a string from groups of eight bytes, which takes a third of the time of `toString`. */
-function shortAscii(b: Buffer, start: number, stop: number): string | undefined {
-  let text = '';
-  let at = start;
-  for (; stop - at >= 8; at += 8) {
-    const c0 = b[at]!;
-    const c1 = b[at + 1]!;
-    const c2 = b[at + 2]!;
-    const c3 = b[at + 3]!;
-    const c4 = b[at + 4]!;
-    const c5 = b[at + 5]!;
-    const c6 = b[at + 6]!;
-    const c7 = b[at + 7]!;
-    if ((c0 | c1 | c2 | c3 | c4 | c5 | c6 | c7) > 127) return undefined;
-    text += fromCharCode(c0, c1, c2, c3, c4, c5, c6, c7);
+const continues = (byte: number): boolean => (byte & 0xc0) === 0x80;
+
+function word(b: Buffer, start: number, length: number): string | undefined {
+  let high = 0;
+  // This bit tells the length.
+  let low = 1;
+  for (let i = 0; i < length; i++) {
+    high = (high << 8) | (low >>> 24);
+    low = (low << 8) | b[start + i]!;
   }
-  for (; at < stop; at++) {
-    const code = b[at]!;
-    if (code > 127) return undefined;
-    text += fromCharCode(code);
+  const slot = Math.imul(low ^ high, 0x9e37_79b1) >>> (32 - SLOT_BITS);
+  if (wordBytes[2 * slot] === low && wordBytes[2 * slot + 1] === high) {
+    words[slot] ??= shortText(b, start, length);
+    return words[slot];
   }
-  return text;
+  wordBytes[2 * slot] = low;
+  wordBytes[2 * slot + 1] = high;
+  words[slot] = undefined;
+  return shortText(b, start, length);
+}
+
+/**
+ * Makes the string in one piece, because V8 would keep joined pieces as a tree, and copy them at their first
+ * use. Leaves invalid bytes, and characters of four bytes, to the caller.
+ */
+function shortText(b: Buffer, start: number, length: number): string | undefined {
+  const codes = CODES[length]!;
+  for (let i = 0; i < length; i++) {
+    const code = b[start + i]!;
+    if (code > 127) return shortUnicode(b, start, length);
+    codes[i] = code;
+  }
+  return fromCharCode.apply(undefined, codes);
+}
+
+function shortUnicode(b: Buffer, start: number, length: number): string | undefined {
+  const codes = CODES[length]!;
+  const stop = start + length;
+  let count = 0;
+  for (let at = start; at < stop; count++) {
+    let code = b[at++]!;
+    if (code > 127) {
+      if (code < 0xc2 || code > 0xef || at === stop || !continues(b[at]!)) return undefined;
+      const hasThree = code >= 0xe0;
+      code = ((code & 0x1f) << 6) | (b[at++]! & 0x3f);
+      if (hasThree) {
+        if (at === stop || !continues(b[at]!)) return undefined;
+        code = (code << 6) | (b[at++]! & 0x3f);
+        if (code < 0x800 || (code >= 0xd800 && code <= 0xdfff)) return undefined;
+      }
+    }
+    codes[count] = code;
+  }
+  const exact = CODES[count]!;
+  for (let i = 0; i < count; i++) exact[i] = codes[i]!;
+  return fromCharCode.apply(undefined, exact);
 }
 
 /** `text` must be ASCII. */

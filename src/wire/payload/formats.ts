@@ -30,11 +30,12 @@ export function writeText(w: ByteWriter, text: string): boolean {
  * UTF-8 has at most three bytes for each UTF-16 unit.
  */
 function writeLongText(w: ByteWriter, text: string): boolean {
-  if (!text.isWellFormed()) return false;
   const most = text.length < 65_536 ? text.length * 3 : Buffer.byteLength(text);
   w.reserve(5 + most);
   const start = w.position + 1 + lengthBytes(most);
   const length = w.buffer.write(text, start);
+  // Only ASCII has a byte for each unit.
+  if (length !== text.length && !text.isWellFormed()) return false;
   w.position = writeLength(w.buffer, w.position, head.STR_8, lengthBytes(most), length) + length;
   return true;
 }

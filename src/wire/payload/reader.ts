@@ -9,12 +9,22 @@ import type { Atom } from '../../term/atom.ts';
 import { AtomMap, setOwn } from '../../term/atom-map.ts';
 import { ErrorReason } from '../../term/error-reason.ts';
 import { float } from '../../term/float.ts';
-import { NEW_PID_EXT, NEWER_REFERENCE_EXT, type TermDecoder, textOf } from '../../term/index.ts';
+import {
+  MAX_SHAPE_KEYS,
+  NEW_PID_EXT,
+  NEWER_REFERENCE_EXT,
+  Shape,
+  type TermDecoder,
+  textOf,
+} from '../../term/index.ts';
 import { elementsFor, Tuple } from '../../term/tuple.ts';
 import { toError } from './errors.ts';
 import { EXTENSION } from './extension-types.ts';
 import { toBigInt, toFloat, toImproperList, toTypedArray } from './extensions.ts';
 import * as head from './heads.ts';
+import { MIN_ROWS, rowReaders } from './rows.ts';
+
+type Fields = Record<string, unknown>;
 
 const EMPTY = Buffer.alloc(0);
 const NO_REFS: readonly Atom[] = [];
@@ -39,8 +49,9 @@ export class PackedReader {
   readonly #maxDepth: number;
   #buffer: Buffer = EMPTY;
   #base = 0;
-  #position = 0;
-  #end = 0;
+  /** These two, `value` and `fields` are public only for the compiled code of `rows.ts`. */
+  position = 0;
+  end = 0;
 
   /** No other code may use `terms` while `read` runs. */
   constructor(maxDepth: number, terms: TermDecoder) {
@@ -52,13 +63,13 @@ export class PackedReader {
   read(buffer: Buffer, start: number, end: number, base: number): unknown {
     this.#buffer = buffer;
     this.#base = base;
-    this.#position = start;
-    this.#end = end;
+    this.position = start;
+    this.end = end;
     this.#terms.begin(buffer, base, end);
     this.#terms.atomRefs = NO_REFS;
     try {
-      const value = this.#value(this.#maxDepth);
-      if (this.#position !== end) this.#fail(`${end - this.#position} bytes follow the value`);
+      const value = this.value(this.#maxDepth);
+      if (this.position !== end) this.#fail(`${end - this.position} bytes follow the value`);
       return value;
     } finally {
       // An idle connection must not keep its last message in memory.
@@ -67,20 +78,20 @@ export class PackedReader {
   }
 
   #fail(message: string): never {
-    throw new DecodeError(message, this.#position - this.#base);
+    throw new DecodeError(message, this.position - this.#base);
   }
 
   #unknown(what: string): never {
     this.#fail(`unknown ${what}; the sender may be a newer version`);
   }
 
-  #value(depth: number): unknown {
-    const p = this.#position;
-    if (p >= this.#end) this.#fail('expected a value, nothing remains');
+  value(depth: number): unknown {
+    const p = this.position;
+    if (p >= this.end) this.#fail('expected a value, nothing remains');
     const b = this.#buffer;
     this.#terms.guard?.at(p);
     const first = b[p]!;
-    this.#position = p + 1;
+    this.position = p + 1;
     if (first < head.FIX_MAP) return first;
     if (first >= head.NEGATIVE) return first - 0x100;
     if (first < head.NIL) {
@@ -103,7 +114,7 @@ export class PackedReader {
       case head.TRUE:
         return true;
       case head.FLOAT_64:
-        return b.readDoubleBE(this.#skip(8));
+        return this.#terms.floatAt(this.#skip(8));
       default:
         return this.#wide(first, depth);
     }
@@ -151,16 +162,16 @@ export class PackedReader {
       default:
         if (first >= head.FIX_EXT_1 && first <= head.FIX_EXT_16)
           return this.#extension(1 << (first - head.FIX_EXT_1), depth);
-        this.#position--;
+        this.position--;
         return this.#fail(`no MessagePack value starts with 0x${first.toString(16)}`);
     }
   }
 
   /** Returns the start of the skipped bytes. */
   #skip(bytes: number): number {
-    const p = this.#position;
-    if (bytes > this.#end - p) this.#fail(`${bytes} bytes are announced, ${this.#end - p} remain`);
-    this.#position = p + bytes;
+    const p = this.position;
+    if (bytes > this.end - p) this.#fail(`${bytes} bytes are announced, ${this.end - p} remain`);
+    this.position = p + bytes;
     return p;
   }
 
@@ -203,24 +214,48 @@ export class PackedReader {
 
   #enter(count: number, depth: number): void {
     if (depth <= 0) this.#fail(`nested more than ${this.#maxDepth} deep (limits.termDepth)`);
-    const remain = this.#end - this.#position;
+    const remain = this.end - this.position;
     if (count > remain) this.#fail(`${count} values are announced, ${remain} bytes remain`);
   }
 
-  #list(count: number, depth: number, empty: unknown[] = []): unknown[] {
+  #list(count: number, depth: number): unknown[] {
     this.#enter(count, depth);
-    const elements = this.#terms.guard?.arrayFor(count) ?? empty;
+    const elements = this.#terms.guard?.arrayFor(count) ?? elementsFor(count);
     if (depth === this.#maxDepth) this.#terms.outermost ??= elements;
-    for (let i = 0; i < count; i++) elements[i] = this.#value(depth - 1);
+    let i = 0;
+    if (count >= MIN_ROWS) {
+      elements[i++] = this.value(depth - 1);
+      const readRow = rowReaders.find(elements[0], count);
+      for (; readRow !== undefined && i < count; i++)
+        elements[i] = readRow(this, this.#buffer, depth - 1) ?? this.value(depth - 1);
+    }
+    for (; i < count; i++) elements[i] = this.value(depth - 1);
     return elements;
   }
 
-  #record(count: number, depth: number): Record<string, unknown> {
+  #record(count: number, depth: number): Fields {
     this.#enter(count * 2, depth);
-    const record: Record<string, unknown> = {};
+    if (count === 0 || count > MAX_SHAPE_KEYS) return this.fields({}, 0, count, depth);
+    const b = this.#buffer;
+    const values = new Array<unknown>(count);
+    let shape = Shape.OBJECT;
     for (let i = 0; i < count; i++) {
-      const key = this.#key(this.#value(0));
-      const value = this.#value(depth - 1);
+      const start = this.position + 1;
+      const length = start < this.end ? b[start - 1]! - head.FIX_STR : 0;
+      const isShort = length > 0 && length <= 31 && length <= this.end - start;
+      const next = isShort ? shape.withText(b, start, length) : undefined;
+      if (next === undefined) return Shape.OBJECT.learn(this.fields(shape.begin(values), i, count, depth));
+      shape = next;
+      this.position = start + length;
+      values[i] = this.value(depth - 1);
+    }
+    return shape.make(values);
+  }
+
+  fields(record: Fields, from: number, count: number, depth: number): Fields {
+    for (let i = from; i < count; i++) {
+      const key = this.#key(this.value(0));
+      const value = this.value(depth - 1);
       this.#terms.guard?.reserveField(i, key);
       if (key === '__proto__') setOwn(record, key, value);
       else record[key] = value;
@@ -237,7 +272,7 @@ export class PackedReader {
     if (first === head.ARRAY_16) return this.#list(this.#u16(), depth);
     if (first === head.ARRAY_32) return this.#list(this.#u32(), depth);
     if ((first & 0xf0) !== head.FIX_ARRAY) this.#fail('expected a sequence inside an extension');
-    return this.#list(first & 15, depth, elementsFor(first & 15));
+    return this.#list(first & 15, depth);
   }
 
   #pairs(flat: unknown[]): unknown[] {
@@ -251,16 +286,16 @@ export class PackedReader {
    */
   #extension(length: number, depth: number): unknown {
     const type = this.#u8();
-    const stop = this.#position + length;
-    const end = this.#end;
+    const stop = this.position + length;
+    const end = this.end;
     // Of a message that is too long, only the beginning is here. Its first elements must still be read.
-    this.#end = Math.min(stop, end);
+    this.end = Math.min(stop, end);
     let value: unknown;
     if (type === EXTENSION.TUPLE) value = new Tuple(this.#sequence(depth));
     else value = HAS_SEQUENCE[type] ? this.#container(type, this.#sequence(depth)) : this.#leaf(type);
-    if (this.#position !== stop)
+    if (this.position !== stop)
       this.#fail(`an extension announces ${length} bytes, but its value has another length`);
-    this.#end = end;
+    this.end = end;
     return value;
   }
 
@@ -302,7 +337,7 @@ export class PackedReader {
       case EXTENSION.DATE:
         return new Date(this.#buffer.readDoubleBE(this.#skip(8)));
       case EXTENSION.BUFFER: {
-        const { buffer, byteOffset, length } = this.#bytes(this.#end - this.#position);
+        const { buffer, byteOffset, length } = this.#bytes(this.end - this.position);
         return Buffer.from(buffer, byteOffset, length);
       }
       default:
@@ -319,21 +354,21 @@ export class PackedReader {
   /** Pids and references are the most frequent terms. */
   #term(): unknown {
     const terms = this.#terms;
-    terms.position = this.#position;
-    terms.end = this.#end;
+    terms.position = this.position;
+    terms.end = this.end;
     const tag = terms.peekTag();
     let value: unknown;
     if (tag === NEW_PID_EXT) value = terms.readPid();
     else if (tag === NEWER_REFERENCE_EXT) value = terms.readRef();
     else value = terms.readTerm();
-    this.#position = terms.position;
+    this.position = terms.position;
     return value;
   }
 
   #rest(): Buffer {
-    const start = this.#position;
-    this.#position = this.#end;
-    return this.#buffer.subarray(start, this.#end);
+    const start = this.position;
+    this.position = this.end;
+    return this.#buffer.subarray(start, this.end);
   }
 
   #rare(type: number): unknown {

@@ -43,6 +43,7 @@ import {
   writeText,
 } from './formats.ts';
 import * as head from './heads.ts';
+import { MIN_ROWS, rowWriters } from './rows.ts';
 
 const OBJECT = Object.prototype;
 const ARRAY = Array.prototype;
@@ -61,7 +62,7 @@ const CHECKED_DEPTH = 16;
 
 /** A container that is being written, and those around it. */
 interface Level {
-  readonly container: object | undefined;
+  container: object | undefined;
   readonly outer: Level | undefined;
   readonly depth: number;
   readonly isInError: boolean;
@@ -69,6 +70,8 @@ interface Level {
   readonly takesHalves?: boolean;
   errors?: Map<Error, { readonly depth: number; readonly bytes: Uint8Array }>;
 }
+
+const rows = rowWriters(writeValue, writeArray);
 
 /** If it throws, the caller must remove the appended bytes. */
 export function writePacked(w: ByteWriter, value: unknown, takesHalves: boolean): void {
@@ -204,7 +207,7 @@ function writeArray(w: ByteWriter, array: readonly unknown[], level: Level): voi
 function writeElements(w: ByteWriter, elements: readonly unknown[], level: Level): void {
   const { length } = elements;
   writeCount(w, head.FIX_ARRAY, head.ARRAY_16, length);
-  for (let i = 0; i < length; i++) {
+  for (let i = length < MIN_ROWS ? 0 : writeRows(w, elements, length, level); i < length; i++) {
     const element = elements[i];
     if (element === undefined && !(i in elements))
       throw new EncodeError(
@@ -214,6 +217,26 @@ function writeElements(w: ByteWriter, elements: readonly unknown[], level: Level
       );
     writeValue(w, element, level);
   }
+}
+
+/** Writes the first elements, as long as most of them have the same keys. Returns their number. */
+function writeRows(w: ByteWriter, elements: readonly unknown[], length: number, level: Level): number {
+  // All rows share two levels, so the nesting must need no check there.
+  if (level.isInError || level.depth + 2 >= CHECKED_DEPTH) return 0;
+  const writeRow = rows.find(Object.getOwnPropertyDescriptor(elements, 0)?.value, length);
+  if (writeRow === undefined) return 0;
+  const row = enter(elements, level);
+  const list = enter(elements, row);
+  let i = 0;
+  for (let others = 0; i < length && others < 4 + i / 2; i++) {
+    const element = elements[i];
+    if (writeRow(w, element, row, list)) continue;
+    // The caller looks for holes.
+    if (element === undefined) break;
+    writeValue(w, element, level);
+    others++;
+  }
+  return i;
 }
 
 /** Counts the byte arrays among the elements first, so that a long one need not be moved. */
