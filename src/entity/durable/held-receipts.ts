@@ -54,7 +54,7 @@ interface Sender {
   error?: string | undefined;
 }
 
-const sinceOf = (held: HeldReceipt): number => held[2];
+const sinceOf = ([, , sinceMs]: HeldReceipt): number => sinceMs;
 const questionOf = ([id, , , , , , place]: HeldReceipt): Question => ({ id, ...place });
 
 /** @param releasedMs - from when on the receipt's own time counts */
@@ -72,6 +72,8 @@ export class HeldReceipts implements WorkingPart {
   /** By address. */
   readonly #senders = new Map<string, Sender>();
   readonly #caller: Caller;
+  /** When the first receipt came since the list was last empty. */
+  #firstMs = Infinity;
   #questions = 0;
   /** Whether `MAX_QUESTIONS` has held back a question that is due. */
   #hasBacklog = false;
@@ -100,8 +102,9 @@ export class HeldReceipts implements WorkingPart {
 
   /** A sender that needs its receipt is about to learn the outcome, so it is asked again soon. */
   find(id: string): Receipt | undefined {
-    const held = this.#list.entries.get(this.#numbers.get(id) ?? -1);
-    if (held === undefined) return undefined;
+    const number = this.#numbers.get(id);
+    if (number === undefined) return undefined;
+    const held = this.#get(number);
     const [, address] = held;
     this.#heardOf(this.#senders.get(address)!, this.#parts.nowMs, this.#parts.nowMs + FIRST_PAUSE_MS);
     return receiptOf(held, Infinity);
@@ -122,6 +125,7 @@ export class HeldReceipts implements WorkingPart {
   #note(number: number, [id, address, sinceMs]: HeldReceipt, asksMs: number): void {
     // A later receipt of a call, such as its answer, takes the place of the earlier one.
     if (this.#numbers.has(id)) this.#delete(this.#numbers.get(id)!);
+    if (this.#numbers.size === 0) this.#firstMs = sinceMs;
     this.#numbers.set(id, number);
     const sender = this.#senders.getOrInsertComputed(address, () => ({
       numbers: new Set(),
@@ -312,8 +316,7 @@ export class HeldReceipts implements WorkingPart {
 
   /** Returns an entry in the form of a task for each sender whose receipts have been held for long. */
   stored(): StoredTask[] {
-    const oldest = this.#list.entries.values().next().value;
-    if (oldest === undefined || sinceOf(oldest) > this.#parts.nowMs - SHOWN_AFTER_MS) return [];
+    if (this.#firstMs > this.#parts.nowMs - SHOWN_AFTER_MS) return [];
     const entries = new Map<string, StoredTask>();
     for (const [, sender, sinceMs] of this.#list.entries.values()) {
       if (sinceMs > this.#parts.nowMs - SHOWN_AFTER_MS || entries.size === MAX_SHOWN) break;

@@ -28,7 +28,7 @@ export class KeptList<T> {
   /** Higher than the number of each entry. */
   next = 0;
   weight = 0;
-  readonly #name: string;
+  readonly name: string;
   readonly #headEntries: number;
   readonly #inHead = new Set<number>();
   /** The rows that have changed since the last commit point. */
@@ -36,7 +36,7 @@ export class KeptList<T> {
   #mayOverflow = false;
 
   constructor(name: string) {
-    this.#name = name;
+    this.name = name;
     this.#headEntries = name === HELD ? HELD_HEAD_ENTRIES : HEAD_ENTRIES;
   }
 
@@ -69,6 +69,10 @@ export class KeptList<T> {
     if (!this.#inHead.delete(number)) this.#changed.add(number);
   }
 
+  get isEmpty(): boolean {
+    return this.entries.size === 0;
+  }
+
   /** Whether a deletion needs no commit point, because the list has no rows. */
   get isAllInHead(): boolean {
     return this.entries.size === this.#inHead.size && this.#changed.size === 0;
@@ -93,16 +97,17 @@ export class KeptList<T> {
   commit(rows: () => Rows): void {
     if (this.#mayOverflow) this.#spill();
     if (this.#changed.size === 0) return;
-    if (this.entries.size === this.#inHead.size) rows().clear(this.#name);
+    if (this.entries.size === this.#inHead.size) rows().clear(this.name);
     else
       for (const number of this.#changed)
-        if (this.entries.has(number)) rows().set(this.#name, encodePart(number)!, this.entries.get(number));
-        else rows().delete(this.#name, encodePart(number)!);
+        if (this.entries.has(number)) rows().set(this.name, encodePart(number)!, this.entries.get(number));
+        else rows().delete(this.name, encodePart(number)!);
     this.#changed.clear();
   }
 
   addHeadTo(kept: KeptEntry[]): void {
-    for (const number of this.#inHead) kept.push([this.#name, number, this.entries.get(number)]);
+    if (this.isEmpty) return;
+    for (const number of this.#inHead) kept.push([this.name, number, this.entries.get(number)]);
   }
 }
 
@@ -110,7 +115,8 @@ export class KeptLists implements Part {
   readonly rank = 2;
   readonly hasChanges = false;
   readonly #rows: () => Rows;
-  readonly #all = new Map<string, KeptList<unknown>>();
+  /** A key has few lists, and each commit point and write visits them all. */
+  #all: readonly KeptList<unknown>[] = [];
 
   constructor(rows: () => Rows) {
     this.#rows = rows;
@@ -130,12 +136,16 @@ export class KeptLists implements Part {
   }
 
   has(name: string): boolean {
-    return Boolean(this.#all.get(name)?.entries.size);
+    return this.#all.some((list) => list.name === name && !list.isEmpty);
   }
 
   named<T>(name: string): KeptList<T> {
-    if (!this.#all.has(name)) this.#all.set(name, new KeptList(name));
-    return this.#all.get(name) as KeptList<T>;
+    let list = this.#all.find((one) => one.name === name);
+    if (list === undefined) {
+      list = new KeptList(name);
+      this.#all = this.#all.concat(list);
+    }
+    return list as KeptList<T>;
   }
 
   savepoint(): () => void {
@@ -146,19 +156,19 @@ export class KeptLists implements Part {
 
   /** The owners of the lists ask for the write. */
   commit(): boolean {
-    for (const list of this.#all.values()) list.commit(this.#rows);
+    for (const list of this.#all) list.commit(this.#rows);
     return false;
   }
 
   get weight(): number {
     let weight = 0;
-    for (const list of this.#all.values()) weight += list.weight;
+    for (const list of this.#all) weight += list.weight;
     return weight;
   }
 
   stored(): Pick<Lists, 'kept'> {
     const kept: KeptEntry[] = [];
-    for (const list of this.#all.values()) list.addHeadTo(kept);
+    for (const list of this.#all) list.addHeadTo(kept);
     return kept.length === 0 ? {} : { kept };
   }
 }
