@@ -190,6 +190,21 @@ it('a sender on the same node releases the receipt with the write that removes i
   expect(await isHeld()).toBe(false);
 });
 
+it('the write after the arrival of many sends removes their rows', async () => {
+  using cluster = simulate(SEED, { record: false });
+  const Fan: Any = entity('fan', { state: { n: 0 } }, (self) => ({
+    send: () => void [...'abcdefgh'].map((key) => self.outbox(Fan(key)).add()),
+    add: () => ++self.state.n,
+  }));
+  const storage = memory();
+  const save = vi.spyOn(storage, 'save');
+  const node = await cluster.start('a@a.sim', { entities: [Fan], storage });
+  await cluster.run(node.client(Fan('x')).send());
+  await cluster.advance(5 * SECOND);
+  const values: Any = save.mock.calls.filter(([key]) => key === 'fan/x').map(([, value]) => value);
+  expect(values.map(({ tables = [] }) => tables.length)).toEqual([1, 0]);
+});
+
 describe('many sends to one receiver', () => {
   const deposits = (count: number): string[] => Array(count).fill('deposit');
 
