@@ -2,6 +2,7 @@
  * The number of allocated bytes does not depend on the machine, unlike the results of benchmarks. So a test can fail when a change
  * allocates more memory, which makes messages slower. These tests need a process of their own.
  */
+import { getHeapSpaceStatistics } from 'node:v8';
 import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
 import { actor, at, Down, type Node, startNode, tuple } from '../../src/index.ts';
 import { atom } from '../../src/term/atom.ts';
@@ -116,4 +117,33 @@ it('a message to another node needs little memory to be sent and received', asyn
   });
   // In December 2026, a message took 235 bytes on both nodes together.
   expect(bytes).toBeLessThan(400);
+});
+
+it('the answers of concurrent calls to another node die young', async () => {
+  const nodes = await Nodes.open();
+  onTestFinished(() => nodes.close());
+  const [a, b] = await nodes.pair();
+  b.spawn(
+    actor('source', () => ({ get: () => 'a'.repeat(50_000) })),
+    [],
+    { name: 'source' },
+  );
+  const oldBytes = () =>
+    getHeapSpaceStatistics().find(({ space_name }) => space_name === 'old_space')!.space_used_size;
+  async function promotedBytes(): Promise<number> {
+    let [sum, last] = [0, oldBytes()];
+    const caller = async () => {
+      for (let i = 0; i < 400; i++) {
+        await a.call(at(b.name, 'source'), 'get');
+        const now = oldBytes();
+        sum += Math.max(0, now - last);
+        last = now;
+      }
+    };
+    await Promise.all(Array.from({ length: 8 }, caller));
+    return sum;
+  }
+  await promotedBytes();
+  // The answers have 160 MB.
+  expect(await promotedBytes()).toBeLessThan(40_000_000);
 });

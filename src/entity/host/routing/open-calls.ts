@@ -37,7 +37,7 @@ export class OpenCalls {
     }
     const calls = this.#byShard.get(nameOfShard(to));
     for (const call of calls ?? []) {
-      const isOpen = signals.findPeer((call.target as At).node)?.calls.has(call) === true;
+      const isOpen = signals.findPeer((call.target as At).node)?.calls.has(call.number) === true;
       if (!isOpen || isDone(call)) calls!.delete(call);
     }
   }
