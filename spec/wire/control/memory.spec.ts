@@ -154,9 +154,13 @@ it('at most 32 MiB wait for later messages, the newest ones', () => {
   expect(taken).toEqual(given.map((_, i) => (i < 32 ? 39 - i : -1)));
 });
 
-it.each([20_000, 1_000_000])('binaries of %i bytes get collected as young objects', { tags: 'slow' }, (size) => {
+it.each([
+  [20_000, Uint8Array],
+  [1_000_000, Uint8Array],
+  [100_000, ArrayBuffer],
+])('binaries of %i bytes get collected as young objects', { tags: 'slow' }, (size, Bytes) => {
   const { send, written, read } = link(true);
-  for (let bytes = 0; bytes < 1_000_000; bytes += size) send(1, new Uint8Array(size));
+  for (let bytes = 0; bytes < 1_000_000; bytes += size) send(1, new Bytes(size));
   const stream = written();
   const profiler = new GCProfiler();
   profiler.start();

@@ -379,6 +379,7 @@ export class PackedReader {
         return toBigInt(this.#rest().toString('latin1'));
       case EXTENSION.TYPED_ARRAY: {
         const bytes = this.#rest();
+        this.#terms.copiedBytes += bytes.length;
         return toTypedArray(bytes) ?? this.#unknown(`kind ${bytes[0]} of typed array`);
       }
       case EXTENSION.UTF16: {
