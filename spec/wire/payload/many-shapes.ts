@@ -1,7 +1,7 @@
 /** Sends more frequent shapes than are compiled. Prints each source text that was tried, as JSON. */
 import assert from 'node:assert/strict';
 import { MAX_COMPILATIONS, USES_BEFORE_COMPILING } from '../../../src/term/etf/compile.ts';
-import { MISSES_PER_LESSON } from '../../../src/term/etf/shapes.ts';
+import { MISSES_PER_SAMPLE } from '../../../src/term/etf/shapes.ts';
 import { trip } from './round-trip.ts';
 
 const tried: string[] = [];
@@ -32,13 +32,17 @@ function send(record: object, lists: number, rows: number): void {
 }
 
 function sendOften(key: string): void {
-  send({ id: 1, [key]: 2 }, 2, MISSES_PER_LESSON + USES_BEFORE_COMPILING);
+  send({ id: 1, [key]: 2 }, 2, 2 * MISSES_PER_SAMPLE + USES_BEFORE_COMPILING);
 }
 
 for (const key of [...HOSTILE, 'first']) sendOften(key);
 // The decoder forgets all shapes, and must not compile the next one again.
 for (let n = 0; n < 25; n++)
-  send(Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`k${n}_${i}`, i])), 1, MISSES_PER_LESSON);
+  send(
+    Object.fromEntries(Array.from({ length: 200 }, (_, i) => [`k${n}_${i}`, i])),
+    1,
+    2 * MISSES_PER_SAMPLE,
+  );
 sendOften('first');
 for (let i = 0; i < MAX_COMPILATIONS / 3; i++) sendOften(`key${i}`);
 console.log(JSON.stringify({ tried, compiled }));

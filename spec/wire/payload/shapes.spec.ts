@@ -4,7 +4,7 @@ import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
 import { DecodeError, EncodeError, LimitError } from '../../../src/errors.ts';
 import { USES_BEFORE_COMPILING } from '../../../src/term/etf/compile.ts';
-import { MISSES_PER_LESSON, Shape } from '../../../src/term/etf/shapes.ts';
+import { MISSES_PER_SAMPLE, Shape } from '../../../src/term/etf/shapes.ts';
 import { HeapGuard } from '../../../src/term/heap-guard.ts';
 import { AtomMap, atom, ByteWriter, TermDecoder, tuple } from '../../../src/term/index.ts';
 import { MsgpackPayload } from '../../../src/wire/payload/msgpack.ts';
@@ -151,7 +151,8 @@ describe.each(Object.entries(FORMATS))('a decoder of %s', (title, { codec, magic
     const rows = message(rowsOf(names));
     for (let i = 0; i <= USES_BEFORE_COMPILING; i += MIN_ROWS) codec.read(rows, 0, rows.length);
     const bytes = message(rowOf(names));
-    for (let i = 0; i <= MISSES_PER_LESSON + USES_BEFORE_COMPILING; i++) codec.read(bytes, 0, bytes.length);
+    for (let i = 0; i <= 2 * MISSES_PER_SAMPLE + USES_BEFORE_COMPILING; i++)
+      codec.read(bytes, 0, bytes.length);
     return bytes;
   }
 

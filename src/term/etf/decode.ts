@@ -64,6 +64,7 @@ export class TermDecoder extends IdentifierReader {
    * one.
    */
   outermost: readonly unknown[] | undefined;
+  private isLong = false;
   private view: DataView | undefined;
 
   constructor(options: TermDecoderOptions = {}) {
@@ -74,6 +75,7 @@ export class TermDecoder extends IdentifierReader {
 
   override begin(buffer: Buffer, start: number, end: number): void {
     super.begin(buffer, start, end);
+    this.isLong = end - start >= VIEWED_BYTES;
     this.view = undefined;
     this.keyDepth = 0;
     this.receiver = undefined;
@@ -229,7 +231,7 @@ export class TermDecoder extends IdentifierReader {
   /** @internal */
   floatAt(at: number): number {
     const b = this.buffer;
-    if (this.view === undefined && this.end - at < VIEWED_BYTES) return b.readDoubleBE(at);
+    if (!this.isLong) return b.readDoubleBE(at);
     this.view ??= new DataView(b.buffer, b.byteOffset);
     return this.view.getFloat64(at);
   }

@@ -15,8 +15,12 @@ type Maker = (values: readonly unknown[]) => Fields;
 export const MAX_SHAPE_KEYS = 256;
 /** With more shapes, all of them are forgotten. */
 const MAX_SHAPES = 4_096;
-/** Unknown keys are often data, such as ids, so few are learned. A prime avoids the rhythm of a list. */
-export const MISSES_PER_LESSON = 61;
+/**
+ * Unknown keys are often data, such as ids. So only a sample of their objects is looked at, and keys get a
+ * shape when they come a second time. A prime avoids the rhythm of a list.
+ */
+export const MISSES_PER_SAMPLE = 127;
+const MAX_SAMPLES = 256;
 const SLOTS = 4_096;
 const SHAPES_PER_SLOT = 4;
 
@@ -24,6 +28,8 @@ const SHORT_KEY = /^[\0-\x7f]{1,32}$/;
 
 /** A hash table of all shapes. Each slot has the newest of a chain. */
 const slots = new Array<Shape | undefined>(SLOTS).fill(undefined);
+/** The joined keys of the latest samples. */
+const samples = new Set<string>();
 let shapeCount = 0;
 let misses = 0;
 
@@ -100,17 +106,23 @@ export class Shape {
 
   /** Give the empty shape each object that has had an unknown key. Returns the object. */
   learn(record: Fields): Fields {
-    if (++misses < MISSES_PER_LESSON) return record;
+    if (++misses < MISSES_PER_SAMPLE) return record;
     misses = 0;
+    const keys = Object.keys(record);
+    const unfit = keys.findIndex((key) => !SHORT_KEY.test(key));
+    if (unfit >= 0) keys.length = unfit;
+    const sample = keys.join();
+    if (samples.delete(sample)) this.#add(keys);
+    else if (samples.add(sample).size > MAX_SAMPLES) samples.clear();
+    return record;
+  }
+
+  #add(keys: readonly string[]): void {
     if (shapeCount > MAX_SHAPES) {
       slots.fill(undefined);
       shapeCount = 0;
     }
-    const keys = Object.keys(record);
-    const unfit = keys.findIndex((key) => !SHORT_KEY.test(key));
-    if (unfit >= 0) keys.length = unfit;
     keys.reduce<Shape>((shape) => shape.#grow(keys), this);
-    return record;
   }
 
   #grow(keys: readonly string[]): Shape {

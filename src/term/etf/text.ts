@@ -31,7 +31,8 @@ export function textOf(b: Buffer, start: number, length: number): string | undef
     if (length > 4 * LONG_TEXT && !beginsAsText(b, start)) return undefined;
     return isUtf8(b.subarray(start, stop)) ? b.toString('utf8', start, stop) : undefined;
   }
-  const text = b.toString('utf8', start, stop);
+  // Without the name of the encoding, Node.js need not look it up.
+  const text = b.toString(undefined, start, stop);
   // Invalid bytes are decoded as U+FFFD. But the text may also contain this character itself.
   if (text.includes('\ufffd') && !isUtf8(b.subarray(start, stop))) return undefined;
   return text;
