@@ -239,12 +239,13 @@ function writeRows(w: ByteWriter, elements: readonly unknown[], length: number, 
   return i;
 }
 
-/** Counts the byte arrays among the elements first, so that a long one need not be moved. */
+/** Counts the strings and byte arrays among the elements first, so that a long one need not be moved. */
 function writeTuple(w: ByteWriter, elements: readonly unknown[], level: Level): void {
   let bytes = 0;
   for (let i = 0; i < elements.length; i++) {
     const element = elements[i];
-    if (ArrayBuffer.isView(element)) bytes += element.byteLength;
+    if (typeof element === 'string') bytes += element.length;
+    else if (ArrayBuffer.isView(element)) bytes += element.byteLength;
   }
   const at = openExtension(w, EXTENSION.TUPLE, bytes);
   writeElements(w, elements, level);
