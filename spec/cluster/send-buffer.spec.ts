@@ -343,3 +343,12 @@ describe('the send buffer of a connection', () => {
     expect(state.drained).toBe(0);
   });
 });
+
+it('a turn with many frames writes the first ones early, and needs few writes for all', () => {
+  const { send, turn, written } = setUp(1_000_000);
+  for (const frames of [31, 300, 31, 40]) {
+    for (let at = 0; at < frames; at += 1) send(1);
+    turn();
+  }
+  expect(written.map(({ length }) => length)).toEqual([31, 32, 32, 64, 128, 44, 31, 32, 8]);
+});

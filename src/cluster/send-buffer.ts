@@ -1,7 +1,7 @@
 /**
  * The unsent bytes of a connection. After each frame that an encoder appends to `writer`, the connection
  * calls `wrote()`. The frames of one turn of the event loop are sent with one write at its end, or earlier
- * when the buffer is full. Long messages are sent in fragments, which come from the `BulkQueue`, some in each
+ * if they are many. Long messages are sent in fragments, which come from the `BulkQueue`, some in each
  * turn.
  */
 import type { Clock, TimerHandle } from '../platform/clock.ts';
@@ -20,6 +20,11 @@ const FLUSH_BYTES = 512 * 1024;
  * this many bytes: the system accepts that many at once.
  */
 const LEAST_FLUSH_BYTES = 128 * 1024;
+/**
+ * A turn also writes at this many frames, and whenever their number has doubled. Otherwise all waiting
+ * callers would travel as one group, and each node would be idle while the other works.
+ */
+const EARLY_FRAMES = 32;
 /**
  * While the stream still reads from a buffer, new frames go into the same buffer if it has this much space
  * left. For small buffers a quarter of their size is enough.
@@ -73,6 +78,8 @@ export class SendBuffer {
   /** True if the last fragments have filled the stream. `drain` is called when it has sent them. */
   #isFull = false;
   #isScheduled = false;
+  /** How many frames this turn has made. */
+  #frames = 0;
   #isAboveHighWater = false;
   #isClosed = false;
   #overtakenAtMs = Number.NEGATIVE_INFINITY;
@@ -144,7 +151,9 @@ export class SendBuffer {
     }
     this.#wholeBytes = this.#newBytes;
     this.#schedule();
-    if (this.#newBytes >= this.#flushBytes) this.flush();
+    const frames = ++this.#frames;
+    const isEarly = frames >= EARLY_FRAMES && (frames & (frames - 1)) === 0;
+    if (isEarly || this.#newBytes >= this.#flushBytes) this.flush();
     if (this.#newBytes + this.#streamBytes + this.#bulkBytes <= this.#highWaterBytes) return true;
     this.#isAboveHighWater = true;
     return false;
@@ -206,6 +215,7 @@ export class SendBuffer {
 
   #onTurn = (): void => {
     this.#isScheduled = false;
+    this.#frames = 0;
     this.flush();
     if (this.#canSendBulk) {
       const isShared = this.#clock.nowMs() - this.#overtakenAtMs < SHARED_FOR_MS;
