@@ -12,6 +12,32 @@ const refused = (cure: string) => expect.stringMatching(`heavy/k would take .* l
 const Absent = entity('absent', { state: {} }, () => ({ take: (_text: string) => {} }));
 
 const TOO_LARGE = "limit for one key's results is 2 MB, a third of the heap";
+const SHIELD = { shield: true };
+const bookTooMuch = (step: Any) => step('book', () => ({ data: text(210), id: 'a' }));
+/** Bodies that end by themselves after their cancellation. */
+const ENDINGS: Record<string, (context: Any) => Promise<unknown>> = {
+  'a dropped result': ({ scope, sleep, step }) =>
+    scope('work', () => sleep('work', 2_000).then(() => bookTooMuch(step)), SHIELD),
+  'too much': async ({ scope, sleep }) => {
+    await scope('work', () => sleep('work', 2_000), SHIELD);
+    return { data: text(220), id: 'a' };
+  },
+  'a function': async ({ scope, sleep }) => {
+    await scope('work', () => sleep('work', 2_000), SHIELD);
+    return { undo: () => {}, id: 'a' };
+  },
+  'too much after its cleanup': async ({ sleep }) => {
+    await sleep('work', 1e6).catch(() => {});
+    return { data: text(220), id: 'a' };
+  },
+  'after the cleanup for a dropped result': async ({ scope, sleep, step }) => {
+    const read = async () => (await bookTooMuch(step)).data;
+    await Promise.all([read(), sleep('other', 1e6)]).catch(() =>
+      scope('undo', () => step('undo', () => {}), SHIELD),
+    );
+    return { id: 'a' };
+  },
+};
 const Child = entity('child', { state: { calls: 0 } }, (self, id) => {
   const task = self.task('make', async ({ sleep }, units: number) => {
     await sleep('work', 100);
@@ -21,7 +47,9 @@ const Child = entity('child', { state: { calls: 0 } }, (self, id) => {
     await sleep('work', 100);
     return { data: text(units), id };
   });
+  const ending = self.task('end', (context, how: string) => ENDINGS[how]!(context));
   return {
+    end: (how: string) => ending.run(how),
     run: (units: number) => task.run(units),
     book: (units: number) => booking.run(units),
     answer: (units: number) => `${++self.state.calls}${text(units)}`,
@@ -448,6 +476,26 @@ describe('a run', () => {
         scope('must', async () => sizeOf([await book('a')]), { shield: true });
       expect(await cancelSaga('steps', work)).toEqual([expect.stringContaining('cancel --force'), [], '']);
     });
+  });
+
+  it.each([
+    ['a dropped result', ['a']],
+    ['too much', ['a']],
+    ['a function', ['a']],
+    ['too much after its cleanup', []],
+    ['after the cleanup for a dropped result', []],
+  ])('undoes what is left of a cancelled child that returns %s', async (how, left) => {
+    const undone: string[] = [];
+    const body = async ({ call, sleep, step }: Any) => {
+      const booking = await call('book', Child('a')).end(how);
+      await sleep('next', 1e6).finally(() => step('undo', () => undone.push(booking.id)));
+    };
+    const { clock, run, status } = await start({ body });
+    await run((_, task) => task.start());
+    await status();
+    await run((_, task) => task.cancel());
+    await clock.advance(2_000);
+    expect([await status(), undone]).toEqual([expect.stringContaining('was cancelled'), left]);
   });
 
   it('gets stuck if what it returns to its caller is too large', async () => {

@@ -186,6 +186,11 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       : this.#run.cancelPhase;
   }
 
+  /** Whether any branch has got the cancellation of the run, and so may have undone its work. */
+  get wasCancelled(): boolean {
+    return this.#gotCancellation !== 'no' || this.#run.cancelPhase === 'thrown';
+  }
+
   get isUpdating(): boolean {
     return this.#updates.running !== undefined;
   }

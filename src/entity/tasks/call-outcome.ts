@@ -6,14 +6,15 @@ import { checkRoom, type Result } from './results.ts';
 import { isCancelled } from './scope-machine.ts';
 import { awaitsChild } from './step-machine.ts';
 import type { Task } from './task.ts';
-import { unstoredResult, whyUnstorable } from './unstored.ts';
+import { resultWithout, unstoredResult, whyUnstorable } from './unstored.ts';
 
 /**
  * An outcome for which the key has no room stays in the child's outbox, and the run is stuck. Only a
  * cancelled call goes without its value, so that its run can end.
  * @throws ReplyError
  */
-function resultOf(task: Task, step: StepRecord, { outcome, value }: RunOutcome): Result {
+function resultOf(task: Task, step: StepRecord, { outcome, value, dropped }: RunOutcome): Result {
+  if (dropped !== undefined) return resultWithout(dropped);
   const { transaction } = task.owner.parts;
   try {
     const weight = checkRoom(value, transaction.scale);
@@ -38,7 +39,8 @@ export function takeOutcome(task: Task, step: StepRecord, outcome: RunOutcome): 
   // A cancelled step stays open, and gets its cancellation together with the other steps. If the step has not
   // asked for it, the cancellation of a child is an error, and a value that the child has returned counts.
   const hasAsked = isCancelled(run, step) || step.givesUp === true;
-  const isConfirmation = hasAsked && (outcome.outcome === 'cancelled' || outcome.wasCancelled === true);
+  const isUndone = outcome.outcome === 'cancelled' && outcome.dropped === undefined;
+  const isConfirmation = hasAsked && (isUndone || outcome.wasCancelled === true);
   const result: Result = isConfirmation ? { outcome: 'exhausted' } : resultOf(task, step, outcome);
   // An attempt of the call may still wait for its answer. `steps` is undefined if no body runs here.
   task.steps?.attempts.drop(index, () => new Error('the child has ended'));

@@ -32,21 +32,26 @@ export function resultOfStep(value: unknown, room: Room): Result {
 }
 
 export function unstoredResult(value: unknown, cause: unknown, room: Room): Result {
-  const isHeavy = cause instanceof LimitError;
-  let fields: Unstored['fields'];
+  const why = whyUnstorable(cause);
+  if (cause instanceof LimitError) return resultWithout(drop(value, why));
   try {
-    fields = isHeavy ? smallFieldsOf(value) : plainFieldsOf(value, room);
+    const fields = plainFieldsOf(value, room);
+    return resultWithout({ why, isArray: Array.isArray(value), ...(fields && { fields }) });
   } catch (error) {
     if (!(error instanceof LimitError)) throw error;
     return unstoredResult(value, error, room);
   }
-  const unstored: Unstored = {
-    why: whyUnstorable(cause),
-    isArray: Array.isArray(value),
-    ...(fields && { fields }),
-    ...(isHeavy && { isHeavy }),
-  };
-  return { outcome: 'value', value: unstored, isUnstored: true };
+}
+
+export const resultWithout = (value: Unstored): Result => ({ outcome: 'value', value, isUnstored: true });
+
+/** The fields of each stand-in. A child may return one to its parent. */
+const keptFields = new WeakMap<object, object>();
+
+/** Returns what is stored of a dropped value. */
+export function drop(value: unknown, why: string): Unstored {
+  const fields = smallFieldsOf(keptFields.get(value as object) ?? value);
+  return { why, isArray: Array.isArray(value), ...(fields && { fields }), isHeavy: true };
 }
 
 export const isDropped = (step: StepRecord): boolean =>
@@ -132,7 +137,7 @@ export function standIn({ isArray, fields }: Unstored, onUse: (field?: string) =
   const target = Object.assign(isArray ? [] : {}, {
     [inspect.custom]: () => '[a result that was not stored]',
   });
-  return new Proxy(target, {
+  const proxy = new Proxy(target, {
     get(_, name) {
       if (has(name)) return kept[name as string];
       // Each `await` reads `then`.
@@ -147,6 +152,8 @@ export function standIn({ isArray, fields }: Unstored, onUse: (field?: string) =
     getPrototypeOf: () => onUse(),
     getOwnPropertyDescriptor: () => onUse(),
   });
+  keptFields.set(proxy, kept);
+  return proxy;
 }
 
 /** Also true for the class of another realm or library. A getter of the user's value may throw. */

@@ -174,8 +174,8 @@ export const TASK_WARNINGS = {
   COMPENSATION_CANCELLED: ['warn', 'process', 'hour'],
   /**
    * The body of a cancelled run has run to its end, but its result could not be stored or given to its
-   * caller. The run counts as cancelled, although its steps have done their work. Let the body return plain
-   * data of a size that the storage accepts.
+   * caller. The run counts as cancelled, although its steps have done their work, and a parent gets a dropped
+   * result. Let the body return plain data of a size that the storage accepts.
    */
   CANCELLED_RUN_RESULT_LOST: ['warn', 'process', 'minute'],
 
