@@ -54,6 +54,12 @@ slowExcept(describe, 0).each(['msgpack', 'etf'] as const)(
       expect(await counter.count(Buffer.alloc(70_000_000, 255))).toBe(70_000_000);
     });
 
+    it('takes a list that begins with an object whose keys would not fit', { tags: 'slow' }, async () => {
+      const { counter } = await startSmall({ payload });
+      const byNumber = { ...new Array(1_800_000).fill(1) };
+      expect(await counter.count([byNumber, ...objects(100)])).toBe(101);
+    });
+
     it('survives such a cast, call of an entity, reply and spawn', { tags: 'slow' }, async () => {
       const { node, name, counter, events } = await startSmall({ payload });
       const many = objects(2_200_000);

@@ -28,6 +28,8 @@ type Fields = Record<string, unknown>;
 
 const EMPTY = Buffer.alloc(0);
 const NO_REFS: readonly Atom[] = [];
+/** A longer element is no row: listing its keys could fill the heap, without a check by the guard. */
+const MAX_ROW_BYTES = 32 * 1024;
 
 /** The extension types that `#container` makes, as a table by type. */
 const HAS_SEQUENCE = new Uint8Array(256);
@@ -224,8 +226,9 @@ export class PackedReader {
     if (depth === this.#maxDepth) this.#terms.outermost ??= elements;
     let i = 0;
     if (count >= MIN_ROWS) {
+      const start = this.position;
       elements[i++] = this.value(depth - 1);
-      const readRow = rowReaders.find(elements[0], count);
+      const readRow = this.position - start > MAX_ROW_BYTES ? undefined : rowReaders.find(elements[0], count);
       for (; readRow !== undefined && i < count; i++)
         elements[i] = readRow(this, this.#buffer, depth - 1) ?? this.value(depth - 1);
     }
