@@ -105,9 +105,10 @@ describe('binaries in a chunk whose memory is never reused', () => {
       const incoming = new Incoming();
       const chunk = new Uint8Array(streamOf(messages.map((data) => ({ sender: 1, data }))));
       incoming.read(chunk);
-      const first = bytesOf(incoming.calls[0]);
-      expect(Buffer.compare(first, long)).toBe(0);
-      expect(first.buffer === chunk.buffer).toBe(messages.length === 1);
+      const received = incoming.calls.map(bytesOf);
+      expect(received.map((bytes, i) => Buffer.compare(bytes, messages[i]!))).toEqual(messages.map(() => 0));
+      if (messages.length === 1) expect(received[0]!.buffer === chunk.buffer).toBe(true);
+      else expect(received.map(({ buffer }) => buffer.byteLength)).toEqual([50_000, 2_000]);
     }
   });
 });
@@ -181,7 +182,7 @@ describe('a stream in chunks of any size', () => {
     expect(Buffer.compare(got, data)).toBe(0);
     expect(incoming.targetBytes).toBeGreaterThan(3 * MIB);
     expect(got.byteOffset).toBeGreaterThan(0);
-    expect(got.buffer.byteLength).toBeLessThan(2 * data.length);
+    expect(got.buffer.byteLength).toBeLessThan(1.1 * data.length);
     expect(Object.getPrototypeOf(got)).toBe(Uint8Array.prototype);
   });
 

@@ -213,6 +213,8 @@ describe('a long list in MessagePack', () => {
   const define = (row: Row, key: string, property: PropertyDescriptor) =>
     Object.defineProperty(row, key, { enumerable: true, configurable: true, ...property });
 
+  const errorWith = (around: object) => Object.assign(new Error('e'), { stack: '', around });
+
   /** Each one changes a row at `key`, or returns another element for its place. */
   const CHANGES: ((row: Row, key: string, list: unknown[]) => unknown)[] = [
     ...[
@@ -232,10 +234,12 @@ describe('a long list in MessagePack', () => {
       define(row, key, { value: Object.setPrototypeOf([1], class List extends Array {}.prototype) }),
     (row, key) => define(row, key, { value: row }),
     (row, key, list) => define(row, key, { value: [list] }),
-    (row, key) => define(row, key, { value: Object.assign(new Error('e'), { stack: '', row }) }),
+    (row, key) => define(row, key, { value: errorWith(row) }),
+    // Each read makes a new error, so only the row or the array shows that there is a cycle.
+    (row, key) => define(row, key, { get: () => errorWith(row) }),
     (row, key) => {
       const errors: unknown[] = [];
-      errors.push(Object.assign(new Error('e'), { stack: '', errors: 1, around: errors }));
+      Object.defineProperty(errors, 0, { enumerable: true, get: () => errorWith(errors) });
       return define(row, key, { value: errors });
     },
     (row, key) => define(row, key, { enumerable: false }),
@@ -299,11 +303,13 @@ describe('a long list in MessagePack', () => {
     );
   });
 
-  it('has no field that a row only inherits', () => {
+  it.each(['before', 'while'])('has no field that rows come to inherit %s they are written', (when) => {
     train(['id', 'total']);
-    const list = new Array(MIN_ROWS).fill({ id: 1, total: 2 }).with(1, { id: 1 });
+    const list = new Array(MIN_ROWS).fill({ id: 1, total: true }).with(1, { id: 1 });
     const expected = outcome(list);
-    Reflect.set(Object.prototype, 'total', 3);
+    const pollute = () => Reflect.set(Object.prototype, 'total', 3);
+    if (when === 'before') pollute();
+    else list[0] = define({ id: 1 }, 'total', { get: pollute });
     const polluted = outcome(list);
     Reflect.deleteProperty(Object.prototype, 'total');
     expect(polluted).toBe(expected);

@@ -14,7 +14,7 @@ const LEAST_KEPT_MS = 1_000;
  */
 export class BufferPool {
   readonly #outgoing = new Spares();
-  /** Apart from the others, because the program may keep it, and should get young memory. */
+  /** Apart from `#outgoing`: a binary that stayed in such old memory would wait for a full collection. */
   readonly incoming = new Spares();
   #clearedAtMs = Number.NEGATIVE_INFINITY;
 

@@ -6,7 +6,7 @@ import { AtomMap } from '../atom-map.ts';
 
 /** Keys that fewer objects have are not worth a compilation. */
 export const USES_BEFORE_COMPILING = 256;
-/** For the whole life of the program. A text counts once for each 1,000 characters that it begins. */
+/** For the whole life of the program. A text counts once per 1,000 characters, rounded up. */
 export const MAX_COMPILATIONS = 2_048;
 
 /** By their source text, so that a list of keys that was forgotten is not compiled again. */

@@ -17,7 +17,7 @@ export const MAX_SHAPE_KEYS = 256;
 const MAX_SHAPES = 4_096;
 /**
  * Unknown keys are often data, such as ids. So only a sample of their objects is looked at, and keys get a
- * shape when they come a second time. A prime avoids the rhythm of a list.
+ * shape when they come a second time. With a prime, the samples of a repeating list are not all alike.
  */
 export const MISSES_PER_SAMPLE = 127;
 const MAX_SAMPLES = 256;
