@@ -198,3 +198,19 @@ it('node.multicall returns one outcome for each node, in the order of the nodes'
     { status: 'fulfilled', value: 3 },
   ]);
 });
+
+it('a function gets its arguments as they were at the call, on any node, also before the connection', async () => {
+  const [a, b] = await nodes.pair({ exports: { echo: { all: (...args) => args } } });
+  for (const _ of ['not connected', 'connected']) {
+    const row = { id: 0 };
+    const answers = [1, 2].map((id) => {
+      const args = [Object.assign(row, { id }), id];
+      const answer = a.multicall([a.name, b.name], 'echo', 'all', args);
+      args.push(100);
+      return answer;
+    });
+    row.id = 9;
+    const values = (await Promise.all(answers)).flat().map(({ value }) => value);
+    expect(values).toEqual([1, 1, 2, 2].map((id) => [{ id }, id]));
+  }
+});

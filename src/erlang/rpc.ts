@@ -18,6 +18,7 @@ import {
   unreachableError,
 } from '../process/index.ts';
 import { atom } from '../term/atom.ts';
+import { copyArgs } from '../term/copy.ts';
 import { inspectTerm } from '../term/print.ts';
 import { Tuple } from '../term/tuple.ts';
 import { ERPC, EXECUTE_CALL, exitReason, invoke, type Outcome, readErpcReason } from './erpc.ts';
@@ -88,9 +89,10 @@ export class Rpc {
   }
 
   #here({ mfa }: Target): Promise<Outcome> {
+    const args = [...copyArgs(mfa.args)];
     return new Promise((resolve) => {
       const rpc = async (self: Parameters<typeof invoke>[1]): Promise<void> => {
-        resolve(await invoke(this.#exports, self, mfa.module, mfa.function, mfa.args));
+        resolve(await invoke(this.#exports, self, mfa.module, mfa.function, args));
       };
       const process = this.#processes.start(rpc, []);
       this.#processes.whenEnded(process, (reason) => resolve({ kind: 'signal', reason }));
@@ -101,12 +103,10 @@ export class Rpc {
     const { node, mfa } = target;
     const processes = this.#processes;
     return new Promise((resolve, reject) => {
+      const ref = processes.makeRef();
       const rpc = async (): Promise<void> => {
-        const ref = processes.makeRef();
-        const call = new Mfa(ERPC, EXECUTE_CALL, [ref, mfa.module, mfa.function, mfa.args]);
         try {
-          const ties = { parent: process, link: false, monitor: true };
-          await this.#spawner.spawnOn(node, call, [], { signal, endsOnlyWait: true, ties });
+          await spawned;
           const down = (await process.receive((message) => message instanceof Down, { signal })) as Down;
           resolve(readErpcReason(ref, down.reason));
         } catch (error) {
@@ -114,6 +114,11 @@ export class Rpc {
         }
       };
       const process: Process = processes.start(rpc, []);
+      const call = new Mfa(ERPC, EXECUTE_CALL, [ref, mfa.module, mfa.function, mfa.args]);
+      const ties = { parent: process, link: false, monitor: true };
+      // The process runs later, when the caller may have changed the arguments.
+      const spawned = this.#spawner.spawnOn(node, call, [], { signal, endsOnlyWait: true, ties });
+      spawned.catch(reject);
       processes.whenEnded(process, (reason) => resolve({ kind: 'signal', reason }));
     });
   }

@@ -191,7 +191,8 @@ export const PROCESS_WARNINGS = {
   RECEIVE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],
   /**
    * A method has returned a value that cannot be sent to the node of its caller. The method has run, and the
-   * caller gets an error. Return plain data; the line says what could not be encoded.
+   * caller gets an error. Return plain data; the line says what could not be encoded. It may also say that
+   * the waiting replies exceed `limits.unsentBytes`.
    */
   REPLY_NOT_SERIALIZABLE: ['error', 'process', 'always'],
   /**
