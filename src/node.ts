@@ -135,7 +135,7 @@ export interface NodeSnapshot {
     readonly unsentBytes: number;
     /** How many bytes were sent. */
     readonly writtenBytes: number;
-    /** How many times bytes were given to the operating system. Many small messages need only one write. */
+    /** How many times bytes were given to the operating system. Many small messages share one write. */
     readonly writes: number;
     /** How many messages have arrived. */
     readonly received: number;

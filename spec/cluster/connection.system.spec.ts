@@ -459,7 +459,7 @@ describe('ticks', () => {
 });
 
 describe('batching', () => {
-  it('writes all messages of one turn of the event loop together, and they arrive in order', async () => {
+  it('needs few writes for the messages of one turn of the event loop, and they arrive in order', async () => {
     // The nodes are hidden, because visible nodes send each other messages of their own, which would also count.
     const [a, b] = await nodes.pair({ hidden: true });
     const { take } = collector(b, 'sink');
@@ -467,7 +467,8 @@ describe('batching', () => {
     const before = a.inspect().connections[0]!.writes;
     for (let i = 0; i < 1_000; i++) a.cast(at<{ n(i: number): void }>(b.name, 'sink'), 'n', i);
     const got = await take(1_000);
-    expect(a.inspect().connections[0]!.writes - before).toBe(1);
+    // After 32, 64, 128, 256 and 512 messages, and at the end of the turn.
+    expect(a.inspect().connections[0]!.writes - before).toBe(6);
     const cast = (i: number) => tuple(atom('$gen_cast'), tuple(atom('n'), i));
     expect(got).toEqual(Array.from({ length: 1_000 }, (_, i) => cast(i)));
   });

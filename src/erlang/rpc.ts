@@ -89,6 +89,7 @@ export class Rpc {
   }
 
   #here({ mfa }: Target): Promise<Outcome> {
+    // `copyArgs` returns the same array if that has no objects.
     const args = [...copyArgs(mfa.args)];
     return new Promise((resolve) => {
       const rpc = async (self: Parameters<typeof invoke>[1]): Promise<void> => {
@@ -118,6 +119,7 @@ export class Rpc {
       const ties = { parent: process, link: false, monitor: true };
       // The process runs later, when the caller may have changed the arguments.
       const spawned = this.#spawner.spawnOn(node, call, [], { signal, endsOnlyWait: true, ties });
+      // The process may end before it has run.
       spawned.catch(reject);
       processes.whenEnded(process, (reason) => resolve({ kind: 'signal', reason }));
     });
