@@ -1,6 +1,7 @@
 /**
- * The only place where the package generates code: for frequent lists of keys. Peers choose these keys, so a
- * key must pass `isPlainKey` before it enters a source text, and the sum of all source texts has a limit.
+ * The only place where the package generates code: for frequent lists of keys, and for each length of a short
+ * text. Peers choose these keys, so a key must pass `isPlainKey` before it enters a source text, and the sum
+ * of all source texts has a limit.
  */
 import { AtomMap } from '../atom-map.ts';
 

@@ -1,4 +1,5 @@
 import { isUtf8 } from 'node:buffer';
+import { compile } from './compile.ts';
 
 const { fromCharCode } = String;
 
@@ -67,18 +68,28 @@ function word(b: Buffer, start: number, length: number): string | undefined {
   return shortText(b, start, length);
 }
 
+/** Returns undefined unless the bytes are ASCII. */
+type AsciiReader = (b: Buffer, start: number) => string | undefined;
+/** By length. Null if it cannot be compiled. */
+const asciiReaders = CODES.map((): AsciiReader | null | undefined => undefined);
+
+/** A call with a fixed number of arguments takes half the time of `apply`. */
+function asciiReaderFor(length: number): AsciiReader | null {
+  const codes = CODES[length]!.map((_, i) => `c${i}`);
+  const source = `(b, p) => {
+    ${codes.map((code, i) => `const ${code} = b[p + ${i}];`).join('')}
+    if ((${[0, ...codes].join('|')}) < 128) return String.fromCharCode(${codes});
+  }`;
+  return compile<AsciiReader>(source) ?? null;
+}
+
 /**
  * Makes the string in one piece, because V8 would keep joined pieces as a tree, and copy them at their first
  * use. Leaves invalid bytes, and characters of four bytes, to the caller.
  */
 function shortText(b: Buffer, start: number, length: number): string | undefined {
-  const codes = CODES[length]!;
-  for (let i = 0; i < length; i++) {
-    const code = b[start + i]!;
-    if (code > 127) return shortUnicode(b, start, length);
-    codes[i] = code;
-  }
-  return fromCharCode.apply(undefined, codes);
+  if (asciiReaders[length] === undefined) asciiReaders[length] = asciiReaderFor(length);
+  return asciiReaders[length]?.(b, start) ?? shortUnicode(b, start, length);
 }
 
 function shortUnicode(b: Buffer, start: number, length: number): string | undefined {

@@ -97,8 +97,8 @@ export class PackedReader {
     if (first < head.FIX_MAP) return first;
     if (first >= head.NEGATIVE) return first - 0x100;
     if (first < head.NIL) {
-      if (first >= head.FIX_STR) return this.#text(first & 31);
-      return first >= head.FIX_ARRAY ? this.#list(first & 15, depth) : this.#record(first & 15, depth);
+      if (first >= head.FIX_STR) return this.text(first & 31);
+      return first >= head.FIX_ARRAY ? this.list(first & 15, depth) : this.#record(first & 15, depth);
     }
     switch (first) {
       case head.EXT_8:
@@ -116,7 +116,7 @@ export class PackedReader {
       case head.TRUE:
         return true;
       case head.FLOAT_64:
-        return this.#terms.floatAt(this.#skip(8));
+        return this.float();
       default:
         return this.#wide(first, depth);
     }
@@ -136,11 +136,11 @@ export class PackedReader {
       case head.INT_64:
         return this.#integer64(this.#u32() | 0);
       case head.STR_8:
-        return this.#text(this.#u8());
+        return this.text(this.#u8());
       case head.STR_16:
-        return this.#text(this.#u16());
+        return this.text(this.#u16());
       case head.STR_32:
-        return this.#text(this.#u32());
+        return this.text(this.#u32());
       case head.BIN_8:
         return this.#bytes(this.#u8());
       case head.BIN_16:
@@ -148,9 +148,9 @@ export class PackedReader {
       case head.BIN_32:
         return this.#bytes(this.#u32());
       case head.ARRAY_16:
-        return this.#list(this.#u16(), depth);
+        return this.list(this.#u16(), depth);
       case head.ARRAY_32:
-        return this.#list(this.#u32(), depth);
+        return this.list(this.#u32(), depth);
       case head.MAP_16:
         return this.#record(this.#u16(), depth);
       case head.MAP_32:
@@ -202,7 +202,11 @@ export class PackedReader {
     return Number.isSafeInteger(value) ? value : (BigInt(high) << 32n) | BigInt(low);
   }
 
-  #text(length: number): string {
+  float(): number {
+    return this.#terms.floatAt(this.#skip(8));
+  }
+
+  text(length: number): string {
     const start = this.#skip(length);
     this.#terms.guard?.reserveText(this.#buffer, start, length);
     const text = textOf(this.#buffer, start, length);
@@ -220,7 +224,7 @@ export class PackedReader {
     if (count > remain) this.#fail(`${count} values are announced, ${remain} bytes remain`);
   }
 
-  #list(count: number, depth: number): unknown[] {
+  list(count: number, depth: number): unknown[] {
     this.#enter(count, depth);
     const elements = this.#terms.guard?.arrayFor(count) ?? elementsFor(count);
     if (depth === this.#maxDepth) this.#terms.outermost ??= elements;
@@ -229,11 +233,23 @@ export class PackedReader {
       const start = this.position;
       elements[i++] = this.value(depth - 1);
       const readRow = this.position - start > MAX_ROW_BYTES ? undefined : rowReaders.find(elements[0], count);
-      for (; readRow !== undefined && i < count; i++)
+      for (; readRow !== undefined && i < count; i++) {
+        this.#terms.guard?.at(this.position);
         elements[i] = readRow(this, this.#buffer, depth - 1) ?? this.value(depth - 1);
+      }
     }
-    for (; i < count; i++) elements[i] = this.value(depth - 1);
+    for (; i < count; i++) elements[i] = this.#element(depth - 1);
     return elements;
+  }
+
+  /** Like `value`, but so short that V8 inlines it, which helps lists of short texts. */
+  #element(depth: number): unknown {
+    const p = this.position;
+    const first = p < this.end ? this.#buffer[p]! : 0;
+    if ((first & ~31) !== head.FIX_STR) return this.value(depth);
+    this.#terms.guard?.at(p);
+    this.position = p + 1;
+    return this.text(first & 31);
   }
 
   #record(count: number, depth: number): Fields {
@@ -272,10 +288,10 @@ export class PackedReader {
 
   #sequence(depth: number): unknown[] {
     const first = this.#u8();
-    if (first === head.ARRAY_16) return this.#list(this.#u16(), depth);
-    if (first === head.ARRAY_32) return this.#list(this.#u32(), depth);
+    if (first === head.ARRAY_16) return this.list(this.#u16(), depth);
+    if (first === head.ARRAY_32) return this.list(this.#u32(), depth);
     if ((first & 0xf0) !== head.FIX_ARRAY) this.#fail('expected a sequence inside an extension');
-    return this.#list(first & 15, depth);
+    return this.list(first & 15, depth);
   }
 
   #pairs(flat: unknown[]): unknown[] {

@@ -100,12 +100,17 @@ export const rowReaders = new Rows<RowReader>((keys) => {
     const tests = bytes.map((byte, at) => `||b[p+${at}]!==${byte}`);
     return `(p = r.position) + ${bytes.length + more} > r.end${tests.join('')}`;
   };
+  // V8 cannot inline `value`, which is long and recursive. So the most frequent formats bypass it.
   const field = (key: string, i: number): string =>
     `if (${differs(bytesOf(key))}) { from = ${i}; break known; }
-    r.position = p + ${1 + key.length}; v${i} = r.value(depth - 1);`;
+    first = (p += ${1 + key.length}) < r.end ? b[p] : 0; r.position = p + 1;
+    if ((first & ~31) === ${head.FIX_STR}) v${i} = r.text(first & 31);
+    else if (first === ${head.FLOAT_64}) v${i} = r.float();
+    else if ((first & ~15) === ${head.FIX_ARRAY}) v${i} = r.list(first & 15, depth - 1);
+    else { r.position = p; v${i} = r.value(depth - 1); }`;
   const values = keys.map((_, i) => `v${i}`).join();
   const source = `(begin) => (r, b, depth) => {
-    let p, from, ${values};
+    let p, first, from, ${values};
     if (depth <= 0 || ${differs(headOf(keys), 2 * keys.length)}) return undefined;
     r.position = p + ${headOf(keys).length};
     known: {
