@@ -250,7 +250,7 @@ describeBeam('the dashboard of a cluster with Erlang nodes', () => {
     await page.getByText('only one apple is left').waitFor();
 
     await page.getByRole('link', { name: 'Processes' }).click();
-    await page.getByRole('button', { name: 'till', exact: true }).click();
+    await page.getByRole('link', { name: 'till', exact: true }).click();
     const panel = page.getByRole('dialog', { name: 'till' });
     await panel.getByText('{secret,1}').waitFor();
     await panel.getByRole('button', { name: 'Follow its messages' }).click();

@@ -95,7 +95,7 @@ describe('the report of a simulation', needs('Chromium'), () => {
 
     // While the details of a process are open, the timeline can still be used.
     await page.getByRole('searchbox').fill('till');
-    await page.getByRole('button', { name: 'till', exact: true }).click();
+    await page.getByRole('link', { name: 'till', exact: true }).click();
     const till = page.getByRole('dialog', { name: 'till' });
     await till.getByText('money: 0').waitFor();
     await drag(page, (cutMs + healedMs) / 2, endMs - 1_000, endMs);

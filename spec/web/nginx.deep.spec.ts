@@ -1,5 +1,5 @@
 /** Chromium, a slow link, nginx with TLS and the configuration of the guide, and a server: in this order. */
-import { spawn } from 'node:child_process';
+
 import { once } from 'node:events';
 import { readFileSync, writeFileSync } from 'node:fs';
 import { type AddressInfo, connect, createServer } from 'node:net';
@@ -10,6 +10,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { launchBrowser } from '../support/browser.ts';
 import { Authority } from '../support/certificates.ts';
 import { needs } from '../support/needs.ts';
+import { startNginx } from '../support/nginx.ts';
 import { freePort } from '../support/ports.ts';
 import { kill, open, startServer, temporaryFolder } from '../support/served.ts';
 
@@ -42,36 +43,17 @@ async function startSlowLink(to: number) {
   return { port: (server.address() as AddressInfo).port, bytes };
 }
 
-async function startNginx(folder: string, to: number) {
-  const port = await freePort();
+function startProxy(folder: string, to: number) {
   const { cert, key } = new Authority().issue({ hosts: ['127.0.0.1'] });
   writeFileSync(join(folder, 'tls.pem'), cert + key);
-  const temporary = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'];
-  writeFileSync(
-    join(folder, 'nginx.conf'),
-    `daemon off;
-    pid nginx.pid;
-    # Without this, the old workers would keep their WebSockets after a reload.
-    worker_shutdown_timeout 100ms;
-    events {}
-    http {
-      access_log off;
-      ${temporary.map((kind) => `${kind}_temp_path ${kind};`).join('\n')}
-      server {
-        listen 127.0.0.1:${port} ssl;
-        ssl_certificate tls.pem;
-        ssl_certificate_key tls.pem;
-        location / { proxy_pass http://localhost:${to}; proxy_buffering off; }
-        ${/^```nginx\n(.*?)^```/ms.exec(GUIDE)![1]!.replace('8080', String(to))}
-      }
-    }`,
+  return startNginx(
+    folder,
+    (port) => `listen 127.0.0.1:${port} ssl;
+      ssl_certificate tls.pem;
+      ssl_certificate_key tls.pem;
+      location / { proxy_pass http://localhost:${to}; proxy_buffering off; }
+      ${/^```nginx\n(.*?)^```/ms.exec(GUIDE)![1]!.replace('8080', String(to))}`,
   );
-  const child = spawn('nginx', ['-p', folder, '-c', 'nginx.conf', '-e', 'error.log'], { stdio: 'inherit' });
-  const exited = once(child, 'exit');
-  // After SIGKILL, the workers would go on.
-  onTestFinished(async () => void (await Promise.all([child.kill('SIGTERM'), exited])));
-  await expect.poll(() => readFileSync(join(folder, 'nginx.pid'), 'utf8')).toContain(child.pid);
-  return { port, reload: () => child.kill('SIGHUP') };
 }
 
 /** The page has `album`, a client that `token` authenticates, and `follow()`, which fills `photos`. */
@@ -80,7 +62,7 @@ async function start() {
   const variables = { ERL_EPMD_PORT: String(await freePort()) };
   const startAgain = () => startServer(SERVER, [port], folder, variables);
   const server = await startAgain();
-  const nginx = await startNginx(folder, port);
+  const nginx = await startProxy(folder, port);
   const link = await startSlowLink(nginx.port);
   const browser = await launchBrowser();
   onTestFinished(() => browser.close());

@@ -118,7 +118,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
 
   async function openProcess(node: Node, name: string) {
     const opened = await openPage(browser, nodes, `${node.adminUrl}#processes`);
-    await opened.page.getByRole('button', { name, exact: true }).click();
+    await opened.page.getByRole('link', { name, exact: true }).click();
     return { ...opened, panel: opened.page.getByRole('dialog', { name }) };
   }
 
@@ -171,7 +171,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await host.call(Room('1'), 'name');
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!);
     await page.getByRole('searchbox').fill('room/4/2');
-    await page.getByRole('button', { name: 'room/4/2' }).click();
+    await page.getByRole('link', { name: 'room/4/2' }).click();
     const panel = page.getByRole('dialog', { name: 'room/4/2' });
     await panel.getByText('It is inactive.').waitFor();
     // Another process of the entity knows the methods.
@@ -222,7 +222,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
 
     for (const [label, name] of Object.entries({ Stop: 'alone', Kill: 'alone too' })) {
       node.spawn(Stock, [], { name });
-      await page.getByRole('button', { name, exact: true }).click();
+      await page.getByRole('link', { name, exact: true }).click();
       const panel = page.getByRole('dialog', { name, exact: true });
       await panel.getByRole('button', { name: label, exact: true }).click();
       await panel.getByRole('button', { name: `Yes, ${label.toLowerCase()}` }).click();

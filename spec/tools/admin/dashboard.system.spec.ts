@@ -537,7 +537,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await page.evaluate('scrollTo(0, 0)');
     await page.mouse.move(0, 0);
     await draw(page, '../docs/operations/dashboard.webp');
-    await page.getByRole('button', { name: 'Open the process' }).click();
+    await page.getByRole('link', { name: 'Open the process' }).click();
     const panel = page.getByRole('dialog', { name: 'printer' });
     await panel.getByText('print(1)').first().waitFor();
     await panel.getByRole('heading', { name: 'The message that it handles now' }).waitFor();
@@ -552,11 +552,11 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     const { page, errors } = await open(node.adminUrl!, 390);
     await page.getByRole('link', { name: 'Processes' }).click();
     await page.getByText('10,000 processes').waitFor();
-    await page.getByRole('button', { name: '9,990 more: stock' }).waitFor();
+    await page.getByRole('link', { name: '9,990 more: stock' }).waitFor();
     expect(await page.evaluate("document.querySelector('.scroll').scrollWidth")).toBeLessThan(390);
     await page.getByRole('searchbox').fill('stock-7777');
     await page.getByText('1 process', { exact: true }).waitFor();
-    await page.getByRole('button', { name: 'stock-7777' }).click();
+    await page.getByRole('link', { name: 'stock-7777' }).click();
     await page.getByRole('dialog', { name: 'stock-7777' }).getByText('apples: 7777').waitFor();
     const width = await page.evaluate('document.documentElement.scrollWidth');
     expect(width).toBe(390);
@@ -586,13 +586,13 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await node.groups.join('workers', pid);
     const { page, errors } = await open(await behindProxy(node));
     await page.getByRole('link', { name: 'Names' }).click();
-    await page.getByRole('button', { name: 'stock' }).waitFor();
+    await page.getByRole('link', { name: 'stock' }).waitFor();
     await page.getByRole('link', { name: 'Groups' }).click();
     await page.getByRole('cell', { name: 'workers' }).waitFor();
     await page.getByRole('link', { name: 'Entities' }).click();
     await page.getByText('1 key runs').waitFor();
     await page.reload();
-    await page.getByRole('list', { name: 'Keys' }).getByRole('button', { name: '42', exact: true }).waitFor();
+    await page.getByRole('list', { name: 'Keys' }).getByRole('link', { name: '42', exact: true }).waitFor();
     await page.getByText('No keys have moved lately.').waitFor();
     await page.getByText(`Keys are assigned to nodes by ${node.name}.`).waitFor();
     expect(errors).toEqual([]);
@@ -641,19 +641,19 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await page.keyboard.type('ada');
     const keys = page.getByRole('region', { name: 'Keys of entities' });
     await keys.getByText('1 inactive key').waitFor();
-    await keys.getByRole('listitem').getByRole('button', { name: 'cart/adam' }).waitFor();
+    await keys.getByRole('listitem').getByRole('link', { name: 'cart/adam' }).waitFor();
     // A key that runs is only in the list of processes.
     await page.getByRole('row', { name: 'cart/ada' }).waitFor();
-    expect(await page.getByRole('button', { name: 'cart/ada', exact: true }).count()).toBe(1);
+    expect(await page.getByRole('link', { name: 'cart/ada', exact: true }).count()).toBe(1);
     await keys.getByText('No process and no saved state: room/ada').waitFor();
-    await page.getByRole('button', { name: 'boss ada' }).waitFor();
+    await page.getByRole('link', { name: 'boss ada' }).waitFor();
     const group = page.getByRole('row', { name: 'workers' });
     await group.getByText('1 more').waitFor();
     await page.reload();
-    await group.getByRole('button', { name: 'stock of ada' }).click();
+    await group.getByRole('link', { name: 'stock of ada' }).click();
     await page.getByRole('dialog', { name: 'stock of ada' }).getByText('apples: 5').waitFor();
     await page.keyboard.press('Escape');
-    await keys.getByRole('button', { name: 'cart/adam' }).click();
+    await keys.getByRole('link', { name: 'cart/adam' }).click();
     const panel = page.getByRole('dialog', { name: 'cart/adam' });
     await panel.getByText('It is inactive. The next message starts its process on').waitFor();
     await node.call(Cart('adam'), 'save');
@@ -721,7 +721,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await row.getByText('1 failed').waitFor();
     expect(await page.evaluate('document.querySelector(".tabs").scrollWidth')).toBeLessThanOrEqual(390);
     expect(await paleTexts(page)).toEqual([]);
-    await row.getByRole('button', { name: 'stock' }).click();
+    await row.getByRole('link', { name: 'stock' }).click();
     await page.getByText('1 process', { exact: true }).waitFor();
     expect(errors).toEqual([]);
   });
@@ -742,7 +742,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
         '[...document.querySelectorAll(".scroll")].some((one) => one.scrollWidth > one.clientWidth)',
       ),
     ).toBe(false);
-    await Promise.all([page.waitForRequest(/room%2Fhot|key=hot/), first.getByRole('button').click()]);
+    await Promise.all([page.waitForRequest(/room%2Fhot|key=hot/), first.getByRole('link').click()]);
     expect(errors).toEqual([]);
   });
 
@@ -760,7 +760,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     // On a busy machine, the delay of the event loop is a problem too.
     expect(await problems.filter({ hasText: /printer|more like this/ }).count()).toBe(4);
     await problems.getByRole('button', { name: 'Show them' }).click();
-    await expect.poll(() => problems.getByRole('button', { name: 'Open the process' }).count()).toBe(6);
+    await expect.poll(() => problems.getByRole('link', { name: 'Open the process' }).count()).toBe(6);
     await page.getByRole('button', { name: 'Show fewer problems' }).click();
     await problems.getByText('3 more like this').waitFor();
     expect(errors).toEqual([]);
@@ -806,7 +806,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await page.getByText('No process and no saved state: room/4').waitFor();
     expect(await paleTexts(page)).toEqual([]);
     await page.getByRole('link', { name: 'Processes' }).click();
-    await page.getByRole('button', { name: 'printer', exact: true }).click();
+    await page.getByRole('link', { name: 'printer', exact: true }).click();
     await page.getByText('print(1)').first().waitFor();
     await page.getByRole('button', { name: 'Kill' }).click();
     await page.getByText('without any clean-up').waitFor();
@@ -839,7 +839,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     node.spawn(Shop);
     const { page, errors } = await open(node.adminUrl!);
     await page.getByRole('link', { name: 'Processes' }).click();
-    await page.getByRole('button', { name: 'stock', exact: true }).click();
+    await page.getByRole('link', { name: 'stock', exact: true }).click();
     const panel = page.getByRole('dialog', { name: 'stock' });
     const pidText = async () => panel.getByText(` on ${node.name}`).first().textContent();
     await panel.getByText('apples: 10').waitFor();

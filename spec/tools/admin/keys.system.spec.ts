@@ -207,7 +207,7 @@ it('the page says why an order has failed, and its address can be sent on', {
   await page.getByLabel('createdAt from').fill('2026-12-28');
   await page.keyboard.press('Enter');
   await page.getByText('from: 2026-12-28T00:00:00.000Z').waitFor();
-  await page.getByRole('table', { name: 'Keys of order' }).getByRole('button').click();
+  await page.getByRole('table', { name: 'Keys of order' }).getByRole('link').click();
   const panel = page.getByRole('dialog');
   await panel.getByText('cents: 900').waitFor();
   await page.reload();
@@ -217,7 +217,7 @@ it('the page says why an order has failed, and its address can be sent on', {
   await panel.getByText('21', { exact: true }).waitFor();
   expect(await page.evaluate('document.documentElement.scrollWidth')).toBeLessThanOrEqual(390);
   expect([await page.locator('img').count(), await paleTexts(page)]).toEqual([0, []]);
-  await panel.getByRole('button', { name: 'bank/<img' }).click();
+  await panel.getByRole('link', { name: 'bank/<img' }).click();
   await panel.getByText('Last error, at charge').waitFor();
   await panel.getByText('A child of').waitFor();
   await page.goto(`${node.adminUrl}#entities?key=order/next`);

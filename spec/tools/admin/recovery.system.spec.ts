@@ -29,7 +29,8 @@ const start = (storage: Storage = memory(), write = true): Promise<Node> =>
 async function visit(node: Node, view = '') {
   browser ??= await launchBrowser();
   const { page, errors } = await openPage(browser, nodes, `${node.adminUrl}${view}`);
-  const press = (name: string) => page.getByRole('button', { name, exact: true }).click();
+  const press = (name: string) =>
+    page.getByRole(name.includes('/') ? 'link' : 'button', { name, exact: true }).click();
   return { page, errors, press, panel: page.getByRole('dialog') };
 }
 
@@ -66,7 +67,7 @@ it(
     await rows.last().waitFor();
     expect(await rows.last().innerText()).toMatch(/order\/1042\s+1 d ago.*Declined\s+the card was declined/s);
     await checkLooks(page);
-    await rows.last().getByRole('button').click();
+    await rows.last().getByRole('link').click();
     for (const text of [/^Declined$/, /^at chargeCard/, 'item: "tea"'])
       await panel.getByText(text).first().waitFor();
     await press('Rerun');
@@ -191,7 +192,7 @@ it(
 
     expect(await page.getByLabel('Select till/here').count()).toBe(0);
     await page.getByRole('combobox', { name: 'Entity' }).selectOption('mail');
-    await page.getByRole('button', { name: 'till/1' }).waitFor({ state: 'detached' });
+    await page.getByRole('link', { name: 'till/1' }).waitFor({ state: 'detached' });
     await page.getByLabel('Select all on this page').check();
     await page.getByLabel('Select mail/e').uncheck();
     await press('Cancel 4 selected');

@@ -67,7 +67,7 @@ describe('the page', needs('Chromium'), () => {
     for (let key = 100; key < 205; key++) await states(storage).put(`room/${key}`, {});
     const node = await nodes.start({ admin: {}, entities: [Room], storage });
     const page = await open(node, 'entities');
-    const keys = page.getByRole('list', { name: 'Keys' }).getByRole('button');
+    const keys = page.getByRole('list', { name: 'Keys' }).getByRole('link');
     await page.getByRole('button', { name: 'More keys' }).click();
     await textOf(page).toContain('204');
     await node.client(Room('0a')).open();

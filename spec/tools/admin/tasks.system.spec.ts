@@ -145,8 +145,8 @@ it.each([
     onTestFinished(() => browser.close());
     const { node, look } = await stuckAtCommittedCall();
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1200);
-    await page.getByRole('button', { name: 'Show the tasks' }).click();
-    await page.getByRole('button', { name: 'order/a' }).click();
+    await page.getByRole('link', { name: 'Show the tasks' }).click();
+    await page.getByRole('link', { name: 'order/a' }).click();
     await page.getByRole('button', { name }).click();
     await page.getByRole('button', { name: /^Yes/ }).click();
     await expect.poll(look, SOON).toEqual(['done', count]);
@@ -199,11 +199,11 @@ it(
     );
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 390);
     await page.getByText('A task of order is stuck').waitFor();
-    await page.getByRole('button', { name: 'Show the tasks' }).click();
+    await page.getByRole('link', { name: 'Show the tasks' }).click();
     await page.getByRole('button', { name: 'Next' }).click();
-    await page.getByRole('button', { name: 'order/59' }).waitFor();
+    await page.getByRole('link', { name: 'order/59' }).waitFor();
     await page.getByRole('button', { name: 'Previous' }).click();
-    const stuck = page.getByRole('button', { name: 'order/<img src=x' });
+    const stuck = page.getByRole('link', { name: 'order/<img src=x' });
     await stuck.waitFor();
     expect(await page.content()).not.toContain('secret');
     await stuck.click();
@@ -237,7 +237,7 @@ it('the timeline shows only the beginning of long names', needs('Chromium'), asy
   await node.client(Job(long)).start();
   const { page } = await openPage(browser, nodes, node.adminUrl!, 1_280);
   await page.getByText('Tasks', { exact: true }).first().click();
-  await page.getByRole('button', { name: 'job/T' }).click();
+  await page.getByRole('link', { name: 'job/T' }).click();
   await page.getByRole('list', { name: 'Steps' }).getByText('until').waitFor();
   const words = (await page.getByRole('dialog').innerText()).match(/T{100,}/g)!;
   expect(words.map(({ length }) => length <= 1_000)).toEqual([true, true, true]);
@@ -291,8 +291,8 @@ it('the page and /metrics show a stuck alarm as a task, and the page retries it'
   expect((await metricsOf(node))('tasks')).toMatchObject({ 'mail stuck': 1 });
   const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 1200);
   await page.getByText('A task of mail is stuck').waitFor();
-  await page.getByRole('button', { name: 'Show the tasks' }).click();
-  await page.getByRole('button', { name: 'mail/7' }).click();
+  await page.getByRole('link', { name: 'Show the tasks' }).click();
+  await page.getByRole('link', { name: 'mail/7' }).click();
   await page.getByRole('button', { name: 'Skip the alarm' }).waitFor();
   expect(await page.getByRole('dialog').innerText()).not.toContain('0 steps');
   expect(rung).toEqual([]);
@@ -320,18 +320,18 @@ it('the page leads from a parent to its child, shows ended runs, and drops a sen
   const panel = page.getByRole('dialog');
   await page.getByText('2 tasks of till are stuck').waitFor();
   await node.client(Worker(HOSTILE)).start('next');
-  await page.getByRole('button', { name: 'Show the tasks' }).click();
+  await page.getByRole('link', { name: 'Show the tasks' }).click();
   await page.getByRole('cell', { name: 'waits for worker/<img' }).waitFor();
-  await page.getByRole('cell', { name: 'waits for worker/<img' }).getByRole('button').click();
+  await page.getByRole('cell', { name: 'waits for worker/<img' }).getByRole('link').click();
   await panel.getByText('waiting, 1 queued').waitFor();
-  await panel.getByRole('button', { name: 'till/1' }).click();
+  await panel.getByRole('link', { name: 'till/1' }).click();
   await panel.getByText('failed after').click();
   await panel.locator('details details').getByText('1 failed attempt').waitFor();
   expect(await paleTexts(page)).toEqual([]);
-  await panel.getByRole('button', { name: 'worker/<img' }).click();
+  await panel.getByRole('link', { name: 'worker/<img' }).click();
   await panel.getByRole('heading', { name: 'Task work', exact: true }).waitFor();
   await panel.getByRole('button', { name: 'Close', exact: true }).click();
-  await page.getByRole('button', { name: 'till/gone' }).click();
+  await page.getByRole('link', { name: 'till/gone' }).click();
   await panel.getByText('note0').first().waitFor();
   expect(await page.content()).not.toContain('secret');
   expect([await page.locator('img').count(), errors]).toEqual([0, []]);
@@ -372,7 +372,7 @@ it('a confirmation that comes after the end of its run leaves the next run alone
   const { page } = await openPage(browser, nodes, node.adminUrl!, 1_280);
   const panel = page.getByRole('dialog');
   await page.getByText('Tasks', { exact: true }).first().click();
-  await page.getByRole('button', { name: 'job/1' }).click();
+  await page.getByRole('link', { name: 'job/1' }).click();
   for (const name of ['Cancel the task', 'Force it to end']) {
     await panel.getByRole('button', { name }).click();
     await panel
@@ -425,7 +425,7 @@ it('the page shows the scopes around a step, and their timeouts', {
   const { page, errors } = await openPage(browser, nodes, node.adminUrl!);
   await page.getByText('Tasks', { exact: true }).first().click();
   await page.getByRole('row', { name: /rest in trip > book .*scope timeout in 12 h/ }).waitFor();
-  await page.getByRole('button', { name: 'trip/shielded' }).click();
+  await page.getByRole('link', { name: 'trip/shielded' }).click();
   const steps = page.getByRole('list', { name: 'Steps' });
   for (const text of ['in undo', 'open, shielded', 'open, timeout in 12 h'])
     await steps.getByText(text).waitFor();

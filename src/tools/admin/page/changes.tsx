@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { findRounding } from '../../inspect/rounded-numbers.ts';
 import type { CallAnswer, ProcessView } from '../dashboard/messages.ts';
 import { change } from './data.ts';
-import type { ProcessId } from './process.tsx';
+import type { ProcessId } from './key-link.tsx';
 import { Value } from './value.tsx';
 
 export interface Change {

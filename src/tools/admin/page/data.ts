@@ -13,11 +13,11 @@ import {
   type TracedMessage,
 } from '../dashboard/messages.ts';
 import type { Query, Source } from './source.ts';
+import { takeToken } from './token.ts';
 
 export type { Query };
 
-/** The server has put the token into the address of this page. */
-const TOKEN = new URLSearchParams(location.search).get('token') ?? '';
+const TOKEN = takeToken();
 
 let source: Source | undefined;
 

@@ -1,37 +1,32 @@
 /** The view with the tasks whose last run has failed, the latest first. */
-import { useState } from 'preact/hooks';
+
 import { addressText, durationText, whyNoBulkRerun } from '../../../entity/operations/task-text.ts';
 import type { FailureList } from '../dashboard/messages.ts';
+import { field, go } from './address.ts';
 import { Changes } from './changes.tsx';
 import { usePolled, useSettled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
-import { Pager } from './pager.tsx';
-import type { OpenProcess } from './process.tsx';
+import { Pager, usePages } from './pager.tsx';
 import { bulkChange, useSelection } from './selection.tsx';
 import { EntityChoice, ListProblems } from './tasks.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
+import { TimeField } from './time-field.tsx';
 
 const REST_OF_MINUTE_MS = 59_999;
 const WARNING =
   'Each run starts again with its input. A step whose outcome is unknown keeps its idempotency key. Runs that could have an effect twice are left out, and named afterwards.';
 
-export function Failures({ canWrite, open }: { readonly canWrite: boolean; readonly open: OpenProcess }) {
-  const [typed, setTyped] = useState({ entity: '', match: '', since: '', until: '' });
-  const [pages, turn] = useState<readonly string[]>(['']);
-  const set = (name: keyof typeof typed, value: string): void => {
-    setTyped({ ...typed, [name]: value });
-    turn(['']);
-  };
-  const msOf = (text: string, laterMs = 0): string => text && String(Date.parse(text) + laterMs);
-  const match = useSettled(typed.match);
+export function Failures({ canWrite }: { readonly canWrite: boolean }) {
+  const [pages, turn] = usePages();
+  const typed = field('match');
   const filter = {
-    entity: typed.entity,
-    match,
-    since: msOf(typed.since),
-    until: msOf(typed.until, REST_OF_MINUTE_MS),
+    entity: field('entity'),
+    match: useSettled(typed),
+    since: field('since'),
+    until: field('until'),
   };
   const { data, error, isOld } = usePolled<FailureList>('failures', { ...filter, after: pages.at(-1)! });
-  const isCurrent = !isOld && match === typed.match;
+  const isCurrent = !isOld && filter.match === typed;
   const tasks = (isCurrent && data?.tasks) || [];
   const selection = useSelection(canWrite ? tasks.filter((row) => !whyNoBulkRerun(row)) : []);
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
@@ -45,23 +40,20 @@ export function Failures({ canWrite, open }: { readonly canWrite: boolean; reado
       : bulkChange('rerun', `all (up to ${countText(data.rerunnable)})`, WARNING, { filter: shown }, filter);
   // The count of all lacks the runs of an entity that could not be listed.
   const canRerun = isCurrent && data.rerunnable > 0 && (runs.length > 0 || data.failed.length === 0);
-  const field = (name: keyof typeof typed, title: string, type: string) => (
-    <label class={type === 'search' ? 'grow' : ''}>
-      {title}
-      <input
-        type={type as 'search'}
-        value={typed[name]}
-        onInput={(event) => set(name, event.currentTarget.value)}
-      />
-    </label>
-  );
   return (
     <section class="card" aria-label="Failures">
       <div class="tools">
-        <EntityChoice entities={data.entities} entity={typed.entity} choose={(name) => set('entity', name)} />
-        {field('match', 'Key, task, code or error contains', 'search')}
-        {field('since', 'From', 'datetime-local')}
-        {field('until', 'Until', 'datetime-local')}
+        <EntityChoice entities={data.entities} />
+        <label class="grow">
+          Key, task, code or error contains
+          <input
+            type="search"
+            value={typed}
+            onInput={(event) => go({ match: event.currentTarget.value, page: '' }, 'type')}
+          />
+        </label>
+        <TimeField name="since" title="From" laterMs={0} />
+        <TimeField name="until" title="Until" laterMs={REST_OF_MINUTE_MS} />
         {canWrite && <Changes changes={canRerun ? [rerun] : []} refusal="No" />}
       </div>
       <ListProblems problem={error ?? data.problem} failed={data.failed} />
@@ -94,7 +86,7 @@ export function Failures({ canWrite, open }: { readonly canWrite: boolean; reado
                 <tr key={JSON.stringify([row.entity, row.key, row.task])}>
                   {canWrite && <td class="pick">{selection.one(row)}</td>}
                   <td>
-                    <KeyLink address={addressText(row)} task={row.task} open={open} />
+                    <KeyLink address={addressText(row)} task={row.task} />
                     <p class="narrow clipped">
                       {[clipped(row.task), row.code, row.error].filter(Boolean).join(': ')}
                     </p>

@@ -1,6 +1,6 @@
 import { SHOWN_MESSAGES } from '../dashboard/messages.ts';
 import { useMessages } from './data.ts';
-import type { ProcessId } from './process.tsx';
+import type { ProcessId } from './key-link.tsx';
 import { clockText, plural } from './text.ts';
 
 /** Matches a pid such as `#Pid<shop@10.0.0.5.12.0>`. The page shows it as `0.12.0 on shop@10.0.0.5`. */

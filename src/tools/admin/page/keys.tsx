@@ -1,20 +1,20 @@
 /** Lists the keys of an entity, by name or by one of its indexes. */
-import { useState } from 'preact/hooks';
+
+import { useEffect, useState } from 'preact/hooks';
 import type { IndexPage, IndexQuery, KeyList } from '../dashboard/messages.ts';
+import { field, fieldList, go, useField } from './address.ts';
 import { usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
-import { Pager } from './pager.tsx';
-import type { OpenProcess } from './process.tsx';
+import { Pager, usePages } from './pager.tsx';
 import { partsOf } from './text.ts';
 
 interface Props {
   readonly entity: string;
-  readonly open: OpenProcess;
 }
 
-export function Keys({ entity, open }: Props) {
+export function Keys({ entity }: Props) {
   const indexes = usePolled<readonly (readonly string[])[]>('indexes', { entity }).data ?? [];
-  const [chosen, choose] = useState('');
+  const [chosen, choose] = useField(`keys/${entity}`);
   const fields = indexes.find((one) => one.join(', ') === chosen);
   return (
     <>
@@ -34,18 +34,19 @@ export function Keys({ entity, open }: Props) {
         </div>
       )}
       {fields === undefined ? (
-        <ByName entity={entity} after="" open={open} />
+        <ByName entity={entity} after="" page={1} />
       ) : (
-        <ByIndex key={chosen} entity={entity} fields={fields} open={open} />
+        <ByIndex key={chosen} entity={entity} fields={fields} />
       )}
     </>
   );
 }
 
 /** Each page begins where the one before ends now, because keys come and go. */
-function ByName({ entity, after, open }: Props & { readonly after: string }) {
+function ByName({ entity, after, page }: Props & { readonly after: string; readonly page: number }) {
   const { data, error } = usePolled<KeyList>('keys', { entity, after });
-  const [showsNext, showNext] = useState(false);
+  const [pages, setPages] = useField(`keys/${entity}/pages`, 'replace');
+  const showsNext = page < Number(pages);
   const last = data?.hasMore ? data.keys.at(-1)?.key : undefined;
   return (
     <>
@@ -56,48 +57,58 @@ function ByName({ entity, after, open }: Props & { readonly after: string }) {
           {data?.problem !== undefined && <li class="bad">{data.problem}</li>}
           {data?.keys.map(({ key, node }) => (
             <li key={key}>
-              <KeyLink address={`${entity}/${key}`} text={key} open={open} />{' '}
+              <KeyLink address={`${entity}/${key}`} text={key} />{' '}
               <span class="soft">{node === undefined ? 'inactive' : partsOf(node)[0]}</span>
             </li>
           ))}
           {last !== undefined && !showsNext && (
             <li>
-              <button type="button" class="link" onClick={() => showNext(true)}>
+              <button type="button" class="link" onClick={() => setPages(String(page + 1))}>
                 More keys
               </button>
             </li>
           )}
         </ul>
       )}
-      {last !== undefined && showsNext && <ByName entity={entity} after={last} open={open} />}
+      {last !== undefined && showsNext && <ByName entity={entity} after={last} page={page + 1} />}
     </>
   );
 }
 
 type Filter = Omit<IndexQuery, 'fields' | 'after'>;
 
-function ByIndex({ entity, fields, open }: Props & { readonly fields: readonly string[] }) {
-  const [filter, setFilter] = useState<Filter>({ values: [], from: '', to: '', reverse: false });
-  const [pages, turn] = useState<readonly string[]>(['']);
+function ByIndex({ entity, fields }: Props & { readonly fields: readonly string[] }) {
+  const at = (name: string): string => `keys/${entity}/${name}`;
+  const filter: Filter = {
+    values: fieldList(at('is')),
+    from: field(at('from')),
+    to: field(at('to')),
+    reverse: field(at('reverse')) !== '',
+  };
+  const [pages, turn] = usePages(at('page'));
   const query: IndexQuery = { fields, ...filter, after: pages.at(-1)! };
   const { data, error, isOld } = usePolled<IndexPage>('indexed-keys', {
     entity,
     query: JSON.stringify(query),
   });
-  const apply = (next: Filter): void => {
-    setFilter(next);
-    turn(['']);
-  };
+  const apply = ({ values, from, to, reverse }: Filter): void =>
+    go({
+      [at('is')]: values,
+      [at('from')]: from,
+      [at('to')]: to,
+      [at('reverse')]: reverse ? 'yes' : '',
+      [at('page')]: '',
+    });
   return (
     <>
-      <FilterForm fields={fields} apply={apply} />
+      <FilterForm fields={fields} filter={filter} apply={apply} />
       {error !== undefined && <p class="error">{error}</p>}
       {data !== undefined && error === undefined && (
         <>
           <p class="note clipped" role="status">
             {data.rows.length === 0 ? 'No keys' : 'Keys'} for <code>{data.options}</code>
           </p>
-          {data.rows.length > 0 && <Rows {...{ entity, fields, open }} rows={data.rows} />}
+          {data.rows.length > 0 && <Rows {...{ entity, fields }} rows={data.rows} />}
           <Pager pages={pages} next={data.next} isOld={isOld} turn={turn} />
         </>
       )}
@@ -106,9 +117,14 @@ function ByIndex({ entity, fields, open }: Props & { readonly fields: readonly s
 }
 
 /** An index finds equal values of its first fields, and a range of the next. So each value unlocks a field. */
-function FilterForm(props: { readonly fields: readonly string[]; readonly apply: (filter: Filter) => void }) {
-  const { fields, apply } = props;
-  const [draft, setDraft] = useState<Filter>({ values: [], from: '', to: '', reverse: false });
+function FilterForm(props: {
+  readonly fields: readonly string[];
+  readonly filter: Filter;
+  readonly apply: (filter: Filter) => void;
+}) {
+  const { fields, filter, apply } = props;
+  const [draft, setDraft] = useState(filter);
+  useEffect(() => setDraft(filter), [JSON.stringify(filter)]);
   const { values } = draft;
   const sorted = fields[values.length];
   const setValue = (at: number, text: string): void => {
@@ -156,7 +172,7 @@ function FilterForm(props: { readonly fields: readonly string[]; readonly apply:
 }
 
 function Rows(props: Props & Pick<IndexPage, 'rows'> & Pick<IndexQuery, 'fields'>) {
-  const { entity, fields, rows, open } = props;
+  const { entity, fields, rows } = props;
   return (
     <div class="scroll">
       <table class="indexed" aria-label={`Keys of ${entity}`}>
@@ -173,7 +189,7 @@ function Rows(props: Props & Pick<IndexPage, 'rows'> & Pick<IndexQuery, 'fields'
           {rows.map(({ key, values, state }) => (
             <tr key={key}>
               <td>
-                <KeyLink address={`${entity}/${key}`} text={key} open={open} />
+                <KeyLink address={`${entity}/${key}`} text={key} />
               </td>
               {values.map((value, at) => (
                 <td key={fields[at]}>

@@ -4,7 +4,6 @@ import type { LimiterList, LimiterLoad } from '../dashboard/messages.ts';
 import { Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
-import type { OpenProcess } from './process.tsx';
 import { countText } from './text.ts';
 
 const addressOf = ({ name, key }: LimiterLoad): string => `${name}/${key}`;
@@ -29,7 +28,7 @@ export function Pause({ load }: { readonly load: LimiterLoad }) {
   return <Changes changes={[{ label: isPaused ? 'Resume' : 'Pause', warning, run }]} />;
 }
 
-export function Limiters({ canWrite, open }: { readonly canWrite: boolean; readonly open: OpenProcess }) {
+export function Limiters({ canWrite }: { readonly canWrite: boolean }) {
   const { data, error } = usePolled<LimiterList>('limiters');
   const { limiters = [], total = 0, failed = [] } = data ?? {};
   const problem = error ?? failed[0]?.error;
@@ -59,7 +58,7 @@ export function Limiters({ canWrite, open }: { readonly canWrite: boolean; reado
               {limiters.map((load) => (
                 <tr key={addressOf(load)}>
                   <td>
-                    <KeyLink address={addressOf(load)} open={open} />
+                    <KeyLink address={addressOf(load)} />
                   </td>
                   {limiterFacts(load).map(([title, text]) => (
                     <td key={title} class={text === 'paused' ? 'number warn' : 'number'}>

@@ -1,5 +1,5 @@
 /** The lists of names, groups and entities, and the search for saved keys. */
-import { useState } from 'preact/hooks';
+
 import type { EntityMove } from '../../../index.ts';
 import type {
   EntityList,
@@ -9,22 +9,21 @@ import type {
   FoundKeys as KeySearch,
   NameList,
 } from '../dashboard/messages.ts';
+import { useFlag } from './address.ts';
 import { isRecorded, usePolled } from './data.ts';
-import { KeyLink } from './key-link.tsx';
+import { KeyLink, ProcessLink } from './key-link.tsx';
 import { Keys } from './keys.tsx';
 import { NodeName } from './node-name.tsx';
-import type { OpenProcess } from './process.tsx';
 import { clockText, countText, partsOf, plural, sizeText, timeText } from './text.ts';
 
 interface ListProps {
   /** The text in the search field of the page. If it is empty, the list has everything. */
   readonly search: string;
-  readonly open: OpenProcess;
 }
 
 /** While a person searches, this list has only global names. The list of processes finds the others. */
-export function Names({ search, open }: ListProps) {
-  const [all, setAll] = useState(false);
+export function Names({ search }: ListProps) {
+  const [all, setAll] = useFlag('all');
   const isSearch = search !== '';
   const query = { search, all: String(all), global: String(isSearch) };
   const { data, error } = usePolled<NameList>('names', query);
@@ -61,13 +60,7 @@ export function Names({ search, open }: ListProps) {
               {data.names.map(({ name, scope, pid, node }) => (
                 <tr key={`${scope} ${name} ${node}`}>
                   <td>
-                    <button
-                      type="button"
-                      class="link"
-                      onClick={() => open({ node, pid: scope === 'local' ? name : pid })}
-                    >
-                      {name}
-                    </button>
+                    <ProcessLink to={{ node, pid: scope === 'local' ? name : pid }}>{name}</ProcessLink>
                   </td>
                   <td>{scope === 'global' ? 'all nodes' : 'its node'}</td>
                   <td class="wide">{pid}</td>
@@ -106,7 +99,7 @@ function Found({ error, total, what, isSearch, advice }: FoundProps) {
   );
 }
 
-export function Groups({ search, open }: ListProps) {
+export function Groups({ search }: ListProps) {
   const { data, error } = usePolled<GroupList>('groups', { search });
   if (search !== '' && error === undefined && !data?.total) return null;
   return (
@@ -139,9 +132,7 @@ export function Groups({ search, open }: ListProps) {
                     <ul class="members">
                       {members.map(({ title, pid, node }) => (
                         <li key={`${node} ${pid}`}>
-                          <button type="button" class="link" onClick={() => open({ node, pid })}>
-                            {title ?? pid}
-                          </button>{' '}
+                          <ProcessLink to={{ node, pid }}>{title ?? pid}</ProcessLink>{' '}
                           <span class="soft">
                             {title !== undefined && pid} {partsOf(node)[0]}
                           </span>
@@ -166,7 +157,7 @@ export function Groups({ search, open }: ListProps) {
  * Finds keys without a process by a part of the key. The list of processes has the others. Searching all
  * saved keys may take a while, so a second question finds a whole key at once.
  */
-export function FoundKeys({ search, open }: ListProps) {
+export function FoundKeys({ search }: ListProps) {
   const exact = usePolled<KeySearch>('exact-keys', { search });
   const all = usePolled<KeySearch>('found-keys', { search });
   const data = all.isOld ? undefined : all.data;
@@ -191,7 +182,7 @@ export function FoundKeys({ search, open }: ListProps) {
           <ul class="keys">
             {found.map((address) => (
               <li key={address}>
-                <KeyLink address={address} open={open} />
+                <KeyLink address={address} />
               </li>
             ))}
           </ul>
@@ -203,7 +194,7 @@ export function FoundKeys({ search, open }: ListProps) {
           {unused.map((address, index) => (
             <>
               {index > 0 && ', '}
-              <KeyLink address={address} open={open} />
+              <KeyLink address={address} />
             </>
           ))}
         </p>
@@ -214,7 +205,7 @@ export function FoundKeys({ search, open }: ListProps) {
 
 const addressOf = ({ entity, key }: FoundKey): string => `${entity}/${key}`;
 
-export function Entities({ open }: { readonly open: OpenProcess }) {
+export function Entities() {
   const { data, error } = usePolled<EntityList>('entities');
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
   const problem = error ?? data.problem;
@@ -229,7 +220,7 @@ export function Entities({ open }: { readonly open: OpenProcess }) {
     <>
       {problem !== undefined && <p class="card error">{problem}</p>}
       {data.entities.map((entity) => (
-        <Entity key={entity.name} entity={entity} open={open} />
+        <Entity key={entity.name} entity={entity} />
       ))}
       {data.memory && <Memory nodes={data.memory} />}
       <Moves moves={data.moves} />
@@ -343,7 +334,7 @@ function keysText({ runningKeys, someKeys }: EntityMove): string {
   return `${named.join(', ')}${more > 0 ? ` and ${countText(more)} more` : ''}`;
 }
 
-function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: OpenProcess }) {
+function Entity({ entity }: { readonly entity: EntityRow }) {
   const { name, isSingleton, hosts } = entity;
   const running = hosts.reduce((sum, { runningKeys }) => sum + runningKeys, 0);
   const owners = hosts.filter(({ shards }) => shards > 0);
@@ -358,16 +349,12 @@ function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: O
             `${plural(running, 'key')} ${running === 1 ? 'runs' : 'run'}`
           ) : host === undefined ? (
             <>
-              <KeyLink address={name} text="Does not run" open={open} />. The next message starts it.
+              <KeyLink address={name} text="Does not run" />. The next message starts it.
             </>
           ) : (
-            <button
-              type="button"
-              class="link"
-              onClick={() => open({ node: isRecorded() ? host.node : '', pid: name })}
-            >
+            <ProcessLink to={{ node: isRecorded() ? host.node : '', pid: name }}>
               Runs on {host.node}
-            </button>
+            </ProcessLink>
           )}
         </p>
       </header>
@@ -406,13 +393,13 @@ function Entity({ entity, open }: { readonly entity: EntityRow; readonly open: O
           </tbody>
         </table>
       </div>
-      <FailingAlarms entity={entity} open={open} />
-      {!isSingleton && <Keys entity={name} open={open} />}
+      <FailingAlarms entity={entity} />
+      {!isSingleton && <Keys entity={name} />}
     </section>
   );
 }
 
-function FailingAlarms({ entity, open }: { readonly entity: EntityRow; readonly open: OpenProcess }) {
+function FailingAlarms({ entity }: { readonly entity: EntityRow }) {
   const { name: entityName, hosts } = entity;
   const count = hosts.reduce((sum, { keysWithFailingAlarms = 0 }) => sum + keysWithFailingAlarms, 0);
   if (count === 0) return null;
@@ -436,7 +423,6 @@ function FailingAlarms({ entity, open }: { readonly entity: EntityRow; readonly 
                   <KeyLink
                     address={key === '' ? entityName : `${entityName}/${key}`}
                     text={key || entityName}
-                    open={open}
                   />
                 </td>
                 <td>{name}</td>

@@ -4,17 +4,19 @@
  */
 
 import { render } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useEffect } from 'preact/hooks';
 import type { RecordedRun } from '../dashboard/recorded-run.ts';
+import { useField, useView } from './address.ts';
 import { answerFrom, useLive, useSettled } from './data.ts';
 import { Failures } from './failures.tsx';
+import { openPanel } from './key-link.tsx';
 import { Entities, FoundKeys, Groups, Names } from './lists.tsx';
 import { Methods } from './methods.tsx';
 import { Overview } from './overview.tsx';
 import { showPlainTexts } from './plain-texts.ts';
 import { Player } from './player.tsx';
 import { Pools } from './pools.tsx';
-import { type OpenProcess, type ProcessId, ProcessPanel } from './process.tsx';
+import { ProcessPanel } from './process.tsx';
 import { Processes } from './processes.tsx';
 import { Run } from './run.ts';
 import { Failure } from './run-failure.tsx';
@@ -30,28 +32,6 @@ type View = (typeof VIEWS)[number];
 /** These views also show what the search has found. */
 const LISTS: readonly View[] = ['Processes', 'Names', 'Groups'];
 
-interface Address {
-  readonly view: View;
-  readonly search: string;
-  /** What the panel shows. */
-  readonly process: ProcessId | undefined;
-}
-
-/**
- * The address keeps the view, the search and an open key, so that a person can reload the page or send the
- * address to a colleague: `#groups?search=workers`, `#entities?key=order/42`.
- */
-function readAddress(): Address {
-  const [name, ...rest] = location.hash.slice(1).split('?');
-  const query = new URLSearchParams(rest.join('?'));
-  const key = query.get('key');
-  return {
-    view: VIEWS.find((view) => view.toLowerCase() === name) ?? 'Overview',
-    search: query.get('search') ?? '',
-    process: key ? { node: '', pid: key } : undefined,
-  };
-}
-
 /** The file of a recorded simulation contains its data. Then the page needs no server. */
 function recordedRun(): Run | undefined {
   const data = document.getElementById('run')?.textContent;
@@ -66,21 +46,12 @@ const useSnapshot = run === undefined ? useLive : () => useRun(run);
 
 function App() {
   const live = useSnapshot();
-  const [{ view, search: text, process }, setAddress] = useState(readAddress);
+  const viewName = useView();
+  const view = VIEWS.find((name) => name.toLowerCase() === viewName) ?? 'Overview';
+  const [text, find] = useField('search', 'type');
+  const process = openPanel();
   const settled = useSettled(text.trim());
   const search = text === '' ? '' : settled;
-  const find = (text: string): void => setAddress((old) => ({ ...old, search: text }));
-  const open: OpenProcess = (process) => setAddress((old) => ({ ...old, process }));
-  const key = process?.node === '' ? process.pid : '';
-  useEffect(() => {
-    const follow = (): void => setAddress(readAddress());
-    addEventListener('hashchange', follow);
-    return () => removeEventListener('hashchange', follow);
-  }, []);
-  useEffect(() => {
-    const query = String(new URLSearchParams({ ...(search && { search }), ...(key && { key }) }));
-    history.replaceState(null, '', `#${view.toLowerCase()}${query && `?${query}`}`);
-  }, [view, search, key]);
   /** While a person searches, the page shows all lists instead of one view. */
   const shows = (name: View): boolean => (search === '' ? name === view : LISTS.includes(name));
   const { snapshot, isConnected, canWrite } = live;
@@ -88,6 +59,7 @@ function App() {
   useEffect(() => {
     document.title = `${problems > 0 ? `(${problems}) ` : ''}${search === '' ? view : `Search: ${search}`} · Beamish`;
   }, [problems, view, search]);
+  if (live.isRefused && snapshot === undefined) return <NoToken />;
   return (
     <>
       <header class="head">
@@ -140,30 +112,36 @@ function App() {
             </p>
           </section>
         )}
-        {shows('Overview') &&
-          (run === undefined ? <Overview live={live} open={open} /> : <RunOverview run={run} open={open} />)}
-        {search !== '' && <FoundKeys search={search} open={open} />}
-        {shows('Groups') && <Groups search={search} open={open} />}
-        {shows('Names') && <Names search={search} open={open} />}
+        {shows('Overview') && (run === undefined ? <Overview live={live} /> : <RunOverview run={run} />)}
+        {search !== '' && <FoundKeys search={search} />}
+        {shows('Groups') && <Groups search={search} />}
+        {shows('Names') && <Names search={search} />}
         {shows('Processes') && (
-          <Processes
-            nodes={snapshot?.nodes.map(({ name }) => name) ?? []}
-            search={search}
-            find={find}
-            open={open}
-          />
+          <Processes nodes={snapshot?.nodes.map(({ name }) => name) ?? []} search={search} />
         )}
-        {shows('Entities') && <Entities open={open} />}
-        {shows('Tasks') && <Tasks counts={snapshot?.tasks ?? []} canWrite={canWrite} open={open} />}
-        {shows('Failures') && <Failures canWrite={canWrite} open={open} />}
+        {shows('Entities') && <Entities />}
+        {shows('Tasks') && <Tasks counts={snapshot?.tasks ?? []} canWrite={canWrite} />}
+        {shows('Failures') && <Failures canWrite={canWrite} />}
         {shows('Pools') && <Pools snapshot={snapshot} />}
-        {shows('Calls') && <Methods find={find} open={open} />}
+        {shows('Calls') && <Methods />}
       </main>
       {run !== undefined && <Player run={run} />}
-      {process !== undefined && <ProcessPanel id={process} open={open} canWrite={canWrite} />}
+      {process !== undefined && <ProcessPanel id={process} canWrite={canWrite} />}
     </>
   );
 }
+
+const NoToken = () => (
+  <main>
+    <section class="card lost" role="alert">
+      <h2>This page needs a token</h2>
+      <p>
+        Open the address in node.adminUrl, or the one that beamish dashboard prints, and then this link again.
+        The token changes with each start.
+      </p>
+    </section>
+  </main>
+);
 
 showPlainTexts();
 render(<App />, document.body);

@@ -1,17 +1,19 @@
 /** The first view of the dashboard: what is wrong now, the nodes, and the longest mailboxes. */
+
 import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import { isUnnamed } from '../../../node-name.ts';
 import type { ClusterEvent, NodeState, Problem, Sample, Snapshot } from '../dashboard/messages.ts';
+import { useField, useFlag } from './address.ts';
 import { Changes } from './changes.tsx';
 import { Chart, COUNTS, latestAt, pointAt, type Scale, TIMES, TRAFFIC, usePointed } from './chart.tsx';
 import { ColumnHeads } from './column-heads.tsx';
 import { change, type Live, type Question } from './data.ts';
 import { Graph, isKnown, NAMED_NODES, SHOWN_LINKS } from './graph.tsx';
+import { ProcessLink } from './key-link.tsx';
 import { type Ask, Missing } from './missing.tsx';
 import { NodeHistory } from './node-history.tsx';
 import { NodeName } from './node-name.tsx';
-import type { OpenProcess } from './process.tsx';
 import {
   clockText,
   countText,
@@ -26,9 +28,10 @@ import {
 } from './text.ts';
 import { Tile } from './tile.tsx';
 
-export function Overview({ live, open }: { readonly live: Live; readonly open: OpenProcess }) {
+export function Overview({ live }: { readonly live: Live }) {
   const { snapshot, history, isConnected, canWrite, server } = live;
-  const [chosen, choose] = useState<string | undefined>();
+  const [node, choose] = useField('node');
+  const chosen = node || undefined;
   const [asked, ask] = useState<Question | undefined>();
   if (snapshot === undefined) return <p class="card empty">Asking the nodes…</p>;
   const { nodes, absent, problems } = snapshot;
@@ -46,7 +49,7 @@ export function Overview({ live, open }: { readonly live: Live; readonly open: O
   };
   return (
     <>
-      {(isConnected || problems.length > 0) && <Problems snapshot={snapshot} open={open} ask={ask} />}
+      {(isConnected || problems.length > 0) && <Problems snapshot={snapshot} ask={ask} />}
       <div class="tiles">
         <Tile
           title="Delay of the slowest node"
@@ -98,7 +101,7 @@ export function Overview({ live, open }: { readonly live: Live; readonly open: O
           )}
         </section>
         <div class="side">
-          <Mailboxes snapshot={snapshot} open={open} />
+          <Mailboxes snapshot={snapshot} />
           <section class="card">
             <header>
               <h2>What happened</h2>
@@ -136,7 +139,7 @@ export function Overview({ live, open }: { readonly live: Live; readonly open: O
   );
 }
 
-export function Mailboxes({ snapshot, open }: { readonly snapshot: Snapshot; readonly open: OpenProcess }) {
+export function Mailboxes({ snapshot }: { readonly snapshot: Snapshot }) {
   const { mailboxes, nodes } = snapshot;
   return (
     <section class="card">
@@ -149,9 +152,9 @@ export function Mailboxes({ snapshot, open }: { readonly snapshot: Snapshot; rea
         <ul class="waiting">
           {mailboxes.map(({ node, pid, name, actor, mailbox }) => (
             <li key={`${node} ${pid}`}>
-              <button type="button" class="link" onClick={() => open({ node, pid: name ?? pid })}>
+              <ProcessLink to={{ node, pid: name ?? pid }}>
                 {name ?? actor} on {shortName(node, nodes)}
-              </button>
+              </ProcessLink>
               <span class={snapshot.problems.some(({ process }) => process?.pid === pid) ? 'bad' : ''}>
                 {countText(mailbox)}
               </span>
@@ -184,7 +187,6 @@ function EventText({ event, node }: { readonly event: ClusterEvent; readonly nod
 
 interface ProblemsProps {
   readonly snapshot: Snapshot;
-  readonly open: OpenProcess;
   /** Starts the checks of a missing node. */
   readonly ask?: Ask;
   readonly title?: string;
@@ -192,9 +194,9 @@ interface ProblemsProps {
   readonly fine?: string;
 }
 
-export function Problems({ snapshot, open, ask, title = 'What is wrong now', fine }: ProblemsProps) {
+export function Problems({ snapshot, ask, title = 'What is wrong now', fine }: ProblemsProps) {
   const { problems, nodes } = snapshot;
-  const [isWhole, setWhole] = useState(false);
+  const [isWhole, setWhole] = useFlag('all-problems');
   const isLong = problems.some(({ more }) => more);
   const shown = problems.flatMap((problem): readonly Problem[] =>
     isWhole && problem.more ? problem.more : [problem],
@@ -223,14 +225,14 @@ export function Problems({ snapshot, open, ask, title = 'What is wrong now', fin
               <p class="soft">{problem.text}</p>
             </div>
             {problem.process && (
-              <button type="button" class="button" onClick={() => open(problem.process)}>
+              <ProcessLink class="button" to={problem.process}>
                 Open the process
-              </button>
+              </ProcessLink>
             )}
             {problem.key !== undefined && (
-              <button type="button" class="button" onClick={() => open({ node: '', pid: problem.key! })}>
+              <ProcessLink class="button" to={{ node: '', pid: problem.key }}>
                 Open the key
-              </button>
+              </ProcessLink>
             )}
             {ask !== undefined && problem.missing !== undefined && (
               <button type="button" class="button" onClick={() => ask({ text: problem.missing! })}>
@@ -238,9 +240,9 @@ export function Problems({ snapshot, open, ask, title = 'What is wrong now', fin
               </button>
             )}
             {problem.isOfTasks && (
-              <button type="button" class="button" onClick={() => location.assign('#tasks')}>
+              <a class="button" href="#tasks">
                 Show the tasks
-              </button>
+              </a>
             )}
             {problem.more !== undefined && (
               <button type="button" class="button" onClick={() => setWhole(true)}>
@@ -304,9 +306,10 @@ interface NodesProps {
 
 function Nodes({ snapshot, samples, chosen, choose, canWrite, ask }: NodesProps) {
   const { nodes, absent, left = [] } = snapshot;
+  const [sort, setSort] = useField('sort-nodes');
   /** Undefined: by name. */
-  const [order, setOrder] = useState<Column | undefined>();
-  const [isWhole, setWhole] = useState(false);
+  const order = COLUMNS.find(({ title }) => title === sort);
+  const [isWhole, setWhole] = useFlag('all-nodes');
   const isLong = nodes.length > SHOWN_NODES;
   // All charts have the same scale, so that a person can compare them.
   const scale = { ...TIMES, atLeast: Math.max(TIMES.atLeast, ...samples.map(({ slowestMs }) => slowestMs)) };
@@ -333,13 +336,13 @@ function Nodes({ snapshot, samples, chosen, choose, canWrite, ask }: NodesProps)
           <thead>
             <tr>
               <th aria-sort={order === undefined ? 'ascending' : undefined}>
-                <button type="button" onClick={() => setOrder(undefined)}>
+                <button type="button" onClick={() => setSort('')}>
                   Node
                 </button>
               </th>
               <th class="wider">Runs</th>
               <th class="wider">Delay in ten minutes</th>
-              <ColumnHeads columns={COLUMNS} order={order} setOrder={setOrder} />
+              <ColumnHeads columns={COLUMNS} order={order} setSort={setSort} />
             </tr>
           </thead>
           <tbody>

@@ -1,4 +1,9 @@
+import { fieldList, go } from './address.ts';
 import { countText } from './text.ts';
+
+/** Returns where each page so far begins, and a function that turns the page. */
+export const usePages = (name = 'page') =>
+  [['', ...fieldList(name)], (pages: readonly string[]): void => go({ [name]: pages })] as const;
 
 interface Props {
   /** Where each page so far begins. The last one is shown. */

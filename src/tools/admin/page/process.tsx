@@ -1,9 +1,12 @@
 /** The panel with the details of one process, or of one key with or without a process. */
+
 import { useState } from 'preact/hooks';
 import type { ProcessView, RestartAnswer } from '../dashboard/messages.ts';
+import { go } from './address.ts';
 import { Call, type Change, Changes } from './changes.tsx';
 import { change, isRecorded, usePolled } from './data.ts';
 import { Followed } from './followed.tsx';
+import { type ProcessId, ProcessLink, panelFields } from './key-link.tsx';
 import { limiterFacts, Pause } from './limiters.tsx';
 import { Panel } from './panel.tsx';
 import { States } from './states.tsx';
@@ -12,27 +15,12 @@ import { TasksOfKey } from './task.tsx';
 import { countText, LONG_MAILBOX, plural, sizeText } from './text.ts';
 import { Value } from './value.tsx';
 
-export interface ProcessId {
-  /** Empty if `pid` is the address of an entity's key, whose process may run on any node, or on none. */
-  readonly node: string;
-  /**
-   * The pid, a name, or an entity and its key: `room/42`. With a name, the page also follows the process that
-   * replaces it.
-   */
-  readonly pid: string;
-  /** Of a key: the task to show first. */
-  readonly task?: string | undefined;
-}
-
-export type OpenProcess = (process: ProcessId | undefined) => void;
-
 interface PanelProps {
   readonly id: ProcessId;
-  readonly open: OpenProcess;
   readonly canWrite: boolean;
 }
 
-export function ProcessPanel({ id, open, canWrite }: PanelProps) {
+export function ProcessPanel({ id, canWrite }: PanelProps) {
   const { data, error, isOld } = usePolled<ProcessView>('process', { node: id.node, pid: id.pid });
   const process = isOld ? undefined : data;
   const place = [process?.pid ?? id.pid, process?.node ?? id.node];
@@ -44,10 +32,10 @@ export function ProcessPanel({ id, open, canWrite }: PanelProps) {
         process?.asleep === undefined ? place.filter((part) => part !== '').join(' on ') : 'no process'
       }
       error={error}
-      closed={() => open(undefined)}
+      closed={() => go({ key: '' })}
     >
       {process !== undefined && (
-        <Details key={`${id.node} ${id.pid}`} id={id} process={process} open={open} canWrite={canWrite} />
+        <Details key={`${id.node} ${id.pid}`} id={id} process={process} canWrite={canWrite} />
       )}
     </Panel>
   );
@@ -59,7 +47,7 @@ interface DetailsProps extends PanelProps {
   readonly process: ProcessView;
 }
 
-function Details({ id, process, open, canWrite }: DetailsProps) {
+function Details({ id, process, canWrite }: DetailsProps) {
   const { mailbox, messages, state, machine, parent, node, pid, isOfProgram, handling, restarts } = process;
   const { asleep, limiter } = process;
   const address = id.node === '' ? id.pid : process.isKey ? process.actor : undefined;
@@ -93,7 +81,7 @@ function Details({ id, process, open, canWrite }: DetailsProps) {
         <p>{asleep}</p>
       )}
       {canChange && limiter && <Pause load={limiter} />}
-      {canChange && asleep === undefined && <Changes changes={changesOf(process, open)} />}
+      {canChange && asleep === undefined && <Changes changes={changesOf(process)} />}
       {handling !== undefined && (
         <section>
           <h3>{restarts === undefined ? 'The function that it runs' : 'The message that it handles now'}</h3>
@@ -125,8 +113,8 @@ function Details({ id, process, open, canWrite }: DetailsProps) {
         </section>
       )}
       {address !== undefined && !isRecorded() && (
-        <StoredKey address={address} showsState={shown === undefined} open={open}>
-          <TasksOfKey address={address} chosen={id.task} open={open} canWrite={canWrite} />
+        <StoredKey address={address} showsState={shown === undefined}>
+          <TasksOfKey address={address} chosen={id.task} canWrite={canWrite} />
         </StoredKey>
       )}
       {canChange && (
@@ -153,20 +141,15 @@ function Details({ id, process, open, canWrite }: DetailsProps) {
           )}
         </section>
       )}
-      <Others title="Parent" others={parentText === undefined ? [] : [parentText]} node={node} open={open} />
-      <Others
-        title="Links"
-        others={process.links.filter((link) => link !== parentText)}
-        node={node}
-        open={open}
-      />
-      <Others title="Monitors" others={process.monitors} node={node} open={open} />
-      <Others title="Monitored by" others={process.monitoredBy} node={node} open={open} />
+      <Others title="Parent" others={parentText === undefined ? [] : [parentText]} node={node} />
+      <Others title="Links" others={process.links.filter((link) => link !== parentText)} node={node} />
+      <Others title="Monitors" others={process.monitors} node={node} />
+      <Others title="Monitored by" others={process.monitoredBy} node={node} />
     </div>
   );
 }
 
-function changesOf({ node, pid, name }: ProcessView, open: OpenProcess): readonly Change[] {
+function changesOf({ node, pid, name }: ProcessView): readonly Change[] {
   const end = async (kill: boolean): Promise<string> => {
     await change('end', { node, pid, kill });
     return 'The process has ended.';
@@ -178,7 +161,7 @@ function changesOf({ node, pid, name }: ProcessView, open: OpenProcess): readonl
         'The supervisor of this process stops it, and starts a new one. What the process has only in memory is lost. Without a supervisor, nothing happens.',
       run: async () => {
         const { pid: next } = await change<RestartAnswer>('restart', { node, pid });
-        open({ node, pid: name ?? next });
+        go(panelFields({ node, pid: name ?? next }), 'replace');
         return 'The process has restarted.';
       },
     },
@@ -202,9 +185,8 @@ function Others(props: {
   readonly title: string;
   readonly others: readonly string[];
   readonly node: string;
-  readonly open: OpenProcess;
 }) {
-  const { title, others, node, open } = props;
+  const { title, others, node } = props;
   if (others.length === 0) return null;
   return (
     <section>
@@ -217,9 +199,7 @@ function Others(props: {
               {pid === undefined ? (
                 text
               ) : (
-                <button type="button" class="link" onClick={() => open({ node: elsewhere ?? node, pid })}>
-                  {text}
-                </button>
+                <ProcessLink to={{ node: elsewhere ?? node, pid }}>{text}</ProcessLink>
               )}
             </li>
           );

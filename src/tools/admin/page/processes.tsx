@@ -1,8 +1,8 @@
-import { useState } from 'preact/hooks';
 import type { ProcessLine, ProcessList } from '../dashboard/messages.ts';
+import { hrefWith, useField, useFlag } from './address.ts';
 import { usePolled } from './data.ts';
+import { ProcessLink } from './key-link.tsx';
 import { NodeName } from './node-name.tsx';
-import type { OpenProcess } from './process.tsx';
 import { countText, LONG_MAILBOX, plural, sizeText } from './text.ts';
 
 const ORDERS = {
@@ -15,15 +15,12 @@ const ORDERS = {
 interface Props {
   readonly nodes: readonly string[];
   readonly search: string;
-  /** Searches for another text. */
-  readonly find: (text: string) => void;
-  readonly open: OpenProcess;
 }
 
-export function Processes({ nodes, search, find, open }: Props) {
-  const [node, setNode] = useState('');
-  const [sort, setSort] = useState('');
-  const [all, setAll] = useState(false);
+export function Processes({ nodes, search }: Props) {
+  const [node, setNode] = useField('on');
+  const [sort, setSort] = useField('sort');
+  const [all, setAll] = useFlag('all');
   const query = { search, node, sort, all: String(all) };
   const { data, error } = usePolled<ProcessList>('processes', query);
   return (
@@ -33,7 +30,8 @@ export function Processes({ nodes, search, find, open }: Props) {
           Node
           <select value={node} onChange={(event) => setNode(event.currentTarget.value)}>
             <option value="">All nodes</option>
-            {nodes.map((name) => (
+            {/* The URL may name a node that has left. */}
+            {[...new Set([...nodes, node])].filter(Boolean).map((name) => (
               <option key={name}>{name}</option>
             ))}
           </select>
@@ -68,9 +66,7 @@ export function Processes({ nodes, search, find, open }: Props) {
                 ? 'No process of your app runs. Start one with node.spawn().'
                 : 'No process matches.'}
           </p>
-          {data.lines.length > 0 && (
-            <Table lines={data.lines} open={open} find={find} sort={sort} setSort={setSort} />
-          )}
+          {data.lines.length > 0 && <Table lines={data.lines} sort={sort} setSort={setSort} />}
         </>
       )}
     </section>
@@ -79,11 +75,6 @@ export function Processes({ nodes, search, find, open }: Props) {
 
 interface TableProps {
   readonly lines: readonly ProcessLine[];
-  readonly open: OpenProcess;
-  readonly find: (text: string) => void;
-}
-
-interface SortProps {
   readonly sort: string;
   readonly setSort: (sort: string) => void;
 }
@@ -96,7 +87,7 @@ const COLUMNS = [
   { title: 'Restarts', order: 'restarts', width: 'number' },
 ] as const;
 
-function Table({ lines, open, find, sort, setSort }: TableProps & SortProps) {
+function Table({ lines, sort, setSort }: TableProps) {
   return (
     <div class="scroll">
       <table>
@@ -123,8 +114,6 @@ function Table({ lines, open, find, sort, setSort }: TableProps & SortProps) {
               key={'more' in line ? `more ${index}` : `${line.process.node} ${line.process.pid}`}
               line={line}
               isParent={(lines[index + 1]?.depth ?? 0) > line.depth}
-              open={open}
-              find={find}
             />
           ))}
         </tbody>
@@ -133,21 +122,21 @@ function Table({ lines, open, find, sort, setSort }: TableProps & SortProps) {
   );
 }
 
-interface LineProps extends Omit<TableProps, 'lines'> {
+interface LineProps {
   readonly line: ProcessLine;
   readonly isParent: boolean;
 }
 
-function Line({ line, isParent, open, find }: LineProps) {
+function Line({ line, isParent }: LineProps) {
   const indent = { paddingLeft: `${line.depth * 1.25}rem` };
   if ('more' in line)
     return (
       <tr>
         <td>
           <span class="name" style={indent}>
-            <button type="button" class="link light" onClick={() => find(line.actor)}>
+            <a class="link light" href={hrefWith({ search: line.actor })}>
               {countText(line.more)} more: {line.actor}
-            </button>
+            </a>
           </span>
         </td>
         <td colSpan={5} />
@@ -158,13 +147,9 @@ function Line({ line, isParent, open, find }: LineProps) {
     <tr>
       <td>
         <span class="name" style={indent}>
-          <button
-            type="button"
-            class={isParent ? 'link' : 'link light'}
-            onClick={() => open({ node, pid: name ?? pid })}
-          >
+          <ProcessLink class={isParent ? 'link' : 'link light'} to={{ node, pid: name ?? pid }}>
             {name ?? actor}
-          </button>
+          </ProcessLink>
           {name !== undefined && name !== actor && <span class="soft">{actor}</span>}
         </span>
         <span class="narrow" style={indent}>

@@ -1,11 +1,12 @@
 /** The overview of a recorded simulation. The other views are those of the live dashboard. */
+
 import { useEffect, useRef, useState } from 'preact/hooks';
+import { useField } from './address.ts';
 import { COUNTS, latestAt, type Point } from './chart.tsx';
 import type { Live } from './data.ts';
 import { Graph } from './graph.tsx';
 import { NodeName } from './node-name.tsx';
 import { Mailboxes, Problems } from './overview.tsx';
-import type { OpenProcess } from './process.tsx';
 import { eventText, levelOf, type Run, type ShownNode } from './run.ts';
 import { countText, momentText, plural, shortName } from './text.ts';
 import { Tile } from './tile.tsx';
@@ -50,8 +51,9 @@ export function RunHeader({ run }: { readonly run: Run }) {
   );
 }
 
-export function RunOverview({ run, open }: { readonly run: Run; readonly open: OpenProcess }) {
-  const [chosen, choose] = useState<string | undefined>();
+export function RunOverview({ run }: { readonly run: Run }) {
+  const [node, choose] = useField('node');
+  const chosen = node || undefined;
   const { counts, scene } = run;
   const { snapshot, nodes, atMs } = scene;
   const at = (points: readonly Point[]) => ({
@@ -63,12 +65,7 @@ export function RunOverview({ run, open }: { readonly run: Run; readonly open: O
   return (
     <>
       <div class="run">
-        <Problems
-          snapshot={snapshot}
-          open={open}
-          title="What was wrong"
-          fine="The nodes run, and are connected."
-        />
+        <Problems snapshot={snapshot} title="What was wrong" fine="The nodes run, and are connected." />
         <section class="card">
           <header>
             <h2>Nodes and links</h2>
@@ -86,7 +83,7 @@ export function RunOverview({ run, open }: { readonly run: Run; readonly open: O
       </div>
       <div class="columns">
         <Nodes nodes={nodes} chosen={chosen} choose={choose} />
-        <Mailboxes snapshot={snapshot} open={open} />
+        <Mailboxes snapshot={snapshot} />
       </div>
     </>
   );

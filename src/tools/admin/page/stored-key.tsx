@@ -1,18 +1,19 @@
 /** The sections of a key's panel that come from the storage, and so need no process. */
+
 import type { ComponentChildren } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import { durationText } from '../../../entity/operations/task-text.ts';
 import type { Entry, EntryPage, KeyDetails, ListId } from '../dashboard/messages.ts';
+import { useField } from './address.ts';
 import { usePolled } from './data.ts';
+import { useFold } from './fold.ts';
 import { KeyLink } from './key-link.tsx';
-import { Pager } from './pager.tsx';
-import type { OpenProcess } from './process.tsx';
+import { Pager, usePages } from './pager.tsx';
 import { clipped, dateText, plural } from './text.ts';
 import { Folded, Value } from './value.tsx';
 
 interface Props {
   readonly address: string;
-  readonly open: OpenProcess;
 }
 
 interface KeyProps extends Props {
@@ -22,7 +23,7 @@ interface KeyProps extends Props {
   readonly children: ComponentChildren;
 }
 
-export function StoredKey({ address, showsState, open, children }: KeyProps) {
+export function StoredKey({ address, showsState, children }: KeyProps) {
   const { data, error } = usePolled<KeyDetails | string>('key', { key: address });
   if (typeof data === 'string')
     return (
@@ -39,7 +40,7 @@ export function StoredKey({ address, showsState, open, children }: KeyProps) {
       {children}
       {data !== undefined && data.alarms.length > 0 && <Alarms stored={data} />}
       {data?.lists.map((list) => (
-        <List key={`${list.kind} ${list.name}`} address={address} list={list} open={open} />
+        <List key={`${list.kind} ${list.name}`} address={address} list={list} />
       ))}
     </>
   );
@@ -107,11 +108,14 @@ const titleOf = ({ kind, name }: ListId): string =>
     feed: `Feed ${name}, the latest first`,
   })[kind];
 
+/** The field of the URL that says whether the list is open. */
+const fieldOf = ({ kind, name }: ListId): string => `key/${kind}/${name}`;
+
 /** A key may have many tables, so each is read only while it is open. */
 function List({ list, ...props }: Props & { readonly list: ListId }) {
-  const [isOpen, setOpen] = useState(list.kind === 'outbox');
+  const [isOpen, fold] = useFold(fieldOf(list), list.kind === 'outbox');
   return (
-    <details class="part" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+    <details class="part" {...fold}>
       <summary>
         <h3>{titleOf({ ...list, name: clipped(list.name) })}</h3>
       </summary>
@@ -120,8 +124,11 @@ function List({ list, ...props }: Props & { readonly list: ListId }) {
   );
 }
 
-function Entries({ address, list, open }: Props & { readonly list: ListId }) {
-  const [{ from, pages }, go] = useState({ from: '', pages: [''] as readonly string[] });
+function Entries({ address, list }: Props & { readonly list: ListId }) {
+  const [from, begin] = useField(`${fieldOf(list)}/from`);
+  const [pages, turn] = usePages(`${fieldOf(list)}/from/page`);
+  const [draft, setDraft] = useState(from);
+  useEffect(() => setDraft(from), [from]);
   const query = { key: address, ...list, from, after: pages.at(-1)! };
   const { data, error, isOld } = usePolled<EntryPage>('entries', query);
   return (
@@ -131,12 +138,17 @@ function Entries({ address, list, open }: Props & { readonly list: ListId }) {
           class="tools"
           onSubmit={(event) => {
             event.preventDefault();
-            go({ from: String(new FormData(event.currentTarget).get('from')), pages: [''] });
+            begin(draft);
           }}
         >
           <label class="grow">
             Begin at the key
-            <input type="search" name="from" placeholder={'ada, 7 or [7, "ada"], then Enter'} />
+            <input
+              type="search"
+              value={draft}
+              onInput={(event) => setDraft(event.currentTarget.value)}
+              placeholder={'ada, 7 or [7, "ada"], then Enter'}
+            />
           </label>
         </form>
       )}
@@ -147,24 +159,24 @@ function Entries({ address, list, open }: Props & { readonly list: ListId }) {
           {data.entries.length === 0 && <p class="soft">No entries.</p>}
           <ul class="entries">
             {data.entries.map((entry, at) => (
-              <EntryItem key={`${at} ${entry.title}`} entry={entry} open={open} />
+              <EntryItem key={`${at} ${entry.title}`} entry={entry} />
             ))}
           </ul>
-          <Pager pages={pages} next={data.next} isOld={isOld} turn={(pages) => go({ from, pages })} />
+          <Pager pages={pages} next={data.next} isOld={isOld} turn={turn} />
         </>
       )}
     </section>
   );
 }
 
-function EntryItem({ entry, open }: { readonly entry: Entry; readonly open: OpenProcess }) {
+function EntryItem({ entry }: { readonly entry: Entry }) {
   const { title, value, other, sentAt, error } = entry;
   return (
     <li>
       <p>
         <span>
           <b>{clipped(title)}</b> {other !== undefined && (sentAt === undefined ? 'for ' : 'to ')}
-          {other !== undefined && <KeyLink address={other} open={open} />}
+          {other !== undefined && <KeyLink address={other} />}
         </span>
         {sentAt !== undefined && <time>{dateText(sentAt)}</time>}
       </p>

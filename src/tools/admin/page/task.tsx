@@ -1,4 +1,5 @@
 /** The tasks in the panel of a key, each with its steps and its ended runs. */
+
 import { useState } from 'preact/hooks';
 import type { RunRow, Timeline } from '../../../entity/operations/cluster-tasks.ts';
 import {
@@ -15,10 +16,11 @@ import {
 } from '../../../entity/operations/task-text.ts';
 import { versionOfRuns } from '../../../storage/stored-tasks.ts';
 import type { KeyTasks, StepRow, TaskAnswer } from '../dashboard/messages.ts';
+import { useField } from './address.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
+import { useFold } from './fold.ts';
 import { KeyLink } from './key-link.tsx';
-import type { OpenProcess } from './process.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
 import { Folded, Value } from './value.tsx';
 
@@ -29,12 +31,12 @@ interface Props {
   readonly address: string;
   /** The task that a person has clicked on. */
   readonly chosen: string | undefined;
-  readonly open: OpenProcess;
   readonly canWrite: boolean;
 }
 
 export function TasksOfKey({ address, chosen, ...props }: Props) {
-  const [limit, setLimit] = useState<number>(LIMITS[0]);
+  const [steps, setSteps] = useField('key/steps', 'replace');
+  const limit = LIMITS.find((one) => String(one) === steps) ?? LIMITS[0];
   const { data, error } = usePolled<KeyTasks>('key-tasks', { key: address, limit: String(limit) });
   const more = LIMITS.find((next) => next > limit);
   // Sends and alarms that no longer fail have no record. They stay, with the outcome of a click.
@@ -57,7 +59,7 @@ export function TasksOfKey({ address, chosen, ...props }: Props) {
           isWanted={
             chosen === undefined ? tasks.length === 1 || task.status !== 'done' : task.task === chosen
           }
-          showMore={more && (() => setLimit(more))}
+          showMore={more && (() => setSteps(String(more)))}
           {...props}
         />
       ))}
@@ -65,7 +67,7 @@ export function TasksOfKey({ address, chosen, ...props }: Props) {
   );
 }
 
-interface TaskProps extends Pick<Props, 'open' | 'canWrite'> {
+interface TaskProps extends Pick<Props, 'canWrite'> {
   readonly task: Timeline;
   readonly nowMs: number;
   readonly isGone: boolean;
@@ -75,11 +77,11 @@ interface TaskProps extends Pick<Props, 'open' | 'canWrite'> {
   readonly showMore: (() => void) | undefined;
 }
 
-function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, open, canWrite }: TaskProps) {
-  const [isOpen, setOpen] = useState(isWanted);
+function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, canWrite }: TaskProps) {
+  const [isOpen, fold] = useFold(`key/tasks/${task.task}`, isWanted);
   const { status, parent } = task;
   return (
-    <details class="part" open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+    <details class="part" {...fold}>
       <summary>
         <h3>
           {task.isAlarm || task.isOutbox ? '' : 'Task '}
@@ -96,11 +98,11 @@ function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, open, canWri
           )}
           {parent !== undefined && !hasEnded(task) && (
             <p>
-              A child of <KeyLink {...parent} open={open} />
+              A child of <KeyLink {...parent} />
             </p>
           )}
           {canWrite && <Changes changes={isGone ? [] : changesOf(task)} refusal="No" />}
-          {!isGone && <Runs {...{ task, nowMs, showMore, open, canWrite }} />}
+          {!isGone && <Runs {...{ task, nowMs, showMore, canWrite }} />}
         </section>
       )}
     </details>
@@ -109,7 +111,7 @@ function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, open, canWri
 
 const isBad = ({ status }: Timeline): boolean => status === 'stuck' || status === 'failed';
 
-function Runs({ task, nowMs, showMore, open, canWrite }: Omit<TaskProps, `is${string}`>) {
+function Runs({ task, nowMs, showMore, canWrite }: Omit<TaskProps, `is${string}`>) {
   const { error, args, steps, stepCount, endedRuns = [], endedRunCount = 0 } = task;
   const more = (text: string) =>
     showMore && (
@@ -138,13 +140,13 @@ function Runs({ task, nowMs, showMore, open, canWrite }: Omit<TaskProps, `is${st
             {plural(stepCount, 'step')}
             {steps.length > 1 && ', the latest first'}
           </h4>
-          <Steps run={task} nowMs={nowMs} open={open} />
+          <Steps run={task} nowMs={nowMs} />
           {steps.length < stepCount && more('Show earlier steps')}
         </>
       )}
       {endedRuns.length > 0 && <h4>{plural(endedRunCount, 'ended run')}</h4>}
       {endedRuns.map((run) => (
-        <EndedRun key={run.run} {...{ task, run, open, canWrite }} />
+        <EndedRun key={run.run} {...{ task, run, canWrite }} />
       ))}
       {endedRuns.length < endedRunCount && more('Show earlier runs')}
     </>
@@ -172,12 +174,12 @@ function Facts({ task, atMs }: { readonly task: Timeline; readonly atMs: number 
   );
 }
 
-function EndedRun(props: Pick<TaskProps, 'task' | 'open' | 'canWrite'> & { readonly run: RunRow }) {
-  const { task, run, open, canWrite } = props;
+function EndedRun(props: Pick<TaskProps, 'task' | 'canWrite'> & { readonly run: RunRow }) {
+  const { task, run, canWrite } = props;
   const { status, startedAt, stoppedAt, error, code, stack, args, rerunAs, steps, stepCount, parent } = run;
-  const [isOpen, setOpen] = useState(run.run === task.run);
+  const [isOpen, fold] = useFold(`key/runs/${run.run}`, run.run === task.run);
   return (
-    <details open={isOpen} onToggle={(event) => setOpen(event.currentTarget.open)}>
+    <details {...fold}>
       <summary>
         {dateText(startedAt)}: {status} after {durationText(stoppedAt - startedAt)},{' '}
         {steps.length < stepCount && `the last ${steps.length} of `}
@@ -206,17 +208,16 @@ function EndedRun(props: Pick<TaskProps, 'task' | 'open' | 'canWrite'> & { reado
       )}
       {parent !== undefined && (
         <p>
-          A child of <KeyLink address={parent} open={open} />
+          A child of <KeyLink address={parent} />
         </p>
       )}
-      {isOpen && <Steps run={run} nowMs={stoppedAt} open={open} />}
+      {isOpen && <Steps run={run} nowMs={stoppedAt} />}
     </details>
   );
 }
 
 interface StepProps {
   readonly nowMs: number;
-  readonly open: OpenProcess;
 }
 
 function Steps({ run, ...props }: StepProps & { readonly run: Pick<RunRow, 'run' | 'steps'> }) {
@@ -234,7 +235,6 @@ function Step({
   step: { to, ...step },
   scope,
   nowMs,
-  open,
 }: StepProps & { readonly step: StepRow; readonly scope: string | undefined }) {
   const { number, kind, status, startedAt, attempts, error, stack, result } = step;
   const took = tookText(step);
@@ -248,8 +248,7 @@ function Step({
       <p>
         <span>
           <span class="soft">{number}.</span> <b>{clipped(step.step)}</b>{' '}
-          {kind !== 'step' && <span class="tag">{kind}</span>}{' '}
-          {to !== undefined && <KeyLink address={to} open={open} />}
+          {kind !== 'step' && <span class="tag">{kind}</span>} {to !== undefined && <KeyLink address={to} />}
           {scope !== undefined && <span class="soft"> in {clipped(scope)}</span>}
         </span>
         <time>{dateText(startedAt)}</time>

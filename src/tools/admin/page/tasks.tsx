@@ -1,5 +1,5 @@
 /** The view with the tasks of all entities. */
-import { useState } from 'preact/hooks';
+
 import {
   addressText,
   childText,
@@ -10,12 +10,12 @@ import {
   statusText,
 } from '../../../entity/operations/task-text.ts';
 import type { RetryReport, TaskCounts, TaskList, TaskRow } from '../dashboard/messages.ts';
+import { field, go, hrefWith } from './address.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
 import { Limiters } from './limiters.tsx';
-import { Pager } from './pager.tsx';
-import type { OpenProcess } from './process.tsx';
+import { Pager, usePages } from './pager.tsx';
 import { bulkChange, type Selection, useSelection } from './selection.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
 
@@ -28,25 +28,17 @@ const STATUSES = {
 } as const;
 const COUNTED = ['stuck', 'running', 'waiting'] as const;
 
-interface Filter {
-  readonly entity: string;
-  readonly status: string;
-  /** Where each page so far begins. The last one is shown. */
-  readonly pages: readonly string[];
-}
-
 interface Props {
   readonly counts: readonly TaskCounts[];
   readonly canWrite: boolean;
-  readonly open: OpenProcess;
 }
 
 const canCancel = (row: TaskRow): boolean => isRun(row) && row.status !== 'failed' && !row.isCancelled;
 
-export function Tasks({ counts, canWrite, open }: Props) {
-  const [{ entity, status, pages }, setFilter] = useState<Filter>({ entity: '', status: '', pages: [''] });
-  const filter = (entity: string, status: string): void => setFilter({ entity, status, pages: [''] });
-  const turn = (pages: readonly string[]): void => setFilter({ entity, status, pages });
+export function Tasks({ counts, canWrite }: Props) {
+  const entity = field('entity');
+  const status = field('status');
+  const [pages, turn] = usePages();
   const { data, error, isOld } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
   const selection = useSelection(isOld ? [] : (data?.tasks.filter(canCancel) ?? []));
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
@@ -61,14 +53,14 @@ export function Tasks({ counts, canWrite, open }: Props) {
   const { tasks, failed } = isOld ? { tasks: [], failed: [] } : data;
   return (
     <>
-      {counts.length > 0 && <Counts counts={counts} filter={filter} />}
-      <Limiters canWrite={canWrite} open={open} />
+      {counts.length > 0 && <Counts counts={counts} />}
+      <Limiters canWrite={canWrite} />
       <section class="card" aria-label="Tasks">
         <div class="tools">
-          <EntityChoice entities={data.entities} entity={entity} choose={(name) => filter(name, status)} />
+          <EntityChoice entities={data.entities} />
           <label>
             Status
-            <select value={status} onChange={(event) => filter(entity, event.currentTarget.value)}>
+            <select value={status} onChange={(event) => go({ status: event.currentTarget.value, page: '' })}>
               {Object.entries(STATUSES).map(([value, text]) => (
                 <option key={value} value={value}>
                   {text}
@@ -79,7 +71,7 @@ export function Tasks({ counts, canWrite, open }: Props) {
           <form
             onSubmit={(event) => {
               event.preventDefault();
-              open({ node: '', pid: String(new FormData(event.currentTarget).get('key')).trim() });
+              go({ key: String(new FormData(event.currentTarget).get('key')).trim() });
             }}
           >
             <label>
@@ -105,7 +97,7 @@ export function Tasks({ counts, canWrite, open }: Props) {
             also has its earlier runs.
           </p>
         )}
-        {tasks.length > 0 && <Rows list={data} selection={canWrite ? selection : undefined} open={open} />}
+        {tasks.length > 0 && <Rows list={data} selection={canWrite ? selection : undefined} />}
         {tasks.length + failed.length === 0 && problem === undefined && (
           <p class="empty">{isOld ? 'Asking the nodes…' : 'No such tasks.'}</p>
         )}
@@ -115,17 +107,16 @@ export function Tasks({ counts, canWrite, open }: Props) {
   );
 }
 
-export function EntityChoice(props: {
-  readonly entities: readonly string[];
-  readonly entity: string;
-  readonly choose: (entity: string) => void;
-}) {
+export function EntityChoice({ entities }: { readonly entities: readonly string[] }) {
+  const entity = field('entity');
+  // The URL may name an entity that no node hosts now.
+  const names = entity === '' || entities.includes(entity) ? entities : [...entities, entity];
   return (
     <label>
       Entity
-      <select value={props.entity} onChange={(event) => props.choose(event.currentTarget.value)}>
+      <select value={entity} onChange={(event) => go({ entity: event.currentTarget.value, page: '' })}>
         <option value="">All entities</option>
-        {props.entities.map((name) => (
+        {names.map((name) => (
           <option key={name} value={name}>
             {name}
           </option>
@@ -167,11 +158,7 @@ const retryAll = (entity: string): Change => ({
   },
 });
 
-function Counts(props: {
-  readonly counts: readonly TaskCounts[];
-  readonly filter: (entity: string, status: string) => void;
-}) {
-  const { counts, filter } = props;
+function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
   return (
     <section class="card scroll">
       <table aria-label="Numbers of tasks">
@@ -189,9 +176,9 @@ function Counts(props: {
           {counts.map((one) => (
             <tr key={one.entity}>
               <td>
-                <button type="button" class="link" onClick={() => filter(one.entity, '')}>
+                <a class="link" href={hrefWith({ entity: one.entity, status: '', page: '' })}>
                   {one.entity}
-                </button>
+                </a>
               </td>
               {COUNTED.map((status) => (
                 <td key={status} class={`number ${status === 'stuck' && one.stuck > 0 ? 'bad' : ''}`}>
@@ -206,12 +193,8 @@ function Counts(props: {
   );
 }
 
-function Rows(props: {
-  readonly list: TaskList;
-  readonly selection: Selection | undefined;
-  readonly open: OpenProcess;
-}) {
-  const { list, selection, open } = props;
+function Rows(props: { readonly list: TaskList; readonly selection: Selection | undefined }) {
+  const { list, selection } = props;
   return (
     <div class="scroll">
       <table class="tasks" aria-label="Tasks">
@@ -234,7 +217,7 @@ function Rows(props: {
             <tr key={JSON.stringify([row.entity, row.key, row.task])}>
               {selection && <td class="pick">{selection.one(row)}</td>}
               <td>
-                <KeyLink address={addressText(row)} task={row.task} open={open} />
+                <KeyLink address={addressText(row)} task={row.task} />
                 <p class="narrow clipped">
                   {clipped(row.task)}
                   {row.step !== undefined && ` at ${clipped(row.step)}`}
@@ -258,7 +241,7 @@ function Rows(props: {
               <td class={row.awaits || row.limiter || row.givesUp || row.scopes ? 'wider wrap' : 'wider'}>
                 {row.awaits && !row.givesUp ? (
                   <>
-                    waits for <KeyLink address={row.to!} open={open} />
+                    waits for <KeyLink address={row.to!} />
                     {clipped(childText(row))}
                     {row.scopes && <p>{deadlineText(row, list.atMs)}</p>}
                   </>
