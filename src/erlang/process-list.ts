@@ -2,8 +2,10 @@
  * The processes of a node, as `beamish ps`, `top` and `tree` show them. These commands call the functions
  * here through `beamish.ts`.
  */
+
 import { termOf } from '../actor/sys-debug.ts';
 import { messageOf } from '../errors.ts';
+import { folded } from '../plain-text.ts';
 import {
   At,
   addressOf,
@@ -68,7 +70,7 @@ export interface ProcessQuery {
    */
   readonly sort: string;
   readonly limit: number;
-  /** Only processes whose name, actor or pid contains this text are listed. It has only small letters. */
+  /** Only processes whose name, actor or pid contains this text are listed. */
   readonly search: string;
   /** The process that asks. It is not listed. */
   readonly except: Pid | undefined;
@@ -82,11 +84,12 @@ export function listProcesses(
   { all, sort, limit, search, except }: ProcessQuery,
   globals: GlobalNames,
 ): { readonly total: number; readonly rows: readonly ProcessRow[] } {
+  const wanted = folded(search);
   const listed = system
     .all()
     .filter(({ pid }) => pid !== except)
     .filter((process) => all || (process.mailbox?.length ?? 0) >= BEHIND_MESSAGES || isOfProgram(process))
-    .filter((process) => search === '' || hasText(process, search, globals.get(process)));
+    .filter((process) => search === '' || hasText(process, wanted, globals.get(process)));
   const by = Object.hasOwn(ORDER, sort) ? ORDER[sort] : undefined;
   const sorted =
     by === undefined
@@ -103,7 +106,7 @@ export function listProcesses(
 
 const hasText = ({ pid, label, extras }: Process, wanted: string, globalName = ''): boolean =>
   [...(extras?.names ?? []), globalName, label, `${shortPid(pid)} ${pid.node}`].some((text) =>
-    text.toLowerCase().includes(wanted),
+    folded(text).includes(wanted),
   );
 
 /** Finds a process by its name, by the text of its pid, or by its entity and key: `room/42`. */

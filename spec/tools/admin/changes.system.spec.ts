@@ -171,7 +171,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await host.call(Room('1'), 'name');
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!);
     await page.getByRole('searchbox').fill('room/4/2');
-    await page.getByRole('link', { name: 'room/4/2' }).click();
+    await page.getByRole('link', { name: 'Start it with a call' }).click();
     const panel = page.getByRole('dialog', { name: 'room/4/2' });
     await panel.getByText('It is inactive.').waitFor();
     // Another process of the entity knows the methods.

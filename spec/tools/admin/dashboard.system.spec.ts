@@ -341,7 +341,8 @@ describe('the server of the dashboard', () => {
     const { node: owner } = await node.locate(Cart('ada'));
     await expect.poll(() => found('found-keys', 'ADA')).toEqual(['cart/adam sleeps']);
     expect(await found('found-keys', 'cart/e')).toEqual([]);
-    expect(await found('exact-keys', 'ada')).toEqual([`cart/ada ${owner}`, 'room/ada sleeps']);
+    expect(await found('exact-keys', 'ada')).toEqual([`cart/ada ${owner}`]);
+    expect(await found('exact-keys', 'adam')).toEqual(['cart/adam sleeps']);
     expect(await found('exact-keys', 'room/ada')).toEqual(['room/ada sleeps']);
     const { total, lines } = await ask<ProcessList>(node, 'processes', { search: 'eve' });
     expect({ total, lines }).toMatchObject({ total: 1, lines: [{ process: { actor: 'cart/eve' } }] });
@@ -645,7 +646,6 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     // A key that runs is only in the list of processes.
     await page.getByRole('row', { name: 'cart/ada' }).waitFor();
     expect(await page.getByRole('link', { name: 'cart/ada', exact: true }).count()).toBe(1);
-    await keys.getByText('No process and no saved state: room/ada').waitFor();
     await page.getByRole('link', { name: 'boss ada' }).waitFor();
     const group = page.getByRole('row', { name: 'workers' });
     await group.getByText('1 more').waitFor();
@@ -802,8 +802,8 @@ describe('the page of the dashboard', needs('Chromium'), () => {
       await page.getByText(text, { exact: true }).first().waitFor();
       expect(await paleTexts(page)).toEqual([]);
     }
-    await page.getByRole('searchbox').fill('4');
-    await page.getByText('No process and no saved state: room/4').waitFor();
+    await page.getByRole('searchbox').fill('room/4');
+    await page.getByText('room/4 has no process and no saved state').waitFor();
     expect(await paleTexts(page)).toEqual([]);
     await page.getByRole('link', { name: 'Processes' }).click();
     await page.getByRole('link', { name: 'printer', exact: true }).click();

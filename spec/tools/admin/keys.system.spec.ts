@@ -37,6 +37,8 @@ async function allEntries(node: Node, key: string, kind: string, name = '') {
     all.push(...page.entries);
     after = page.next;
   }
+  const { total = 0 } = await ask<EntryPage>(node, 'entries', { key, kind, name, count: 'true' });
+  expect(total).toBe(all.length);
   return all;
 }
 

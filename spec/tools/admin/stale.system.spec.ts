@@ -56,7 +56,7 @@ describe('the page', needs('Chromium'), () => {
     const page = await open(await nodes.start({ admin: {}, entities: [Room], storage }), 'names?search=ada');
     await textOf(page).toContain('1 inactive key');
     const held = hold(page, /found-keys.*bob/);
-    await page.getByRole('searchbox').fill('bob');
+    await page.getByRole('searchbox').fill('room/bob');
     await held;
     await textOf(page).toContain('room/bob');
     expect(await page.locator('body').innerText()).not.toMatch(/no saved state|room\/ada/);

@@ -2,6 +2,7 @@
 
 import type { ActorSelf } from '../../actor/actor-self.ts';
 import { CallTimeoutError, messageOf } from '../../errors.ts';
+import { folded } from '../../plain-text.ts';
 import type { EntityAddress, Progress } from '../../process/index.ts';
 import { indexOf } from '../../storage/abilities.ts';
 import { shardOf, shardsOf } from '../../storage/shards.ts';
@@ -239,7 +240,7 @@ export class EntityView {
 
   /**
    * @param after - the last key of the previous page, or an empty text for the first page
-   * @param search - only keys with this text are returned, in upper or lower case
+   * @param search - only keys with this text are returned, whatever their case and accents
    */
   async keys(entity: string, after: string, limit: number, search = ''): Promise<KeysPage> {
     const answers = await this.#ask('keysHere', [entity, after, limit, search], () =>
@@ -325,8 +326,8 @@ export class EntityView {
     const pages = listed
       ? [listed]
       : storedKeys(hosted.definition.options.storage, entity, () => hosted.storage?.keys(entity));
-    const wanted = search.toLowerCase();
-    const isWanted = (key: string): boolean => key > after && key.toLowerCase().includes(wanted);
+    const wanted = folded(search);
+    const isWanted = (key: string): boolean => key > after && (wanted === '' || folded(key).includes(wanted));
     let found = new Set([...running].filter(isWanted));
     for await (const stored of pages)
       for (const key of stored)

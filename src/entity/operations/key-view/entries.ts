@@ -20,7 +20,7 @@ import { valueText } from '../../../term/value-text.ts';
 import { tableOfFeed } from '../../state/feeds.ts';
 import { RESERVED } from '../../state/rows.ts';
 import { escaped, unescaped } from '../escapes.ts';
-import { eventsOf, feedIn, type Value } from '../stored-value.ts';
+import { countEvents, eventsOf, feedIn, type Value } from '../stored-value.ts';
 import { typedValue } from './typed-value.ts';
 
 const PAGE_ENTRIES = 20;
@@ -37,6 +37,8 @@ export interface EntryQuery extends ListId {
   readonly from: string;
   /** `next` of the previous page, or empty. */
   readonly after: string;
+  /** Whether the answer should have `total`. */
+  readonly isCounted?: boolean;
 }
 
 export interface Entry {
@@ -58,6 +60,8 @@ export interface EntryPage {
   readonly from: string | undefined;
   /** Undefined on the last page. */
   readonly next: Ordered | undefined;
+  /** How many entries the whole list has. */
+  readonly total?: number;
 }
 
 type Row = RowPage['rows'][number];
@@ -106,7 +110,15 @@ export async function entriesOf(value: Value | undefined, query: EntryQuery): Pr
     entries: page.map((row) => entryOf(list, row)),
     from: from === undefined ? undefined : valueText(from, 1_000),
     next: rows.length > PAGE_ENTRIES || end !== undefined ? page.at(-1)!.key : undefined,
+    ...(query.isCounted && { total: await countOf(value!, list, id) }),
   };
+}
+
+async function countOf(value: Value, list: ListId, id: string | undefined): Promise<number> {
+  const lists = value.envelope.lists!;
+  const apart = id === undefined || lists.rows !== undefined ? 0 : await value.count!(id);
+  const events = list.kind === 'feed' ? await countEvents(value, feedIn(value, list.name)) : 0;
+  return apart + events + inValue(lists, list, id).length;
 }
 
 const numbered = (number: number, value: unknown): Row => ({ key: encodePart(number)!, value });

@@ -78,16 +78,26 @@ export class EntityQuestions {
   }
 
   /**
-   * Finds out for each entity where exactly this key is. This reads no storage, so it is fast with any number
-   * of keys.
+   * Finds the entities that have exactly this key, running or stored. This lists no keys, so it is fast with
+   * any number of them. A whole address is always found, because a person may want to call a new key.
    */
   async exact(text: string): Promise<FoundKeys> {
-    const wanted = await this.#wanted(text);
-    const keys = wanted.filter(({ part }) => part !== '');
-    return {
-      keys: await Promise.all(keys.map(({ entity, part }) => this.locate(`${entity}/${part}`))),
-      hasMore: false,
-    };
+    const wanted = (await this.#wanted(text)).filter(({ part }) => part !== '');
+    const found = wanted.map(async ({ entity, part }) => {
+      const address = `${entity}/${part}`;
+      const key = await this.locate(address);
+      return key.isRunning || address === text || (await this.#isStored(address)) ? [key] : [];
+    });
+    return { keys: (await Promise.all(found)).flat(), hasMore: false };
+  }
+
+  /** Returns false if the storage fails. The search for parts of keys reports that. */
+  async #isStored(address: string): Promise<boolean> {
+    const stored = askStored<StoredKey | string>(this.#inspector, await this.#peer(), address, 'storedKey');
+    return await stored.then(
+      (one) => typeof one !== 'string' && one.state !== undefined,
+      () => false,
+    );
   }
 
   /**
@@ -140,7 +150,8 @@ export class EntityQuestions {
       entries: async (query): Promise<EntryPage> => {
         const [name, from, after] = [text(query, 'name'), text(query, 'from'), text(query, 'after')];
         const kind = checkOneOf('kind', text(query, 'kind'), ['outbox', 'queue', 'table', 'feed']);
-        return await ask(text(query, 'key'), 'keyEntries', { kind, name, from, after });
+        const isCounted = text(query, 'count') === 'true';
+        return await ask(text(query, 'key'), 'keyEntries', { kind, name, from, after, isCounted });
       },
       indexes: (query) => ask({ entity: text(query, 'entity') }, 'indexes'),
       'indexed-keys': async (query) =>

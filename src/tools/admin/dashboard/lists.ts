@@ -2,7 +2,9 @@
  * Makes the lists of the page from what the nodes answer. The report of a simulation makes them from what was
  * recorded.
  */
+
 import type { EntitiesSnapshot } from '../../../index.ts';
+import { folded } from '../../../plain-text.ts';
 import type { GroupRow, NameRow, Place } from '../../inspect/index.ts';
 import type { EntityList, GroupList, GroupView, NameList } from './messages.ts';
 
@@ -16,10 +18,10 @@ const NAME_CHARACTERS = 200;
 /** All nodes know the same global names. The list has each of them once. */
 export function nameList(rows: readonly NameRow[], search: string, onlyGlobal: boolean): NameList {
   const different = new Map(rows.map((row) => [`${row.scope} ${row.name} ${row.node}`, row]));
-  const wanted = search.toLowerCase();
+  const wanted = folded(search);
   const found = [...different.values()]
     .filter(({ scope }) => !onlyGlobal || scope === 'global')
-    .filter(({ name, pid, node }) => `${name} ${pid} ${node}`.toLowerCase().includes(wanted))
+    .filter(({ name, pid, node }) => folded(`${name} ${pid} ${node}`).includes(wanted))
     .sort((a, b) => (a.scope === b.scope ? a.name.localeCompare(b.name) : a.scope === 'global' ? -1 : 1));
   const names = found.slice(0, MAX_ROWS).map((row) => ({ ...row, name: row.name.slice(0, NAME_CHARACTERS) }));
   return { total: found.length, names };
@@ -34,8 +36,8 @@ export function groupList(
   search: string,
   titleOf: (place: Place) => string | undefined,
 ): GroupList {
-  const wanted = search.toLowerCase();
-  const has = (...texts: readonly string[]): boolean => texts.join(' ').toLowerCase().includes(wanted);
+  const wanted = folded(search);
+  const has = (...texts: readonly string[]): boolean => folded(texts.join(' ')).includes(wanted);
   const found = rows.flatMap(({ scope, group, members }): GroupView[] => {
     const titled = members.map((place) => ({ ...place, title: titleOf(place) }));
     const shown = has(scope, group)

@@ -1,3 +1,4 @@
+import { folded } from '../../../plain-text.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import { withoutBrackets } from '../../inspect/pid-text.ts';
 import { type Branch, branchesOf } from '../../inspect/tree.ts';
@@ -12,17 +13,16 @@ const SAME_ACTOR = 10;
  * and its node. Those whose name, actor, key or pid is the whole text come first.
  */
 export function findProcesses(processes: readonly ClusterProcess[], text: string): readonly ClusterProcess[] {
-  const wanted = withoutBrackets(text).toLowerCase();
+  const wanted = folded(withoutBrackets(text));
   // `42` is a part of many pids, and mostly not meant as one.
   const isPid = /^\d+\.\d/.test(wanted);
   const whole: ClusterProcess[] = [];
   const others: ClusterProcess[] = [];
   for (const process of processes) {
     const { name = '', aliases = [], actor, pid, node } = process;
-    const texts = [name, ...aliases, actor].map((value) => value.toLowerCase());
+    const texts = [name, ...aliases, actor].map(folded);
     // The actor of an entity's process also has its key: `room/42`.
-    if (pid === wanted || texts.includes(wanted) || actor.toLowerCase().endsWith(`/${wanted}`))
-      whole.push(process);
+    if (pid === wanted || texts.includes(wanted) || folded(actor).endsWith(`/${wanted}`)) whole.push(process);
     else if (texts.some((value) => value.includes(wanted)) || (isPid && `${pid} ${node}`.includes(wanted)))
       others.push(process);
   }

@@ -1,7 +1,7 @@
 /** Links to the panel of a key or a process. */
 import type { ComponentChildren } from 'preact';
 import { type Fields, field, hrefWith } from './address.ts';
-import { clipped } from './text.ts';
+import { nameText } from './text.ts';
 
 export interface ProcessId {
   /** Empty if `pid` is the address of an entity's key, whose process may run on any node, or on none. */
@@ -38,8 +38,8 @@ interface Props {
 /** The panel also finds the process after it has moved to another node, so the link names no node. */
 export function KeyLink({ address, task, text = address }: Props) {
   return (
-    <a class="link" title={clipped(text)} href={hrefWith(panelFields({ node: '', pid: address, task }))}>
-      {clipped(text)}
+    <a class="link" title={nameText(text)} href={hrefWith(panelFields({ node: '', pid: address, task }))}>
+      {nameText(text)}
     </a>
   );
 }

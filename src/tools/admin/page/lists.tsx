@@ -14,7 +14,7 @@ import { isRecorded, usePolled } from './data.ts';
 import { KeyLink, ProcessLink } from './key-link.tsx';
 import { Keys } from './keys.tsx';
 import { NodeName } from './node-name.tsx';
-import { clockText, countText, partsOf, plural, sizeText, timeText } from './text.ts';
+import { clockText, countText, nameText, partsOf, plural, sizeText, timeText } from './text.ts';
 
 interface ListProps {
   /** The text in the search field of the page. If it is empty, the list has everything. */
@@ -60,7 +60,9 @@ export function Names({ search }: ListProps) {
               {data.names.map(({ name, scope, pid, node }) => (
                 <tr key={`${scope} ${name} ${node}`}>
                   <td>
-                    <ProcessLink to={{ node, pid: scope === 'local' ? name : pid }}>{name}</ProcessLink>
+                    <ProcessLink to={{ node, pid: scope === 'local' ? name : pid }}>
+                      {nameText(name)}
+                    </ProcessLink>
                   </td>
                   <td>{scope === 'global' ? 'all nodes' : 'its node'}</td>
                   <td class="wide">{pid}</td>
@@ -125,14 +127,14 @@ export function Groups({ search }: ListProps) {
               {data.groups.map(({ scope, group, members, total }) => (
                 <tr key={`${scope} ${group}`}>
                   <td>
-                    {group} {scope !== 'pg' && <span class="tag">{scope}</span>}
+                    {nameText(group)} {scope !== 'pg' && <span class="tag">{scope}</span>}
                   </td>
                   <td class="number">{countText(total)}</td>
                   <td>
                     <ul class="members">
                       {members.map(({ title, pid, node }) => (
                         <li key={`${node} ${pid}`}>
-                          <ProcessLink to={{ node, pid }}>{title ?? pid}</ProcessLink>{' '}
+                          <ProcessLink to={{ node, pid }}>{nameText(title ?? pid)}</ProcessLink>{' '}
                           <span class="soft">
                             {title !== undefined && pid} {partsOf(node)[0]}
                           </span>
@@ -157,25 +159,26 @@ export function Groups({ search }: ListProps) {
  * Finds keys without a process by a part of the key. The list of processes has the others. Searching all
  * saved keys may take a while, so a second question finds a whole key at once.
  */
-export function FoundKeys({ search }: ListProps) {
+export function FoundKeys({ search, canWrite }: ListProps & { readonly canWrite: boolean }) {
   const exact = usePolled<KeySearch>('exact-keys', { search });
   const all = usePolled<KeySearch>('found-keys', { search });
   const data = all.isOld ? undefined : all.data;
   const error = all.error ?? data?.problem;
-  const found = (data?.keys ?? []).map(addressOf);
-  const unused = (exact.isOld ? [] : (exact.data?.keys ?? []))
+  const saved = (data?.keys ?? []).map(addressOf);
+  const inactive = (exact.isOld ? [] : (exact.data?.keys ?? []))
     .filter(({ isRunning }) => !isRunning)
-    .map(addressOf)
-    .filter((address) => !found.includes(address));
-  if (error === undefined && found.length + unused.length === 0) return null;
-  const isWanted = found.length > 0 || unused.includes(search);
+    .map(addressOf);
+  // Only the search of all keys tells whether a whole address has a saved state.
+  const found = [...new Set([...inactive.filter((address) => address !== search), ...saved])];
+  const isAbsent = inactive.includes(search) && !saved.includes(search);
+  if (error === undefined && found.length === 0 && !isAbsent) return null;
   return (
-    <section class={`card ${isWanted ? '' : 'last'}`} aria-label="Keys of entities">
+    <section class="card" aria-label="Keys of entities">
       {error !== undefined && <p class="error">{error}</p>}
       {found.length > 0 && (
         <>
           <p class="note" role="status">
-            {data?.hasMore
+            {data?.hasMore !== false
               ? 'The first inactive keys that match. To see others, type more of the key.'
               : plural(found.length, 'inactive key')}
           </p>
@@ -188,17 +191,17 @@ export function FoundKeys({ search }: ListProps) {
           </ul>
         </>
       )}
-      {unused.length > 0 && (
-        <p class="note">
-          {data === undefined || error !== undefined ? 'Does not run: ' : 'No process and no saved state: '}
-          {unused.map((address, index) => (
-            <>
-              {index > 0 && ', '}
-              <KeyLink address={address} />
-            </>
-          ))}
-        </p>
-      )}
+      {isAbsent &&
+        (data === undefined || error !== undefined ? (
+          <p class="note">
+            Does not run: <KeyLink address={search} />
+          </p>
+        ) : (
+          <p class="note">
+            {nameText(search)} has no process and no saved state.{' '}
+            {canWrite && <KeyLink address={search} text="Start it with a call" />}
+          </p>
+        ))}
     </section>
   );
 }

@@ -18,6 +18,7 @@ import { Player } from './player.tsx';
 import { Pools } from './pools.tsx';
 import { ProcessPanel } from './process.tsx';
 import { Processes } from './processes.tsx';
+import { ReadOnly } from './read-only.tsx';
 import { Run } from './run.ts';
 import { Failure } from './run-failure.tsx';
 import { RunHeader, RunOverview, useRun } from './run-overview.tsx';
@@ -55,6 +56,7 @@ function App() {
   /** While a person searches, the page shows all lists instead of one view. */
   const shows = (name: View): boolean => (search === '' ? name === view : LISTS.includes(name));
   const { snapshot, isConnected, canWrite } = live;
+  const isReadOnly = run === undefined && snapshot !== undefined && !canWrite;
   const problems = snapshot?.problems.length ?? 0;
   useEffect(() => {
     document.title = `${problems > 0 ? `(${problems}) ` : ''}${search === '' ? view : `Search: ${search}`} · Beamish`;
@@ -89,6 +91,7 @@ function App() {
             <p class="live" role="status">
               <span class={`dot ${isConnected ? '' : 'bad'}`} />
               {isConnected ? 'live' : snapshot === undefined ? 'connecting' : 'not connected'}
+              {isReadOnly && <span class="tag">read-only</span>}
             </p>
           ) : (
             <p class="live">recorded</p>
@@ -113,7 +116,7 @@ function App() {
           </section>
         )}
         {shows('Overview') && (run === undefined ? <Overview live={live} /> : <RunOverview run={run} />)}
-        {search !== '' && <FoundKeys search={search} />}
+        {search !== '' && <FoundKeys search={search} canWrite={canWrite} />}
         {shows('Groups') && <Groups search={search} />}
         {shows('Names') && <Names search={search} />}
         {shows('Processes') && (
@@ -124,6 +127,7 @@ function App() {
         {shows('Failures') && <Failures canWrite={canWrite} />}
         {shows('Pools') && <Pools snapshot={snapshot} />}
         {shows('Calls') && <Methods />}
+        {isReadOnly && <ReadOnly />}
       </main>
       {run !== undefined && <Player run={run} />}
       {process !== undefined && <ProcessPanel id={process} canWrite={canWrite} />}

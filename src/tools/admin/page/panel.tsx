@@ -1,7 +1,7 @@
 import type { ComponentChildren } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
 import { isRecorded } from './data.ts';
-import { clipped } from './text.ts';
+import { clipped, nameText } from './text.ts';
 
 interface Props {
   readonly id: string;
@@ -29,7 +29,7 @@ export function Panel({ id, title, subtitle, error, closed, children }: Props) {
       <header>
         <div>
           <h2 id={id} class="clipped">
-            {clipped(title)}
+            {nameText(title)}
           </h2>
           <p class="soft clipped">{clipped(subtitle)}</p>
         </div>

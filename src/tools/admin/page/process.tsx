@@ -9,6 +9,7 @@ import { Followed } from './followed.tsx';
 import { type ProcessId, ProcessLink, panelFields } from './key-link.tsx';
 import { limiterFacts, Pause } from './limiters.tsx';
 import { Panel } from './panel.tsx';
+import { ReadOnly } from './read-only.tsx';
 import { States } from './states.tsx';
 import { StoredKey } from './stored-key.tsx';
 import { TasksOfKey } from './task.tsx';
@@ -145,6 +146,7 @@ function Details({ id, process, canWrite }: DetailsProps) {
       <Others title="Links" others={process.links.filter((link) => link !== parentText)} node={node} />
       <Others title="Monitors" others={process.monitors} node={node} />
       <Others title="Monitored by" others={process.monitoredBy} node={node} />
+      {!canWrite && !isRecorded() && <ReadOnly />}
     </div>
   );
 }

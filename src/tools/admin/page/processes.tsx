@@ -3,7 +3,7 @@ import { hrefWith, useField, useFlag } from './address.ts';
 import { usePolled } from './data.ts';
 import { ProcessLink } from './key-link.tsx';
 import { NodeName } from './node-name.tsx';
-import { countText, LONG_MAILBOX, plural, sizeText } from './text.ts';
+import { countText, LONG_MAILBOX, nameText, plural, sizeText } from './text.ts';
 
 const ORDERS = {
   '': 'By supervisor',
@@ -148,9 +148,9 @@ function Line({ line, isParent }: LineProps) {
       <td>
         <span class="name" style={indent}>
           <ProcessLink class={isParent ? 'link' : 'link light'} to={{ node, pid: name ?? pid }}>
-            {name ?? actor}
+            {nameText(name ?? actor)}
           </ProcessLink>
-          {name !== undefined && name !== actor && <span class="soft">{actor}</span>}
+          {name !== undefined && name !== actor && <span class="soft">{nameText(actor)}</span>}
         </span>
         <span class="narrow" style={indent}>
           {node}

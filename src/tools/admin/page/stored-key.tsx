@@ -9,7 +9,7 @@ import { usePolled } from './data.ts';
 import { useFold } from './fold.ts';
 import { KeyLink } from './key-link.tsx';
 import { Pager, usePages } from './pager.tsx';
-import { clipped, dateText, plural } from './text.ts';
+import { dateText, nameText, plural } from './text.ts';
 import { Folded, Value } from './value.tsx';
 
 interface Props {
@@ -81,7 +81,7 @@ function Alarms({ stored }: { readonly stored: KeyDetails }) {
           return (
             <li key={name}>
               <p>
-                <b>{clipped(name) || 'alarm'}</b> <time>{dateText(at)}</time>
+                <b>{nameText(name) || 'alarm'}</b> <time>{dateText(at)}</time>
               </p>
               <p class="soft">
                 {at >= atMs ? `in ${durationText(at - atMs)}` : `due ${durationText(atMs - at)} ago`}
@@ -108,6 +108,8 @@ const titleOf = ({ kind, name }: ListId): string =>
     feed: `Feed ${name}, the latest first`,
   })[kind];
 
+const ENTRY = { outbox: 'message', queue: 'run', table: 'row', feed: 'event' } as const;
+
 /** The field of the URL that says whether the list is open. */
 const fieldOf = ({ kind, name }: ListId): string => `key/${kind}/${name}`;
 
@@ -117,7 +119,7 @@ function List({ list, ...props }: Props & { readonly list: ListId }) {
   return (
     <details class="part" {...fold}>
       <summary>
-        <h3>{titleOf({ ...list, name: clipped(list.name) })}</h3>
+        <h3>{titleOf({ ...list, name: nameText(list.name) })}</h3>
       </summary>
       {isOpen && <Entries list={list} {...props} />}
     </details>
@@ -131,6 +133,8 @@ function Entries({ address, list }: Props & { readonly list: ListId }) {
   useEffect(() => setDraft(from), [from]);
   const query = { key: address, ...list, from, after: pages.at(-1)! };
   const { data, error, isOld } = usePolled<EntryPage>('entries', query);
+  // To count a huge table may take long or fail, so the rows do not wait for it.
+  const total = usePolled<EntryPage>('entries', { key: address, ...list, count: 'true' }).data?.total;
   return (
     <section>
       {list.kind === 'table' && (
@@ -155,6 +159,7 @@ function Entries({ address, list }: Props & { readonly list: ListId }) {
       {error !== undefined && <p class="bad">{error}</p>}
       {data !== undefined && error === undefined && (
         <>
+          {total !== undefined && total > 0 && <p class="soft">{plural(total, ENTRY[list.kind])}</p>}
           {data.from !== undefined && <p class="soft">From {data.from}</p>}
           {data.entries.length === 0 && <p class="soft">No entries.</p>}
           <ul class="entries">
@@ -175,7 +180,7 @@ function EntryItem({ entry }: { readonly entry: Entry }) {
     <li>
       <p>
         <span>
-          <b>{clipped(title)}</b> {other !== undefined && (sentAt === undefined ? 'for ' : 'to ')}
+          <b>{nameText(title)}</b> {other !== undefined && (sentAt === undefined ? 'for ' : 'to ')}
           {other !== undefined && <KeyLink address={other} />}
         </span>
         {sentAt !== undefined && <time>{dateText(sentAt)}</time>}
