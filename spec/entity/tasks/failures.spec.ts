@@ -264,7 +264,9 @@ describe('a result that cannot be stored', () => {
       void got[field];
     });
     await expect(job.call('result')).rejects.toThrow('is stuck');
-    expect(outcomeText('main', 'retry', (await job.command('retry'))!)).toMatch(/^is stuck again.*--force$/);
+    expect(outcomeText('retry', { kind: 'run', ...(await job.command('retry'))! })).toMatch(
+      /^is stuck again.*--force$/,
+    );
     field = 'rows';
     expect(await job.command('retry')).toMatchObject({ isApplied: true });
     expect([count, (await job.look()).status]).toEqual([1, 'done']);

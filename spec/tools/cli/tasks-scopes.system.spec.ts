@@ -7,7 +7,8 @@ import { json, nodes, run, setUp, shop } from './run-command.ts';
 
 setUp();
 
-const list = async () => (await json<TaskPage>('tasks', shop.name)).tasks.filter(({ isOutbox }) => !isOutbox);
+const list = async () =>
+  (await json<TaskPage>('tasks', shop.name)).tasks.filter(({ kind }) => kind === 'run');
 
 /** Returns the cells of each line, without dates and short durations. */
 async function tasks(action: string, ...args: string[]): Promise<string[]> {
@@ -42,7 +43,7 @@ it('the list names the scopes around each step, and only a timeout that will rea
     'trip/shielded | plan | waiting | back in trip > undo',
   ]);
   expect((await list()).at(-1)).toMatchObject({
-    kind: 'until',
+    stepKind: 'until',
     scopes: [
       { name: 'trip', timeoutAt: expect.any(Number) },
       { name: 'undo', isShield: true },

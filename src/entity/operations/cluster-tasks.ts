@@ -5,7 +5,7 @@
  * Any Beamish node says who hosts an entity and who owns a key. Any host reads the tasks of all keys from
  * the storage. Only the owner of a key changes one.
  *
- * A stuck alarm counts as a stuck task. Only the owner of its key knows of it, of a step that waits for
+ * `work.ts` has the kinds of rows. Only the owner of a key knows of a stuck alarm, of a step that waits for
  * its turn in a crash loop, and of the stuck sends of a removed key. Failed sends from SQL are in the
  * database, so any of its hosts lists and changes them, even those to an entity that no node hosts.
  */
@@ -17,10 +17,13 @@ import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import type { LatestFailures } from './search/index.ts';
-import { addressText, isOtherSends, needsForceText } from './task-text.ts';
-import type { ListedStatus, RunRow, StepRow, TaskCounts, TaskRow, Timeline } from './task-view.ts';
+import { addressText, needsForceText } from './task-text.ts';
+import type { Details, ListedStatus, RunRow, StepRow, TaskCounts } from './task-view.ts';
+import { type Commanded, commandedOf, type Run, type TaskRow, type Work, workOf } from './work.ts';
 
-export type { LatestFailures, ListedStatus, RunRow, StepRow, TaskCommand, TaskCounts, TaskRow, Timeline };
+export type { Commanded, LatestFailures, ListedStatus, Run, RunRow, StepRow, TaskCommand, TaskCounts, Work };
+
+export type Timeline = Work & Details;
 
 export const STATUSES: readonly ListedStatus[] = ['stuck', 'running', 'waiting', 'failed'];
 export const UNFINISHED: readonly ListedStatus[] = ['stuck', 'running', 'waiting'];
@@ -44,7 +47,7 @@ export interface PageQuery {
 
 export interface TaskPage {
   /** The stuck ones come first. */
-  readonly tasks: readonly TaskRow[];
+  readonly tasks: readonly Work[];
   /** Undefined on the last page. */
   readonly next: string | undefined;
   /** Entities that cannot be read. */
@@ -54,7 +57,7 @@ export interface TaskPage {
 /** The tasks of one key in one part of the list, and the cursor of the page that follows them. */
 export interface ListedKey {
   readonly cursor: string;
-  readonly rows: readonly TaskRow[];
+  readonly rows: readonly Work[];
 }
 
 export interface TaskId {
@@ -228,18 +231,18 @@ export class ClusterTasks {
   }
 
   /** Returns the rows that the key of a cursor has now. */
-  async rowsAt(cursor: string, statuses: readonly ListedStatus[]): Promise<TaskRow[]> {
+  async rowsAt(cursor: string, statuses: readonly ListedStatus[]): Promise<Work[]> {
     const { part, ...id } = cursorOf(cursor);
     const wanted: readonly string[] = statusesIn(part, statuses);
     return (await this.allTimelines(addressText(id), 0))
-      .filter(({ status, isAlarm = false }) => wanted.includes(status) && isAlarm === (part === 'alarm'))
+      .filter(({ status, kind }) => wanted.includes(status) && (kind === 'alarm') === (part === 'alarm'))
       .map(({ args: _args, steps: _steps, endedRuns: _runs, ...row }) => row);
   }
 
   /** Returns one list for each key. They are few, because each has cost five OS processes. */
-  async #stuckAlarms(entity: string, after?: string): Promise<TaskRow[][]> {
+  async #stuckAlarms(entity: string, after?: string): Promise<Work[][]> {
     const ask = (node: string): Promise<TaskRow[]> => this.#ask(node, 'stuckAlarms', [entity]);
-    const rows = (await Promise.all(this.#hostsOf(entity).withStuckAlarms.map(ask))).flat();
+    const rows = (await Promise.all(this.#hostsOf(entity).withStuckAlarms.map(ask))).flat().map(workOf);
     const keys = [...new Set(rows.map(({ key }) => key))].filter((key) => after === undefined || key > after);
     return keys.sort().map((key) => rows.filter((row) => row.key === key));
   }
@@ -270,16 +273,17 @@ export class ClusterTasks {
         wanted === 'removed'
           ? (await this.#stuckSends(entity, place)).slice(0, limit)
           : await this.#read<TaskRow[][]>(entity, 'tasks', [wanted, ...place]);
-      yield await this.#withQueued(entity, page);
+      yield (await this.#withQueued(entity, page)).map((rows) => rows.map(workOf));
       if (page.length < limit) return;
       after = page.at(-1)![0]!.key;
     }
   }
 
   /** Undefined if only `pages` can tell, as without an index, or with a host of an earlier release. */
-  async latestFailures(entity: string, limit: number): Promise<LatestFailures<TaskRow> | undefined> {
+  async latestFailures(entity: string, limit: number): Promise<LatestFailures<Run> | undefined> {
     try {
-      return await this.#read(entity, 'latestFailures', [limit]);
+      const found = await this.#read<LatestFailures<TaskRow> | undefined>(entity, 'latestFailures', [limit]);
+      return found && { ...found, tasks: found.tasks.map(workOf).filter((work) => work.kind === 'run') };
     } catch (error) {
       // A slow storage is not asked twice.
       if ((error as Error | undefined)?.cause instanceof CallTimeoutError) throw error;
@@ -321,10 +325,12 @@ export class ClusterTasks {
     await this.findSends(entity);
     const { isSingleton = key === '', nodes } = this.#hostsOf(entity);
     const read =
-      nodes.length === 0 ? [] : await this.#read<Timeline[]>(entity, 'taskTimelines', [key, limit]);
+      nodes.length === 0
+        ? []
+        : await this.#read<(TaskRow & Details)[]>(entity, 'taskTimelines', [key, limit]);
+    const all = (await this.#withQueued(entity, [read])).flat().map(workOf) as Timeline[];
     // A send from SQL can have a key that its entity cannot have, and an operator must be able to drop it.
-    if (!read.some(({ task }) => task === INBOX_TASK)) checkKey(entity, key, isSingleton);
-    const all = (await this.#withQueued(entity, [read])).flat();
+    if (!all.some((one) => one.kind === 'sends' && one.source === 'sql')) checkKey(entity, key, isSingleton);
     for (const row of (await this.#stuckAlarms(entity)).flat())
       if (row.key === key) all.push({ ...row, run: '', args: undefined, stepCount: 0, steps: [] });
     return all;
@@ -334,8 +340,9 @@ export class ClusterTasks {
    * Resolves when the change is durable.
    * @param run - that of a `Timeline`: no other run or send is changed
    */
-  command(id: TaskId, command: TaskCommand, run?: string): Promise<TaskCommanded> {
-    return this.#askOwner(id, 'commandTask', [command, ...(run === undefined ? [] : [run])]);
+  async command(id: TaskId, command: TaskCommand, run?: string): Promise<Commanded> {
+    const more = [command, ...(run === undefined ? [] : [run])];
+    return commandedOf(id.task, await this.#askOwner<TaskCommanded>(id, 'commandTask', more));
   }
 
   /** Resolves when the new run is durable. */
@@ -380,11 +387,12 @@ export class ClusterTasks {
     onProgress: (report: RetryReport) => void = () => {},
   ): Promise<RetryReport> {
     const report = { retried: 0, unchanged: 0, failed: [] as RetryReport['failed'][number][] };
-    const retry = async (page: readonly TaskRow[][]): Promise<void> => {
+    const retry = async (page: readonly Work[][]): Promise<void> => {
       const queue = page.flatMap((rows) => {
         if (task !== undefined) return rows.filter((row) => row.task === task);
         // A retry of `outbox:*` includes the sends that have their own rows.
-        return rows.some(isOtherSends) ? rows.filter((row) => !row.isOutbox || isOtherSends(row)) : rows;
+        if (rows.every(({ kind }) => kind !== 'other sends')) return rows;
+        return rows.filter((row) => row.kind !== 'sends' || row.source === 'sql');
       });
       await inParallel(queue, async (row) => {
         const id = { entity, key: row.key, task: row.task };

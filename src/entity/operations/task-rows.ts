@@ -6,7 +6,8 @@ import type { TaskCommand } from '../key/key-state.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
 import { addressText, needsForceText, rerunText } from './task-text.ts';
-import type { ListedStatus, TaskRow } from './task-view.ts';
+import type { ListedStatus } from './task-view.ts';
+import type { Work } from './work.ts';
 
 const DEFAULT_LIMIT = 50;
 
@@ -30,9 +31,12 @@ export interface ListedTask {
   /** Empty for a singleton. */
   readonly key: string;
   /**
-   * The name of the task. Failed sends are `outbox:ENTITY/KEY` or `inbox:sql`, a stuck alarm is
-   * `alarm:NAME`, and receipts that were held for over an hour are `receipts:SENDER`.
+   * What the row is. All but a `run` have a `task` that Beamish has named: failed `sends` to one receiver are
+   * `outbox:ENTITY/KEY` or `inbox:sql`, the `other sends` are `outbox:*`, a stuck `alarm` is `alarm:NAME`,
+   * and `receipts` that were held for over an hour are `receipts:SENDER`.
    */
+  readonly kind: 'run' | 'sends' | 'other sends' | 'alarm' | 'receipts';
+  /** The name of the task. */
   readonly task: string;
   /** As `status` of a `Task`. Runs that are done are not listed. */
   readonly status: 'running' | 'waiting' | 'stuck' | 'failed';
@@ -138,7 +142,7 @@ function retryCommand(options: Parameters<ListedTask['retry']>[0] = {}): TaskCom
   return 'confirm';
 }
 
-function rowOf(connect: () => Promise<ClusterTasks>, row: TaskRow, cursor: string): ListedTask {
+function rowOf(connect: () => Promise<ClusterTasks>, row: Work, cursor: string): ListedTask {
   const title = `the task "${row.task}" of ${addressText(row)}`;
   const send = async (command: TaskCommand): Promise<boolean> => {
     const result = await (await connect()).command(row, command, row.run);

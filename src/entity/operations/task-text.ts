@@ -1,10 +1,10 @@
 /** The words for tasks that `node.tasks()`, the command line and the page of the dashboard share. */
 
-import { INBOX_TASK, MAX_COUNTED_SENDS } from '../../storage/inbox.ts';
-import { OTHER_SENDS, taskOfReceipts } from '../../storage/stored-sends.ts';
-import type { Succeeded } from '../../storage/stored-tasks.ts';
+import { MAX_COUNTED_SENDS } from '../../storage/inbox.ts';
+import type { StepKind, Succeeded } from '../../storage/stored-tasks.ts';
 import { isRetry, type RerunOutcome, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
-import type { ScopeRow, ScopeState, StepRow, TaskRow } from './task-view.ts';
+import type { StepRow } from './task-view.ts';
+import type { Commanded, Run, ScopeRow, ScopeState, Work } from './work.ts';
 
 const UNITS = [
   [86_400_000, 'd'],
@@ -13,23 +13,18 @@ const UNITS = [
   [1_000, 's'],
 ] as const;
 
-export const addressText = ({ entity, key }: Pick<TaskRow, 'entity' | 'key'>): string =>
+export const addressText = ({ entity, key }: Pick<Work, 'entity' | 'key'>): string =>
   key === '' ? entity : `${entity}/${key}`;
 
 export const hasEnded = ({ status }: Pick<TaskCommanded, 'status'>): boolean =>
   status === 'done' || status === 'failed';
 
-export const isOtherSends = ({ task }: Pick<TaskRow, 'task'>): boolean => task === OTHER_SENDS;
+function queuedText(work: Work): string {
+  const isCutOff = work.kind === 'sends' && work.source === 'sql' && work.queued === MAX_COUNTED_SENDS;
+  return `${work.queued}${isCutOff ? ' or more' : ''} queued`;
+}
 
-export const isReceipts = ({ task }: Pick<TaskRow, 'task'>): boolean => task.startsWith(taskOfReceipts(''));
-
-/** Whether the row is the run of a task, and not a send or an alarm. */
-export const isRun = ({ isOutbox, isAlarm }: TaskRow): boolean => !isOutbox && !isAlarm;
-
-const queuedText = ({ task, queued }: TaskRow): string =>
-  `${queued}${task === INBOX_TASK && queued === MAX_COUNTED_SENDS ? ' or more' : ''} queued`;
-
-export const statusText = (row: TaskRow): string =>
+export const statusText = (row: Work): string =>
   [row.status, row.isCancelled && !hasEnded(row) && 'cancelled', row.queued && queuedText(row)]
     .filter(Boolean)
     .join(', ');
@@ -45,8 +40,8 @@ function dueText(what: string, dueAt: number, nowMs: number): string {
 }
 
 /** A task or a step, to which the tools may have added the run that it waits for. */
-export interface Awaiting extends Pick<TaskRow, 'awaits' | 'to'> {
-  child?: Pick<TaskRow, 'task' | 'status' | 'step'>;
+export interface Awaiting extends Pick<Run, 'awaits' | 'to'> {
+  child?: Pick<Run, 'task' | 'status' | 'step'>;
 }
 
 /** Returns `, which is stuck at charge`. Empty if the child is not known. */
@@ -54,12 +49,15 @@ export const childText = ({ child }: Awaiting): string =>
   child === undefined ? '' : `, which is ${child.status}${child.step ? ` at ${child.step}` : ''}`;
 
 type Waiting = Awaiting &
-  Pick<TaskRow, 'kind' | 'dueAt' | 'isQueued' | 'limiter' | 'givesUp' | 'scopes' | 'awaitsSlot'> &
-  ScopeState;
+  Pick<Run, 'dueAt' | 'isQueued' | 'limiter' | 'givesUp' | 'scopes' | 'awaitsSlot'> &
+  ScopeState & { readonly kind: StepKind | undefined };
 
 /** Says what happens next by itself, such as `attempt in 12 s`. Empty if nothing does. */
-export const nextText = (row: Waiting, nowMs: number): string =>
-  [waitText(row, nowMs), deadlineText(row, nowMs)].filter(Boolean).join(', ');
+export const nextText = (work: Work, nowMs: number): string =>
+  stepNextText({ ...work, kind: work.kind === 'run' ? work.stepKind : undefined }, nowMs);
+
+export const stepNextText = (step: Waiting, nowMs: number): string =>
+  [waitText(step, nowMs), deadlineText(step, nowMs)].filter(Boolean).join(', ');
 
 function waitText(row: Waiting, nowMs: number): string {
   const { kind, dueAt, isQueued, awaits, to, limiter, givesUp, timeoutAt, awaitsSlot } = row;
@@ -74,7 +72,10 @@ function waitText(row: Waiting, nowMs: number): string {
 }
 
 /** Names the first timeout of a scope that reaches the step. Empty if the step is due before that. */
-export function deadlineText({ scopes = [], dueAt = Infinity }: Waiting, nowMs: number): string {
+export function deadlineText(
+  { scopes = [], dueAt = Infinity }: Pick<Run, 'scopes' | 'dueAt'>,
+  nowMs: number,
+): string {
   const shield = scopes.findLastIndex(({ isShield }) => isShield);
   const reaching = scopes.slice(Math.max(0, shield));
   if (reaching.some(({ isCancelling }) => isCancelling)) return 'its scope is cancelled';
@@ -109,24 +110,40 @@ export const needsForceText = (
     : `was not retried, because the receiver may have committed its message. Check the receiver. If it has, go on with ${committed}. Otherwise use ${force}, which repeats the message, or lets its cancellation go on`;
 
 /** Says what a command has done, or why it has done nothing. The subject is the task. */
-export function outcomeText(task: string, command: TaskCommand, result: TaskCommanded): string {
-  const { isApplied, status, isAlarm, isOutbox, isLate, isNextRun, needsForce } = result;
-  if (needsForce) return needsForceText(result);
-  if (isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
-  if (isOutbox && isApplied && isRetry(command)) return 'was retried';
-  if (isOutbox && isReceipts({ task }))
-    return isApplied
-      ? 'was released'
-      : 'was not released, because its messages could then commit twice. If its sender is gone for good, cancel it with --force';
-  if (isOutbox && isApplied)
-    return command === 'confirm' ? 'counts its first send as delivered' : 'has dropped its first send';
-  if (isOutbox && command !== 'retry' && isOtherSends({ task }))
-    return 'stands for all other receivers. To change one send, name its receiver: outbox:ENTITY/KEY';
-  if (isOutbox) return `has no failed send ${command === 'confirm' ? 'that may have committed' : 'now'}`;
-  if (isAlarm && command === 'confirm') return 'is an alarm, which can be retried or cancelled';
-  if (isAlarm && !isApplied) return 'is no longer stuck';
-  if (isAlarm && !isRetry(command))
-    return `was skipped. The alarm ${status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;
+export function outcomeText(command: TaskCommand, result: Commanded): string {
+  if (result.needsForce) return needsForceText(result);
+  if (result.isLate) return 'was not changed, because it has moved on since it was shown. Look at it again';
+  switch (result.kind) {
+    case 'run':
+      return runOutcome(command, result);
+    case 'alarm':
+      return alarmOutcome(command, result);
+    case 'sends':
+      return sendsOutcome(command, result);
+    case 'other sends':
+      return command === 'retry'
+        ? sendsOutcome(command, result)
+        : 'stands for all other receivers. To change one send, name its receiver: outbox:ENTITY/KEY';
+    case 'receipts':
+      if (result.isApplied) return isRetry(command) ? 'was retried' : 'was released';
+      return 'was not released, because its messages could then commit twice. If its sender is gone for good, cancel it with --force';
+  }
+}
+
+function sendsOutcome(command: TaskCommand, { isApplied }: Commanded): string {
+  if (!isApplied) return `has no failed send ${command === 'confirm' ? 'that may have committed' : 'now'}`;
+  if (isRetry(command)) return 'was retried';
+  return command === 'confirm' ? 'counts its first send as delivered' : 'has dropped its first send';
+}
+
+function alarmOutcome(command: TaskCommand, result: Commanded): string {
+  if (command === 'confirm') return 'is an alarm, which can be retried or cancelled';
+  if (!result.isApplied) return 'is no longer stuck';
+  if (isRetry(command)) return `was retried. Its status is ${result.status}`;
+  return `was skipped. The alarm ${result.status === 'waiting' ? 'fires again at its next time' : 'has no next time'}`;
+}
+
+function runOutcome(command: TaskCommand, { isApplied, status, isNextRun }: Commanded): string {
   if (isApplied && command === 'confirm') return `goes on after its call. Its status is ${status}`;
   if (isApplied)
     return `was ${isRetry(command) ? 'retried' : 'cancelled'}. Its ${isNextRun ? 'next run has begun, and' : 'status'} is ${status}`;
@@ -172,7 +189,7 @@ export function rerunText({ outcome, succeeded }: RerunOutcome): string {
 
 export { whyNoBulkRerun } from '../../storage/stored-tasks.ts';
 
-type RunOfReport = Pick<TaskRow, 'entity' | 'key' | 'task' | 'run'>;
+type RunOfReport = Pick<Run, 'entity' | 'key' | 'task' | 'run'>;
 
 /** What a rerun or a cancellation of many runs has done. */
 export interface BulkReport {

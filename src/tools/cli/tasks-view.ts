@@ -11,11 +11,13 @@ import {
   type RunRow,
   scopeNamer,
   statusText,
+  stepNextText,
   stepStatusText,
   succeededText,
   type TaskPage,
   type Timeline,
   tookText,
+  type Work,
 } from '../inspect/tasks.ts';
 import type { Io } from './command.ts';
 import { boldTable, columns, printable } from './output.ts';
@@ -32,6 +34,9 @@ const short = (text = '', characters = TEXT_CHARACTERS): string =>
 const stepText = (step: string | undefined, scope: string | undefined): string =>
   short(step, NAME_CHARACTERS) + (scope === undefined ? '' : ` in ${short(scope, NAME_CHARACTERS)}`);
 
+const scopeText = (work: Work): string | undefined =>
+  work.kind === 'run' ? work.scopes && pathText(work.scopes) : undefined;
+
 const tableOf = (...args: Parameters<typeof boldTable>): string[] =>
   boldTable(...args).map((line) => line.trimEnd());
 
@@ -45,9 +50,9 @@ export function listLines(
   const nowMs = Date.now();
   const rows = tasks.map((row) => [
     printable(addressText(row)),
-    row.isOutbox ? printable(row.task) : short(row.task, NAME_CHARACTERS),
+    row.kind === 'run' ? short(row.task, NAME_CHARACTERS) : printable(row.task),
     statusText(row),
-    stepText(row.step, row.scopes && pathText(row.scopes)),
+    stepText(row.step, scopeText(row)),
     row.attempts || '',
     printable(nextText(row, nowMs)),
     short(row.error),
@@ -94,7 +99,7 @@ export function timelineLines(io: Io, timeline: Timeline): string[] {
     task: printable(task),
     status: statusText(timeline),
     step: step && printable(step),
-    scope: timeline.scopes && printable(pathText(timeline.scopes)),
+    scope: printable(scopeText(timeline) ?? ''),
     next: printable(nextText(timeline, nowMs)),
     parent: parent && printable(`${parent.address} ${parent.task}`),
     error: error && printable(error),
@@ -148,7 +153,7 @@ function stepLines(io: Io, { steps }: Pick<Timeline, 'steps'>, nowMs: number): s
     one.kind,
     stepText(one.step, scopeOf(one)) + (to === undefined ? '' : ` to ${printable(to)}`),
     stepStatusText(one),
-    tookText(one) || nextText(one, nowMs),
+    tookText(one) || stepNextText(one, nowMs),
     one.attempts || '',
     short(one.status === 'done' ? one.result : one.error),
   ]);

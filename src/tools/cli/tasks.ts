@@ -11,9 +11,6 @@ import {
   cursorOf,
   findFailures,
   hasEnded,
-  isOtherSends,
-  isReceipts,
-  isRun,
   type ListedStatus,
   outcomeText,
   type RunFilter,
@@ -312,19 +309,20 @@ async function chosen(
   const all = await cluster.timelines(address, undefined, 0);
   if (name !== undefined) {
     // `outbox:*` may stand for this receiver.
-    const found = all.find((one) => one.task === name || (isOtherSends(one) && name.startsWith('outbox:')));
+    const found = all.find(
+      (one) => one.task === name || (one.kind === 'other sends' && name.startsWith('outbox:')),
+    );
     return found ? { ...found, task: name } : (await cluster.timelines(address, name, 0))[0]!;
   }
-  const own = all.filter((one) => !isOtherSends(one) && !isReceipts(one));
+  const own = all.filter(({ kind }) => kind !== 'other sends' && kind !== 'receipts');
   const unfinished = own.filter((one) => !hasEnded(one));
   // A cancel that comes too late for its task must not drop a send, or skip an alarm.
-  const choices =
-    command !== 'retry' && (unfinished[0]?.isOutbox || unfinished[0]?.isAlarm) ? own : unfinished;
+  const choices = command !== 'retry' && (unfinished[0]?.kind ?? 'run') !== 'run' ? own : unfinished;
   if (choices.length > 1)
     throw new UsageError(
       `tasks: ${address} has several tasks. Name one of them: ${choices.map(({ task }) => task).join(', ')}`,
     );
-  if (own.length === 0 && isReceipts(all[0]!))
+  if (own.length === 0 && all[0]!.kind === 'receipts')
     throw new UsageError(`tasks: ${address} has no task. To release receipts, name them: ${all[0]!.task}`);
   return choices[0] ?? own[0] ?? all[0]!;
 }
@@ -350,15 +348,11 @@ async function change(context: Context, command: Parameters<ClusterTasks['comman
   const [address = '', name] = args;
   const { entity, key, task, queued } = await chosen(cluster, address, name, command);
   const result = await cluster.command({ entity, key, task }, command);
-  const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(task, command, result)}`;
+  const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(command, result)}`;
   const mayForce =
-    command === 'cancel' &&
-    result.status !== 'idle' &&
-    !hasEnded(result) &&
-    !result.isAlarm &&
-    !result.isOutbox;
+    command === 'cancel' && result.status !== 'idle' && !hasEnded(result) && result.kind === 'run';
   if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
-  const hasNext = queued && (command === 'cancel' || command === 'end') && !result.isOutbox;
+  const hasNext = queued && (command === 'cancel' || command === 'end') && result.kind === 'run';
   const next = `Look again before the next cancel, which may hit a run that was queued${command === 'cancel' ? ". With overlap: 'replace', that run is dropped already" : ''}`;
   print(input, io, { entity, key, task, status: result.status }, () => (hasNext ? [line, next] : [line]));
 }
@@ -377,7 +371,7 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
     throw new UsageError(
       `tasks: ${address} has several failed tasks. Name one of them: ${choices.map(({ task }) => task).join(', ')}`,
     );
-  const { entity, key, task, run: last } = choices[0] ?? all.find(isRun) ?? all[0]!;
+  const { entity, key, task, run: last } = choices[0] ?? all.find(({ kind }) => kind === 'run') ?? all[0]!;
   const id = { entity, key, task, run: run ?? last };
   const title = `task ${printable(task)} of ${printable(addressText(id))}`;
   let result = await cluster.rerun(id, { run: id.run, isForced: false });

@@ -125,7 +125,7 @@ export function taskActions(
     const title = titleOf(id);
     log(`${VERBS[command]} ${title}`);
     const result = await (await tasks()).command(id, command, id.run);
-    const outcome = `The task ${outcomeText(id.task, command, result)}.`;
+    const outcome = `The task ${outcomeText(command, result)}.`;
     if (result.isApplied) return { outcome };
     log(`has not changed ${title}`);
     throw new Error(outcome);

@@ -1,13 +1,13 @@
 /** Checkboxes in a list of tasks, and the changes of many runs. */
 import { useState } from 'preact/hooks';
 import { addressText, type BulkReport, bulkLines } from '../../../entity/operations/task-text.ts';
-import type { TaskRow } from '../dashboard/messages.ts';
+import type { Work } from '../dashboard/messages.ts';
 import type { Change } from './changes.tsx';
 import { change } from './data.ts';
 import { clipped } from './text.ts';
 
-const idOf = ({ entity, key, task, run }: TaskRow) => ({ entity, key, task, run });
-const textOf = (row: TaskRow): string => JSON.stringify(idOf(row));
+const idOf = ({ entity, key, task, run }: Work) => ({ entity, key, task, run });
+const textOf = (row: Work): string => JSON.stringify(idOf(row));
 
 export type Selection = ReturnType<typeof useSelection>;
 
@@ -15,10 +15,10 @@ export type Selection = ReturnType<typeof useSelection>;
  * Only rows that are on the page count as selected, and the next run of a selected task does not.
  * @param rows - those that can be selected
  */
-export function useSelection(rows: readonly TaskRow[]) {
+export function useSelection(rows: readonly Work[]) {
   const [texts, setTexts] = useState<readonly string[]>([]);
   const selected = rows.filter((row) => texts.includes(textOf(row)));
-  const box = (label: string, own: readonly TaskRow[]) => {
+  const box = (label: string, own: readonly Work[]) => {
     const others = selected.filter((row) => !own.includes(row));
     return (
       <input
@@ -34,7 +34,7 @@ export function useSelection(rows: readonly TaskRow[]) {
   return {
     runs: selected.map(idOf),
     all: rows.length > 0 && box('Select all on this page', rows),
-    one: (row: TaskRow) => rows.includes(row) && box(clipped(`Select ${addressText(row)}`), [row]),
+    one: (row: Work) => rows.includes(row) && box(clipped(`Select ${addressText(row)}`), [row]),
   };
 }
 

@@ -5,11 +5,10 @@ import type { RunRow, Timeline } from '../../../entity/operations/cluster-tasks.
 import {
   durationText,
   hasEnded,
-  isOtherSends,
-  isReceipts,
   nextText,
   scopeNamer,
   statusText,
+  stepNextText,
   stepStatusText,
   succeededText,
   tookText,
@@ -84,7 +83,7 @@ function Task({ task, nowMs, isGone, isPartial, isWanted, showMore, canWrite }: 
     <details class="part" {...fold}>
       <summary>
         <h3>
-          {task.isAlarm || task.isOutbox ? '' : 'Task '}
+          {task.kind === 'run' && 'Task '}
           {clipped(task.task)}
         </h3>{' '}
         {!isOpen && !isGone && <span class={isBad(task) ? 'bad' : 'soft'}>{status}</span>}
@@ -133,7 +132,7 @@ function Runs({ task, nowMs, showMore, canWrite }: Omit<TaskProps, `is${string}`
           <Value text={args} />
         </>
       )}
-      {!task.isAlarm && !hasEnded(task) && !isOtherSends(task) && (
+      {(task.kind === 'run' || task.kind === 'sends') && !hasEnded(task) && (
         <>
           <h4>
             {steps.length < stepCount && `${countText(steps.length)} of `}
@@ -158,7 +157,7 @@ function Facts({ task, atMs }: { readonly task: Timeline; readonly atMs: number 
   const ago = (ms: number): string => `${durationText(atMs - ms)} ago`;
   const facts = Object.entries({
     Status: statusText(task),
-    [task.isAlarm ? 'Due' : 'Started']: ago(Math.min(startedAt, atMs)),
+    [task.kind === 'alarm' ? 'Due' : 'Started']: ago(Math.min(startedAt, atMs)),
     [hasEnded(task) ? 'Ended' : 'Became stuck']: stoppedAt === undefined ? '' : ago(stoppedAt),
     Next: clipped(nextText(task, atMs)),
   }).filter(([, text]) => text !== '');
@@ -241,7 +240,7 @@ function Step({
   const notes = [
     step.awaits ? '' : took === '' ? stepStatusText(step) : `${status} after ${took}`,
     attempts > 0 ? plural(attempts, 'failed attempt') : '',
-    clipped(nextText(step, nowMs)),
+    clipped(stepNextText(step, nowMs)),
   ];
   return (
     <li class={`is-${status}`}>
@@ -290,79 +289,61 @@ function rerunOf(
   };
 }
 
-function changesOf(details: Timeline): readonly Change[] {
-  const { entity, key, task, run, status, kind, dueAt, isCancelled } = details;
-  if (hasEnded(details)) return [];
-  const send = (action: string, more?: object) => async (): Promise<string> =>
-    (await change<TaskAnswer>(action, { entity, key, task, run, ...more })).outcome;
-  if (details.isAlarm)
-    return [
-      {
-        label: 'Retry',
-        warning: 'The alarm fires again, and may end its OS process again.',
-        run: send('retry-task'),
-      },
-      {
-        label: 'Skip the alarm',
-        warning: 'Its handler does not run. A cron schedule goes on at its next time.',
-        run: send('cancel-task', { force: false }),
-      },
-    ];
-  if (details.isOutbox && isReceipts(details))
-    return [
-      {
-        label: 'Release the receipts',
-        warning: 'If their sender returns after idempotencyTtl, its messages can commit twice.',
-        run: send('cancel-task', { force: true }),
-      },
-    ];
-  const canRetry = status === 'stuck' || ((kind === 'step' || kind === 'call') && dueAt !== undefined);
-  const subject = `${run} ${details.step}`;
-  const mayHaveCommitted =
-    status === 'stuck' && (details.isOutbox ? !isOtherSends(details) : kind === 'call');
-  const checked: Change[] = [
-    {
-      label: 'Mark as committed',
-      warning: `Check that the receiver has committed the message. It is not sent again${details.isOutbox ? '' : ', and the call returns undefined'}.`,
-      subject,
-      run: send('confirm-task'),
-    },
-    {
-      label: 'Force a retry',
-      warning: 'Check that the receiver has not committed the message. Otherwise it commits twice.',
-      subject,
-      run: send('repeat-task'),
-    },
-  ].filter(() => mayHaveCommitted);
-  if (details.isOutbox) {
-    const warning = isOtherSends(details)
-      ? 'All failed sends of this key are sent again now.'
-      : 'The first send is sent again now.';
-    const drop = {
-      label: 'Drop the send',
-      warning: 'The first send is deleted, and not sent again. The later ones go on.',
-      run: send('cancel-task', { force: false }),
-    };
-    return [
-      ...(canRetry ? [{ label: 'Retry', warning, run: send('retry-task') }] : []),
-      ...checked,
-      ...(isOtherSends(details) ? [] : [drop]),
-    ];
+/** @param more - the fields of the request beside those that name the work */
+function changeOf(work: Timeline, label: string, action: string, warning: string, more?: object): Change {
+  const { entity, key, task, run } = work;
+  const wish = { entity, key, task, run, ...more };
+  return { label, warning, run: async () => (await change<TaskAnswer>(action, wish)).outcome };
+}
+
+function changesOf(work: Timeline): readonly Change[] {
+  const isStuck = work.status === 'stuck';
+  const retry = (warning: string): Change => changeOf(work, 'Retry', 'retry-task', warning);
+  const cancel = (label: string, warning: string, force = false): Change =>
+    changeOf(work, label, 'cancel-task', warning, { force });
+  switch (work.kind) {
+    case 'alarm':
+      return [
+        retry('The alarm fires again, and may end its OS process again.'),
+        cancel('Skip the alarm', 'Its handler does not run. A cron schedule goes on at its next time.'),
+      ];
+    case 'receipts': {
+      const warning = 'If their sender returns after idempotencyTtl, its messages can commit twice.';
+      return [cancel('Release the receipts', warning, true)];
+    }
+    case 'other sends':
+      return isStuck ? [retry('All failed sends of this key are sent again now.')] : [];
+    case 'sends':
+      return [
+        ...(isStuck || work.dueAt !== undefined ? [retry('The first send is sent again now.')] : []),
+        ...(isStuck ? afterCheck(work, 'It is not sent again.') : []),
+        cancel('Drop the send', 'The first send is deleted, and not sent again. The later ones go on.'),
+      ];
+    case 'run': {
+      if (hasEnded(work)) return [];
+      const { stepKind, dueAt, isCancelled } = work;
+      const canRetry = isStuck || ((stepKind === 'step' || stepKind === 'call') && dueAt !== undefined);
+      const isAtCall = isStuck && stepKind === 'call';
+      return [
+        ...(canRetry ? [retry(RETRY_RUN)] : []),
+        ...(isAtCall ? afterCheck(work, 'It is not sent again, and the call returns undefined.') : []),
+        ...(isCancelled ? [] : [cancel('Cancel the task', CANCEL_RUN)]),
+        cancel('Force it to end', END_RUN, true),
+      ];
+    }
   }
-  const retry: Change = {
-    label: 'Retry',
-    warning: 'The task goes on now. The step that has failed runs again, with the same idempotency key.',
-    run: send('retry-task'),
-  };
-  const cancel: Change = {
-    label: 'Cancel the task',
-    warning: 'The task gets a TaskCancelledError. Its body goes on, so it can compensate.',
-    run: send('cancel-task', { force: false }),
-  };
-  const end: Change = {
-    label: 'Force it to end',
-    warning: 'The run fails at once. No more of its code runs, so it cannot compensate for its steps.',
-    run: send('cancel-task', { force: true }),
-  };
-  return [...(canRetry ? [retry] : []), ...checked, ...(isCancelled ? [] : [cancel]), end];
+}
+
+const RETRY_RUN = 'The task goes on now. The step that has failed runs again, with the same idempotency key.';
+const CANCEL_RUN = 'The task gets a TaskCancelledError. Its body goes on, so it can compensate.';
+const END_RUN = 'The run fails at once. No more of its code runs, so it cannot compensate for its steps.';
+
+/** The two ways on from a stuck message that its receiver may have committed. */
+function afterCheck(work: Timeline, ifCommitted: string): Change[] {
+  const confirm = `Check that the receiver has committed the message. ${ifCommitted}`;
+  const repeat = 'Check that the receiver has not committed the message. Otherwise it commits twice.';
+  return [
+    changeOf(work, 'Mark as committed', 'confirm-task', confirm),
+    changeOf(work, 'Force a retry', 'repeat-task', repeat),
+  ].map((one) => ({ ...one, subject: `${work.run} ${work.step}` }));
 }

@@ -4,12 +4,11 @@ import {
   addressText,
   childText,
   deadlineText,
-  isRun,
   nextText,
   pathText,
   statusText,
 } from '../../../entity/operations/task-text.ts';
-import type { RetryReport, TaskCounts, TaskList, TaskRow } from '../dashboard/messages.ts';
+import type { RetryReport, TaskCounts, TaskList, Work } from '../dashboard/messages.ts';
 import { field, go, hrefWith } from './address.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
@@ -33,7 +32,7 @@ interface Props {
   readonly canWrite: boolean;
 }
 
-const canCancel = (row: TaskRow): boolean => isRun(row) && row.status !== 'failed' && !row.isCancelled;
+const canCancel = (row: Work): boolean => row.kind === 'run' && row.status !== 'failed' && !row.isCancelled;
 
 export function Tasks({ counts, canWrite }: Props) {
   const entity = field('entity');
@@ -221,11 +220,11 @@ function Rows(props: { readonly list: TaskList; readonly selection: Selection | 
                 <p class="narrow clipped">
                   {clipped(row.task)}
                   {row.step !== undefined && ` at ${clipped(row.step)}`}
-                  {row.scopes && ` in ${clipped(pathText(row.scopes))}`}
+                  {row.kind === 'run' && row.scopes && ` in ${clipped(pathText(row.scopes))}`}
                   {row.error !== undefined && `: ${row.error}`}
                 </p>
               </td>
-              <td class={row.isOutbox ? 'wide wrap' : 'wide'}>{clipped(row.task)}</td>
+              <td class={row.kind === 'run' ? 'wide' : 'wide wrap'}>{clipped(row.task)}</td>
               <td class={`wrap ${row.status === 'stuck' ? 'bad' : row.error === undefined ? '' : 'warn'}`}>
                 {statusText(row)}
                 {row.status === 'failed' && row.stoppedAt !== undefined && (
@@ -235,20 +234,12 @@ function Rows(props: { readonly list: TaskList; readonly selection: Selection | 
               </td>
               <td class="wide">
                 {row.step}
-                {row.scopes && <p class="clipped soft">in {clipped(pathText(row.scopes))}</p>}
-              </td>
-              <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
-              <td class={row.awaits || row.limiter || row.givesUp || row.scopes ? 'wider wrap' : 'wider'}>
-                {row.awaits && !row.givesUp ? (
-                  <>
-                    waits for <KeyLink address={row.to!} />
-                    {clipped(childText(row))}
-                    {row.scopes && <p>{deadlineText(row, list.atMs)}</p>}
-                  </>
-                ) : (
-                  clipped(nextText(row, list.atMs))
+                {row.kind === 'run' && row.scopes && (
+                  <p class="clipped soft">in {clipped(pathText(row.scopes))}</p>
                 )}
               </td>
+              <td class="number wider">{row.attempts > 0 && countText(row.attempts)}</td>
+              <Next work={row} nowMs={list.atMs} />
               <td class="wide">
                 <p class="clipped">{row.error}</p>
               </td>
@@ -257,5 +248,20 @@ function Rows(props: { readonly list: TaskList; readonly selection: Selection | 
         </tbody>
       </table>
     </div>
+  );
+}
+
+function Next({ work, nowMs }: { readonly work: Work; readonly nowMs: number }) {
+  const text = clipped(nextText(work, nowMs));
+  if (work.kind !== 'run') return <td class="wider">{text}</td>;
+  const { awaits, limiter, givesUp, scopes } = work;
+  if (!awaits || givesUp)
+    return <td class={limiter || givesUp || scopes ? 'wider wrap' : 'wider'}>{text}</td>;
+  return (
+    <td class="wider wrap">
+      waits for <KeyLink address={work.to!} />
+      {clipped(childText(work))}
+      {scopes && <p>{deadlineText(work, nowMs)}</p>}
+    </td>
   );
 }

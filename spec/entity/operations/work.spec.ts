@@ -1,0 +1,23 @@
+/** The tools tell the kinds of work apart in the rows that hosts send. */
+import { expect, it } from 'vitest';
+import { outcomeText } from '../../../src/entity/operations/task-text.ts';
+import { commandedOf, workOf } from '../../../src/entity/operations/work.ts';
+
+const ROW = {
+  ...{ entity: 'order', key: '1', status: 'stuck', isCancelled: false, startedAt: 0, stoppedAt: 0 },
+  ...{ step: 'charge', kind: 'call', attempts: 1, error: 'down', dueAt: undefined },
+} as const;
+
+it.each([
+  ['alarm:remind', { isAlarm: true }, { kind: 'alarm' }],
+  ['outbox:account/ada', { isOutbox: true }, { kind: 'sends', source: 'outbox' }],
+  ['inbox:sql', { isOutbox: true }, { kind: 'sends', source: 'sql' }],
+  ['outbox:*', { isOutbox: true }, { kind: 'other sends' }],
+  ['receipts:till/1', { isOutbox: true }, { kind: 'receipts' }],
+] as const)('%s has its own kind, but a task with that name is a run', (task, marks, fields) => {
+  expect(workOf({ ...ROW, task, ...marks })).toEqual({ ...ROW, task, ...fields });
+  expect(workOf({ ...ROW, task })).toEqual({ ...ROW, task, kind: 'run', stepKind: 'call' });
+  const result = { isApplied: true, status: 'failed' } as const;
+  expect(commandedOf(task, { ...result, ...marks })).toEqual({ ...result, kind: fields.kind });
+  expect(outcomeText('cancel', commandedOf(task, result))).toBe('was cancelled. Its status is failed');
+});
