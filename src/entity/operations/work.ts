@@ -140,3 +140,34 @@ export function workOf(sent: TaskRow): Work {
 export function commandedOf(task: string, { isAlarm, isOutbox, ...result }: TaskCommanded): Commanded {
   return { kind: kindOf(task, { isAlarm, isOutbox }), ...result };
 }
+
+/** Each row counts in at most one field, and each run that has begun and not ended in exactly one. */
+export interface Counts {
+  /** These two count only runs. */
+  running: number;
+  waiting: number;
+  /** Runs, alarms and sends. */
+  stuck: number;
+  /** Sends that have failed, and are retried by themselves. This and the next fields are absent if 0. */
+  failingSends?: number;
+  /** Sends from SQL that wait until their jobs can get slots. */
+  heldBack?: number;
+  /** Rows of `HeldReceipts`: one for each key and sender. */
+  receipts?: number;
+}
+
+export interface TaskCounts extends Readonly<Counts> {
+  readonly entity: string;
+}
+
+/** Returns one sum for each entity. */
+export function sumCounts(parts: readonly (Partial<Counts> & { readonly entity: string })[]): TaskCounts[] {
+  const sums = new Map<string, Counts>();
+  for (const { entity, ...part } of parts) {
+    const sum = sums.get(entity) ?? { running: 0, waiting: 0, stuck: 0 };
+    sums.set(entity, sum);
+    for (const [field, count] of Object.entries(part) as [keyof Counts, number][])
+      if (count > 0) sum[field] = (sum[field] ?? 0) + count;
+  }
+  return Array.from(sums, ([entity, sum]) => ({ entity, ...sum }));
+}

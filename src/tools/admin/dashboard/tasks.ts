@@ -8,6 +8,7 @@ import {
   show,
   wrongOption,
 } from '../../../checks.ts';
+import { sumCounts } from '../../../entity/operations/work.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { cut } from '../../../term/print.ts';
 import { addressOf } from '../../inspect/actions.ts';
@@ -164,17 +165,7 @@ export function taskActions(
 }
 
 /** Adds up what the nodes have counted, and leaves out entities without tasks. */
-export function sumTasks(counts: readonly TaskCounts[]): TaskCounts[] {
-  const sums = new Map<string, TaskCounts>();
-  for (const one of counts) {
-    const { running = 0, waiting = 0, stuck = 0 } = sums.get(one.entity) ?? {};
-    if (one.running + one.waiting + one.stuck === 0) continue;
-    sums.set(one.entity, {
-      entity: one.entity,
-      running: running + one.running,
-      waiting: waiting + one.waiting,
-      stuck: stuck + one.stuck,
-    });
-  }
-  return [...sums.values()].sort((one, other) => (one.entity < other.entity ? -1 : 1));
-}
+export const sumTasks = (counts: readonly TaskCounts[]): TaskCounts[] =>
+  sumCounts(counts)
+    .filter(({ entity: _, ...sum }) => Object.values(sum).some(Boolean))
+    .sort((one, other) => (one.entity < other.entity ? -1 : 1));
