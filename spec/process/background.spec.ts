@@ -53,6 +53,19 @@ describe('background work', () => {
     expect(done).toHaveLength(301);
   });
 
+  it('begins as soon as the piece before it has ended, and a late end of an earlier piece counts for nothing', () => {
+    const { background, done } = scene();
+    expect(background.begin()).toBe(true);
+    const first = background.piece;
+    for (const name of ['second', 'third']) background.add('a', () => done.push(name));
+    expect(done).toEqual([]);
+    background.ended(first);
+    background.ended(first);
+    expect(done).toEqual(['second']);
+    background.ended(background.piece);
+    expect(done).toEqual(['second', 'third']);
+  });
+
   it('gets a slice in each turn, however long the run queue is', () => {
     const { add, done, turn, runQueue } = scene();
     runQueue.length = 10_000;

@@ -5,7 +5,8 @@
  *
  * So background work gets one slice in each turn of the event loop, however long the run queue is. A piece
  * begins at once if nothing is ahead of it and the slice has time left. Otherwise it waits in a *lane*, and
- * the lanes take turns. A piece lasts until no microtask is left, because it may compute after an `await`.
+ * the lanes take turns. A piece lasts until no microtask is left, because it may compute after an `await`,
+ * unless its owner knows that it has ended.
  *
  * Code takes no time in a simulation, so no piece waits there.
  */
@@ -28,6 +29,8 @@ type Lane = Mailbox<() => void>;
 export class Background {
   /** How many pieces wait. */
   waiting = 0;
+  /** The number of the last piece that has begun. */
+  piece = 0;
   readonly #clock: Clock;
   readonly #afterMicrotasks: Clock['afterMicrotasks'];
   readonly #runQueue: { readonly length: number };
@@ -96,7 +99,8 @@ export class Background {
     if (this.#afterMicrotasks === undefined) return true;
     this.#phase = 'working';
     this.#pieceMs = nowMs;
-    this.#afterMicrotasks(this.#pieceEnded);
+    const piece = ++this.piece;
+    this.#afterMicrotasks(() => this.ended(piece));
     return true;
   }
 
@@ -110,14 +114,19 @@ export class Background {
     }
   }
 
-  readonly #pieceEnded = (): void => {
+  /**
+   * Lets the next piece begin. If quick pieces did not call this, the work that follows each would run before
+   * the next one, and they would share fewer writes.
+   */
+  ended(piece: number): void {
+    if (piece !== this.piece || this.#phase !== 'working') return;
     this.#phase = 'free';
     if (this.waiting === 0) return;
     const nowMs = this.#clock.nowMs();
     const tookMs = nowMs - this.#pieceMs;
     if (tookMs < LONG_MS) this.#run();
     else this.#rest(tookMs * REST_SHARE, nowMs + tookMs);
-  };
+  }
 
   #rest(ms: number, latestMs: number): void {
     this.#phase = 'resting';
