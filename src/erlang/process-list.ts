@@ -11,6 +11,7 @@ import {
   addressOf,
   Cast,
   isOfProgram,
+  OWN_METHOD,
   PendingCall,
   type Process,
   type ProcessSystem,
@@ -141,7 +142,7 @@ export function processDetails(system: ProcessSystem, text: string, globals?: Gl
       states: machine.states,
       context: valueText(machine.context, STATE_CHARACTERS),
     },
-    methods: process.behaviour?.methods,
+    methods: process.behaviour?.methods?.filter((name) => !name.startsWith(OWN_METHOD)),
     isOfProgram: isOfProgram(process),
     isKey: process.behaviour?.entity !== undefined,
   };

@@ -129,10 +129,9 @@ export interface FailedQuery {
 
 export interface InboxCounts {
   readonly entity: string;
-  readonly running: number;
-  readonly waiting: number;
-  readonly stuck: number;
-  /** How many of `waiting` are held-back sends. */
+  /** These two count heads that have failed. */
+  readonly stuck?: number;
+  readonly failingSends?: number;
   readonly heldBack?: number;
 }
 

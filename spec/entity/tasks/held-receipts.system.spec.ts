@@ -355,7 +355,10 @@ it('the tools list only the receipts that a vanished sender has left, and delete
   expect(await w.cluster.run(w.receiver.tasks(w.Account))).toEqual([]);
   await w.outage(2 * HOUR);
   const rows: Any = await w.cluster.run(w.receiver.tasks(w.Account));
-  expect(rows).toMatchObject([{ key: 'ada', task: 'receipts:order/1', status: 'waiting' }]);
+  expect(rows).toMatchObject([{ kind: 'receipts', key: 'ada', task: 'receipts:order/1', status: 'waiting' }]);
+  expect(await w.cluster.run(w.receiver.rpc(w.receiver.name, 'beamish', 'taskCounts', []))).toEqual([
+    { entity: 'account', running: 0, waiting: 0, stuck: 0, receipts: 1 },
+  ]);
   expect(await w.cluster.run(rows[0].cancel())).toBe(false);
   expect(await w.cluster.run(rows[0].retry({ committed: true }))).toBe(false);
   expect(await w.cluster.run(rows[0].cancel({ force: true }))).toBe(true);

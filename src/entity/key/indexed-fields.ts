@@ -23,6 +23,7 @@ import {
   type IndexEntry,
   NO_STATE,
   ORDER_MARK,
+  OTHER_WORK,
   type Term,
   taskTerm,
   termOf,
@@ -109,7 +110,7 @@ export class Fields {
       this.#orderTags.set(JSON.parse(text), ORDER_MARK + tagOf(text));
     this.orders = [...this.#orderTags.keys()];
     this.#ordered = index.filter((one) => typeof one !== 'string').flat();
-    this.#taskTerms = (['running', 'waiting', 'stuck', 'failed'] as const)
+    this.#taskTerms = (['running', 'waiting', 'stuck', 'failed', ...OTHER_WORK] as const)
       .map((status) => taskTerm(definition.name, status))
       .concat(failureTermsOf(definition.name));
   }

@@ -8,7 +8,7 @@ import { indexOf } from '../../storage/abilities.ts';
 import { shardOf, shardsOf } from '../../storage/shards.ts';
 import { byUnit } from '../../storage/sorted-keys.ts';
 import type { FailingAlarm } from '../key/failing-alarms.ts';
-import { isLimiterState, type LimiterLoad, limiterLoads } from '../limiters/limiter.ts';
+import { idleLimiters, isLimiterState, type LimiterLoad, limiterLoads } from '../limiters/limiter.ts';
 import { newestFirst, RELEASE } from '../placement/release.ts';
 import { escaped } from './escapes.ts';
 import type { EntityMove, EntityOfHost, Host, Question } from './host.ts';
@@ -133,6 +133,8 @@ export interface LimitersHere {
   /** The first of the keys that have a process on the node, and how many these are. */
   readonly loads: readonly LimiterLoad[];
   readonly total: number;
+  /** Keys that the node owns, and that were in use earlier. */
+  readonly idle?: readonly LimiterLoad[];
 }
 
 export const byUrgency = (one: LimiterLoad, other: LimiterLoad): number =>
@@ -210,12 +212,17 @@ export class EntityView {
 
   /** @param only - the name of a limiter, the address of one key, or empty for all */
   limiters(only: string, limit: number): LimitersHere {
-    const all = limiterLoads(this.#host.system).map((load) => ({ ...load, key: escaped(load.key) }));
-    const loads = all.filter(({ name, key }) => ['', name, `${name}/${key}`].includes(only));
-    const names = [...this.#host.hosted].flatMap(([name, { definition }]) =>
+    const { system, hosted } = this.#host;
+    const wanted = (loads: readonly LimiterLoad[]): LimiterLoad[] =>
+      loads
+        .map((load) => ({ ...load, key: escaped(load.key) }))
+        .filter(({ name, key }) => ['', name, `${name}/${key}`].includes(only));
+    const loads = wanted(limiterLoads(system));
+    const idle = wanted(idleLimiters(system).filter(({ name, key }) => hosted.get(name)?.owns(key)));
+    const names = [...hosted].flatMap(([name, { definition }]) =>
       isLimiterState(definition.options.state) ? name : [],
     );
-    return { names, loads: loads.sort(byUrgency).slice(0, limit), total: loads.length };
+    return { names, loads: loads.sort(byUrgency).slice(0, limit), total: loads.length, idle };
   }
 
   /** Asks all hosts, because their answers are newer than the list of owners on this node. */

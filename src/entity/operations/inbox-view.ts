@@ -102,19 +102,8 @@ export class InboxView {
     return this.#counting;
   }
 
-  /** Adds the last counts to those of the tasks. */
-  addCounts(tasks: readonly InboxCounts[]): InboxCounts[] {
-    const sums = new Map(tasks.map((counts) => [counts.entity, counts]));
-    for (const { entity, heldBack = sums.get(entity)?.heldBack, ...more } of this.#counts) {
-      const sum = (status: keyof typeof more): number => more[status] + (sums.get(entity)?.[status] ?? 0);
-      sums.set(entity, {
-        entity,
-        running: sum('running'),
-        waiting: sum('waiting'),
-        stuck: sum('stuck'),
-        ...(heldBack && { heldBack }),
-      });
-    }
-    return [...sums.values()];
+  /** The result of the last `count`. */
+  get counts(): readonly InboxCounts[] {
+    return this.#counts;
   }
 }

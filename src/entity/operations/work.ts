@@ -7,7 +7,7 @@
  */
 
 import { INBOX_TASK } from '../../storage/inbox.ts';
-import { OTHER_SENDS, taskOfReceipts } from '../../storage/stored-sends.ts';
+import { kindOfEntry } from '../../storage/stored-sends.ts';
 import type { RunStatus, StepKind } from '../../storage/stored-tasks.ts';
 import type { TaskCommanded } from '../key/key-state.ts';
 
@@ -116,13 +116,8 @@ export interface Commanded extends Omit<TaskCommanded, keyof Marks> {
   readonly kind: Work['kind'];
 }
 
-/** A task may have any name, so the name alone does not tell. */
-function kindOf(task: string, { isAlarm, isOutbox }: Marks): Work['kind'] {
-  if (isAlarm) return 'alarm';
-  if (!isOutbox) return 'run';
-  if (task === OTHER_SENDS) return 'other sends';
-  return task.startsWith(taskOfReceipts('')) ? 'receipts' : 'sends';
-}
+const kindOf = (task: string, { isAlarm, isOutbox }: Marks): Work['kind'] =>
+  isAlarm ? 'alarm' : kindOfEntry(task, isOutbox);
 
 export function workOf(sent: TaskRow): Work {
   const { kind: stepKind, isAlarm, isOutbox, ...row } = sent;

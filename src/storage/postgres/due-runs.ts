@@ -4,17 +4,23 @@
  * column `running` or `queued`. The index `states_due` has these keys in *groups*, by the statuses that they
  * have, and each group in the order of `index_terms`. A key that 0.3.0 has written last has terms.
  *
+ * Sends that are under way change as often, so they put their key into the group `RUNNING` too. They are no
+ * runs, so they add `SENDING` to that column, which a count leaves out.
+ *
  * A change of the group gives the row a new entry in each index of the table. So a key whose only due run is
  * *about to start*, because the queue for its slot is short, has a group of its own, in which both counts are
  * 0. It stays there for the write that starts the run, which sets `has_slot`. A query must read the rows of
  * that group to know their status, but each host has only a short queue and its slots there for each task.
  */
-import { isDue, type StoredTask } from '../stored-tasks.ts';
-import { type Term, taskTerm } from '../term-index.ts';
+import type { StoredTask } from '../stored-tasks.ts';
+import { classOf, isDue, type Term, taskTerm } from '../term-index.ts';
 import { DUE_GROUP, IS_DUE, PREFIX_OF_KEY, QUEUED, RUNNING, TIE_BREAK } from './indexes.ts';
 
 /** To read so many rows costs about as much as a page of tasks. */
 export const SHORT_QUEUE = 256;
+
+/** More than the tasks of any key. */
+const SENDING = 2 ** 30;
 
 export interface DueColumns {
   readonly running: number;
@@ -34,15 +40,17 @@ export function dueColumns(
 ): DueColumns | undefined {
   const due = tasks?.filter(isDue) ?? [];
   if (due.length === 0) return undefined;
-  const running = due.filter(({ status }) => status === 'running').length;
+  const running = due.filter((task) => classOf(task) === 'running').length;
+  const queued = due.filter((task) => classOf(task) === 'waiting').length;
+  if (running + queued < due.length) return { running: running + SENDING, queued };
   const isNext = running === 0 ? (queueLength ?? Infinity) <= SHORT_QUEUE : wasNext;
   if (due.length === 1 && isNext) return { running: 0, queued: 0, hasSlot: running === 1 };
-  return { running, queued: due.length - running };
+  return { running, queued };
 }
 
 const STATUSES = [
-  { status: 'running', column: 'running', bit: RUNNING, hasSlot: true },
-  { status: 'waiting', column: 'queued', bit: QUEUED, hasSlot: false },
+  { status: 'running', count: `running % ${SENDING}`, bit: RUNNING, hasSlot: true },
+  { status: 'waiting', count: 'queued', bit: QUEUED, hasSlot: false },
 ] as const;
 
 const rowsOf = (schema: string, group: number): string =>
@@ -70,11 +78,11 @@ export function dueKeys(schema: string, entity: string, terms: readonly Term[], 
 
 /** Returns the parts of a UNION with a term, a shard and a count for due runs. `$1` is the entity. */
 export function dueCounts(schema: string, entity: string): string {
-  const parts = STATUSES.flatMap(({ status, column, bit, hasSlot }) => {
+  const parts = STATUSES.flatMap(({ status, count, bit, hasSlot }) => {
     const select = `UNION ALL SELECT '${taskTerm(entity, status)}'::uuid, shard`;
     return [
       `${select}, 1 ${rowsOf(schema, 0)} AND has_slot = ${hasSlot}`,
-      ...[bit, RUNNING | QUEUED].map((group) => `${select}, ${column} ${rowsOf(schema, group)}`),
+      ...[bit, RUNNING | QUEUED].map((group) => `${select}, ${count} ${rowsOf(schema, group)}`),
     ];
   });
   return parts.join(' ');

@@ -293,24 +293,20 @@ export class SendsTable implements InboxTable {
 
   async counts(): Promise<InboxCounts[]> {
     const { schema } = this.#database;
-    const counts = ['running', 'waiting', 'stuck'].map(
-      (status) => `count(*) FILTER (WHERE status = '${status}') AS ${status}`,
-    );
+    const counts = `count(*) FILTER (WHERE status = 'stuck') AS stuck,
+      count(*) FILTER (WHERE status <> 'stuck') AS "failingSends"`;
     const isLead = `(SELECT id FROM ${schema}.hosts WHERE run = $1) = ${leadIn(schema)}`;
     const failed = await this.#database.byIndex<InboxCounts>(
       `SELECT entity, ${counts} FROM ${failedIn(schema)} AND ${isLead}
       GROUP BY entity ORDER BY count(*) DESC LIMIT ${MAX_ENTITIES}`,
       [this.#run],
     );
-    const held = await this.#database.byIndex<{ entity: string; count: number }>(
-      `SELECT entity, sum((SELECT count(*) FROM ${schema}.entity_sends WHERE lane = s.lane))::bigint AS count
+    const held = await this.#database.byIndex<InboxCounts>(
+      `SELECT entity, sum((SELECT count(*) FROM ${schema}.entity_sends WHERE lane = s.lane))::bigint AS "heldBack"
       FROM ${schema}.entity_sends s WHERE held_back AND ${isLead} GROUP BY entity`,
       [this.#run],
     );
-    return [
-      ...failed,
-      ...held.map(({ entity, count }) => ({ entity, running: 0, waiting: count, stuck: 0, heldBack: count })),
-    ];
+    return [...failed, ...held];
   }
 
   async entities(): Promise<string[]> {

@@ -257,10 +257,25 @@ export const METRICS: readonly Metric[] = [
   {
     name: 'beamish_entity_tasks',
     type: 'gauge',
-    help: 'Tasks in the shards of this node, by entity and status: running, waiting or stuck. Only for entities with state, and absent while the storage backend fails. Stuck alarms of any entity count as stuck tasks. The sends of an outbox count as beamish tasks lists them.',
+    help: 'Runs of tasks in the shards of this node, by entity and status: running, waiting or stuck. Stuck alarms and sends count as stuck too.',
     read: (_runtime, { tasks }) =>
-      tasks.flatMap(({ entity, ...counts }) =>
-        Object.entries(counts).map(([status, value]) => ({ labels: { entity, status }, value })),
+      tasks.flatMap((counts) =>
+        (['running', 'waiting', 'stuck'] as const).map((status) => ({
+          labels: { entity: counts.entity, status },
+          value: counts[status],
+        })),
+      ),
+  },
+  {
+    name: 'beamish_entity_waiting_messages',
+    type: 'gauge',
+    help: 'By entity and kind. failing: sends that have failed, and will be retried. held_back: sends from SQL whose jobs can get no slot yet. receipts: senders whose receipts a key has held for over an hour.',
+    read: (_runtime, { tasks }) =>
+      tasks.flatMap(({ entity, failingSends = 0, heldBack = 0, receipts = 0 }) =>
+        Object.entries({ failing: failingSends, held_back: heldBack, receipts }).map(([kind, value]) => ({
+          labels: { entity, kind },
+          value,
+        })),
       ),
   },
   {

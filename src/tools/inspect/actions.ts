@@ -1,7 +1,8 @@
 /** What the command line and the dashboard can change in a running cluster. */
+import { OptionsError } from '../../errors.ts';
 import type { EntityPlace } from '../../index.ts';
 import type { Node } from '../../node.ts';
-import { addressOf, Down, NodeDown, type Self } from '../../process/index.ts';
+import { addressOf, Down, NodeDown, OWN_METHOD, type Self } from '../../process/index.ts';
 import { atom } from '../../term/atom.ts';
 import { tuple } from '../../term/tuple.ts';
 import type { Inspector } from './index.ts';
@@ -14,6 +15,12 @@ const STOP_MS = 10_000;
 
 /** Whether a text is the name of a method, and not a value in Erlang syntax, such as `{get, apples}`. */
 export const isName = (text: string): boolean => /^[\p{L}_$]/u.test(text);
+
+/** A call by hand could, for example, take a permit of a limiter that nobody gives back. */
+function refuseInternal(method: string): void {
+  if (method.startsWith(OWN_METHOD))
+    throw new OptionsError('method', `${method} is internal to Beamish. Call a method of your own code`);
+}
 
 /**
  * Calls a method. A GenServer of Erlang or Elixir gets the tuple `{Method, Arg…}`, or only the atom `Method`
@@ -28,6 +35,7 @@ export async function callMethod(
   method: string,
   args: readonly unknown[],
 ): Promise<unknown> {
+  refuseInternal(method);
   const pid = await inspector.pid(peer, text);
   const isTerm = inspector.isErlang(peer) && args.length === 0 && !isName(method);
   const request = isTerm
@@ -48,6 +56,7 @@ export async function callKey(
   method: string,
   args: readonly unknown[],
 ): Promise<unknown> {
+  refuseInternal(method);
   return await node.client(addressOf(text), { timeout: timeoutMs })[method]!(...args);
 }
 

@@ -18,6 +18,10 @@ export interface LimiterList {
   readonly limiters: readonly LimiterLoad[];
   /** How many keys have a process, including those beyond the limit. */
   readonly total: number;
+  /** Keys that were in use earlier, as far as the limit has room for them. */
+  readonly idle: readonly LimiterLoad[];
+  /** All limiters of the cluster. */
+  readonly names: readonly string[];
   /** Hosts whose limiters are missing. */
   readonly failed: readonly { readonly node: string; readonly error: string }[];
 }
@@ -43,15 +47,22 @@ export async function listLimiters(
       (error) => void failed.push({ node, error: messageOf(error) }),
     );
   const lists = (await Promise.all(hosts.map(({ node }) => ask(node)))).flatMap((list) => list ?? []);
-  const names = lists.flatMap(({ names }) => names);
+  const names = [...new Set(lists.flatMap(({ names }) => names))].sort();
   if (only !== '' && failed.length === 0) checkName(addressOf(only).entity, names);
   const loads = lists.flatMap(({ loads }) => loads).sort(byUrgency);
-  return { limiters: loads.slice(0, limit), total: lists.reduce((sum, { total }) => sum + total, 0), failed };
+  const idle = lists.flatMap(({ idle = [] }) => idle).sort(byUrgency);
+  return {
+    limiters: loads.slice(0, limit),
+    total: lists.reduce((sum, { total }) => sum + total, 0),
+    idle: idle.slice(0, Math.max(0, limit - loads.length)),
+    names,
+    failed,
+  };
 }
 
 function checkName(name: string, names: readonly string[]): void {
   if (!names.includes(name))
-    throw new Error(`${name} is not a limiter; limiters: ${[...new Set(names)].join(', ') || 'none'}`);
+    throw new Error(`${name} is not a limiter; limiters: ${names.join(', ') || 'none'}`);
 }
 
 /**

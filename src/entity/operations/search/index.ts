@@ -19,7 +19,7 @@ import { FIELD_RECORDS } from '../../../storage/field-records.ts';
 import { startingWith } from '../../../storage/key-order.ts';
 import { inBatches } from '../../../storage/sorted-keys.ts';
 import type { RunStatus, StoredTask } from '../../../storage/stored-tasks.ts';
-import { taskTerm } from '../../../storage/term-index.ts';
+import { classOf, OTHER_WORK, type TaskClass, taskTerm } from '../../../storage/term-index.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
 import { failureTermsOf, hasFailed, placeOfFailure, startOfFailures } from '../../key/failure-places.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
@@ -29,6 +29,7 @@ import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
 import { withLists } from '../states/rows.ts';
 import type { Needs, Value } from '../stored-value.ts';
+import type { Counts } from '../work.ts';
 import { Indexer } from './indexer.ts';
 import { Lister, PARALLEL, proposed, type Terms } from './lister.ts';
 import { OrderedSearch } from './ordered.ts';
@@ -49,11 +50,18 @@ export interface LatestFailures<Task> {
   readonly rerunnable: number;
 }
 
-const COUNTED = ['running', 'waiting', 'stuck'] as const;
-export type TaskCounts = Record<(typeof COUNTED)[number], number>;
+/** The field of `Counts` for each class that is counted. Sends that are under way are not. */
+const FIELDS: { readonly [Class in TaskClass]?: keyof Counts } = {
+  running: 'running',
+  waiting: 'waiting',
+  stuck: 'stuck',
+  sends: 'failingSends',
+  receipts: 'receipts',
+};
+const COUNTED = Object.keys(FIELDS) as TaskClass[];
 
 interface Tally {
-  readonly status: RunStatus;
+  readonly status: TaskClass;
   readonly shard: number;
   readonly count: number;
 }
@@ -165,7 +173,8 @@ export class Search {
   ): Promise<KeyWithTasks[]> {
     const definition = this.#definitionOf(entity);
     if (definition.options.state === undefined || statuses.length === 0) return [];
-    const terms = statuses.map((status) => taskTerm(entity, status));
+    const others = statuses.includes('running') || statuses.includes('waiting') ? OTHER_WORK : [];
+    const terms = [...statuses, ...others].map((name) => taskTerm(entity, name));
     const source = this.#lister.matching(definition, page, { needs: 'any', terms });
     const isWanted = ({ status }: StoredTask): boolean => status !== 'done' && statuses.includes(status);
     return await fillPage(this.#host.system.logger, entity, source, {
@@ -213,8 +222,8 @@ export class Search {
   }
 
   /** Counts the tasks in the shards of this node. A slow count is kept, and renewed in the background. */
-  async taskCounts(entity: string): Promise<TaskCounts> {
-    const counts = { running: 0, waiting: 0, stuck: 0 };
+  async taskCounts(entity: string): Promise<Counts> {
+    const counts: Counts = { running: 0, waiting: 0, stuck: 0 };
     if (this.#definitionOf(entity).options.state === undefined) return counts;
     const { clock } = this.#host.system;
     const counting = this.#countings.get(entity) ?? {};
@@ -232,8 +241,10 @@ export class Search {
       counting.running.then(ended, () => ended());
     }
     const { owned } = this.#host.hosted.get(entity)!.holdings;
-    for (const { status, shard, count } of kept?.tallies ?? (await counting.running!))
-      if (status in counts && owned.has(shard)) counts[status as keyof TaskCounts] += count;
+    for (const { status, shard, count } of kept?.tallies ?? (await counting.running!)) {
+      const field = FIELDS[status];
+      if (field !== undefined && count > 0 && owned.has(shard)) counts[field] = (counts[field] ?? 0) + count;
+    }
     return counts;
   }
 
@@ -284,7 +295,7 @@ export class Search {
     }
     const tallies = new Map<string, Tally>();
     const pick = (key: string, { lists }: Envelope): undefined => {
-      for (const { status } of lists?.tasks ?? []) {
+      for (const status of lists?.tasks?.map(classOf) ?? []) {
         const shard = hosted.shardOf(key);
         const id = `${status} ${shard}`;
         tallies.set(id, { status, shard, count: (tallies.get(id)?.count ?? 0) + 1 });

@@ -157,6 +157,15 @@ const retryAll = (entity: string): Change => ({
   },
 });
 
+const otherWorkText = ({ failingSends, heldBack, receipts }: TaskCounts): string =>
+  [
+    failingSends && plural(failingSends, 'failing send'),
+    heldBack && `${plural(heldBack, 'send')} from SQL held back`,
+    receipts && `receipts held for ${plural(receipts, 'sender')}`,
+  ]
+    .filter(Boolean)
+    .join(', ');
+
 function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
   return (
     <section class="card scroll">
@@ -178,6 +187,7 @@ function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
                 <a class="link" href={hrefWith({ entity: one.entity, status: '', page: '' })}>
                   {one.entity}
                 </a>
+                <p class="other-work soft">{otherWorkText(one)}</p>
               </td>
               {COUNTED.map((status) => (
                 <td key={status} class={`number ${status === 'stuck' && one.stuck > 0 ? 'bad' : ''}`}>
