@@ -57,7 +57,7 @@ export interface NodeView {
       entity: string,
       key: string,
       task: string,
-      rerun: { run: string | undefined; isForced: boolean; seen: string | undefined },
+      rerun: { run: string | undefined; isForced: boolean; seen?: string | undefined; isDryRun?: true },
     ): Promise<unknown>;
     counts(): Promise<unknown>;
     readonly inbox: { entities(): Promise<unknown> };
@@ -161,6 +161,10 @@ function taskFunctions(view: NodeView) {
         isForced: isForced === true,
         seen: seen === undefined ? seen : text(seen),
       }),
+    describeRerun: (entity: unknown, key: unknown, task: unknown, run: unknown) =>
+      view
+        .tasks()
+        .rerun(text(entity), text(key), text(task), { run: text(run), isForced: false, isDryRun: true }),
     limiters: (only: unknown, limit: unknown) => view.limiters(text(only), count(limit)),
     sendEntities: () => view.tasks().inbox.entities(),
     taskCounts: () => view.tasks().counts(),

@@ -2,13 +2,14 @@
 import { describe, expect, it } from 'vitest';
 import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
 import { repeatedBy } from '../../../src/entity/tasks/repeats.ts';
-import { entity, entityAt, hosts, memory, ReplyError, withContext } from '../../../src/index.ts';
+import { entity, entityAt, hosts, limiter, memory, ReplyError, withContext } from '../../../src/index.ts';
 import { activeContext } from '../../../src/platform/call-context.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import type { Any } from '../state/lab.ts';
 import { DAY, SECOND, warnings } from './world.ts';
 
 const [HOST, WEB] = ['host@a.sim', 'web@b.sim'];
+const Bank = limiter('bank', { concurrency: 1 });
 
 function declineCard(): never {
   throw new ReplyError('the card was declined', { code: 'Declined' });
@@ -27,7 +28,7 @@ async function world(body: Any, options: Any = { keepInput: true }) {
       remove: () => self.remove(),
     };
   });
-  await cluster.start(HOST, { entities: [Order], storage, log, discovery: hosts([HOST]) });
+  await cluster.start(HOST, { entities: [Order, Bank], storage, log, discovery: hosts([HOST]) });
   const web = await cluster.start(WEB, { log, discovery: hosts([HOST]) });
   await cluster.advance(3 * SECOND);
   const run = async <T>(work: Promise<T>): Promise<T> => {
@@ -273,6 +274,36 @@ describe('a rerun', () => {
     };
     await expect(w.run(row.rerun({ force: true }))).rejects.toMatchObject(refusal);
     expect([charges, await w.run(row.rerun({ force: true })), charges]).toEqual([2, true, 3]);
+  });
+
+  it('with force is refused if a step of the open run has charged since the refusal', async () => {
+    let charges = 0;
+    const body = async ({ step }: Any, isDeclined: boolean) => {
+      await step('reserve', () => 1);
+      if (isDeclined) declineCard();
+      await step('charge', () => new Promise(() => void charges++), { limiter: Bank('1') });
+    };
+    await using w = await world(body, { keepInput: true, overlap: 'replace' });
+    await w.run(w.web.client(Bank('1')).pause());
+    await w.start('1', true);
+    const row = await w.failed();
+    await w.start('1', false);
+    await expect(w.run(row.rerun())).rejects.toMatchObject({ data: { steps: ['reserve'] } });
+    await w.run(w.web.client(Bank('1')).resume());
+    const refusal = { data: { steps: ['reserve', 'charge'] } };
+    await expect(w.run(row.rerun({ force: true }))).rejects.toMatchObject(refusal);
+    expect(charges).toBe(1);
+  });
+
+  it('names a charge between two long loops', async () => {
+    await using w = await world(async ({ step }: Any) => {
+      for (let at = 0; at < 120; at += 1) await step(at === 60 ? 'charge' : `reserve ${at}`, () => 1);
+      declineCard();
+    });
+    await w.start('1');
+    await w.cluster.advance(SECOND);
+    const { data } = await w.run((await w.failed()).rerun()).catch((error) => error);
+    expect([data.steps.length, data.steps.includes('charge')]).toEqual([100, true]);
   });
 
   it.each([

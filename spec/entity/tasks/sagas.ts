@@ -1,8 +1,10 @@
 /** Short words for the bodies in the tests of scopes, and a way to run such a body through faults. */
 import { vi } from 'vitest';
-import { ClusterTasks, type RetryReport } from '../../../src/entity/operations/cluster-tasks.ts';
+import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
 import { Run } from '../../../src/entity/tasks/run.ts';
 import { entity, limiter, memory, ReplyError, TaskCancelledError } from '../../../src/index.ts';
+import { clock } from '../../../src/platform/node/clock.ts';
+import { BulkAction } from '../../../src/tools/inspect/bulk.ts';
 import { type Any, MINUTE, SECOND, world } from './world.ts';
 
 export const HOUR = 60 * MINUTE;
@@ -99,9 +101,13 @@ export async function play(body: (words: Any) => unknown, faults: Faults = {}) {
   const { downMs, ...times } = faults;
   await w.call('start');
   const startMs = w.cluster.nowMs;
-  let report: RetryReport | undefined;
-  const retryAll = async () =>
-    (await ClusterTasks.at({ node: w.node, timeoutMs: 5_000 }, w.node.name)).retryStuck('job', undefined);
+  let report: object | undefined;
+  const retryAll = async () => {
+    const tasks = await ClusterTasks.at({ node: w.node, timeoutMs: 5_000 }, w.node.name);
+    const action = new BulkAction('retry', clock);
+    await action.change(tasks, tasks.stuck('job', undefined));
+    return action.toJSON();
+  };
   for (const [fault, atMs] of Object.entries(times).sort(([, one], [, other]) => one - other)) {
     await w.advance(Math.max(0, startMs + atMs - w.cluster.nowMs));
     isNew ||= fault === 'deploy';

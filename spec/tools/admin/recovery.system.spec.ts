@@ -78,46 +78,20 @@ it(
 
     await press('Close');
     await press('order/1043');
-    await press('Rerun and repeat steps');
-    expect(await panel.getByRole('alert').innerText()).toContain('succeeded, or may have: "charge"');
+    await press('Rerun');
+    expect(await panel.getByRole('alert').innerText()).toContain('of this task and key: "charge"');
     await checkLooks(page);
     await press('No');
     const wish = { entity: 'order', key: '1043', task: 'fulfil', force: false };
     expect((await change(node, 'rerun-task', wish)).error).toContain('of this task and key: "charge"');
     expect(store.world.charged).toEqual(['1043', '1042']);
-    await press('Rerun and repeat steps');
+    await press('Rerun');
     await press('Yes, rerun and repeat steps');
     await expect.poll(() => store.world.charged).toEqual(['1043', '1042', '1043']);
     expect(changesIn(nodes.log).at(-1)).toContain('"order/1043", although steps had succeeded');
     expect(errors).toEqual([]);
   },
 );
-
-it('the question before a rerun says that a later run has paid the order', SLOW, async () => {
-  const node = await start();
-  await store.place(node, { 1042: 'charge' });
-  const { press, panel } = await visit(node, '#failures');
-  await press('order/1042');
-  await panel.getByText('item: "tea"').waitFor();
-  store.world.isFixed = true;
-  await node.client(store.Order('1042')).place('charge', 'tea');
-  await panel.getByText('2 ended runs').waitFor();
-  await press('Rerun');
-  expect(await panel.getByRole('alert').innerText()).toContain('A later run of this task has had effects');
-});
-
-it('a confirmed rerun is refused if another run has ended while the question was open', SLOW, async () => {
-  const node = await start();
-  await store.place(node, { 1043: 'ship' });
-  const { press, panel } = await visit(node, '#failures');
-  await press('order/1043');
-  await press('Rerun and repeat steps');
-  store.world.isFixed = true;
-  await node.client(store.Order('1043')).place('ship', 'tea');
-  await press('Yes, rerun and repeat steps');
-  await panel.getByText('its runs have changed since they were shown').waitFor();
-  expect(store.world.charged).toEqual(['1043', '1043']);
-});
 
 it('the page reruns selected runs or all that it has shown, and forces none', SLOW, async () => {
   const node = await start();
@@ -127,7 +101,10 @@ it('the page reruns selected runs or all that it has shown, and forces none', SL
   for (const key of 'ab') await page.getByLabel(`Select order/${key}`).check();
   await press('Rerun 2 selected');
   await press('Yes, rerun 2 selected');
-  await page.getByText(/Reran 1 run.*order\/b fulfil: "charge"/s).waitFor();
+  await page
+    .getByRole('listitem')
+    .filter({ hasText: /order\/b.*skipped.*"charge"/ })
+    .waitFor();
   await checkLooks(page);
   await expect.poll(() => store.world.shipped).toEqual(['a']);
   await page.getByLabel('contains').fill('declined');
@@ -136,7 +113,7 @@ it('the page reruns selected runs or all that it has shown, and forces none', SL
   await store.place(node, { late: 'charge' });
   store.world.isFixed = true;
   await press('Yes, rerun all (up to 2)');
-  await page.getByText('Reran 2 runs.').waitFor();
+  await page.getByText('2 runs: 2 finished.').waitFor();
   await expect.poll(() => store.world.charged.toSorted()).toEqual([...'abcde']);
   await page.getByLabel('Until').fill('2020-01-01T00:00');
   await page.getByText('0 failed runs').waitFor();
@@ -190,7 +167,9 @@ it(
     await panel.getByText('waits for its child, which is waiting at go').waitFor();
     await press('Close');
 
-    expect(await page.getByLabel('Select till/here').count()).toBe(0);
+    await page.getByLabel('Select till/here').first().check();
+    await page.getByRole('button', { name: 'Retry 1 selected' }).waitFor();
+    expect(await page.getByRole('button', { name: 'Cancel 1 selected' }).count()).toBe(0);
     await page.getByRole('combobox', { name: 'Entity' }).selectOption('mail');
     await page.getByRole('link', { name: 'till/1' }).waitFor({ state: 'detached' });
     await page.getByLabel('Select all on this page').check();
@@ -199,7 +178,7 @@ it(
     await page.getByRole('alert').scrollIntoViewIfNeeded();
     await checkLooks(page);
     await press('Yes, cancel 4 selected');
-    await page.getByText('Cancelled 4 runs.').waitFor();
+    await page.getByText('4 runs: 4 finished.').waitFor();
     await expect.poll(async () => (await node.tasks(store.Mail)).map(({ key }) => key)).toEqual(['e']);
     expect(errors).toEqual([]);
   },
@@ -219,10 +198,7 @@ it('the page retries and drops failed sends from SQL, even to an entity that no 
   await page.getByRole('row', { name: /account\/ada inbox:sql stuck/ }).waitFor();
   await press('acount/ada');
   await panel.getByText('["note"]').waitFor();
-  expect([await page.getByRole('checkbox').count(), await page.content()]).toEqual([
-    0,
-    expect.not.stringContaining('secret'),
-  ]);
+  expect(await page.content()).not.toContain('secret');
   await press('Drop the send');
   await press('Yes, drop the send');
   await panel.getByText('has dropped its first send').waitFor();

@@ -73,6 +73,7 @@ it('the dashboard changes tasks only with the option write, its token and its or
     'confirm-task',
     'cancel-task',
     'retry-tasks',
+    'describe-rerun',
     'rerun-task',
     'rerun-tasks',
     'cancel-tasks',

@@ -40,7 +40,7 @@ export async function run(
 export async function json<T = Record<string, unknown>[]>(...args: string[]): Promise<T> {
   const { code, out, err } = await run([...args, '--json']);
   // On a busy machine, `tasks retry --all` takes long enough to print its progress.
-  expect(err.replaceAll(/^\d+ (retried|changed), \d+ failed$\n?/gm, '')).toBe('');
+  expect(err.replaceAll(/^\d+ changed, \d+ failed$\n?/gm, '')).toBe('');
   expect(code).toBe(0);
   return JSON.parse(out.join('\n')) as T;
 }

@@ -141,7 +141,11 @@ slowExcept(describe, 0).each([
     const hidden = keys.find((key) => rows.every(({ task }) => task !== `outbox:account/${key}`))!;
     expect((await tasks('cancel', 'till/1', `outbox:account/${hidden}`)).code).toBe(0);
     bank.world.isOpen = true;
-    expect(await json('tasks', 'retry', 'till', '--all')).toEqual({ retried: 1, unchanged: 0, failed: [] });
+    expect(await json('tasks', 'retry', 'till', '--all')).toMatchObject({
+      retried: 1,
+      unchanged: 0,
+      failed: [],
+    });
     const others = keys.filter((key) => key !== hidden).map((key) => `${key} note0`);
     await expect.poll(() => bank.world.got.toSorted(), SOON).toEqual(others.sort());
   });
@@ -165,7 +169,11 @@ it('the stuck sends of removed keys are on one page each after a move, and --all
   }
   expect(seen).toEqual([...keys.slice(1), 'a']);
   bank.world.isOpen = true;
-  expect(await json('tasks', 'retry', 'till', '--all')).toEqual({ retried: 20, unchanged: 0, failed: [] });
+  expect(await json('tasks', 'retry', 'till', '--all')).toMatchObject({
+    retried: 20,
+    unchanged: 0,
+    failed: [],
+  });
   await expect.poll(() => bank.world.got, SOON).toHaveLength(20);
 });
 

@@ -46,14 +46,17 @@ export interface Rerun {
   readonly run: string | undefined;
   /** Whether the new run may repeat steps that had succeeded, or the work of a cancelled run. */
   readonly isForced: boolean;
-  /** The `versionOfRuns` that the operator has seen. The force covers no other. */
+  /** The `seen` of the refusal or dry run that the operator was shown. The force covers nothing else. */
   readonly seen?: string | undefined;
+  /** Set to learn what the rerun would do. Its outcome is then `possible` instead of `started`. */
+  readonly isDryRun?: true;
 }
 
 export interface RerunOutcome {
   /** `busy`: the task has an open run, and its option `overlap` skips a start, or its queue is full. */
   readonly outcome:
     | 'started'
+    | 'possible'
     | 'no task'
     | 'not failed'
     | 'no input'
@@ -64,8 +67,12 @@ export interface RerunOutcome {
     | 'changed';
   /** What the rerun would repeat. Always set with `needs force`. */
   readonly succeeded?: Succeeded;
-  /** Set if a forced rerun with this value would start. */
+  /** Set if the rerun would cancel an open run, because the task has `overlap: 'replace'`. */
+  readonly replaces?: true;
+  /** Set if a forced rerun with this value would start. It names the task's runs, and `succeeded`. */
   readonly seen?: string;
+  /** The id of the run that has started. */
+  readonly run?: string;
 }
 
 export interface KeyState {

@@ -17,7 +17,7 @@ import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import type { LatestFailures } from './search/index.ts';
-import { addressText, needsForceText } from './task-text.ts';
+import { addressText } from './task-text.ts';
 import type { Details, ListedStatus, RunRow, StepRow, TaskCounts } from './task-view.ts';
 import { type Commanded, commandedOf, type Run, type TaskRow, type Work, workOf } from './work.ts';
 
@@ -64,13 +64,6 @@ export interface TaskId {
   readonly entity: string;
   readonly key: string;
   readonly task: string;
-}
-
-export interface RetryReport {
-  readonly retried: number;
-  /** Tasks that had ended, or had gone on by themselves. */
-  readonly unchanged: number;
-  readonly failed: readonly (TaskId & { readonly error: string })[];
 }
 
 /**
@@ -351,6 +344,11 @@ export class ClusterTasks {
     return this.#askOwner(id, 'rerunTask', [isForced, ...more]);
   }
 
+  /** Says what a rerun would do, and changes nothing. Only the owner knows the task's options. */
+  describeRerun(id: TaskId, run: string): Promise<RerunOutcome> {
+    return this.#askOwner(id, 'describeRerun', [run]);
+  }
+
   async #askOwner<T>({ entity, key, task }: TaskId, fn: string, more: readonly unknown[]): Promise<T> {
     await this.findSends(entity);
     const hosts = this.#hostsOf(entity);
@@ -368,6 +366,7 @@ export class ClusterTasks {
       // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
       for (const host of key.includes('\ufffd') ? nodes : [node]) {
         const result = await this.#ask<T | undefined>(host, fn, args).catch((cause) => {
+          if (fn === 'describeRerun') throw cannot(`${host} cannot describe the rerun: ${messageOf(cause)}`);
           const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
           throw new Error(text, { cause });
         });
@@ -378,40 +377,21 @@ export class ClusterTasks {
   }
 
   /**
-   * Retries each stuck task once, also if it is stuck again at once. One that fails does not stop the others.
+   * Yields the stuck work of an entity in pages, each once, also if it is retried and stuck again meanwhile.
    * @param task - undefined for all
    */
-  async retryStuck(
-    entity: string,
-    task: string | undefined,
-    onProgress: (report: RetryReport) => void = () => {},
-  ): Promise<RetryReport> {
-    const report = { retried: 0, unchanged: 0, failed: [] as RetryReport['failed'][number][] };
-    const retry = async (page: readonly Work[][]): Promise<void> => {
-      const queue = page.flatMap((rows) => {
-        if (task !== undefined) return rows.filter((row) => row.task === task);
-        // A retry of `outbox:*` includes the sends that have their own rows.
-        if (rows.every(({ kind }) => kind !== 'other sends')) return rows;
-        return rows.filter((row) => row.kind !== 'sends' || row.source === 'sql');
-      });
-      await inParallel(queue, async (row) => {
-        const id = { entity, key: row.key, task: row.task };
-        await this.command(id, 'retry').then(
-          (result) => {
-            if (!result.needsForce) report[result.isApplied ? 'retried' : 'unchanged'] += 1;
-            else report.failed.push({ ...id, error: `${addressText(id)} ${needsForceText(result)}` });
-          },
-          (error) => report.failed.push({ ...id, error: messageOf(error) }),
-        );
-        onProgress(report);
-      });
+  async *stuck(entity: string, task: string | undefined): AsyncGenerator<Work[]> {
+    const chosen = (rows: Work[]): Work[] => {
+      if (task !== undefined) return rows.filter((row) => row.task === task);
+      // A retry of `outbox:*` includes the sends that have their own rows.
+      if (rows.every(({ kind }) => kind !== 'other sends')) return rows;
+      return rows.filter((row) => row.kind !== 'sends' || row.source === 'sql');
     };
     await this.findSends(entity);
-    await retry(await this.#stuckAlarms(entity));
+    yield (await this.#stuckAlarms(entity)).flatMap(chosen);
     for (const wanted of ['removed', ['stuck']] as const)
       for await (const page of this.pages(entity, wanted, undefined, Number.POSITIVE_INFINITY))
-        await retry(page);
-    return report;
+        yield page.flatMap(chosen);
   }
 
   #read<T>(entity: string, fn: string, args: readonly unknown[]): Promise<T> {

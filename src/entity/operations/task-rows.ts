@@ -1,7 +1,6 @@
 /** `node.tasks()`: the list of `cluster-tasks.ts` in pages of rows, whose methods send its commands. */
 import { checkBoolean, checkInteger, checkOneOf, checkOptions, checkText } from '../../checks.ts';
 import { OptionsError, ReplyError } from '../../errors.ts';
-import { versionOfRuns } from '../../storage/stored-tasks.ts';
 import type { TaskCommand } from '../key/key-state.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
@@ -87,7 +86,7 @@ export interface ListedTask {
    *
    * @throws ReplyError with the code `RerunNeedsForce` if the run was cancelled, or if a step, call or update
    *   that has succeeded or may have would get a new key. Without `overlap: 'queue'`, the task's later runs
-   *   count too, and the failed ones directly before. `data.steps` names the first 20 such steps. `force`
+   *   count too, and the failed ones directly before. `data.steps` names up to 100 such steps. `force`
    *   overrides this, unless the task's runs have changed since this row was listed, or last threw this error
    * @throws ReplyError with the code `RerunImpossible` if the run has not failed, or its input was not kept
    */
@@ -150,7 +149,8 @@ function rowOf(connect: () => Promise<ClusterTasks>, row: Work, cursor: string):
     const text = needsForceText(result, 'retry({ committed: true })', '{ force: true }');
     throw new ReplyError(`${title} ${text}`, { code: 'RetryNeedsForce' });
   };
-  let seen = row.run && versionOfRuns({ run: row.run, status: row.status });
+  // A row that was listed before its run had failed has shown nothing that `force` could cover.
+  let seen = row.status === 'failed' ? row.run : '';
   return {
     ...row,
     key: unescaped(row.key),

@@ -166,62 +166,44 @@ const NO_RERUN = {
   changed: 'was not rerun, because its runs have changed since they were shown',
 } as const;
 
-/** Returns `"charge", "reserve" and 3 more`. */
-export const succeededText = ({ steps, count }: Succeeded): string =>
-  `${steps.map((step) => `"${step}"`).join(', ')}${count > steps.length ? ` and ${count - steps.length} more` : ''}`;
+const NAME_CHARACTERS = 100;
 
-const wouldRepeat = (succeeded: Succeeded): string =>
-  `the new run would repeat what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded)}`;
+/** Returns `"reserve" 22 times, "charge" and 3 more`. */
+export function succeededText({ steps, count }: Succeeded): string {
+  const quoted = (label: string): string =>
+    `"${label.length > NAME_CHARACTERS ? `${label.slice(0, NAME_CHARACTERS).toWellFormed()}…` : label}"`;
+  const byName = Map.groupBy(steps, (label) => label.replace(/#\d+$/, ''));
+  const names = Array.from(byName, ([name, labels]) =>
+    labels.length > 2 ? `${quoted(name)} ${labels.length} times` : labels.map(quoted).join(', '),
+  );
+  return `${names.join(', ')}${count > steps.length ? ` and ${count - steps.length} more` : ''}`;
+}
 
-/** Says what an operator accepts who forces this refused rerun. */
-export const repeatsText = ({ outcome, succeeded }: RerunOutcome): string =>
-  [outcome === 'cancelled' && 'somebody has cancelled that run', succeeded && wouldRepeat(succeeded)]
+const repeated = (succeeded: Succeeded): string =>
+  `what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded)}`;
+
+/** Says in sentences what an operator accepts who confirms this described or refused rerun. */
+export const rerunWarning = ({ outcome, succeeded, replaces }: RerunOutcome): string =>
+  [
+    outcome === 'cancelled' && 'Somebody has cancelled this run.',
+    replaces && 'Another run is open, and the rerun cancels it.',
+    succeeded
+      ? `The new run would repeat ${repeated(succeeded)}. These steps get new idempotency keys, so a customer can be charged twice.`
+      : 'A new run starts with the same input. No step would have its effect twice, because one whose outcome is unknown keeps its idempotency key.',
+  ]
     .filter(Boolean)
-    .join(', and ');
+    .join(' ');
 
 /** Like `outcomeText`, for a rerun. */
 export function rerunText({ outcome, succeeded }: RerunOutcome): string {
-  if (outcome === 'started') return 'has a new run with the input of the failed one';
+  if (outcome === 'started')
+    return `has a new run with the input of the failed one${succeeded ? `, which repeats ${repeated(succeeded)}` : ''}`;
   if (succeeded === undefined) return NO_RERUN[outcome as keyof typeof NO_RERUN];
-  const why = outcome === 'needs force' ? 'was not rerun, because' : `${NO_RERUN[outcome]}, and`;
-  return `${why} ${wouldRepeat(succeeded)}`;
+  const why =
+    outcome === 'needs force'
+      ? 'was not rerun, because'
+      : `${NO_RERUN[outcome as keyof typeof NO_RERUN]}, and`;
+  return `${why} the new run would repeat ${repeated(succeeded)}`;
 }
 
 export { whyNoBulkRerun } from '../../storage/stored-tasks.ts';
-
-type RunOfReport = Pick<Run, 'entity' | 'key' | 'task' | 'run'>;
-
-/** What a rerun or a cancellation of many runs has done. */
-export interface BulkReport {
-  changed: number;
-  /** How many runs were left as they are, by reason. */
-  readonly skipped: Record<string, number>;
-  readonly needsForce: (RunOfReport & { readonly succeeded: Succeeded })[];
-  readonly failed: (RunOfReport & { readonly error: string })[];
-}
-
-const NAMED_RUNS = 10;
-
-export function bulkLines({ changed, skipped, needsForce, failed }: BulkReport, command: string): string[] {
-  const runs = (count: number): string => `${count} ${count === 1 ? 'run' : 'runs'}`;
-  const named = (title: string, lines: readonly string[]): string[] =>
-    lines.length === 0
-      ? []
-      : [
-          title,
-          ...lines.slice(0, NAMED_RUNS).map((line) => `  ${line}`),
-          ...(lines.length > NAMED_RUNS ? [`  and ${lines.length - NAMED_RUNS} more`] : []),
-        ];
-  return [
-    `${command === 'rerun' ? 'Reran' : 'Cancelled'} ${runs(changed)}.`,
-    ...Object.entries(skipped).map(([why, count]) => `Skipped ${runs(count)}: ${why}.`),
-    ...named(
-      `Skipped ${runs(needsForce.length)} in which steps had succeeded or may have, also counting other runs of the same key. Check each, and rerun it by itself:`,
-      needsForce.map((one) => `${addressText(one)} ${one.task}: ${succeededText(one.succeeded)}`),
-    ),
-    ...named(
-      `The request has failed for ${runs(failed.length)}:`,
-      failed.map(({ error }) => error),
-    ),
-  ];
-}

@@ -22,7 +22,7 @@ import { hasNamedKeys, stepKeyOf } from './step-keys.ts';
 import { hasAttempts, mayBeInterrupted, mayHaveChild } from './step-machine.ts';
 
 /** A kept input names this many of the steps that a rerun would repeat. */
-const NAMED_STEPS = 20;
+const NAMED_STEPS = 100;
 /** Each write of a rerun has its kept keys. Further doubtful steps get new ones. */
 const MAX_KEYS = 1_000;
 
@@ -147,7 +147,7 @@ export function repeatedBy(
 }
 
 /** Returns the doubtful steps of an ended run that would keep their keys in its own rerun. */
-export const doubtsOf = ({ input }: EndedRun): Succeeded | undefined =>
+const doubtsOf = ({ input }: EndedRun): Succeeded | undefined =>
   named(input?.keys?.map(([label]) => label) ?? []);
 
 /** Returns its other steps that may have had an effect. Without kept keys, only the last ones tell. */
@@ -165,4 +165,18 @@ function unite(all: readonly (Succeeded | undefined)[]): Succeeded | undefined {
 
 /** Returns undefined for no steps. */
 const named = (steps: readonly string[], count = steps.length): Succeeded | undefined =>
-  count === 0 ? undefined : { steps: steps.slice(0, NAMED_STEPS), count };
+  count === 0 ? undefined : { steps: sampleOf(steps), count };
+
+/**
+ * Returns up to `NAMED_STEPS` labels, in their order. A long loop must not hide the charge beside it. So the
+ * labels with the same first word form a group, and each group gives its first and last ones in turn.
+ */
+function sampleOf(labels: readonly string[]): readonly string[] {
+  if (labels.length <= NAMED_STEPS) return labels;
+  const groups = Map.groupBy(labels, (label) => /\p{L}+/u.exec(label)?.[0]).values();
+  const ranked = [...groups]
+    .flatMap((group) => group.map((label, at) => ({ label, rank: Math.min(at, group.length - 1 - at) })))
+    .sort((one, other) => one.rank - other.rank);
+  const chosen = new Set(ranked.slice(0, NAMED_STEPS).map(({ label }) => label));
+  return labels.filter((label) => chosen.has(label));
+}

@@ -2,7 +2,6 @@
  * Starts a new run with the input of a failed one, which the option `keepInput` has kept in the history.
  * `repeats.ts` says which steps keep their idempotency keys, and which would repeat their effects.
  */
-import { versionOfRuns } from '../../storage/stored-tasks.ts';
 import type { Rerun, RerunOutcome } from '../key/key-state.ts';
 import { idFrom } from '../state/ids.ts';
 import type { TaskChanges } from './changes.ts';
@@ -15,7 +14,7 @@ import { MAX_QUEUED } from './task-api.ts';
 export function addRerun(
   task: Task | undefined,
   changes: TaskChanges,
-  { run, isForced, seen }: Rerun,
+  { run, isForced, seen, isDryRun }: Rerun,
 ): RerunOutcome {
   if (task?.code === undefined) return { outcome: 'no task' };
   const { code, name, owner } = task;
@@ -29,10 +28,18 @@ export function addRerun(
   const { args, context, keys } = failed.input;
   const { head, steps } = task.run!;
   const succeeded = repeatedBy(failed, runs, steps, code.overlap === 'queue');
-  const refusal = { ...(succeeded && { succeeded }), seen: versionOfRuns(head, steps.length) };
-  if (!isForced && failed.code === 'TaskCancelledError') return { outcome: 'cancelled', ...refusal };
-  if (!isForced && succeeded !== undefined) return { outcome: 'needs force', ...refusal };
-  if (isForced && seen !== undefined && seen !== refusal.seen) return { outcome: 'changed', ...refusal };
+  const plan = {
+    ...(succeeded && { succeeded }),
+    ...(!task.hasEnded && code.overlap === 'replace' && { replaces: true as const }),
+    // Without an open run, the history alone decides, and the last run names it. So a listed row can too.
+    seen: task.hasEnded
+      ? head.run
+      : idFrom(JSON.stringify([head.run, steps.length, succeeded])).toString('hex'),
+  };
+  if (!isForced && failed.code === 'TaskCancelledError') return { outcome: 'cancelled', ...plan };
+  if (!isForced && succeeded !== undefined) return { outcome: 'needs force', ...plan };
+  if (isForced && seen !== undefined && seen !== plan.seen) return { outcome: 'changed', ...plan };
+  if (isDryRun) return { outcome: 'possible', ...plan };
   const next = {
     // If a restore takes the rerun back, the next rerun has the same idempotency keys.
     run: idFrom(`rerun ${failed.run}`).toString('hex'),
@@ -44,5 +51,5 @@ export function addRerun(
     markRerun(owner.parts.feeds, name, failed.run, next.run);
     task.start(next);
   });
-  return { outcome: 'started' };
+  return { outcome: 'started', run: next.run, ...(succeeded && { succeeded }) };
 }

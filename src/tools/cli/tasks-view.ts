@@ -1,5 +1,6 @@
 /** The lines that `beamish tasks` prints without `--json`. */
 
+import type { BulkReport } from '../inspect/bulk.ts';
 import {
   addressText,
   durationText,
@@ -7,7 +8,6 @@ import {
   type ListedStatus,
   nextText,
   pathText,
-  type RetryReport,
   type RunRow,
   scopeNamer,
   statusText,
@@ -25,7 +25,6 @@ import { boldTable, columns, printable } from './output.ts';
 /** One long text must not make all lines of a table long. Keys stay whole, because people copy them. */
 const NAME_CHARACTERS = 40;
 const TEXT_CHARACTERS = 100;
-const NAMED_FAILURES = 20;
 
 const short = (text = '', characters = TEXT_CHARACTERS): string =>
   printable(text.length <= characters ? text : `${text.slice(0, characters - 1).toWellFormed()}…`);
@@ -161,13 +160,14 @@ function stepLines(io: Io, { steps }: Pick<Timeline, 'steps'>, nowMs: number): s
   return rows.length === 0 ? [] : tableOf(io, heads, rows);
 }
 
-export function retryLines({ retried, unchanged, failed }: RetryReport): string[] {
-  if (retried + unchanged + failed.length === 0) return ['no stuck tasks'];
-  const others = unchanged > 0 ? `, and found ${unchanged} no longer stuck` : '';
-  const more = failed.length - NAMED_FAILURES;
-  return [
-    `retried ${retried} ${retried === 1 ? 'task' : 'tasks'}${others}`,
-    ...failed.slice(0, NAMED_FAILURES).map(({ task, error }) => `${printable(task)}: ${printable(error)}`),
-    ...(more > 0 ? [`and ${more} more, which --json lists`] : []),
-  ];
+/** The summary comes last, because a terminal shows only the end of a long table. */
+export function bulkLines(io: Io, { summary, runs }: BulkReport): string[] {
+  if (runs.length === 0) return [summary];
+  const rows = runs.map((run) => [
+    printable(addressText(run)),
+    printable(run.task),
+    run.outcome,
+    printable(run.detail),
+  ]);
+  return [...tableOf(io, ['key', 'task', 'outcome', 'detail'], rows), '', summary];
 }

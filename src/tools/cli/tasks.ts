@@ -1,21 +1,21 @@
 /** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
 
+import { clock } from '../../platform/node/clock.ts';
 import { tidy } from '../../settings.ts';
+import { BulkAction, type BulkCommand } from '../inspect/bulk.ts';
 import { Inspector } from '../inspect/index.ts';
 import {
   addChildren,
   addressText,
-  bulkLines,
   ClusterTasks,
-  changeMany,
   cursorOf,
   findFailures,
   hasEnded,
   type ListedStatus,
   outcomeText,
   type RunFilter,
-  repeatsText,
   rerunText,
+  rerunWarning,
   runsOf,
   SCANNED_KEYS,
   STATUSES,
@@ -28,13 +28,13 @@ import type { Command, Flag, Input, Io, Terminal } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
 import { print, printable } from './output.ts';
-import { failureLines, listLines, retryLines, timelineLines } from './tasks-view.ts';
+import { bulkLines, failureLines, listLines, timelineLines } from './tasks-view.ts';
 
 const DEFAULT_LIMIT = 50;
 const LIMIT_RANGE = { min: 1, max: 100_000 } as const;
 const PROGRESS_MS = 1_000;
-/** A run that `rerun --all` skips for one of these reasons still needs attention. */
-const STILL_FAILED = ['no input', 'no task', 'busy'] as const;
+/** A run that `--all` leaves unchanged for one of these reasons still needs attention. */
+const STILL_FAILED = ['no input', 'no task', 'busy', 'needs force', 'request failed'];
 const UNITS_MS: Readonly<Record<string, number>> = { s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
 
 const OWN_FLAGS = {
@@ -127,7 +127,7 @@ const ACTIONS: Readonly<Record<string, Action>> = {
     summary: 'continues a stuck task, starts the next attempt of a step now, or asks its limiter again',
     flags: ['force', 'committed'],
     bulkFlags: ['all'],
-    run: (context) => (context.input.on('all') ? retryAll(context) : retry(context)),
+    run: (context) => (context.input.on('all') ? changeAll(context, 'retry') : retry(context)),
   },
   rerun: {
     ...ONE_TASK,
@@ -166,8 +166,9 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     'retry refuses a call or send that may have committed, unless you add --committed or --force.',
     'rerun repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has run. A cancelled run needs --force. So does a step that could have its effect twice, in that run or in another run of the same task and key.',
-    'rerun --force prints what it repeats, and asks on a terminal. It is refused if the runs of the task change meanwhile.',
-    'rerun ENTITY --all never forces: it lists the runs that need --force. It skips cancelled runs, and exits with 1 if one of the others cannot be rerun.',
+    'rerun --force names what it repeats. On a terminal it asks first, and is refused if the runs of the task change meanwhile.',
+    '--all prints the outcome of each run: finished, failed, stuck again, skipped, still at work after 2 seconds, or unknown.',
+    '--all never forces a retry or a rerun, and reruns no cancelled run. It exits with 1 if it has left out other work that needs attention.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
     "With overlap: 'replace', cancel without --force also drops the run that waits.",
     'A task is stuck if a step has used up its attempts, or if its body has thrown. The column attempts counts those that have failed.',
@@ -377,9 +378,10 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
   let result = await cluster.rerun(id, { run: id.run, isForced: false });
   const needsForce = (result.succeeded ?? result.seen) !== undefined;
   if (needsForce && input.on('force')) {
-    io.err(`${title}: ${printable(repeatsText(result))}`);
-    if (io.terminal && !input.on('yes') && !(await confirms(io.terminal, 'Rerun it?')))
-      throw new Error(`${title} was not rerun`);
+    if (io.terminal && !input.on('yes')) {
+      io.err(`${title}: ${printable(rerunWarning(result))}`);
+      if (!(await confirms(io.terminal, 'Rerun it?'))) throw new Error(`${title} was not rerun`);
+    }
     result = await cluster.rerun(id, { run: id.run, isForced: true, seen: result.seen });
   }
   const line = `${title} ${printable(rerunText(result))}`;
@@ -387,7 +389,7 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
     throw new Error(
       `${line}${needsForce && !input.on('force') ? '. If that does no harm, add --force' : ''}`,
     );
-  print(input, io, id, () => [line]);
+  print(input, io, { ...id, succeeded: result.succeeded }, () => [line]);
 }
 
 function confirms(terminal: Terminal, question: string): Promise<boolean> {
@@ -415,37 +417,34 @@ function progressOf(io: Io): (line: string) => void {
   };
 }
 
-async function changeAll(context: Context, command: 'rerun' | 'cancel' | 'end'): Promise<void> {
-  const { input, io, cluster } = context;
-  const [entity = '', task] = context.args;
-  const isRerun = command === 'rerun';
-  const pages = runsOf(cluster, entity, isRerun ? ['failed'] : statusesOf(input), filterOf(input, task));
-  if (!isRerun && !input.on('yes')) {
+async function changeAll({ input, io, cluster, args }: Context, command: BulkCommand): Promise<void> {
+  const [entity = '', task] = args;
+  const statuses = command === 'rerun' ? (['failed'] as const) : statusesOf(input);
+  const pages =
+    command === 'retry'
+      ? cluster.stuck(entity, task)
+      : runsOf(cluster, entity, statuses, filterOf(input, task));
+  const action = new BulkAction(command, clock);
+  const isCancel = command === 'cancel' || command === 'end';
+  // They are counted first, because the slots of the cancelled runs let their jobs begin.
+  for (const { sends } of isCancel && statuses.includes('waiting') ? await cluster.heldBack(entity) : [])
+    action.uncovered.push(
+      `The command does not cover ${sends} held-back sends from SQL, whose jobs run as slots become free. To stop those, delete their rows from the table entity_sends, and repeat the command`,
+    );
+  if (isCancel && !input.on('yes')) {
     let count = 0;
     for await (const rows of pages) count += rows.length;
-    throw new Error(
-      `nothing was changed. To cancel the matching runs of ${entity} (${count} now), add --yes`,
-    );
+    const text = `nothing was changed. To cancel the matching runs of ${entity} (${count} now), add --yes`;
+    throw new Error([text, ...action.uncovered].join('. '));
   }
   const progress = progressOf(io);
-  const report = await changeMany(cluster, command, pages, ({ changed, failed }) =>
-    progress(`${changed} changed, ${failed.length} failed`),
+  await action.change(cluster, pages, () =>
+    progress(`${action.counts.changed} changed, ${action.counts.failed} failed`),
   );
-  print(input, io, report, () => bulkLines(report, command).map(printable));
-  const named = report.failed.length + report.needsForce.length;
-  const left = STILL_FAILED.reduce((sum, why) => sum + (report.skipped[why] ?? 0), named);
-  const hint = named > 0 ? `. With --json, the report names ${named === left ? 'all' : named} of them` : '';
-  if (left > 0) throw new Error(`${left} of the runs still need attention${hint}`);
-}
-
-async function retryAll({ input, io, cluster, args: [entity = '', task] }: Context): Promise<void> {
-  const progress = progressOf(io);
-  const report = await cluster.retryStuck(entity, task, ({ retried, failed }) =>
-    progress(`${retried} retried, ${failed.length} failed`),
-  );
-  print(input, io, report, retryLines);
-  if (report.failed.length > 0)
-    throw new Error(
-      `${report.failed.length} of the retries failed or were refused. Repeat those that failed`,
-    );
+  await action.settle(cluster);
+  const report = action.toJSON();
+  print(input, io, report, () => bulkLines(io, report));
+  const left = report.runs.filter(({ reason }) => STILL_FAILED.includes(reason!)).length;
+  const problems = [...(left > 0 ? [`${left} of the runs still need attention`] : []), ...report.uncovered];
+  if (problems.length > 0) throw new Error(problems.join('. '));
 }

@@ -1,13 +1,5 @@
 /** What the page can ask and change about tasks. As states, results and arguments never reach a log line. */
-import {
-  checkBoolean,
-  checkInteger,
-  checkOneOf,
-  checkText,
-  isPlain,
-  show,
-  wrongOption,
-} from '../../../checks.ts';
+import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../checks.ts';
 import { sumCounts } from '../../../entity/operations/work.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { cut } from '../../../term/print.ts';
@@ -16,23 +8,25 @@ import {
   addChildren,
   addressText,
   type ClusterTasks,
-  changeMany,
   findFailures,
   outcomeText,
   type RunId,
   rerunText,
+  rerunWarning,
   SCANNED_KEYS,
   STATUSES,
+  type TaskCommand,
   UNFINISHED,
 } from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';
 import { problemOf } from './lists.ts';
-import type { FailureList, KeyTasks, TaskAnswer, TaskCounts, TaskList } from './messages.ts';
+import type { FailureList, KeyTasks, RerunQuestion, TaskAnswer, TaskCounts, TaskList } from './messages.ts';
 
 const PAGE_KEYS = 50;
 const MAX_STEPS = 10_000;
 const MAX_TIME = Number.MAX_SAFE_INTEGER;
-const VERBS = {
+export const VERBS = {
+  rerun: 'reruns',
   retry: 'retries',
   repeat: 'forces a retry of',
   confirm: 'confirms the message of',
@@ -44,14 +38,23 @@ const VERBS = {
 export const quoted = (text: string): string => JSON.stringify(cut(text, 200));
 
 /** @param query - its values are texts, and an empty one means no restriction */
-function failuresOf(cluster: ClusterTasks, query: Wish, limit: number) {
+export function failureQueryOf(query: Wish) {
   const text = (name: string): string | undefined =>
     (query[name] ?? '') === '' ? undefined : checkText(name, query[name] as string, 'a text');
   const time = (name: string): number | undefined =>
     text(name) === undefined ? undefined : checkInteger(name, Number(text(name)), -MAX_TIME, MAX_TIME);
   const filter = { match: text('match'), since: time('since'), until: time('until') };
-  return findFailures(cluster, text('entity'), filter, limit);
+  return { entity: text('entity'), filter };
 }
+
+export const idOf = ({ entity, key, task, run }: Wish): RunId => ({
+  entity: checkText('entity', entity as string, 'the name of an entity'),
+  key: key === '' ? '' : checkText('key', key as string, 'a key'),
+  task: checkText('task', task as string, 'the name of a task'),
+  ...(run !== undefined && { run: run === '' ? '' : checkText('run', run as string, 'the id of a run') }),
+});
+
+export const titleOf = (id: RunId): string => `the task ${quoted(id.task)} of ${quoted(addressText(id))}`;
 
 export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) {
   const aboutAnswer = ({ silent }: ClusterTasks) => ({
@@ -74,7 +77,8 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
     failures: async (query: URLSearchParams): Promise<FailureList> => {
       const end = checkInteger('after', Number(query.get('after')), 0, 2 ** 32) + PAGE_KEYS;
       const cluster = await tasks();
-      const found = await failuresOf(cluster, Object.fromEntries(query), end);
+      const { entity, filter } = failureQueryOf(Object.fromEntries(query));
+      const found = await findFailures(cluster, entity, filter, end);
       return {
         ...found,
         ...aboutAnswer(cluster),
@@ -82,7 +86,11 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
         next: found.total > end ? String(end) : undefined,
         entities: cluster.entities,
         scanned: SCANNED_KEYS,
-        latestAt: found.tasks[0]?.stoppedAt ?? 0,
+        // A list that is cut off may lack the latest failure.
+        latestAt:
+          found.cutOff.length > 0
+            ? Math.min(filter.until ?? Infinity, clock.wallMs())
+            : (found.tasks[0]?.stoppedAt ?? 0),
       };
     },
     'key-tasks': async (query: URLSearchParams): Promise<KeyTasks> => {
@@ -103,25 +111,7 @@ export function taskActions(
   tasks: () => Promise<ClusterTasks>,
   log: (line: string) => void,
 ): Readonly<Record<string, Action>> {
-  const entityOf = ({ entity }: Wish): string =>
-    checkText('entity', entity as string, 'the name of an entity');
-  const idOf = (wish: Wish): RunId => ({
-    entity: entityOf(wish),
-    key: wish.key === '' ? '' : checkText('key', wish.key as string, 'a key'),
-    task: checkText('task', wish.task as string, 'the name of a task'),
-    ...(wish.run !== undefined && {
-      run: wish.run === '' ? '' : checkText('run', wish.run as string, 'the id of a run'),
-    }),
-  });
-  const titleOf = (id: RunId): string => `the task ${quoted(id.task)} of ${quoted(addressText(id))}`;
-  const changeSelected = async (command: 'rerun' | 'cancel', { runs }: Wish) => {
-    if (!Array.isArray(runs) || !runs.every(isPlain))
-      throw wrongOption('runs', 'an array of runs', show(runs));
-    const ids = (runs as Wish[]).map(idOf);
-    for (const id of ids) log(`${command}s ${titleOf(id)}`);
-    return await changeMany(await tasks(), command, [ids]);
-  };
-  const send = async (wish: Wish, command: keyof typeof VERBS): Promise<TaskAnswer> => {
+  const send = async (wish: Wish, command: TaskCommand): Promise<TaskAnswer> => {
     const id = idOf(wish);
     const title = titleOf(id);
     log(`${VERBS[command]} ${title}`);
@@ -136,30 +126,28 @@ export function taskActions(
     'repeat-task': (wish) => send(wish, 'repeat'),
     'confirm-task': (wish) => send(wish, 'confirm'),
     'cancel-task': (wish) => send(wish, checkBoolean('force', wish.force as boolean) ? 'end' : 'cancel'),
+    // This changes nothing, but it starts the key, which no question does.
+    'describe-rerun': async (wish): Promise<RerunQuestion> => {
+      const id = idOf(wish);
+      const plan = await (await tasks()).describeRerun(id, checkText('run', id.run!, 'the id of a run'));
+      if (plan.seen === undefined) throw new Error(`The task ${rerunText(plan)}.`);
+      const label = plan.succeeded ? 'Rerun and repeat steps' : 'Rerun';
+      return { label, warning: rerunWarning(plan), seen: plan.seen };
+    },
+    // Only the `seen` of a description forces a rerun, and the key refuses one that is out of date.
     'rerun-task': async (wish): Promise<TaskAnswer> => {
-      const [id, isForced] = [idOf(wish), checkBoolean('force', wish.force as boolean)];
+      const id = idOf(wish);
       const seen = wish.seen === undefined ? undefined : checkText('seen', wish.seen as string, 'a text');
-      log(`reruns ${titleOf(id)}${isForced ? ', although steps had succeeded' : ''}`);
-      const result = await (await tasks()).rerun(id, { run: id.run, isForced, seen });
+      if (seen !== undefined) checkText('run', id.run!, 'the id of the described run');
+      log(`reruns ${titleOf(id)}`);
+      const result = await (await tasks()).rerun(id, { run: id.run, isForced: seen !== undefined, seen });
       const outcome = `The task ${rerunText(result)}.`;
-      if (result.outcome === 'started') return { outcome };
-      log(`has not changed ${titleOf(id)}`);
-      throw new Error(outcome);
-    },
-    'cancel-tasks': (wish) => changeSelected('cancel', wish),
-    'rerun-tasks': async (wish) => {
-      if (!isPlain(wish.filter)) return await changeSelected('rerun', wish);
-      const cluster = await tasks();
-      const { tasks: rows, failed } = await failuresOf(cluster, wish.filter as Wish, Infinity);
-      if (failed.length > 0)
-        throw new Error(`cannot list the tasks of ${failed[0]!.entity}: ${failed[0]!.error}`);
-      log(`reruns up to ${rows.length} failed runs that match ${cut(JSON.stringify(wish.filter), 400)}`);
-      return await changeMany(cluster, 'rerun', [rows.toReversed()]);
-    },
-    'retry-tasks': async (wish) => {
-      const entity = entityOf(wish);
-      log(`retries all stuck tasks of ${quoted(entity)}`);
-      return await (await tasks()).retryStuck(entity, undefined);
+      if (result.outcome !== 'started') {
+        log(`has not changed ${titleOf(id)}`);
+        throw new Error(outcome);
+      }
+      if (result.succeeded) log(`has rerun ${titleOf(id)}, although steps had succeeded`);
+      return { outcome };
     },
   };
 }

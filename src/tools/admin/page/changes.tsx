@@ -18,6 +18,12 @@ export interface Change {
   readonly run: () => Promise<string>;
 }
 
+/** A change whose question the server words. */
+export interface DescribedChange {
+  readonly label: string;
+  readonly describe: () => Promise<Change>;
+}
+
 interface Result {
   readonly text: string;
   readonly isError: boolean;
@@ -38,23 +44,33 @@ const tried = async (work: () => Promise<string>): Promise<Result> => {
 const focus = (button: HTMLButtonElement | null): void => button?.focus();
 
 interface ChangesProps {
-  readonly changes: readonly Change[];
+  readonly changes: readonly (Change | DescribedChange)[];
   /** The button that changes nothing. */
   readonly refusal?: string;
 }
 
 /** A button for each change. Before a change begins, the user must confirm it. */
 export function Changes({ changes, refusal = 'Cancel' }: ChangesProps) {
-  const [last, ask] = useState<Change | undefined>();
-  const isCurrent = last?.subject === undefined || changes.some(({ subject }) => subject === last.subject);
+  const [last, ask] = useState<(Change & { readonly button: string }) | undefined>();
+  const isCurrent =
+    last?.subject === undefined || changes.some((one) => 'subject' in one && one.subject === last.subject);
   const asked = isCurrent ? last : undefined;
   const [result, setResult] = useState<Result | undefined>();
   const [isRunning, setRunning] = useState(false);
-  const run = async ({ run }: Change): Promise<void> => {
+  const run = async (work: Change['run']): Promise<void> => {
     ask(undefined);
     setRunning(true);
-    setResult(await tried(run));
+    setResult(await tried(work));
     setRunning(false);
+  };
+  const press = (one: Change | DescribedChange): void => {
+    setResult(undefined);
+    if ('run' in one) ask({ ...one, button: one.label });
+    else
+      void run(async () => {
+        ask({ ...(await one.describe()), button: one.label });
+        return '';
+      });
   };
   return (
     <div class="changes">
@@ -64,11 +80,8 @@ export function Changes({ changes, refusal = 'Cancel' }: ChangesProps) {
           type="button"
           class="button"
           disabled={isRunning}
-          aria-expanded={one.label === asked?.label}
-          onClick={() => {
-            ask(one);
-            setResult(undefined);
-          }}
+          aria-expanded={one.label === asked?.button}
+          onClick={() => press(one)}
         >
           {one.label}
         </button>
@@ -76,7 +89,7 @@ export function Changes({ changes, refusal = 'Cancel' }: ChangesProps) {
       {asked !== undefined && (
         <fieldset class="warning">
           <p role="alert">{asked.warning}</p>
-          <button type="button" class="button danger" onClick={() => run(asked)}>
+          <button type="button" class="button danger" onClick={() => run(asked.run)}>
             Yes, {asked.label.toLowerCase()}
           </button>
           <button ref={focus} type="button" class="button" onClick={() => ask(undefined)}>

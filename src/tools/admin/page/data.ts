@@ -8,6 +8,7 @@ import {
   type MessageBatch,
   type NodeFinding,
   type Opening,
+  OWN_ERROR,
   SHOWN_MESSAGES,
   type Snapshot,
   type TracedMessage,
@@ -180,23 +181,33 @@ export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
 const errorText = (error: unknown): string =>
   error instanceof TypeError ? 'The server of this page does not answer.' : (error as Error).message;
 
+/** A request for a change has ended without the server's answer. */
+export class LostAnswer extends Error {
+  constructor(why: string) {
+    super(
+      `The change may have been applied: ${why}. Check before you repeat it. This page shows the current state whenever it is connected.`,
+    );
+  }
+}
+
 /**
- * Asks the server for a change of the cluster. `dashboard/actions.ts` lists the actions. @throws Error with a
- * sentence for the user
+ * Asks the server for a change of the cluster. `dashboard/actions.ts` lists the actions.
+ * @throws Error with a sentence for the user
  */
 export async function change<T>(action: string, wish: object): Promise<T> {
-  try {
-    const response = await fetch(`api/${action}`, {
-      method: 'POST',
-      headers: { 'content-type': 'application/json', 'x-beamish-token': TOKEN },
-      body: JSON.stringify(wish),
-    });
-    const answer = (await response.json()) as T & { readonly error?: string };
-    if (response.ok) return answer;
-    throw new Error(answer.error);
-  } catch (error) {
-    throw new Error(errorText(error));
-  }
+  const lost = (): never => {
+    throw new LostAnswer('the connection has ended before the answer');
+  };
+  const response = await fetch(`api/${action}`, {
+    method: 'POST',
+    headers: { 'content-type': 'application/json', 'x-beamish-token': TOKEN },
+    body: JSON.stringify(wish),
+  }).catch(lost);
+  if (!response.ok && !response.headers.has(OWN_ERROR))
+    throw new LostAnswer(`a proxy or the server has answered with the status ${response.status}`);
+  const answer = (await response.json().catch(lost)) as T & { readonly error?: string };
+  if (response.ok) return answer;
+  throw new Error(answer.error);
 }
 
 export interface Followed {

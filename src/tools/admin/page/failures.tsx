@@ -3,18 +3,18 @@
 import { addressText, durationText, whyNoBulkRerun } from '../../../entity/operations/task-text.ts';
 import type { FailureList } from '../dashboard/messages.ts';
 import { field, go } from './address.ts';
-import { Changes } from './changes.tsx';
+import { type BulkChange, BulkChanges } from './bulk.tsx';
 import { usePolled, useSettled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
 import { Pager, usePages } from './pager.tsx';
-import { bulkChange, useSelection } from './selection.tsx';
+import { changeSelected, useSelection } from './selection.tsx';
 import { EntityChoice, ListProblems } from './tasks.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
 import { TimeField } from './time-field.tsx';
 
 const REST_OF_MINUTE_MS = 59_999;
 const WARNING =
-  'Each run starts again with its input. A step whose outcome is unknown keeps its idempotency key. Runs that could have an effect twice are left out, and named afterwards.';
+  'Each run starts again with its input. A step whose outcome is unknown keeps its idempotency key. Runs that could have an effect twice are skipped, and named afterwards.';
 
 export function Failures({ canWrite }: { readonly canWrite: boolean }) {
   const [pages, turn] = usePages();
@@ -30,16 +30,21 @@ export function Failures({ canWrite }: { readonly canWrite: boolean }) {
   const tasks = (isCurrent && data?.tasks) || [];
   const selection = useSelection(canWrite ? tasks.filter((row) => !whyNoBulkRerun(row)) : []);
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
-  const { runs } = selection;
-  // Runs that fail while the question is open are not included.
-  const shown = { ...filter, until: String(data.latestAt) };
-  // Only the owner of a key knows whether a rerun needs force, so the count of all is an upper bound.
-  const rerun =
-    runs.length > 0
-      ? bulkChange('rerun', `${runs.length} selected`, WARNING, { runs })
-      : bulkChange('rerun', `all (up to ${countText(data.rerunnable)})`, WARNING, { filter: shown }, filter);
+  const { selected } = selection;
+  const rerunAll: BulkChange = {
+    // Only the owner of a key knows whether a rerun needs force, so the count of all is an upper bound.
+    label: data.cutOff.length > 0 ? 'Rerun all' : `Rerun all (up to ${countText(data.rerunnable)})`,
+    warning:
+      data.cutOff.length > 0 ? `This also reruns the matching runs that the list lacks. ${WARNING}` : WARNING,
+    subject: JSON.stringify(filter),
+    action: 'rerun-tasks',
+    // Runs that fail while the question is open are not included.
+    wish: { filter: { ...filter, until: String(data.latestAt) } },
+  };
   // The count of all lacks the runs of an entity that could not be listed.
-  const canRerun = isCurrent && data.rerunnable > 0 && (runs.length > 0 || data.failed.length === 0);
+  const canRerunAll = isCurrent && data.failed.length === 0 && data.rerunnable + data.cutOff.length > 0;
+  const changes =
+    selected.length === 0 && canRerunAll ? [rerunAll] : changeSelected('Rerun', selected, WARNING);
   return (
     <section class="card" aria-label="Failures">
       <div class="tools">
@@ -54,7 +59,7 @@ export function Failures({ canWrite }: { readonly canWrite: boolean }) {
         </label>
         <TimeField name="since" title="From" laterMs={0} />
         <TimeField name="until" title="Until" laterMs={REST_OF_MINUTE_MS} />
-        {canWrite && <Changes changes={canRerun ? [rerun] : []} refusal="No" />}
+        {canWrite && <BulkChanges changes={changes} />}
       </div>
       <ListProblems problem={error ?? data.problem} failed={data.failed} />
       {data.cutOff.map((entity) => (

@@ -1,9 +1,8 @@
-/** Checkboxes in a list of tasks, and the changes of many runs. */
+/** Checkboxes in a list of tasks. */
 import { useState } from 'preact/hooks';
-import { addressText, type BulkReport, bulkLines } from '../../../entity/operations/task-text.ts';
+import { addressText } from '../../../entity/operations/task-text.ts';
 import type { Work } from '../dashboard/messages.ts';
-import type { Change } from './changes.tsx';
-import { change } from './data.ts';
+import type { BulkChange } from './bulk.tsx';
 import { clipped } from './text.ts';
 
 const idOf = ({ entity, key, task, run }: Work) => ({ entity, key, task, run });
@@ -32,26 +31,20 @@ export function useSelection(rows: readonly Work[]) {
     );
   };
   return {
-    runs: selected.map(idOf),
+    selected,
     all: rows.length > 0 && box('Select all on this page', rows),
     one: (row: Work) => rows.includes(row) && box(clipped(`Select ${addressText(row)}`), [row]),
   };
 }
 
-export const bulkChange = (
-  command: 'rerun' | 'cancel',
-  which: string,
+/** Returns no change for no rows. */
+export function changeSelected(
+  verb: 'Retry' | 'Rerun' | 'Cancel',
+  rows: readonly Work[],
   warning: string,
-  wish: object,
-  subject: object = wish,
-): Change => ({
-  label: `${command === 'rerun' ? 'Rerun' : 'Cancel'} ${which}`,
-  warning,
-  subject: JSON.stringify(subject),
-  run: async () => {
-    const report = await change<BulkReport>(`${command}-tasks`, wish);
-    const text = bulkLines(report, command).map(clipped).join('\n');
-    if (report.failed.length + report.needsForce.length > 0) throw new Error(text);
-    return text;
-  },
-});
+): BulkChange[] {
+  if (rows.length === 0) return [];
+  const wish = { runs: rows.map(idOf) };
+  const action = `${verb.toLowerCase()}-tasks`;
+  return [{ label: `${verb} ${rows.length} selected`, warning, subject: JSON.stringify(wish), action, wish }];
+}

@@ -10,14 +10,12 @@ import {
   statusText,
   stepNextText,
   stepStatusText,
-  succeededText,
   tookText,
 } from '../../../entity/operations/task-text.ts';
-import { versionOfRuns } from '../../../storage/stored-tasks.ts';
-import type { KeyTasks, StepRow, TaskAnswer } from '../dashboard/messages.ts';
+import type { KeyTasks, RerunQuestion, StepRow, TaskAnswer } from '../dashboard/messages.ts';
 import { useField } from './address.ts';
-import { type Change, Changes } from './changes.tsx';
-import { change, usePolled } from './data.ts';
+import { type Change, Changes, type DescribedChange } from './changes.tsx';
+import { change, LostAnswer, usePolled } from './data.ts';
 import { useFold } from './fold.ts';
 import { KeyLink } from './key-link.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
@@ -260,34 +258,21 @@ function Step({
   );
 }
 
-const LATER_RUN =
-  'A later run of this task has had effects or may have, such as a charge, which this rerun may repeat. ';
-const CANCELLED = 'Somebody has cancelled this run. ';
-const OTHER_RUN = "Another run is open. With overlap: 'replace', a rerun cancels that run. ";
-
-/** Only a question that says what had succeeded leads to a forced rerun. */
-function rerunOf(
-  { entity, key, task, status, run: last, stepCount, endedRuns = [] }: Timeline,
-  { run, startedAt, code, succeeded }: RunRow,
-): Change {
-  const later = endedRuns.filter((one) => one.startedAt > startedAt);
-  const hasLaterEffects = later.some((one) => one.error === undefined || one.succeeded || one.doubtful);
-  const isCancelled = code === 'TaskCancelledError';
-  const force = succeeded !== undefined || hasLaterEffects || isCancelled;
-  const seen = versionOfRuns({ run: last, status }, stepCount);
-  return {
-    label: succeeded ? 'Rerun and repeat steps' : 'Rerun',
-    warning:
-      (isCancelled ? CANCELLED : '') +
-      (hasEnded({ status }) ? '' : OTHER_RUN) +
-      (hasLaterEffects ? LATER_RUN : '') +
-      (succeeded
-        ? `These steps have already succeeded, or may have: ${clipped(succeededText(succeeded))}. A rerun repeats them under new idempotency keys, so it can charge a customer twice. Repeat them?`
-        : 'A new run starts with this input. No step of this run had succeeded, and one whose outcome is unknown keeps its idempotency key.'),
-    run: async () =>
-      (await change<TaskAnswer>('rerun-task', { entity, key, task, run, force, seen })).outcome,
-  };
-}
+const rerunOf = ({ entity, key, task }: Timeline, { run }: RunRow): DescribedChange => ({
+  label: 'Rerun',
+  describe: async () => {
+    const id = { entity, key, task, run };
+    const { seen, ...question } = await change<RerunQuestion>('describe-rerun', id).catch((error) => {
+      throw error instanceof LostAnswer
+        ? new Error('The server has not described the rerun. Try again.')
+        : error;
+    });
+    return {
+      ...question,
+      run: async () => (await change<TaskAnswer>('rerun-task', { ...id, seen })).outcome,
+    };
+  },
+});
 
 /** @param more - the fields of the request beside those that name the work */
 function changeOf(work: Timeline, label: string, action: string, warning: string, more?: object): Change {

@@ -8,14 +8,14 @@ import {
   pathText,
   statusText,
 } from '../../../entity/operations/task-text.ts';
-import type { RetryReport, TaskCounts, TaskList, Work } from '../dashboard/messages.ts';
+import type { TaskCounts, TaskList, Work } from '../dashboard/messages.ts';
 import { field, go, hrefWith } from './address.ts';
-import { type Change, Changes } from './changes.tsx';
-import { change, usePolled } from './data.ts';
+import { type BulkChange, BulkChanges } from './bulk.tsx';
+import { usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
 import { Limiters } from './limiters.tsx';
 import { Pager, usePages } from './pager.tsx';
-import { bulkChange, type Selection, useSelection } from './selection.tsx';
+import { changeSelected, type Selection, useSelection } from './selection.tsx';
 import { clipped, countText, dateText, plural } from './text.ts';
 
 const STATUSES = {
@@ -33,13 +33,16 @@ interface Props {
 }
 
 const canCancel = (row: Work): boolean => row.kind === 'run' && row.status !== 'failed' && !row.isCancelled;
+const isStuck = (row: Work): boolean => row.status === 'stuck';
 
 export function Tasks({ counts, canWrite }: Props) {
   const entity = field('entity');
   const status = field('status');
   const [pages, turn] = usePages();
   const { data, error, isOld } = usePolled<TaskList>('tasks', { entity, status, after: pages.at(-1)! });
-  const selection = useSelection(isOld ? [] : (data?.tasks.filter(canCancel) ?? []));
+  const selection = useSelection(
+    isOld ? [] : (data?.tasks.filter((row) => canCancel(row) || isStuck(row)) ?? []),
+  );
   if (data === undefined) return <p class="card empty">{error ?? 'Asking the nodes…'}</p>;
   const problem = error ?? data.problem;
   if (data.entities.length === 0 && problem === undefined)
@@ -78,16 +81,7 @@ export function Tasks({ counts, canWrite }: Props) {
               <input type="search" name="key" placeholder="order/42, then Enter" required />
             </label>
           </form>
-          {canWrite && (
-            <Changes
-              key={entity}
-              refusal="No"
-              changes={[
-                ...(entity !== '' && ['', 'stuck'].includes(status) ? [retryAll(entity)] : []),
-                ...(selection.runs.length > 0 ? [cancelSelected(selection)] : []),
-              ]}
-            />
-          )}
+          {canWrite && <BulkChanges changes={changesOf(entity, tasks, selection.selected)} />}
         </div>
         <ListProblems problem={problem} failed={failed} />
         {status === 'failed' && (
@@ -136,26 +130,19 @@ export const ListProblems = ({ problem, failed }: Pick<TaskList, 'problem' | 'fa
   </>
 );
 
-const cancelSelected = ({ runs }: Selection): Change =>
-  bulkChange(
-    'cancel',
-    `${runs.length} selected`,
-    'Each of these runs gets a TaskCancelledError. Its body goes on, so it can compensate.',
-    { runs },
-  );
+const RETRY = 'The steps and sends that have failed run again, with the same idempotency keys.';
+const CANCEL = 'Each of these runs gets a TaskCancelledError. Its body goes on, so it can compensate.';
 
-const retryAll = (entity: string): Change => ({
-  label: 'Retry all stuck',
-  warning: `Each stuck task of ${entity} goes on, also those on other pages. The steps and sends that have failed run again.`,
-  run: async () => {
-    const { retried, failed } = await change<RetryReport>('retry-tasks', { entity });
-    const text = `Retried ${plural(retried, 'task')}.`;
-    if (failed.length === 0) return text;
-    throw new Error(
-      `${text} ${plural(failed.length, 'retry', 'retries')} failed. The first: ${failed[0]!.error}`,
-    );
-  },
-});
+function changesOf(entity: string, listed: readonly Work[], selected: readonly Work[]): BulkChange[] {
+  if (selected.length > 0)
+    return [
+      ...changeSelected('Retry', selected.filter(isStuck), RETRY),
+      ...changeSelected('Cancel', selected.filter(canCancel), CANCEL),
+    ];
+  if (!listed.some(isStuck)) return [];
+  const warning = `Each stuck task of ${entity || 'all entities'} goes on, also those on other pages. ${RETRY}`;
+  return [{ label: 'Retry all stuck', warning, subject: entity, action: 'retry-tasks', wish: { entity } }];
+}
 
 const otherWorkText = ({ failingSends, heldBack, receipts }: TaskCounts): string =>
   [

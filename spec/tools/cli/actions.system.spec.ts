@@ -1,0 +1,117 @@
+/** `beamish tasks` names what a rerun repeats, and prints the outcome of each run of `--all`. */
+import { once } from 'node:events';
+import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { entity, memory, type Node } from '../../../src/index.ts';
+import { postgres } from '../../../src/storage/postgres/index.ts';
+import { needs } from '../../support/needs.ts';
+import { PostgresServer } from '../../support/postgres.ts';
+import { keysOf, ledgerShop } from '../ledger-cases.ts';
+import { json, nodes, shop as peer, run, setUp } from './run-command.ts';
+
+setUp();
+
+let shop: ReturnType<typeof ledgerShop>;
+let host: Node;
+
+beforeEach(async () => {
+  shop = ledgerShop();
+  host = await nodes.start({ entities: shop.entities, storage: memory() });
+  await host.connect(peer.name);
+});
+
+const tasks = (action: string, ...args: string[]) => run(['tasks', action, peer.name, ...args]);
+
+/** The rows of the table, without their task. */
+const rowsOf = (out: readonly string[]) =>
+  out
+    .slice(1, -2)
+    .map((line) => line.split(/ {2,}/).toSpliced(1, 1).join(' | '))
+    .sort();
+const rows = (keys: readonly string[], rest: string) => keys.map((key) => `order/${key} | ${rest}`).sort();
+
+it('`rerun` names a charge behind 22 reservations, and with --force says once what it has repeated', async () => {
+  await shop.place(host, ['lost'], keysOf('reserve ', 22));
+  expect((await tasks('rerun', 'order/lost')).err).toContain('"reserve 21", "charge". If that does no harm');
+  expect(shop.charges()).toBe(1);
+  expect(await tasks('rerun', 'order/lost', '--force')).toEqual({
+    code: 0,
+    out: [expect.stringMatching(/has a new run .*, which repeats .*"charge"$/)],
+    err: '',
+  });
+  await expect.poll(() => shop.charges()).toBe(2);
+});
+
+it('`rerun --run` names the steps of a later run that has paid', async () => {
+  await shop.place(host, ['declined']);
+  const [failed] = await json('tasks', peer.name, 'order/declined');
+  shop.world.isFixed = true;
+  await shop.place(host, ['declined']);
+  expect((await tasks('rerun', 'order/declined', `--run=${failed!.run}`)).err).toContain('"charge", "ship"');
+  expect(shop.charges()).toBe(1);
+});
+
+it('`rerun --all` lists each of 55 failures, and charges none twice', async () => {
+  const [charged, others] = [keysOf('lost', 28), [...keysOf('declined', 26), 'late']];
+  await shop.place(host, [...charged, ...others]);
+  shop.world.isFixed = true;
+  const { code, out, err } = await tasks('rerun', 'order', '--all');
+  expect(rowsOf(out)).toEqual([
+    ...rows(others, 'finished'),
+    ...rows(charged, 'skipped | A rerun would repeat "charge". Check that, and rerun it by itself'),
+  ]);
+  expect([code, out.at(-1), shop.charges()]).toEqual([1, '55 runs: 28 skipped, 27 finished.', 55]);
+  expect(err).toContain('28 of the runs still need attention');
+});
+
+it('`rerun --all` says that a new run has failed too', async () => {
+  await shop.place(host, ['declined']);
+  const { out } = await tasks('rerun', 'order', '--all');
+  expect(rowsOf(out)).toEqual(['order/declined | failed | At charge: the card was declined']);
+});
+
+it('`cancel --all` names the 3 of 10 runs that fail to undo', async () => {
+  await shop.place(host, [...keysOf('stuck', 7), ...keysOf('stuck-down', 2), 'stuck-refused']);
+  expect(rowsOf((await tasks('cancel', 'order', '--all', '--yes')).out)).toEqual([
+    ...rows(keysOf('stuck-down', 2), 'stuck again | At refund: the bank is down'),
+    'order/stuck-refused | failed | At refund: the card has expired',
+    ...rows(keysOf('stuck', 7), 'finished | It has ended as cancelled'),
+  ]);
+});
+
+it('`retry --all` says that 60 runs are stuck again', async () => {
+  await shop.place(host, keysOf('stuck', 60));
+  const { out } = await tasks('retry', 'order', '--all');
+  expect(rowsOf(out)).toEqual(rows(keysOf('stuck', 60), 'stuck again | At ship: the carrier is down'));
+  expect([out.at(-1), shop.charges()]).toEqual(['60 runs: 60 stuck again.', 60]);
+});
+
+it('`cancel --all` says how many held-back sends it leaves, and its advice stops them', {
+  ...needs('PostgreSQL'),
+  tags: 'slow',
+}, async () => {
+  const server = await PostgresServer.create();
+  onTestFinished(() => server.close());
+  const Job = entity('job', { state: {} }, (self) => {
+    const hang = async ({ signal }) => void (await once(signal, 'abort'));
+    const work = self.task('work', ({ step }) => step('hang', hang), { perNode: 1 });
+    return { add: () => void work.start(), ping: () => {} };
+  });
+  const jobs = await nodes.start({ entities: [Job], storage: postgres(server.url) });
+  await jobs.connect(peer.name);
+  await jobs.client(Job('0'), { timeout: 60_000 }).ping();
+  await server.query(`SELECT beamish.send('job', n::text, 'add', '[]') FROM generate_series(1, 1500) n`);
+  const count = async (where: string) =>
+    (await server.query(`SELECT count(*)::int FROM beamish.entity_sends WHERE ${where}`))[0]!.count;
+  await expect.poll(() => count('held_back IS NULL')).toBe(0);
+  const left = await count('held_back');
+  const advice = new RegExp(`does not cover ${left} held-back sends .* delete their rows`);
+  await expect.poll(async () => (await tasks('cancel', 'job', '--all')).err).toMatch(advice);
+  expect(await tasks('cancel', 'job', '--all', '--yes', '--match', 'job/1\nwork')).toMatchObject({
+    code: 1,
+    err: expect.stringMatching(advice),
+  });
+
+  await server.query('DELETE FROM beamish.entity_sends');
+  expect(await tasks('cancel', 'job', '--all', '--yes')).toMatchObject({ code: 0 });
+  await expect.poll(() => jobs.tasks(Job)).toEqual([]);
+});
