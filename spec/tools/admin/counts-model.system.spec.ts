@@ -4,6 +4,7 @@ import { entity, hosts, limiter, memory, ReplyError } from '../../../src/index.t
 import { sumTasks } from '../../../src/tools/admin/dashboard/tasks.ts';
 import { randomOf, simulate } from '../../properties/common.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';
+import { storeOf } from '../recovery-cases.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
 const TENANTS = ['acme', 'zeta'];
@@ -131,3 +132,18 @@ async function countsEqualModel(seed: number): Promise<void> {
 it('the counts of the page equal those of a model', { timeout: timeoutFor(SEEDS) }, () =>
   overSeeds(SEEDS, countsEqualModel),
 );
+
+it('40 jobs for a paused limiter only wait, even while their requests are in their outboxes', async () => {
+  using cluster = simulate(1);
+  const { Mail, Mails, entities } = storeOf();
+  const node = await cluster.start(NAMES[0]!, { entities, storage: memory() });
+  await cluster.run(node.client(Mails('acme')).pause());
+  for (let key = 0; key < 40; key += 1) await cluster.run(node.client(Mail(`${key}`)).send('acme'));
+  await cluster.advance(100);
+  expect(await cluster.run(node.rpc(node.name, 'beamish', 'taskCounts', []))).toContainEqual({
+    entity: 'mail',
+    running: 0,
+    waiting: 40,
+    stuck: 0,
+  });
+});

@@ -83,14 +83,17 @@ async function countsEachRunOnce(storage: Storage) {
     const byKind = Object.groupBy(await node.tasks(Job, { status }), ({ kind }) => kind);
     return Object.fromEntries(Object.entries(byKind).map(([kind, rows]) => [kind, rows.length]));
   };
-  expect(await listed('running')).toMatchObject({ run: 2, 'other sends': 13 });
+  // The key with the failing send has other sends too, but only during a retry.
+  await expect.poll(() => listed('running'), SOON).toMatchObject({ run: 2, 'other sends': 13 });
   expect(await listed('stuck')).toEqual({ run: 2, sends: 1 });
-  expect(await listed(['running', 'waiting'])).toEqual({ run: 10, sends: 1, 'other sends': 13 });
+  await expect
+    .poll(() => listed(['running', 'waiting']), SOON)
+    .toEqual({ run: 10, sends: 1, 'other sends': 13 });
   gate.resolve();
 }
 
-it('each run counts in one state with memory()', () => countsEachRunOnce(memory()));
-it('each run counts in one state with sqlite()', () => countsEachRunOnce(sqlite(path())));
+it('each run counts in one state with memory()', { tags: 'slow' }, () => countsEachRunOnce(memory()));
+it('each run counts in one state with sqlite()', { tags: 'slow' }, () => countsEachRunOnce(sqlite(path())));
 it('each run counts in one state with files()', { tags: 'slow' }, () => countsEachRunOnce(files(path())));
 it('each run counts in one state with postgres()', { ...needs('PostgreSQL'), tags: 'slow' }, async () =>
   countsEachRunOnce(postgres((await database()).url)),

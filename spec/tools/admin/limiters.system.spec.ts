@@ -2,7 +2,6 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, expect, it } from 'vitest';
 import { memory, type Node } from '../../../src/index.ts';
-import { runtimeOf } from '../../../src/node.ts';
 import type { ProcessView } from '../../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { ask } from '../../support/dashboard.ts';
@@ -54,9 +53,6 @@ it(
     await press(/idle/, 'Yes, pause');
     await page.getByText('Done.').waitFor();
     await add(40);
-    // Each key has its request for a permit in its stored outbox now.
-    const [counts] = await runtimeOf(node).entities.tasks.counts();
-    expect(counts!.running + counts!.waiting).toBeLessThanOrEqual(40);
     const cells = page.getByRole('table', { name: 'Numbers of tasks' }).getByRole('cell');
     await expect.poll(() => cells.allTextContents(), SOON).toEqual(['mail', '0', '0', '40']);
     expect([world.mailed, errors]).toEqual([[], []]);
