@@ -5,6 +5,7 @@ import { entity, memory, type Node } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
+import { bankOf } from '../compose-cases.ts';
 import { keysOf, ledgerShop } from '../ledger-cases.ts';
 import { json, nodes, shop as peer, run, setUp } from './run-command.ts';
 
@@ -83,6 +84,18 @@ it('`retry --all` says that 60 runs are stuck again', async () => {
   const { out } = await tasks('retry', 'order', '--all');
   expect(rowsOf(out)).toEqual(rows(keysOf('stuck', 60), 'stuck again | At ship: the carrier is down'));
   expect([out.at(-1), shop.charges()]).toEqual(['60 runs: 60 stuck again.', 60]);
+});
+
+it('`retry --all` tells a send that is stuck again from one that has arrived', async () => {
+  const bank = bankOf();
+  const tills = await nodes.start({ entities: bank.entities, storage: memory() });
+  await tills.connect(peer.name);
+  await bank.stick(tills, 'here', ['ada'], { count: 1 });
+  await bank.stick(tills, 'gone', ['ben'], { count: 1, removes: true });
+  const retry = async () => (await tasks('retry', 'till', '--all')).out.at(-1);
+  expect(await retry()).toBe('2 runs: 2 stuck again.');
+  bank.world.isOpen = true;
+  expect([await retry(), bank.world.got.length]).toEqual(['2 runs: 2 finished.', 2]);
 });
 
 it('`cancel --all` says how many held-back sends it leaves, and its advice stops them', {
