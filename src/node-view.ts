@@ -71,11 +71,13 @@ function summaryOf(node: Node, runtime: Runtime, startedMs: number): unknown {
     nodes: node.nodes('visible'),
     hidden: node.nodes('hidden'),
     missing: discovery?.missingReasons() ?? [],
+    left: runtime.departures.read(),
     processes: processes.count,
     memory: env.host.memory().residentBytes,
     uptimeMs: Math.floor(env.clock.nowMs() - startedMs),
     software: [`Beamish ${VERSION}`, ...(env.host.software === undefined ? [] : [env.host.software])],
     pools: runtime.pools(),
+    waits: entities.waits,
     ...(storageProblem && { storageProblem: storageProblem.toWellFormed() }),
   };
 }

@@ -190,7 +190,9 @@ describe('the latest moves', () => {
     expect(a.inspect().entities.moves).toContainEqual(
       expect.objectContaining({ entity: 'note', from: undefined, to: A }),
     );
-    expect(logged('note: ').at(-1)).toMatch(/shards \(groups of keys\) moved from lost nodes to a@a.sim/);
+    expect(logged('note: ').at(-1)).toMatch(
+      /shards \(groups of keys\) moved from the lost node c@c.sim to a@a.sim/,
+    );
   });
 });
 

@@ -700,11 +700,11 @@ describe('the page of the dashboard', needs('Chromium'), () => {
     await expect.poll(() => shop.nodes()).toEqual([]);
     const { page, errors } = await open(shop.adminUrl!);
     const row = page.getByRole('row', { name: depot.name });
-    await row.getByText(/^gone since \d\d:\d\d:\d\d$/).waitFor();
+    await row.getByText(/^stopped at \d\d:\d\d:\d\d$/).waitFor();
     await page.locator('.graph .left').getByText('depot', { exact: true }).waitFor();
     await nodes.start({ name: depot.name, discovery: hosts([{ name: shop.name, port: shop.port! }]) });
     await row.getByText(`Beamish ${VERSION}, Node.js`).waitFor();
-    expect(await page.getByText('gone since').count()).toBe(0);
+    expect(await page.getByText('stopped at').count()).toBe(0);
     expect(errors).toEqual([]);
   });
 

@@ -103,6 +103,7 @@ describe('the problems of a cluster', () => {
       {
         title: 'The queue of the pool resize.js grows',
         text: '1,500 tasks wait on shop@a, 250 more each second. All workers are busy.',
+        view: { label: 'Show the pools', href: '#pools' },
       },
     ]);
   });
@@ -114,6 +115,7 @@ describe('the problems of a cluster', () => {
       {
         title: 'Workers of the pool resize.js crash again and again',
         text: '140 crashes on shop@a since the pool has started. The latest error: cannot open db',
+        view: { label: 'Show the pools', href: '#pools' },
       },
     ]);
   });

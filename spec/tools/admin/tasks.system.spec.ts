@@ -201,6 +201,9 @@ it(
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!, 390);
     await page.getByText('A task of order is stuck').waitFor();
     await page.getByRole('link', { name: 'Show the tasks' }).click();
+    await page.getByRole('link', { name: 'order/<img src=x' }).waitFor();
+    expect(await page.getByRole('link', { name: 'order/10' }).count()).toBe(0);
+    await page.getByRole('link', { name: 'Tasks', exact: true }).click();
     await page.getByRole('button', { name: 'Next' }).click();
     await page.getByRole('link', { name: 'order/59' }).waitFor();
     await page.getByRole('button', { name: 'Previous' }).click();
@@ -321,7 +324,7 @@ it('the page leads from a parent to its child, shows ended runs, and drops a sen
   const panel = page.getByRole('dialog');
   await page.getByText('2 tasks of till are stuck').waitFor();
   await node.client(Worker(HOSTILE)).start('next');
-  await page.getByRole('link', { name: 'Show the tasks' }).click();
+  await page.getByRole('link', { name: 'Tasks', exact: true }).click();
   await page.getByRole('cell', { name: 'waits for worker/<img' }).waitFor();
   await page.getByRole('cell', { name: 'waits for worker/<img' }).getByRole('link').click();
   await panel.getByText('waiting, 1 queued').waitFor();

@@ -27,13 +27,12 @@ export class Moves {
 
   /**
    * Called when this node has taken over shards.
-   * @param from - undefined if the previous owners were lost
-   * @param keys - the keys of these shards that had a running process on `from`
+   * @param keys - the keys of these shards that had a running process on the previous node
    * @param conflicts - how many of these keys also have a process on this node
    */
   took(
     entity: string,
-    from: string | undefined,
+    source: Pick<EntityMove, 'from' | 'lostNode'>,
     shards: number,
     keys: readonly string[] = [],
     conflicts = 0,
@@ -41,11 +40,11 @@ export class Moves {
     if (shards === 0) return;
     const { clock, node } = this.#system;
     const nowMs = clock.nowMs();
-    const id = `${entity} ${from}`;
+    const id = `${entity} ${source.from ?? `lost ${source.lostNode}`}`;
     const { move, startMs } = this.#current.get(id) ?? {
       move: {
         entity,
-        from,
+        ...source,
         to: node,
         atMs: clock.wallMs(),
         shards: 0,
@@ -105,10 +104,10 @@ const finished = ({ move, startMs, endMs }: Current): EntityMove => ({
 
 /** Returns a text such as `room: 341 shards (groups of keys) moved from depot@a to shop@a in 0.4 s`. */
 function describe(moves: readonly EntityMove[]): string {
-  const [{ entity, from, to }] = moves as readonly [EntityMove];
+  const [{ entity, from, lostNode, to }] = moves as readonly [EntityMove];
   const shards = moves.reduce((sum, move) => sum + move.shards, 0);
   const tookMs =
     Math.max(...moves.map((move) => move.atMs + move.tookMs)) - Math.min(...moves.map(({ atMs }) => atMs));
-  const sources = moves.length === 1 ? (from ?? 'lost nodes') : `${moves.length} nodes`;
+  const sources = moves.length === 1 ? (from ?? `the lost node ${lostNode}`) : `${moves.length} nodes`;
   return `${entity}: ${shards} ${shards === 1 ? 'shard (a group of keys)' : 'shards (groups of keys)'} moved from ${sources} to ${to} in ${(tookMs / 1_000).toFixed(1)} s`;
 }

@@ -73,6 +73,8 @@ export interface EntityMove {
   readonly entity: string;
   /** The previous node. Undefined if it was lost: then the keys start with their saved states. */
   readonly from: string | undefined;
+  /** Without `from`: the node that was lost, or has stopped without a drain. */
+  readonly lostNode?: string;
   /** The new node. */
   readonly to: string;
   /** When the move began, in milliseconds since 1970. */
@@ -81,10 +83,24 @@ export interface EntityMove {
   readonly tookMs: number;
   /** How many shards moved. */
   readonly shards: number;
-  /** How many keys of these shards had a running process on the previous node. */
+  /** How many keys of these shards had a running process on `from`. Only a lost node knew its own. */
   readonly runningKeys: number;
   /** The first ten of these keys. */
   readonly someKeys: readonly string[];
   /** How many keys had a process on both nodes, because the nodes were not connected. */
   readonly conflicts: number;
+}
+
+/** Work that is due on one node, and is paused or has not begun for ten minutes. */
+export interface Wait {
+  /** What it waits for: the end of a limiter's pause, its permit, a slot of `perNode`, or a host. */
+  readonly reason: 'pause' | 'permit' | 'slot' | 'host';
+  /** The entity, or the limiter. */
+  readonly entity: string;
+  /** The limiter's key, or the task that has the slots. */
+  readonly name: string;
+  /** How many steps wait for the limiter. Otherwise, how many keys wait. */
+  readonly count: number;
+  /** The first of them has waited for at least this long. */
+  readonly waitMs: number;
 }

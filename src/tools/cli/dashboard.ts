@@ -40,7 +40,7 @@ export const dashboard: Command = {
     'It never changes the internal processes of a node, and hides their messages, which may contain secrets.',
     'Only a supervisor can restart a process, and the dynamic supervisors of Erlang and Elixir cannot. Calling an inactive key starts its process.',
     '',
-    'Beamish nodes sample themselves every 5 seconds, so their charts begin ten minutes back. A lost node stays visible for ten minutes.',
+    'Beamish nodes sample themselves every 5 seconds, so their charts begin ten minutes back.',
     'The delay of a node is its response time or its event loop delay, whichever is longer. Hover over a node to see the round trip and traffic of its connections.',
     'Hover over a chart or a log line to see that moment everywhere. Nodes count the calls of keys only while the view Calls is open.',
     'Following a process shows its messages from then on: nodes keep none. A statechart shows its active states and the events that they accept.',

@@ -4,6 +4,8 @@
  * objects.
  */
 import type { ChartState } from '../../actor/statechart-states.ts';
+import type { Departure } from '../../cluster/index.ts';
+import type { Wait } from '../../entity/operations/host.ts';
 import { ExitError, messageOf } from '../../errors.ts';
 import type { Node } from '../../node.ts';
 import type { PoolNumbers } from '../../pool/index.ts';
@@ -98,6 +100,8 @@ export interface Summary {
     /** Undefined before the first attempt to connect has ended. */
     readonly reason: string | undefined;
   }[];
+  /** The nodes whose connection to this one has ended. Absent on Erlang nodes. */
+  readonly left?: readonly Departure[];
   readonly processes: number;
   /** In bytes. */
   readonly memory: number;
@@ -111,6 +115,8 @@ export interface Summary {
    */
   readonly software?: readonly string[];
   readonly pools: readonly PoolRow[];
+  /** Absent on Erlang nodes. */
+  readonly waits?: readonly Wait[];
   /** Set while the storage backend of the node fails or stalls. */
   readonly storageProblem?: string;
 }

@@ -19,11 +19,28 @@ export class Routes {
    * but a call to it would be lost when it closes the connection.
    */
   readonly #left = new Set<string>();
+  /** For each entity, the last owner of each shard that has lost its owner. */
+  readonly #former = new Map<string, Map<number, string>>();
 
   ownerOf(entity: string, key: string): string | undefined {
     const routes = this.#entities.get(entity);
     const owner = routes?.hosts[routes.owners[shardOf(key, routes.owners.length)]!];
     return this.#left.size > 0 && this.#left.has(owner!) ? undefined : owner;
+  }
+
+  /** The owner of a shard, or else its last one. */
+  lastOwnerOf(entity: string, shard: number): string | undefined {
+    const routes = this.#entities.get(entity);
+    return routes?.hosts[routes.owners[shard]!] ?? this.#former.get(entity)?.get(shard);
+  }
+
+  /** Call this before shards may lose their owners. */
+  #remember(entity: string, shards: Iterable<number>): void {
+    const former = this.#former.getOrInsertComputed(entity, () => new Map());
+    for (const shard of shards) {
+      const owner = this.lastOwnerOf(entity, shard);
+      if (owner !== undefined) former.set(shard, owner);
+    }
   }
 
   isSingleton(entity: string): boolean | undefined {
@@ -55,6 +72,10 @@ export class Routes {
   load({ version, entities }: TableData): void {
     this.version = version;
     this.#isDoubted = false;
+    for (const [name, { owners }] of Object.entries(entities)) {
+      const unowned = owners.keys().filter((shard) => owners[shard] === -1);
+      this.#remember(name, unowned);
+    }
     this.#entities = new Map(
       Object.entries(entities).map(([name, { hosts, owners }]) => [
         name,
@@ -69,7 +90,10 @@ export class Routes {
    */
   setKey(entity: string, key: string, owner: string | undefined): void {
     const routes = this.#entities.get(entity);
-    if (routes !== undefined) this.#set(routes, shardOf(key, routes.owners.length), owner);
+    if (routes === undefined) return;
+    const shard = shardOf(key, routes.owners.length);
+    this.#remember(entity, [shard]);
+    this.#set(routes, shard, owner);
   }
 
   set(entity: string, shards: readonly number[], owner: string): void {
@@ -96,11 +120,13 @@ export class Routes {
    * owners of its shards.
    */
   drop(owner: string): void {
-    for (const { hosts, owners } of this.#entities.values()) {
+    for (const [name, { hosts, owners }] of this.#entities) {
       const index = hosts.indexOf(owner);
       if (index === -1) continue;
       this.version = '';
-      for (const [shard, one] of owners.entries()) if (one === index) owners[shard] = -1;
+      const shards = [...owners.keys().filter((shard) => owners[shard] === index)];
+      this.#remember(name, shards);
+      for (const shard of shards) owners[shard] = -1;
     }
   }
 

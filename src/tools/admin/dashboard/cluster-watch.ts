@@ -3,6 +3,7 @@
  * timer, unless `isAlwaysOn` is true.
  */
 import { checkText, showName } from '../../../checks.ts';
+import { Departures } from '../../../cluster/index.ts';
 import { messageOf } from '../../../errors.ts';
 import type { Clock } from '../../../platform/clock.ts';
 import { delay } from '../../../platform/wait.ts';
@@ -11,10 +12,11 @@ import type { ClusterNode, ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector } from '../../inspect/index.ts';
 import { slowFromMs } from '../../inspect/slow.ts';
 import { ErlangPast } from './erlang-past.ts';
-import { LeftNodes } from './left-nodes.ts';
+import { type LeftNode, leftNodes, shownOf } from './left-nodes.ts';
 import {
   type Absent,
   type ClusterEvent,
+  type EntityList,
   type ErlangRecord,
   type History,
   type LinkState,
@@ -28,6 +30,7 @@ import { NodeWatch } from './node-watch.ts';
 import { pastOf } from './past.ts';
 import { PoolWatch } from './pool-watch.ts';
 import { isSlow, MailboxGrowth, problemsOf } from './problems.ts';
+import { SeenMoves } from './seen-moves.ts';
 import { sumTasks } from './tasks.ts';
 
 const PAUSE_MS = 1_000;
@@ -79,14 +82,14 @@ export class ClusterWatch {
    * again, which we drop.
    */
   readonly #latestMs = new Map<string, number>();
-  readonly #left: LeftNodes;
+  /** Has only those that no Beamish node was left to remember. */
+  readonly #departures: Departures;
+  readonly #moves = new SeenMoves();
   history: History = { samples: [], events: [] };
 
   constructor(options: ClusterWatchOptions) {
     this.#options = options;
-    this.#left = new LeftNodes(options.clock);
-    const { node } = options.inspector;
-    if (options.peer === node.name) this.#left.watch(node);
+    this.#departures = new Departures(options.clock);
     if (options.isAlwaysOn) this.#start();
   }
 
@@ -114,6 +117,21 @@ export class ClusterWatch {
     return this.#erlangPasts.get(name)?.read(this.#options.clock.nowMs());
   }
 
+  /** Adds the moves to nodes that have left since, and how these nodes have left. */
+  withPast(list: EntityList): EntityList {
+    this.#moves.add(list.moves);
+    return { ...list, moves: this.#moves.all, left: this.#left() };
+  }
+
+  get #answering(): readonly NodeWatch[] {
+    return [...this.#nodes.values()].filter(({ error }) => error === undefined);
+  }
+
+  #left(): readonly LeftNode[] {
+    const reports = this.#answering.flatMap(({ summary }) => summary?.left ?? []);
+    return leftNodes([...reports, ...this.#departures.read()], this.#options.clock.wallMs());
+  }
+
   #erlangPastOf(name: string): ErlangPast {
     const nowMs = this.#options.clock.nowMs();
     for (const [other, past] of this.#erlangPasts)
@@ -135,7 +153,7 @@ export class ClusterWatch {
   async members(): Promise<readonly string[]> {
     const { inspector, peer } = this.#options;
     // At first, we may know only `peer`.
-    if (this.#nodes.size > 1) return [...this.#nodes.keys()];
+    if (this.#nodes.size > (this.#nodes.has(peer) ? 1 : 0)) return [...this.#nodes.keys()];
     const { nodes } = await inspector.summary(peer);
     return [peer, ...nodes.filter((name) => name !== inspector.node.name).sort()];
   }
@@ -200,20 +218,24 @@ export class ClusterWatch {
     for (const listener of this.#listeners) listener(text);
   }
 
-  /**
-   * Watches all nodes of the cluster. If `peer` is another node, the nodes that answer say which nodes they
-   * are connected to.
-   */
-  #follow(isFirst: boolean): void {
-    const { inspector, clock, peer } = this.#options;
+  /** If `peer` is another node, the nodes that answer say which nodes they are connected to. */
+  #names(): ReadonlySet<string> {
+    const { inspector, peer } = this.#options;
     const { node } = inspector;
-    const names = new Set([peer]);
-    if (peer === node.name) for (const name of node.nodes('visible')) names.add(name);
-    else
-      for (const { error, name, summary } of this.#nodes.values())
-        if (error === undefined) for (const known of [name, ...(summary?.nodes ?? [])]) names.add(known);
-    names.delete(peer === node.name ? '' : node.name);
-    const isKnown = !isFirst && this.#nodes.get(peer)?.summary !== undefined;
+    if (peer === node.name) return new Set([peer, ...node.nodes('visible')]);
+    const known = this.#answering.flatMap(({ name, summary }) => (summary ? [name, ...summary.nodes] : []));
+    // While no node answers, any of them may come back.
+    const names = new Set(known.length > 0 ? known : [...this.#nodes.keys(), peer]);
+    names.delete(node.name);
+    return names;
+  }
+
+  /** Watches all nodes of the cluster. */
+  #follow(isFirst: boolean): void {
+    const { inspector, clock } = this.#options;
+    const names = this.#names();
+    const isKnown = !isFirst && this.#nodes.values().some(({ summary }) => summary !== undefined);
+    const hasWitness = this.#answering.some(({ summary }) => summary?.left !== undefined);
     const changed = (name: string, text: string): void => {
       if (isKnown)
         this.#changes = [...this.#changes, { atMs: clock.wallMs(), node: name, level: 'info', text }];
@@ -222,7 +244,7 @@ export class ClusterWatch {
       if (!names.has(name)) {
         watch.stop();
         this.#nodes.delete(name);
-        this.#left.left(name);
+        this.#departures.left(name, hasWitness ? undefined : 'gone');
         changed(name, 'has left the cluster');
       }
     for (const name of names)
@@ -232,13 +254,15 @@ export class ClusterWatch {
           inspector,
           clock,
           erlangPast: this.#erlangPastOf(name),
+          moves: this.#moves,
           nodeCount: () => this.#nodes.size,
           isSeen: () => this.#listeners.size > 0,
         });
         this.#nodes.set(name, watch);
-        this.#left.joined(name);
         changed(name, 'has joined the cluster');
       }
+    for (const { name, summary } of this.#answering)
+      if (summary !== undefined) this.#departures.joined(name, !inspector.isErlang(name));
   }
 
   async #lookForAbsent(signal: AbortSignal): Promise<void> {
@@ -303,8 +327,8 @@ export class ClusterWatch {
         software: summary?.software,
         answerMs,
         delayMs,
-        waiting: mailboxes.reduce((sum, { mailbox }) => sum + mailbox, 0),
-        bytesPerSecond: Math.round(watch.bytesPerSecond),
+        waiting: mailboxes?.reduce((sum, { mailbox }) => sum + mailbox, 0),
+        bytesPerSecond: watch.bytesPerSecond,
         isSlow: isSlow({ answerMs, delayMs }, slowMs),
         error,
       };
@@ -320,32 +344,35 @@ export class ClusterWatch {
       kind === 'new' ? this.#latestMs.has(name) : kind !== 'stranger',
     );
     const atMs = clock.wallMs();
-    const longest: readonly ClusterProcess[] = watches.flatMap(({ mailboxes }) => mailboxes);
+    const allLeft = this.#left().filter(({ name }) => !this.#nodes.has(name));
+    const left = shownOf(allLeft, atMs);
+    const longest: readonly ClusterProcess[] = watches.flatMap(({ mailboxes }) => mailboxes ?? []);
     const growing = this.#growth.update(clock.nowMs(), longest);
     const isMeasured = this.#stage() === MEASURED;
     const past = isMeasured ? this.#takePast(watches, links.length, atMs) : undefined;
     const hasTraffic = watches.every((watch) => watch.hasTraffic || watch.error !== undefined);
     const traffic = hasTraffic
-      ? links.reduce((sum, link) => sum + link.bytesPerSecond, 0)
+      ? links.reduce((sum, link) => sum + (link.bytesPerSecond ?? 0), 0)
       : ((past ?? this.history.samples).at(-1)?.bytesPerSecond ?? 0);
     const pools = this.#pools.update(
       clock.nowMs(),
       watches.flatMap(({ name, summary }) => (summary?.pools ?? []).map((pool) => ({ ...pool, node: name }))),
     );
-    const tasks = sumTasks(watches.flatMap((watch) => watch.tasks));
+    const tasks = sumTasks(watches.flatMap((watch) => watch.tasks ?? []));
     return {
       atMs,
       past,
       sample: isMeasured ? sampleOf(atMs, nodes, traffic) : undefined,
       nodes,
       links: [...links]
-        .sort((a, b) => b.unsentBytes - a.unsentBytes || b.bytesPerSecond - a.bytesPerSecond)
+        .sort((a, b) => b.unsentBytes - a.unsentBytes || (b.bytesPerSecond ?? 0) - (a.bytesPerSecond ?? 0))
         .slice(0, SHOWN_LINKS),
       linkCount: links.length,
       absent,
       strangers: select(({ kind }) => kind === 'stranger'),
-      left: this.#left.read().filter(({ name }) => !absent.some((other) => other.name === name)),
-      problems: problemsOf({ nodes, links, absent, growing, pools, tasks, hosts: watches }),
+      left,
+      problems: problemsOf({ nodes, links, absent, left, growing, pools, tasks, hosts: watches }),
+      isPartial: !this.#answering.every(({ isChecked }) => isChecked),
       mailboxes: [...longest].sort((a, b) => b.mailbox - a.mailbox).slice(0, SHOWN_MAILBOXES),
       pools: [...pools].sort((a, b) => b.waiting - a.waiting || b.busy - a.busy).slice(0, SHOWN_POOLS),
       poolCount: pools.length,
@@ -373,7 +400,10 @@ function linksOf(watches: readonly NodeWatch[]): readonly LinkState[] {
         to,
         encrypted: encrypted ?? other?.encrypted,
         roundTripMs: rounded(roundTripMs) ?? other?.roundTripMs,
-        bytesPerSecond: Math.max(Math.round(bytesPerSecond), other?.bytesPerSecond ?? 0),
+        bytesPerSecond:
+          bytesPerSecond === undefined
+            ? other?.bytesPerSecond
+            : Math.max(bytesPerSecond, other?.bytesPerSecond ?? 0),
         unsentBytes: Math.max(unsentBytes, other?.unsentBytes ?? 0),
       });
     }
@@ -392,7 +422,7 @@ function sampleOf(atMs: number, nodes: readonly NodeState[], bytesPerSecond: num
   return {
     atMs,
     slowestMs: Math.max(...delaysMs.map(([, ms]) => ms)),
-    waiting: nodes.reduce((sum, { waiting }) => sum + waiting, 0),
+    waiting: nodes.reduce((sum, { waiting = 0 }) => sum + waiting, 0),
     bytesPerSecond,
     answering: nodes.filter(({ error }) => error === undefined).length,
     delaysMs: Object.fromEntries(delaysMs),

@@ -11,8 +11,10 @@ import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector, LinkRow, LogLine, Summary } from '../../inspect/index.ts';
 import type { ErlangPast } from './erlang-past.ts';
 import type { PastNode } from './past.ts';
+import type { SeenMoves } from './seen-moves.ts';
 
 const PAUSE_MS = 1_000;
+const FIRST_PAUSE_MS = 100;
 /** While no page is open. */
 const UNSEEN_PAUSE_MS = 5_000;
 /**
@@ -47,8 +49,8 @@ interface Measured {
 }
 
 export interface Traffic extends LinkRow {
-  /** In both directions together. */
-  readonly bytesPerSecond: number;
+  /** In both directions together. Undefined at the first measurement of the link. */
+  readonly bytesPerSecond: number | undefined;
 }
 
 export interface NodeWatchOptions {
@@ -57,6 +59,7 @@ export interface NodeWatchOptions {
   readonly clock: Clock;
   /** Used if the node runs Erlang. */
   readonly erlangPast: ErlangPast;
+  readonly moves: SeenMoves;
   nodeCount(): number;
   /** Whether a page is open. */
   isSeen(): boolean;
@@ -81,19 +84,22 @@ export class NodeWatch {
   /** What the node measured before we asked it for the first time. Undefined on Erlang nodes. */
   past: PastNode | undefined;
   links: readonly Traffic[] = [];
-  mailboxes: readonly ClusterProcess[] = [];
-  tasks: readonly TaskCounts[] = [];
-  entities: EntitiesSnapshot['hosted'] = {};
+  /** These three are undefined until the node was asked for them. */
+  mailboxes: readonly ClusterProcess[] | undefined;
+  tasks: readonly TaskCounts[] | undefined;
+  entities: EntitiesSnapshot['hosted'] | undefined;
   /** Why the latest question has no answer. */
   error: string | undefined;
 
-  constructor({ name, inspector, clock, erlangPast, nodeCount, isSeen }: NodeWatchOptions) {
+  constructor({ name, inspector, clock, erlangPast, moves, nodeCount, isSeen }: NodeWatchOptions) {
     this.#inspector = inspector;
     this.#erlangPast = erlangPast;
     this.#nodeCount = nodeCount;
     this.#clock = clock;
     this.name = name;
     const pauseMs = (): number => (isSeen() ? PAUSE_MS : UNSEEN_PAUSE_MS);
+    // The first summary says whether the node runs Beamish, and the verdict waits for what follows.
+    const isNew = (): boolean => isSeen() && this.summary === undefined && this.error === undefined;
     void this.#repeat(() => this.#ping(), pauseMs);
     void this.#repeat(
       () => this.#ask(),
@@ -103,23 +109,32 @@ export class NodeWatch {
       async () => {
         if (isSeen() && this.summary !== undefined && !inspector.isErlang(name)) await this.#countTasks();
       },
-      () => (this.tasks.length === 0 ? pauseMs() : TASK_PAUSE_MS),
+      () => (isNew() ? FIRST_PAUSE_MS : this.tasks?.length ? TASK_PAUSE_MS : pauseMs()),
     );
     void this.#repeat(
       async () => {
-        if (isSeen() && this.summary !== undefined && !inspector.isErlang(name)) await this.#askEntities();
+        if (isSeen() && this.summary !== undefined && !inspector.isErlang(name))
+          await this.#askEntities(moves);
       },
       () =>
-        Math.max(
-          PAUSE_MS,
-          nodeCount() * PAUSE_MS_PER_NODE,
-          (this.summary?.processes ?? 0) * ENTITY_PAUSE_MS_PER_PROCESS,
-        ),
+        isNew()
+          ? FIRST_PAUSE_MS
+          : Math.max(
+              PAUSE_MS,
+              nodeCount() * PAUSE_MS_PER_NODE,
+              (this.summary?.processes ?? 0) * ENTITY_PAUSE_MS_PER_PROCESS,
+            ),
     );
   }
 
   stop(): void {
     this.#stop.abort();
+  }
+
+  /** Whether the node was asked for all that can be a problem. */
+  get isChecked(): boolean {
+    const hasWork = this.#inspector.isErlang(this.name) || (this.tasks && this.entities) !== undefined;
+    return this.mailboxes !== undefined && hasWork;
   }
 
   /** The traffic of a link is the difference of two measurements. */
@@ -136,10 +151,10 @@ export class NodeWatch {
     return this.hasTraffic || (this.#measurements === 1 && agoMs.length > 0);
   }
 
-  get bytesPerSecond(): number {
+  get bytesPerSecond(): number | undefined {
     return this.hasTraffic
-      ? this.links.reduce((sum, link) => sum + link.bytesPerSecond, 0)
-      : (this.past?.record.bytesPerSecond.at(-1) ?? 0);
+      ? this.links.reduce((sum, link) => sum + (link.bytesPerSecond ?? 0), 0)
+      : this.past?.record.bytesPerSecond.at(-1);
   }
 
   takeLines(): readonly LogLine[] {
@@ -212,7 +227,7 @@ export class NodeWatch {
     const { runQueue, processes, memory: memoryBytes } = this.summary;
     if (runQueue === undefined || !this.hasTraffic) return;
     const waiting = rows.reduce((sum, { mailbox }) => sum + mailbox, 0);
-    const bytesPerSecond = Math.round(this.bytesPerSecond);
+    const bytesPerSecond = this.bytesPerSecond!;
     const atMs = this.#clock.nowMs();
     this.#erlangPast.add({ atMs, runQueue, waiting, bytesPerSecond, processes, memoryBytes });
   }
@@ -226,12 +241,14 @@ export class NodeWatch {
   }
 
   /** Asks the node itself, so that a silent node does not hide the problems of the others. */
-  async #askEntities(): Promise<void> {
+  async #askEntities(moves: SeenMoves): Promise<void> {
     const { node, timeoutMs: timeout } = this.#inspector;
     const host = node.client<{ snapshot(): EntitiesSnapshot }>(new At(this.name, atom(ENTITIES)), {
       timeout,
     });
-    this.entities = (await host.snapshot().catch(() => undefined))?.hosted ?? {};
+    const snapshot = await host.snapshot().catch(() => undefined);
+    this.entities = snapshot?.hosted ?? {};
+    moves.add(snapshot?.moves ?? []);
   }
 
   #setLinks(links: readonly LinkRow[]): void {
@@ -242,9 +259,11 @@ export class NodeWatch {
     this.#measurements += 1;
     this.links = links.map((link) => {
       const old = before.get(link.node);
-      const bytes = old === undefined ? 0 : bytesOf(link) - bytesOf(old);
       // After a new connection, the counters begin again.
-      return { ...link, bytesPerSecond: Math.max(0, bytes / seconds) };
+      return {
+        ...link,
+        bytesPerSecond: old && Math.max(0, Math.round((bytesOf(link) - bytesOf(old)) / seconds)),
+      };
     });
   }
 

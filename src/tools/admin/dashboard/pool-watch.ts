@@ -20,8 +20,8 @@ export class PoolWatch {
       const earlier = (this.#measured.get(key) ?? []).filter((one) => atMs - one.atMs <= RATE_MS);
       measured.set(key, [...earlier, { atMs, finished, failed, waiting: pool.waiting }]);
       const [first] = earlier;
-      const perSecond = (name: 'finished' | 'failed' | 'waiting'): number =>
-        first === undefined ? 0 : ((pool[name] - first[name]) * 1_000) / (atMs - first.atMs);
+      const perSecond = (name: 'finished' | 'failed' | 'waiting'): number | undefined =>
+        first && ((pool[name] - first[name]) * 1_000) / (atMs - first.atMs);
       return {
         ...rest,
         module: url.replace(/.*\//, ''),

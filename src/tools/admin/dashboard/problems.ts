@@ -1,11 +1,14 @@
 /** Says in words what is wrong in a cluster. */
 
 import type { EntityNumbers } from '../../../entity/operations/entity-view.ts';
+import type { Wait } from '../../../entity/operations/host.ts';
 import { isUnnamed } from '../../../node-name.ts';
 import { fullKey } from '../../../storage/shards.ts';
 import { cut } from '../../../term/print.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
+import type { Summary } from '../../inspect/index.ts';
 import { sizeText } from '../../inspect/size-text.ts';
+import type { LeftNode } from './left-nodes.ts';
 import type { Absent, LinkState, NodeState, PoolState, Problem, Snapshot, TaskCounts } from './messages.ts';
 
 /** A mailbox is a problem from this length on, if it grows. */
@@ -34,8 +37,8 @@ export interface GrowingMailbox {
 
 interface Host {
   readonly name: string;
-  readonly entities: Readonly<Record<string, EntityNumbers>>;
-  readonly summary?: { readonly storageProblem?: string } | undefined;
+  readonly entities: Readonly<Record<string, EntityNumbers>> | undefined;
+  readonly summary?: Pick<Summary, 'storageProblem' | 'waits'> | undefined;
 }
 
 type Delays = Pick<NodeState, 'answerMs' | 'delayMs'>;
@@ -73,20 +76,27 @@ export function problemsOf({
   nodes,
   links,
   absent,
+  left = [],
   growing,
   pools,
   tasks = [],
   hosts = [],
-}: Pick<Snapshot, 'nodes' | 'links' | 'absent' | 'pools' | 'tasks'> & {
+}: Pick<Snapshot, 'nodes' | 'links' | 'absent' | 'left' | 'pools' | 'tasks'> & {
   readonly growing: readonly GrowingMailbox[];
   readonly hosts?: readonly Host[];
 }): readonly Problem[] {
+  const missed = left.filter(({ isMissed }) => isMissed);
+  const others = absent.filter(({ name }) => !missed.some((one) => one.name === name));
   return [
+    ...shorten(missed.map((one) => lossProblem(one, absent))),
     ...shorten(nodes.flatMap((node) => nodeProblem(node) ?? [])),
     ...shorten(hosts.flatMap(storageProblems)),
-    ...shorten(absent.map(absentProblem)),
+    ...shorten(others.map(absentProblem)),
     ...shorten([...growing].sort((a, b) => b.perSecond - a.perSecond).map(mailboxProblem)),
     ...shorten(tasks.filter(({ stuck }) => stuck > 0).map(stuckProblem)),
+    ...[...Map.groupBy(waitsOf(hosts), ({ reason }) => reason).values()].flatMap((waits) =>
+      shorten(waits.map(waitProblem)),
+    ),
     ...shorten(hosts.flatMap(newerProblems)),
     ...shorten(hosts.flatMap(alarmProblems)),
     ...shorten(pools.filter(({ recentCrashes }) => recentCrashes >= MANY_CRASHES).map(crashProblem)),
@@ -132,18 +142,39 @@ function withoutSameWords(titles: readonly string[]): readonly string[] {
 export const isSlow = ({ answerMs = 0, delayMs = 0 }: Delays, limitMs: number): boolean =>
   answerMs > Math.max(limitMs, SLOW_MS) || delayMs > SLOW_MS;
 
+const viewOf = (
+  label: string,
+  view: string,
+  fields?: Record<string, string>,
+): NonNullable<Problem['view']> => ({
+  label,
+  href: `#${view}${fields ? `?${new URLSearchParams(fields)}` : ''}`,
+});
+
+const nodeView = (node: string) => viewOf('Show the node', 'overview', { node });
+const POOLS = viewOf('Show the pools', 'pools');
+
 function nodeProblem({ name, error, isSlow, delayMs = 0, answerMs = 0 }: NodeState): Problem | undefined {
-  if (error !== undefined) return { title: `${name} does not answer`, text: error };
+  const view = nodeView(name);
+  if (error !== undefined) return { title: `${name} does not answer`, text: error, view };
   if (!isSlow) return undefined;
   return delayMs > SLOW_MS
     ? {
         title: `${name} is slow`,
         text: `Code blocks its event loop for up to ${Math.round(delayMs)} ms. The option watchdog of startNode() names the process.`,
+        view,
       }
     : {
         title: `${name} is slow`,
         text: `It answers in up to ${Math.round(answerMs)} ms, more slowly than the other nodes. Its machine or the network may be busy.`,
+        view,
       };
+}
+
+function lossProblem({ name, cause, text, atMs }: LeftNode, absent: readonly Absent[]): Problem {
+  const { problem = 'No node has replaced it.' } = absent.find((one) => one.name === name) ?? {};
+  const title = `${name} ${cause === 'gone' ? 'is gone' : cause === 'failed' ? 'has failed' : 'is lost'}`;
+  return { title, text: `${text} ${problem}`, sinceMs: atMs, missing: name };
 }
 
 function absentProblem({ name, problem }: Absent): Problem {
@@ -165,17 +196,61 @@ function stuckProblem({ entity, stuck }: TaskCounts): Problem {
   return {
     title: stuck === 1 ? `A task of ${entity} is stuck` : `${count(stuck)} tasks of ${entity} are stuck`,
     text: 'A stuck task, send or alarm waits for a retry, or for new code. The list has the error of each.',
-    isOfTasks: true,
+    view: viewOf('Show the tasks', 'tasks', { entity, status: 'stuck' }),
   };
+}
+
+/** Adds up what waits for the same thing on several nodes. The longest wait comes first. */
+function waitsOf(hosts: readonly Host[]): readonly Wait[] {
+  const all = hosts.flatMap(({ summary }) => summary?.waits ?? []).sort((a, b) => b.waitMs - a.waitMs);
+  const groups = Map.groupBy(all, ({ reason, entity, name }) => `${reason} ${entity} ${name}`);
+  return Array.from(groups.values(), (same) => ({
+    ...same[0]!,
+    count: same.reduce((sum, wait) => sum + wait.count, 0),
+  }));
+}
+
+function waitProblem({ reason, entity, name, count: waiting, waitMs }: Wait): Problem {
+  const limiter = cut(fullKey(entity, name), KEY_CHARACTERS);
+  const wait = (what: string): string =>
+    waiting === 1 ? `1 ${what} waits` : `${count(waiting)} ${what}s wait`;
+  const longest = `the first for at least ${count(Math.floor(waitMs / 60_000))} minutes`;
+  const limiters = viewOf('Show the limiters', 'tasks');
+  switch (reason) {
+    case 'pause':
+      return {
+        title: `The limiter ${limiter} is paused`,
+        text: `${wait('step')} until it is resumed.`,
+        view: limiters,
+      };
+    case 'permit':
+      return {
+        title: `Steps wait long for the limiter ${limiter}`,
+        text: `${wait('step')}, ${longest}. Its limits are too low for this work, or steps that hang hold its permits.`,
+        view: limiters,
+      };
+    case 'slot':
+      return {
+        title: `The task "${cut(name, KEY_CHARACTERS)}" of ${entity} waits long for slots`,
+        text: `${wait('key')}, ${longest}. Its option perNode is too low for this work, or steps that hang hold the slots.`,
+        view: viewOf('Show the tasks', 'tasks', { entity, status: 'waiting' }),
+      };
+    case 'host':
+      return {
+        title: `No node hosts ${entity}`,
+        text: `${wait('key')} with an overdue run, send or alarm. Add ${entity} to the option entities of a node.`,
+        view: viewOf('Show the entities', 'entities'),
+      };
+  }
 }
 
 function storageProblems({ name, summary }: Host): readonly Problem[] {
   if (summary?.storageProblem === undefined) return [];
   const text = `Calls of its keys may wait or fail, and tasks may be missing here: ${cut(summary.storageProblem, 1_000)}`;
-  return [{ title: `The storage of ${name} fails or stalls`, text }];
+  return [{ title: `The storage of ${name} fails or stalls`, text, view: nodeView(name) }];
 }
 
-function newerProblems({ name: node, entities }: Host): readonly Problem[] {
+function newerProblems({ name: node, entities = {} }: Host): readonly Problem[] {
   return Object.entries(entities).flatMap(([entity, { newerKeys = [] }]) =>
     newerKeys.map(({ key, error }) => {
       const whole = fullKey(entity, key);
@@ -189,7 +264,7 @@ function newerProblems({ name: node, entities }: Host): readonly Problem[] {
   );
 }
 
-function alarmProblems({ name: node, entities }: Host): readonly Problem[] {
+function alarmProblems({ name: node, entities = {} }: Host): readonly Problem[] {
   return Object.entries(entities).flatMap(([entity, { failingAlarms = [], keysWithFailingAlarms = 0 }]) => {
     const others =
       keysWithFailingAlarms > failingAlarms.length
@@ -207,17 +282,19 @@ function crashProblem({ module, node, crashes, lastError }: PoolState): Problem 
   return {
     title: `Workers of the pool ${module} crash again and again`,
     text: `${count(crashes)} crashes on ${node} since the pool has started. The latest error: ${lastError}`,
+    view: POOLS,
   };
 }
 
-const isQueueGrowing = ({ waiting, moreWaitingPerSecond, size }: PoolState): boolean =>
+const isQueueGrowing = ({ waiting, moreWaitingPerSecond = 0, size }: PoolState): boolean =>
   moreWaitingPerSecond > 0 && waiting >= LONG_QUEUE * size;
 
-function queueProblem({ module, node, waiting, moreWaitingPerSecond, ready, size }: PoolState): Problem {
+function queueProblem({ module, node, waiting, moreWaitingPerSecond = 0, ready, size }: PoolState): Problem {
   const workers = ready < size ? `Only ${ready} of ${size} workers are ready.` : 'All workers are busy.';
   return {
     title: `The queue of the pool ${module} grows`,
     text: `${count(waiting)} tasks wait on ${node}, ${count(Math.ceil(moreWaitingPerSecond))} more each second. ${workers}`,
+    view: POOLS,
   };
 }
 
@@ -225,6 +302,7 @@ function linkProblem({ from, to, unsentBytes }: LinkState): Problem {
   return {
     title: `${sizeText(unsentBytes)} wait between ${from} and ${to}`,
     text: 'The receiver reads too slowly, or the network is too slow for the traffic.',
+    view: nodeView(from),
   };
 }
 

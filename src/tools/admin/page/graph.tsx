@@ -2,7 +2,17 @@
 import { useState } from 'preact/hooks';
 import type { LinkState, NodeState, Snapshot } from '../dashboard/messages.ts';
 import { useWidth } from './data.ts';
-import { clockText, delayOf, hasProblem, languageOf, partsOf, plural, sizeText, timeText } from './text.ts';
+import {
+  delayOf,
+  hasProblem,
+  languageOf,
+  leftText,
+  partsOf,
+  plural,
+  sizeText,
+  timeText,
+  trafficText,
+} from './text.ts';
 
 /**
  * With more nodes, the dots are small, and only some have a name beside them: the chosen node, nodes that are
@@ -33,7 +43,7 @@ interface Props {
 export function Graph({ snapshot, chosen, choose }: Props) {
   const [ref, width] = useWidth();
   const { nodes, links, absent, left = [] } = snapshot;
-  const names = [...nodes, ...absent, ...left].map(({ name }) => name);
+  const names = [...new Set([...nodes, ...absent, ...left].map(({ name }) => name))];
   const [pointed, point] = useState<string | undefined>();
   /** The node whose links the picture describes. */
   const seen = names.includes(pointed ?? '') ? pointed : chosen;
@@ -47,7 +57,7 @@ export function Graph({ snapshot, chosen, choose }: Props) {
   const stateOf = (node: NodeState): string =>
     conditionOf(node) || (hasProblem(snapshot, node.name) ? 'slow' : isKnown(node) ? '' : 'new');
   const troubled = troubledOf(nodes.map((node) => ({ ...node, state: stateOf(node) })));
-  const byTraffic = links.map(({ bytesPerSecond }) => bytesPerSecond).sort((a, b) => b - a);
+  const byTraffic = links.map(({ bytesPerSecond = 0 }) => bytesPerSecond).sort((a, b) => b - a);
   const busyFrom = Math.max(1_000, (byTraffic[0] ?? 0) / 10, byTraffic[MOVING_LINKS] ?? 0);
   const namedLinks =
     snapshot.nodes[0]?.condition === undefined
@@ -72,7 +82,7 @@ export function Graph({ snapshot, chosen, choose }: Props) {
               link={link}
               places={places}
               isFaint={seen !== undefined && !isOfSeen(link)}
-              isBusy={link.bytesPerSecond > busyFrom}
+              isBusy={(link.bytesPerSecond ?? 0) > busyFrom}
               isThin={!isSmall}
             />
           ))}
@@ -95,30 +105,32 @@ export function Graph({ snapshot, chosen, choose }: Props) {
             point={point}
           />
         ))}
-        {absent.map(({ name }) => (
+        {absent
+          .filter(({ name }) => !left.some((node) => node.name === name))
+          .map(({ name }) => (
+            <Dot
+              key={name}
+              name={name}
+              place={places.get(name)!}
+              radius={radius}
+              isSmall={isSmall}
+              isNamed
+              kind="absent"
+              inside={isSmall ? '?' : ''}
+              trouble="not connected"
+            />
+          ))}
+        {left.map((node) => (
           <Dot
-            key={name}
-            name={name}
-            place={places.get(name)!}
+            key={node.name}
+            name={node.name}
+            place={places.get(node.name)!}
             radius={radius}
             isSmall={isSmall}
-            isNamed
-            kind="absent"
-            inside={isSmall ? '?' : ''}
-            trouble="not connected"
-          />
-        ))}
-        {left.map(({ name, atMs }) => (
-          <Dot
-            key={name}
-            name={name}
-            place={places.get(name)!}
-            radius={radius}
-            isSmall={isSmall}
-            isNamed={isSmall}
-            kind="left"
+            isNamed={isSmall || node.isMissed}
+            kind={node.isMissed ? 'absent' : 'left'}
             inside=""
-            trouble={`gone since ${clockText(atMs)}`}
+            trouble={leftText(node)}
           />
         ))}
       </svg>
@@ -213,7 +225,7 @@ function Line({
   isBusy,
   isThin,
 }: LineProps & { readonly isFaint: boolean; readonly isBusy: boolean; readonly isThin: boolean }) {
-  const { bytesPerSecond, unsentBytes, condition } = link;
+  const { bytesPerSecond = 0, unsentBytes, condition } = link;
   const kind = unsentBytes > STUCK_BYTES ? 'stuck' : (condition?.kind ?? '');
   const [a, b] = [places.get(link.from)!, places.get(link.to)!];
   const line = { x1: a.x, y1: a.y, x2: b.x, y2: b.y };
@@ -248,7 +260,7 @@ function LineText({ link, places }: LineProps) {
     condition === undefined
       ? [
           timeText(roundTripMs),
-          unsentBytes > STUCK_BYTES ? `${sizeText(unsentBytes)} wait` : `${sizeText(bytesPerSecond)}/s`,
+          unsentBytes > STUCK_BYTES ? `${sizeText(unsentBytes)} wait` : trafficText(bytesPerSecond),
           // With more nodes, a third line would cover other texts.
           ...(encrypted === undefined || places.size > 4 ? [] : [encrypted ? 'encrypted' : 'plain']),
         ]

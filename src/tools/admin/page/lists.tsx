@@ -1,6 +1,5 @@
 /** The lists of names, groups and entities, and the search for saved keys. */
 
-import type { EntityMove } from '../../../index.ts';
 import type {
   EntityList,
   EntityRow,
@@ -13,8 +12,9 @@ import { useFlag } from './address.ts';
 import { isRecorded, usePolled } from './data.ts';
 import { KeyLink, ProcessLink } from './key-link.tsx';
 import { Keys } from './keys.tsx';
+import { Moves } from './moves.tsx';
 import { NodeName } from './node-name.tsx';
-import { clockText, countText, nameText, partsOf, plural, sizeText, timeText } from './text.ts';
+import { countText, nameText, partsOf, plural, sizeText } from './text.ts';
 
 interface ListProps {
   /** The text in the search field of the page. If it is empty, the list has everything. */
@@ -226,7 +226,7 @@ export function Entities() {
         <Entity key={entity.name} entity={entity} />
       ))}
       {data.memory && <Memory nodes={data.memory} />}
-      <Moves moves={data.moves} />
+      <Moves moves={data.moves} left={data.left ?? []} />
       <p class="soft">{assignedBy(data.coordinators)}</p>
     </>
   );
@@ -273,68 +273,6 @@ function Memory({ nodes }: { readonly nodes: NonNullable<EntityList['memory']> }
       </div>
     </section>
   );
-}
-
-function Moves({ moves }: { readonly moves: readonly EntityMove[] }) {
-  return (
-    <section class="card">
-      <header>
-        <h2>Moves</h2>
-        <p>Keys move in groups, called shards</p>
-      </header>
-      {moves.length === 0 ? (
-        <p class="empty">No keys have moved lately.</p>
-      ) : (
-        <div class="scroll">
-          <table>
-            <thead>
-              <tr>
-                <th>Time</th>
-                <th>Entity</th>
-                <th>Nodes</th>
-                <th class="number">Shards</th>
-                <th class="wider">Running keys</th>
-                <th class="number wide">Took</th>
-                <th class="number wide">Conflicts</th>
-              </tr>
-            </thead>
-            <tbody>
-              {moves.map((move) => (
-                <tr key={`${move.atMs} ${move.entity} ${move.from} ${move.to}`}>
-                  <td>
-                    <time>{clockText(move.atMs)}</time>
-                  </td>
-                  <td>{move.entity}</td>
-                  <td class="wrap">
-                    {move.from === undefined ? 'a lost node' : <NodeName name={move.from} />} →{' '}
-                    <NodeName name={move.to} />
-                  </td>
-                  <td class="number">{countText(move.shards)}</td>
-                  <td class="wider">{keysText(move)}</td>
-                  <td class="number wide">{timeText(move.tookMs)}</td>
-                  <td
-                    class={`number wide ${move.conflicts > 0 ? 'warn' : ''}`}
-                    title="Keys that ran on both nodes while these were not connected"
-                  >
-                    {countText(move.conflicts)}
-                  </td>
-                </tr>
-              ))}
-            </tbody>
-          </table>
-        </div>
-      )}
-    </section>
-  );
-}
-
-const NAMED_KEYS = 3;
-
-function keysText({ runningKeys, someKeys }: EntityMove): string {
-  const named = someKeys.filter((key) => key !== '').slice(0, NAMED_KEYS);
-  if (named.length === 0) return countText(runningKeys);
-  const more = runningKeys - named.length;
-  return `${named.join(', ')}${more > 0 ? ` and ${countText(more)} more` : ''}`;
 }
 
 function Entity({ entity }: { readonly entity: EntityRow }) {

@@ -3,7 +3,7 @@
 import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
 import { isUnnamed } from '../../../node-name.ts';
-import type { ClusterEvent, NodeState, Problem, Sample, Snapshot } from '../dashboard/messages.ts';
+import type { ClusterEvent, NodeState, Sample, Snapshot } from '../dashboard/messages.ts';
 import { useField, useFlag } from './address.ts';
 import { Changes } from './changes.tsx';
 import { Chart, COUNTS, latestAt, pointAt, type Scale, TIMES, TRAFFIC, usePointed } from './chart.tsx';
@@ -20,13 +20,16 @@ import {
   delayOf,
   hasProblem,
   languageOf,
+  leftText,
   partsOf,
   plural,
   shortName,
   sizeText,
   timeText,
+  trafficText,
 } from './text.ts';
 import { Tile } from './tile.tsx';
+import { Problems } from './verdict.tsx';
 
 export function Overview({ live }: { readonly live: Live }) {
   const { snapshot, history, isConnected, canWrite, server } = live;
@@ -34,14 +37,15 @@ export function Overview({ live }: { readonly live: Live }) {
   const chosen = node || undefined;
   const [asked, ask] = useState<Question | undefined>();
   if (snapshot === undefined) return <p class="card empty">Asking the nodes…</p>;
-  const { nodes, absent, problems } = snapshot;
+  const { nodes, absent, left = [], problems } = snapshot;
   const { samples, events } = history;
   const over = (read: (sample: Sample) => number) => ({
     points: samples.map((sample) => ({ atMs: sample.atMs, value: read(sample) })),
     // While the numbers of a new node are missing, there is no sample.
     now: snapshot.sample && read(snapshot.sample),
   });
-  const count = nodes.length + absent.length;
+  const missed = left.filter(({ isMissed }) => isMissed);
+  const count = new Set([...nodes, ...absent, ...missed].map(({ name }) => name)).size;
   const slowestAt = (atMs: number | undefined): string | undefined => {
     const sample = atMs === undefined ? snapshot.sample : latestAt(samples, atMs);
     const [slowest] = Object.entries(sample?.delaysMs ?? {}).sort(([, a], [, b]) => b - a);
@@ -72,8 +76,9 @@ export function Overview({ live }: { readonly live: Live }) {
         <Tile
           title="Nodes that answer"
           {...over(({ answering }) => answering)}
+          now={nodes.filter(({ error }) => error === undefined).length}
           scale={{ ...COUNTS, atLeast: Math.max(2, count) }}
-          state={absent.length > 0 || nodes.some(({ error }) => error) ? 'bad' : ''}
+          state={count > nodes.length || nodes.some(({ error }) => error) ? 'bad' : ''}
           note={(atMs) => (atMs === undefined ? `of ${countText(count)}` : undefined)}
         />
       </div>
@@ -185,82 +190,6 @@ function EventText({ event, node }: { readonly event: ClusterEvent; readonly nod
   );
 }
 
-interface ProblemsProps {
-  readonly snapshot: Snapshot;
-  /** Starts the checks of a missing node. */
-  readonly ask?: Ask;
-  readonly title?: string;
-  /** What to say if there are none. */
-  readonly fine?: string;
-}
-
-export function Problems({ snapshot, ask, title = 'What is wrong now', fine }: ProblemsProps) {
-  const { problems, nodes } = snapshot;
-  const [isWhole, setWhole] = useFlag('all-problems');
-  const isLong = problems.some(({ more }) => more);
-  const shown = problems.flatMap((problem): readonly Problem[] =>
-    isWhole && problem.more ? problem.more : [problem],
-  );
-  if (problems.length === 0)
-    return (
-      <p class="card fine" role="status">
-        <span class="dot" />
-        <span>
-          <b>All is well.</b>{' '}
-          {fine ??
-            `${nodes.length === 1 ? 'The node answers' : `All ${nodes.length} nodes answer`}, and no mailbox grows.`}
-        </span>
-      </p>
-    );
-  return (
-    <section class="card problems" aria-label="Problems">
-      <header>
-        <h2>{title}</h2>
-      </header>
-      <ul>
-        {shown.map((problem) => (
-          <li key={`${problem.title} ${problem.key}`}>
-            <div>
-              <b>{problem.title}</b>
-              <p class="soft">{problem.text}</p>
-            </div>
-            {problem.process && (
-              <ProcessLink class="button" to={problem.process}>
-                Open the process
-              </ProcessLink>
-            )}
-            {problem.key !== undefined && (
-              <ProcessLink class="button" to={{ node: '', pid: problem.key }}>
-                Open the key
-              </ProcessLink>
-            )}
-            {ask !== undefined && problem.missing !== undefined && (
-              <button type="button" class="button" onClick={() => ask({ text: problem.missing! })}>
-                Show all checks
-              </button>
-            )}
-            {problem.isOfTasks && (
-              <a class="button" href="#tasks">
-                Show the tasks
-              </a>
-            )}
-            {problem.more !== undefined && (
-              <button type="button" class="button" onClick={() => setWhole(true)}>
-                Show them
-              </button>
-            )}
-          </li>
-        ))}
-      </ul>
-      {isLong && isWhole && (
-        <button type="button" class="link all" onClick={() => setWhole(false)}>
-          Show fewer problems
-        </button>
-      )}
-    </section>
-  );
-}
-
 /** The button of the chosen node is in the table, which can be far below the graph. */
 function showDetails(): void {
   const button = document.querySelector<HTMLElement>('.chosen [aria-pressed]');
@@ -282,7 +211,7 @@ const COLUMNS: readonly Column[] = [
   {
     title: 'Traffic',
     read: ({ bytesPerSecond }) => bytesPerSecond,
-    text: (value) => `${sizeText(value)}/s`,
+    text: trafficText,
     width: 'wide',
   },
   { title: 'Processes', read: ({ processes }) => processes, text: countText, width: 'wide' },
@@ -370,40 +299,8 @@ function Nodes({ snapshot, samples, chosen, choose, canWrite, ask }: NodesProps)
                 )}
               </Fragment>
             ))}
-            {absent.map(({ name, problem }) => (
-              <tr key={name} class="more">
-                <td colSpan={COLUMNS.length + 3}>
-                  <div>
-                    <span class="name">
-                      <span class="dot bad" />
-                      {isUnnamed(name) ? (
-                        <b>{name.slice(2)}</b>
-                      ) : (
-                        <button type="button" class="link" onClick={() => ask({ text: name })}>
-                          <NodeName name={name} />
-                        </button>
-                      )}
-                      <span class="tag">not connected</span>
-                    </span>
-                    <p class="soft">{problem}</p>
-                  </div>
-                </td>
-              </tr>
-            ))}
-            {left.map(({ name, atMs }) => (
-              <tr key={name} class="more">
-                <td colSpan={COLUMNS.length + 3}>
-                  <div>
-                    <span class="name">
-                      <span class="dot off" />
-                      <button type="button" class="link" onClick={() => ask({ text: name })}>
-                        <NodeName name={name} />
-                      </button>
-                      <span class="tag">gone since {clockText(atMs)}</span>
-                    </span>
-                  </div>
-                </td>
-              </tr>
+            {[...new Set([...absent, ...left].map(({ name }) => name))].map((name) => (
+              <AwayRow key={name} name={name} snapshot={snapshot} ask={ask} />
             ))}
           </tbody>
         </table>
@@ -414,6 +311,36 @@ function Nodes({ snapshot, samples, chosen, choose, canWrite, ask }: NodesProps)
         </button>
       )}
     </section>
+  );
+}
+
+/** A node that has left, or is not connected, or both. */
+function AwayRow({ name, snapshot, ask }: { readonly name: string } & Pick<NodesProps, 'snapshot' | 'ask'>) {
+  const absent = snapshot.absent.find((node) => node.name === name);
+  const left = snapshot.left?.find((node) => node.name === name);
+  return (
+    <tr class="more">
+      <td colSpan={COLUMNS.length + 3}>
+        <div>
+          <span class="name">
+            <span
+              class={`dot ${absent || left?.isMissed ? 'bad' : left?.isLoss || left?.cause === 'overdue' ? 'warn' : 'off'}`}
+            />
+            {isUnnamed(name) ? (
+              <b>{name.slice(2)}</b>
+            ) : (
+              <button type="button" class="link" onClick={() => ask({ text: name })}>
+                <NodeName name={name} />
+              </button>
+            )}
+            <span class="tag">{left ? `${leftText(left)} at ${clockText(left.atMs)}` : 'not connected'}</span>
+          </span>
+          <p class="soft">
+            {left?.text} {absent?.problem}
+          </p>
+        </div>
+      </td>
+    </tr>
   );
 }
 
@@ -442,7 +369,7 @@ function Links({ snapshot, node }: { readonly snapshot: Snapshot; readonly node:
                 </td>
                 <td>{encrypted === undefined ? 'unknown' : encrypted ? 'yes' : 'no'}</td>
                 <td class="number">{timeText(roundTripMs)}</td>
-                <td class="number">{sizeText(bytesPerSecond)}/s</td>
+                <td class="number">{trafficText(bytesPerSecond)}</td>
                 <td class="number">{sizeText(unsentBytes)}</td>
               </tr>
             ))}

@@ -46,8 +46,10 @@ export function Pools({ snapshot }: { readonly snapshot: Snapshot | undefined })
   );
 }
 
-const perSecond = (value: number): string =>
-  `${value > 0 && value < 10 ? value.toFixed(1) : countText(Math.round(value))}/s`;
+const perSecond = (value: number | undefined): string =>
+  value === undefined
+    ? '–'
+    : `${value > 0 && value < 10 ? value.toFixed(1) : countText(Math.round(value))}/s`;
 
 function Row({ pool }: { readonly pool: PoolState }) {
   const { node, module, size, ready, busy, running, waiting, longestWaitMs } = pool;
@@ -70,13 +72,13 @@ function Row({ pool }: { readonly pool: PoolState }) {
         </span>
       </td>
       <td
-        class={`number ${waiting > size && pool.moreWaitingPerSecond > 0 ? 'warn' : waiting === 0 ? 'soft' : ''}`}
+        class={`number ${waiting > size && (pool.moreWaitingPerSecond ?? 0) > 0 ? 'warn' : waiting === 0 ? 'soft' : ''}`}
       >
         {countText(waiting)}
       </td>
       <td class="number wide">{waiting === 0 ? '–' : timeText(longestWaitMs)}</td>
       <td class="number wide">{perSecond(finishedPerSecond)}</td>
-      <td class={`number wide ${failedPerSecond > 0 ? 'warn' : 'soft'}`}>{perSecond(failedPerSecond)}</td>
+      <td class={`number wide ${failedPerSecond ? 'warn' : 'soft'}`}>{perSecond(failedPerSecond)}</td>
       <td class={`number ${recentCrashes > 0 ? 'bad' : crashes === 0 ? 'soft' : ''}`}>
         {countText(crashes)}
       </td>

@@ -6,10 +6,11 @@ import { COUNTS, latestAt, type Point } from './chart.tsx';
 import type { Live } from './data.ts';
 import { Graph } from './graph.tsx';
 import { NodeName } from './node-name.tsx';
-import { Mailboxes, Problems } from './overview.tsx';
+import { Mailboxes } from './overview.tsx';
 import { eventText, levelOf, type Run, type ShownNode } from './run.ts';
 import { countText, momentText, plural, shortName } from './text.ts';
 import { Tile } from './tile.tsx';
+import { Problems } from './verdict.tsx';
 
 /** Draws the page again when another moment is shown. */
 export function useRun(run: Run): Live {

@@ -1,7 +1,9 @@
 import { codesOf } from '../../../plain-text.ts';
+import { sizeText } from '../../inspect/size-text.ts';
+import type { LeftNode } from '../dashboard/left-nodes.ts';
 import type { NodeState, Snapshot } from '../dashboard/messages.ts';
 
-export { sizeText } from '../../inspect/size-text.ts';
+export { sizeText };
 
 const DAY_MS = 86_400_000;
 const LONG_UNITS = [
@@ -36,6 +38,22 @@ export const languageOf = ({ software }: NodeState): string =>
 /** Whether a process of the node has a problem, such as a mailbox that grows. */
 export const hasProblem = ({ problems }: Snapshot, node: string): boolean =>
   problems.some(({ process }) => process?.node === node);
+
+export const trafficText = (bytesPerSecond: number | undefined): string =>
+  bytesPerSecond === undefined ? '–' : `${sizeText(bytesPerSecond)}/s`;
+
+const CAUSES: Readonly<Record<LeftNode['cause'], string>> = {
+  drained: 'drained',
+  overdue: 'drain timed out',
+  stopped: 'stopped',
+  failed: 'failed',
+  lost: 'lost',
+  silent: 'silent, then lost',
+  disconnected: 'disconnected',
+  gone: 'gone',
+};
+
+export const leftText = ({ cause }: LeftNode): string => CAUSES[cause];
 
 /** The page marks a mailbox of this length. */
 export const LONG_MAILBOX = 100;
