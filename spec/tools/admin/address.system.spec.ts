@@ -94,6 +94,8 @@ describe('the URL of the dashboard', needs('Chromium'), () => {
     await page.evaluate('history.go(-3)');
     await page.getByRole('button', { name: node.name, pressed: true }).waitFor();
     expect(await sorted.innerText()).toBe('Memory');
+    await page.evaluate("location.hash = '#overview?node=gone@127.0.0.1'");
+    await page.getByText('In a node: its delay').waitFor();
   });
 
   it('keeps the query of an index, and the open table of a key with its page', SLOW, async () => {

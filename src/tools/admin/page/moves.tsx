@@ -2,7 +2,7 @@
 import type { EntityMove } from '../../../index.ts';
 import type { LeftNode } from '../dashboard/left-nodes.ts';
 import { NodeName } from './node-name.tsx';
-import { clockText, countText, leftText, plural, timeText } from './text.ts';
+import { clockText, countText, leftText, nameText, plural, timeText } from './text.ts';
 
 const NAMED_KEYS = 3;
 
@@ -99,5 +99,5 @@ function keysText({ from, runningKeys, someKeys }: EntityMove): string {
   const named = someKeys.filter((key) => key !== '').slice(0, NAMED_KEYS);
   if (named.length === 0) return plural(runningKeys, 'key');
   const more = runningKeys - named.length;
-  return `${named.join(', ')}${more > 0 ? ` and ${countText(more)} more` : ''}`;
+  return `${named.map(nameText).join(', ')}${more > 0 ? ` and ${countText(more)} more` : ''}`;
 }

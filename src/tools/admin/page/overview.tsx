@@ -21,6 +21,7 @@ import {
   hasProblem,
   languageOf,
   leftText,
+  nameText,
   partsOf,
   plural,
   shortName,
@@ -34,7 +35,8 @@ import { Problems } from './verdict.tsx';
 export function Overview({ live }: { readonly live: Live }) {
   const { snapshot, history, isConnected, canWrite, server } = live;
   const [node, choose] = useField('node');
-  const chosen = node || undefined;
+  // The URL may name a node that has left.
+  const chosen = snapshot?.nodes.find(({ name }) => name === node)?.name;
   const [asked, ask] = useState<Question | undefined>();
   if (snapshot === undefined) return <p class="card empty">Asking the nodes…</p>;
   const { nodes, absent, left = [], problems } = snapshot;
@@ -158,7 +160,7 @@ export function Mailboxes({ snapshot }: { readonly snapshot: Snapshot }) {
           {mailboxes.map(({ node, pid, name, actor, mailbox }) => (
             <li key={`${node} ${pid}`}>
               <ProcessLink to={{ node, pid: name ?? pid }}>
-                {name ?? actor} on {shortName(node, nodes)}
+                {nameText(name ?? actor)} on {shortName(node, nodes)}
               </ProcessLink>
               <span class={snapshot.problems.some(({ process }) => process?.pid === pid) ? 'bad' : ''}>
                 {countText(mailbox)}
@@ -257,7 +259,7 @@ function Nodes({ snapshot, samples, chosen, choose, canWrite, ask }: NodesProps)
   return (
     <section class="card">
       <header>
-        <h2>{plural(nodes.length, 'node')}</h2>
+        <h2>{plural(nodes.length, 'connected node')}</h2>
         <p>Select a node to see its history and its links{canWrite && ', or to stop it'}</p>
       </header>
       <div class="scroll">

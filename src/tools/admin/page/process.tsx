@@ -65,7 +65,7 @@ function Details({ id, process, canWrite }: DetailsProps) {
         [WAITING, countText(mailbox)],
         ['Memory', sizeText(process.memory)],
         ['Restarts', restarts === undefined ? '–' : countText(restarts)],
-        ['Status', process.status],
+        ['Process', process.status],
       ];
   return (
     <div>

@@ -3,7 +3,7 @@ import { useState } from 'preact/hooks';
 import { addressText } from '../../../entity/operations/task-text.ts';
 import type { Work } from '../dashboard/messages.ts';
 import type { BulkChange } from './bulk.tsx';
-import { clipped } from './text.ts';
+import { nameText } from './text.ts';
 
 const idOf = ({ entity, key, task, run }: Work) => ({ entity, key, task, run });
 const textOf = (row: Work): string => JSON.stringify(idOf(row));
@@ -33,7 +33,7 @@ export function useSelection(rows: readonly Work[]) {
   return {
     selected,
     all: rows.length > 0 && box('Select all on this page', rows),
-    one: (row: Work) => rows.includes(row) && box(clipped(`Select ${addressText(row)}`), [row]),
+    one: (row: Work) => rows.includes(row) && box(`Select ${nameText(addressText(row))}`, [row]),
   };
 }
 
