@@ -13,7 +13,7 @@ export async function draw(page: Page, file: string): Promise<void> {
   if (process.env.BEAMISH_PICTURES !== '1') return;
   const session = await page.context().newCDPSession(page);
   // The method screenshot() of Playwright has only formats that need twice the space.
-  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 40 });
+  const { data } = await session.send('Page.captureScreenshot', { format: 'webp', quality: 28 });
   await writeFile(fileURLToPath(new URL(`../../examples/${file}`, import.meta.url)), data, 'base64');
 }
 

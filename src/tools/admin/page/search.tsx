@@ -20,7 +20,7 @@ export function Search({ text, change }: { readonly text: string; readonly chang
       type="search"
       aria-label="Search processes, keys, groups and names"
       aria-keyshortcuts="/"
-      placeholder="Search name, key, pid or group"
+      placeholder="Search name, key or pid"
       value={text}
       onInput={(event) => change(event.currentTarget.value)}
     />
