@@ -223,6 +223,7 @@ describe('the server of the dashboard', () => {
     expect(pools[0]!.longestWaitMs).toBeGreaterThan(0);
     expect(problems).toContainEqual({
       title: 'Workers of the pool worker.ts crash again and again',
+      view: { label: 'Show the pools', href: '#pools' },
       text: `3 crashes on ${node.name} since the pool has started. The latest error: no database`,
     });
   });

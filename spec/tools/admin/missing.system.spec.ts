@@ -120,7 +120,7 @@ describe('the dashboard of a cluster with missing nodes', () => {
     const { problems } = await follow(shop, ({ sample, problems }) => {
       if (sample !== undefined && !isCut) {
         isCut = true;
-        void office.stop();
+        office.disconnect(shop.name);
       }
       return problems.some(({ title }) => title.includes('is not connected'));
     });

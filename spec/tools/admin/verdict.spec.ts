@@ -1,9 +1,10 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { entity, limiter, memory, type Node } from '../../../src/index.ts';
+import { entity, gossip, limiter, memory, type Node } from '../../../src/index.ts';
 import { SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
 import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
 import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-questions.ts';
 import type { Snapshot } from '../../../src/tools/admin/dashboard/messages.ts';
+import { AbsentNodes } from '../../../src/tools/doctor/absent.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
@@ -31,7 +32,7 @@ async function shop(options: SimNodeOptions = {}, names: readonly string[] = [A,
       peer,
       isAlwaysOn: false,
       failed: (message) => expect.fail(message),
-      findAbsent: async () => [],
+      findAbsent: async (nodes) => new AbsentNodes(node).found(nodes),
     });
     const questions = new EntityQuestions(inspector, () => watch.members());
     const snapshots: Snapshot[] = [];
@@ -58,7 +59,8 @@ async function shop(options: SimNodeOptions = {}, names: readonly string[] = [A,
     const { look, close } = dashboard(cluster.node(name));
     return await look().finally(close);
   };
-  const tool = async (peer: string) => dashboard(await cluster.start(TOOL, { hidden: true }), peer);
+  const tool = async (peer: string) =>
+    dashboard(await cluster.start(TOOL, { hidden: true, discovery: {} }), peer);
   const kill = (name: string): void => cluster.crash(name, { silently: false });
   const drain = (name: string, ms = 10_000) => {
     drained.add(name);
@@ -84,6 +86,14 @@ describe('the verdict on nodes that have left', () => {
     expect(await open()).toMatchObject({ titles: [], left: [`${C} stopped`, `${B} drained`] });
     await cluster.advance(10 * MINUTE);
     expect(await open()).toMatchObject({ left: [] });
+  });
+
+  it('stays green while gossip still tries to reach a drained node', async () => {
+    const { cluster, dashboard, drain } = await shop({ discovery: gossip() });
+    const page = dashboard(cluster.node(A));
+    await page.look();
+    await drain(B);
+    expect(await page.look(5_000)).toMatchObject({ titles: [], left: [`${B} drained`] });
   });
 
   it('says that a drain has run out of time', async () => {
@@ -166,7 +176,7 @@ describe('the verdict on nodes that have left', () => {
 
   it('ignores hidden nodes', async () => {
     const { cluster, open, kill } = await shop();
-    const hidden = await cluster.start(TOOL, { hidden: true });
+    const hidden = await cluster.start(TOOL, { hidden: true, discovery: {} });
     await cluster.run(hidden.connect(A));
     kill(hidden.name);
     expect(await open()).toMatchObject({ titles: [], left: [] });

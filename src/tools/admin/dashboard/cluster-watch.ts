@@ -12,7 +12,7 @@ import type { ClusterNode, ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector } from '../../inspect/index.ts';
 import { slowFromMs } from '../../inspect/slow.ts';
 import { ErlangPast } from './erlang-past.ts';
-import { type LeftNode, leftNodes, shownOf } from './left-nodes.ts';
+import { hasStopped, type LeftNode, leftNodes, shownOf } from './left-nodes.ts';
 import {
   type Absent,
   type ClusterEvent,
@@ -338,13 +338,13 @@ export class ClusterWatch {
     const others = this.#absent.filter(({ name }) => !this.#nodes.has(name));
     const select = (isWanted: (node: AbsentNode) => boolean): readonly Absent[] =>
       others.filter(isWanted).map(({ name, problem }) => ({ name, problem }));
-    // A `new` node is a problem only if it was connected before. Otherwise discovery has just found it, and
-    // connects to it now.
-    const absent = select(({ name, kind }) =>
-      kind === 'new' ? this.#latestMs.has(name) : kind !== 'stranger',
-    );
-    const atMs = clock.wallMs();
     const allLeft = this.#left().filter(({ name }) => !this.#nodes.has(name));
+    // A `new` node is a problem only if it was connected before. Otherwise discovery has just found it, and
+    // connects to it now. Gossip also tries a node that has stopped, until its last heartbeat expires.
+    const isExpected = (name: string): boolean =>
+      this.#latestMs.has(name) && !allLeft.some((node) => node.name === name && hasStopped(node));
+    const absent = select(({ name, kind }) => (kind === 'new' ? isExpected(name) : kind !== 'stranger'));
+    const atMs = clock.wallMs();
     const left = shownOf(allLeft, atMs);
     const longest: readonly ClusterProcess[] = watches.flatMap(({ mailboxes }) => mailboxes ?? []);
     const growing = this.#growth.update(clock.nowMs(), longest);

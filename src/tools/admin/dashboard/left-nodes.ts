@@ -36,6 +36,9 @@ const TEXTS: Readonly<Record<Cause, string>> = {
 };
 const CAUSES = Object.keys(TEXTS);
 const LOSSES: readonly Cause[] = ['failed', 'silent', 'lost'];
+const STOPS: readonly Cause[] = ['overdue', 'drained', 'stopped'];
+
+export const hasStopped = ({ cause }: LeftNode): boolean => STOPS.includes(cause);
 
 /**
  * Returns the latest departure of each node, even if the node is back. The latest comes first.
