@@ -151,7 +151,7 @@ describe('the URL of the dashboard', needs('Chromium'), () => {
     const bare = new URL('/', node.adminUrl).href;
     const wish = '#failures?key=order/1&key/task=fulfil&rerun=yes&force=yes&search=&sort=%&page=&x=%E0';
     const page = await visit(`${bare}${wish}`);
-    await page.getByText('This page needs a token').waitFor();
+    await page.getByRole('heading', { name: 'This page needs a token' }).waitFor();
     expect(await page.innerText('body')).not.toMatch(/order\/|declined/);
 
     const methods = new Set<string>();

@@ -159,14 +159,14 @@ describe('the server of the dashboard', () => {
     );
     nodes.atEnd(() => server.stop());
     let isStopping = false;
-    const { nodes: found } = await follow({ adminUrl: server.url }, ({ links }) => {
+    const { links } = await follow({ adminUrl: server.url }, ({ links, left = [] }) => {
       if (links.length === 1 && !isStopping) {
         isStopping = true;
         void shop.stop();
       }
-      return isStopping && links.length === 0;
+      return left.some(({ name }) => name === shop.name);
     });
-    expect(found.find(({ name }) => name === shop.name)?.error).toEqual(expect.any(String));
+    expect({ isStopping, links }).toEqual({ isStopping: true, links: [] });
     expect(wrong).toEqual([]);
   });
 
