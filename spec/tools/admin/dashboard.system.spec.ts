@@ -225,7 +225,6 @@ describe('the server of the dashboard', () => {
       title: 'Workers of the pool worker.ts crash again and again',
       view: { label: 'Show the pools', href: '#pools' },
       text: `3 crashes on ${node.name} since the pool has started. The latest error: no database`,
-      view: expect.objectContaining({ href: '#pools' }),
     });
   });
 
