@@ -147,3 +147,26 @@ it('40 jobs for a paused limiter only wait, even while their requests are in the
     stuck: 0,
   });
 });
+
+it('a send counts as failing also while its retry is under way', async () => {
+  using cluster = simulate(1);
+  let attempts = 0;
+  const Peer = entity('peer', { state: {} }, () => ({
+    note: () => (++attempts === 1 ? Promise.reject(new Error('down')) : new Promise<void>(() => {})),
+  }));
+  const Job = entity('job', { state: {} }, (self) => ({ send: () => self.outbox(Peer('1')).note() }));
+  const node = await cluster.start(NAMES[0]!, { entities: [Job, Peer], storage: memory(), log: 'silent' });
+  await cluster.run(node.client(Job('1')).send());
+  while (attempts < 2) await cluster.advance(100);
+  expect(await cluster.run(node.rpc(node.name, 'beamish', 'taskCounts', []))).toContainEqual({
+    entity: 'job',
+    running: 0,
+    waiting: 0,
+    stuck: 0,
+    failingSends: 1,
+  });
+  expect(await cluster.run(node.tasks(Job))).toMatchObject([
+    { kind: 'other sends' },
+    { task: 'outbox:peer/1', status: 'running', attempts: 1, error: expect.stringContaining('down') },
+  ]);
+});

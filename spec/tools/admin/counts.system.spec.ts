@@ -74,11 +74,7 @@ async function countsEachRunOnce(storage: Storage) {
   await expect
     .poll(metrics, SOON)
     .toEqual(['running 2', 'waiting 8', 'stuck 3', 'failing 1', 'held_back 0', 'receipts 0']);
-  // A snapshot can have all runs, and still lack the failing send.
-  const { tasks } = await follow(
-    node,
-    ({ tasks }) => tasks?.[0]?.waiting === 8 && tasks[0].failingSends > 0 && tasks[1]?.waiting === 2,
-  );
+  const { tasks } = await follow(node, ({ tasks }) => tasks?.[0]?.waiting === 8 && tasks[1]?.waiting === 2);
   expect(tasks).toEqual([
     { entity: 'job', running: 2, waiting: 8, stuck: 3, failingSends: 1 },
     { entity: 'peer', running: 0, waiting: 2, stuck: 0 },
