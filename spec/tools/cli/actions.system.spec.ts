@@ -1,7 +1,8 @@
 /** `beamish tasks` names what a rerun repeats, and prints the outcome of each run of `--all`. */
 import { once } from 'node:events';
+import { setTimeout } from 'node:timers/promises';
 import { beforeEach, expect, it, onTestFinished } from 'vitest';
-import { entity, memory, type Node } from '../../../src/index.ts';
+import { entity, memory, type Node, ReplyError } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
@@ -70,6 +71,16 @@ it('`rerun --all` says that a new run has failed too', async () => {
   expect(rowsOf(out)).toEqual(['order/declined | failed | At charge: the card was declined']);
 });
 
+it('`--match` tells accents apart, so a saved command covers no further runs', async () => {
+  await shop.place(host, ['declined-Zoe', 'declined-Zoë', 'stuck-Zoe', 'stuck-Zoë']);
+  const keys = async (...args: string[]) =>
+    rowsOf((await tasks(args[0]!, 'order', '--all', '--match', 'zoe', ...args.slice(1))).out).map(
+      (row) => row.split(' ')[0],
+    );
+  expect(await keys('rerun')).toEqual(['order/declined-Zoe']);
+  expect(await keys('cancel', '--yes')).toEqual(['order/stuck-Zoe']);
+});
+
 it('`cancel --all` names the 3 of 10 runs that fail to undo', async () => {
   await shop.place(host, [...keysOf('stuck', 7), ...keysOf('stuck-down', 2), 'stuck-refused']);
   expect(rowsOf((await tasks('cancel', 'order', '--all', '--yes')).out)).toEqual([
@@ -96,6 +107,24 @@ it('`retry --all` tells a send that is stuck again from one that has arrived', a
   expect(await retry()).toBe('2 runs: 2 stuck again.');
   bank.world.isOpen = true;
   expect([await retry(), bank.world.got.length]).toEqual(['2 runs: 2 finished.', 2]);
+});
+
+it('`retry --all` says that a send from SQL is stuck again', {
+  ...needs('PostgreSQL'),
+  tags: 'slow',
+}, async () => {
+  const server = await PostgresServer.create();
+  onTestFinished(() => server.close());
+  const Job = entity('job', { state: {} }, () => ({
+    refuse: () => setTimeout(100).then(() => Promise.reject(new ReplyError('no'))),
+    ping: () => {},
+  }));
+  const jobs = await nodes.start({ entities: [Job], storage: postgres(server.url) });
+  await jobs.connect(peer.name);
+  await jobs.client(Job('0'), { timeout: 60_000 }).ping();
+  await server.query(`SELECT beamish.send('job', '1', 'refuse', '[]')`);
+  await expect.poll(() => jobs.tasks(Job, { status: 'stuck' })).toHaveLength(1);
+  expect((await tasks('retry', 'job', '--all')).out.at(-1)).toBe('1 run: 1 stuck again.');
 });
 
 it('`cancel --all` says how many held-back sends it leaves, and its advice stops them', {

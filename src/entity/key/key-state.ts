@@ -46,7 +46,7 @@ export interface Rerun {
   readonly run: string | undefined;
   /** Whether the new run may repeat steps that had succeeded, or the work of a cancelled run. */
   readonly isForced: boolean;
-  /** The `seen` of the refusal or dry run that the operator was shown. The force covers nothing else. */
+  /** The `seen` of what the operator was shown. If it is out of date, nothing is forced or replaced. */
   readonly seen?: string | undefined;
   /** Set to learn what the rerun would do. Its outcome is then `possible` instead of `started`. */
   readonly isDryRun?: true;

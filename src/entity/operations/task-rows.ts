@@ -159,7 +159,8 @@ function rowOf(connect: () => Promise<ClusterTasks>, row: Work, cursor: string):
     retry: async (options) => await send(retryCommand(options)),
     cancel: async (options) => await send(isForced(options) ? 'end' : 'cancel'),
     rerun: async (options) => {
-      const result = await (await connect()).rerun(row, { run: row.run, isForced: isForced(options), seen });
+      const force = isForced(options) ? { isForced: true, seen } : { isForced: false };
+      const result = await (await connect()).rerun(row, { run: row.run, ...force });
       const { outcome, succeeded } = result;
       if (outcome === 'started' || outcome === 'rerun before' || outcome === 'busy')
         return outcome === 'started';

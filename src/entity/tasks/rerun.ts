@@ -38,7 +38,8 @@ export function addRerun(
   };
   if (!isForced && failed.code === 'TaskCancelledError') return { outcome: 'cancelled', ...plan };
   if (!isForced && succeeded !== undefined) return { outcome: 'needs force', ...plan };
-  if (isForced && seen !== undefined && seen !== plan.seen) return { outcome: 'changed', ...plan };
+  const hasChanged = seen !== undefined && seen !== plan.seen;
+  if (hasChanged && (isForced || plan.replaces)) return { outcome: 'changed', ...plan };
   if (isDryRun) return { outcome: 'possible', ...plan };
   const next = {
     // If a restore takes the rerun back, the next rerun has the same idempotency keys.

@@ -6,6 +6,8 @@
 import type { RerunOutcome } from '../../entity/key/key-state.ts';
 import { messageOf } from '../../errors.ts';
 import type { Clock } from '../../platform/clock.ts';
+import { INBOX_TASK } from '../../storage/inbox.ts';
+import { OTHER_SENDS, taskOfSends } from '../../storage/stored-sends.ts';
 import type { Succeeded } from '../../storage/stored-tasks.ts';
 import {
   addressText,
@@ -66,9 +68,11 @@ interface Entry {
 }
 
 const AT_WORK: Outcome = { outcome: 'still at work', detail: '' };
+/** No list has a send from SQL between its retry and its next failure. So the action keeps looking. */
+const NOT_FAILING: Outcome = { outcome: 'finished', detail: 'It has arrived, or is under way' };
 
 const isOpen = ({ isChanged, state }: Entry): boolean =>
-  isChanged && (state.outcome === 'still at work' || state.outcome === 'unknown');
+  isChanged && (state.outcome === 'still at work' || state.outcome === 'unknown' || state === NOT_FAILING);
 
 export class BulkAction {
   readonly uncovered: string[] = [];
@@ -136,7 +140,7 @@ export class BulkAction {
     const known = 'kind' in row && row.kind === 'run' ? whyNoBulkRerun(row) : undefined;
     const result: RerunOutcome = known
       ? { outcome: known }
-      : await cluster.rerun(id, { run: id.run, isForced: false });
+      : await cluster.rerun(id, { run: id.run, isForced: false, seen: id.run });
     const { outcome: reason, succeeded, run } = result;
     entry.followed = run;
     if (reason === 'started') return undefined;
@@ -154,9 +158,10 @@ export class BulkAction {
     await inParallel(entries, async (entry) => {
       try {
         const all = await cluster.allTimelines(addressText(entry.id), READ_RUNS);
-        const now = all.find(({ task }) => task === entry.id.task);
-        entry.state = this.#outcomeOf(now, entry.followed);
-        entry.nextAt = now?.status === 'running' ? 0 : now?.dueAt;
+        const { task } = entry.id;
+        const now = rowOf(task, all);
+        entry.state = !now && task === INBOX_TASK ? NOT_FAILING : this.#outcomeOf(now, entry.followed);
+        entry.nextAt = now === undefined || now.status === 'running' ? 0 : now.dueAt;
       } catch (error) {
         entry.state = {
           outcome: 'unknown',
@@ -244,6 +249,15 @@ export class BulkAction {
     const failed = withReason('request failed').map(errorOf);
     return { changed, skipped, needsForce: withReason('needs force'), failed, ...report };
   }
+}
+
+/** A retried send is among `outbox:*` until it fails. Then it has a row of its own again. */
+function rowOf(task: string, ofKey: readonly Timeline[]): Timeline | undefined {
+  const named = (name: string) => ofKey.find((one) => one.task === name);
+  const isOfOutbox = (name: string): boolean => name.startsWith(taskOfSends(''));
+  if (task !== OTHER_SENDS) return named(task) ?? (isOfOutbox(task) ? named(OTHER_SENDS) : undefined);
+  const sends = ofKey.filter((one) => isOfOutbox(one.task));
+  return sends.find(({ status }) => status === 'stuck') ?? sends[0];
 }
 
 const placeText = (step: string | undefined, text: string | undefined): string =>

@@ -43,7 +43,7 @@ export function failureQueryOf(query: Wish) {
     (query[name] ?? '') === '' ? undefined : checkText(name, query[name] as string, 'a text');
   const time = (name: string): number | undefined =>
     text(name) === undefined ? undefined : checkInteger(name, Number(text(name)), -MAX_TIME, MAX_TIME);
-  const filter = { match: text('match'), since: time('since'), until: time('until') };
+  const filter = { search: text('match'), since: time('since'), until: time('until') };
   return { entity: text('entity'), filter };
 }
 
