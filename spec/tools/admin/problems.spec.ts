@@ -1,4 +1,5 @@
 import { describe, expect, it } from 'vitest';
+import { leftNodes } from '../../../src/tools/admin/dashboard/left-nodes.ts';
 import type { NodeState } from '../../../src/tools/admin/dashboard/messages.ts';
 import { pastOf } from '../../../src/tools/admin/dashboard/past.ts';
 import { PoolWatch } from '../../../src/tools/admin/dashboard/pool-watch.ts';
@@ -52,6 +53,14 @@ const nothing = { nodes: [], links: [], absent: [], growing: [], pools: [] };
 describe('the problems of a cluster', () => {
   it('are none if all nodes answer in time', () => {
     expect(problemsOf({ ...nothing, nodes: [node({ answerMs: 3 })] })).toEqual([]);
+  });
+
+  it('give no advice on how to connect a node that was lost', () => {
+    const lost = { name: 'depot@b', atMs: 0, cause: 'lost', isReplaced: false } as const;
+    const absent = [{ name: lost.name, problem: 'Open the port.' }];
+    expect(problemsOf({ ...nothing, absent, left: leftNodes([lost], 0) })).toMatchObject([
+      { title: 'depot@b is lost', text: expect.not.stringContaining('Open the port'), missing: lost.name },
+    ]);
   });
 
   it('name a process whose mailbox grows, and not one whose mailbox is long but shrinks', () => {

@@ -255,7 +255,7 @@ async function checkPort(
 
 export const refusedAt = (peer: string, { host, port }: PeerAddress): string =>
   `${host}, port ${port} refuses connections: ${peer} has ended or listens on another network interface, or a firewall refuses them. ` +
-  `Start it with listen: { host: '0.0.0.0' }, or open the port in the firewall (listen: { port } sets a fixed port).`;
+  `If it runs, restart it with listen: { host: '0.0.0.0' }, or open the port in the firewall (listen: { port } sets a fixed port).`;
 
 export const silentAt = ({ host, port }: PeerAddress): string =>
   `${host}, port ${port} does not answer: a firewall drops the packets, or the address is wrong. ` +

@@ -27,7 +27,7 @@ const TEXTS: Readonly<Record<Cause, string>> = {
   overdue:
     'Its drain has reached the time limit, and the work that was left was cut off. Its log names that work.',
   drained: 'Its drain has ended in time.',
-  stopped: 'It has stopped without a drain, and has handed over no keys.',
+  stopped: 'It has stopped, and has reported no drain. Only a drain hands over keys.',
   silent:
     'It stopped answering, and was given up. Its OS process hangs, or its machine or the network has failed.',
   lost: 'Its connection has closed unannounced. It was killed or has crashed, or the network has failed.',

@@ -88,7 +88,7 @@ export function problemsOf({
   const missed = left.filter(({ isMissed }) => isMissed);
   const others = absent.filter(({ name }) => !missed.some((one) => one.name === name));
   return [
-    ...shorten(missed.map((one) => lossProblem(one, absent))),
+    ...shorten(missed.map(lossProblem)),
     ...shorten(nodes.flatMap((node) => nodeProblem(node) ?? [])),
     ...shorten(hosts.flatMap(storageProblems)),
     ...shorten(others.map(absentProblem)),
@@ -171,10 +171,10 @@ function nodeProblem({ name, error, isSlow, delayMs = 0, answerMs = 0 }: NodeSta
       };
 }
 
-function lossProblem({ name, cause, text, atMs }: LeftNode, absent: readonly Absent[]): Problem {
-  const { problem = 'No node has replaced it.' } = absent.find((one) => one.name === name) ?? {};
+/** Leaves out why discovery cannot connect, because that advice is for a node that runs. */
+function lossProblem({ name, cause, text, atMs }: LeftNode): Problem {
   const title = `${name} ${cause === 'gone' ? 'is gone' : cause === 'failed' ? 'has failed' : 'is lost'}`;
-  return { title, text: `${text} ${problem}`, sinceMs: atMs, missing: name };
+  return { title, text: `${text} No node has replaced it.`, sinceMs: atMs, missing: name };
 }
 
 function absentProblem({ name, problem }: Absent): Problem {
