@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
-import { plainText } from '../src/plain-text.ts';
+import { folded, plainText } from '../src/plain-text.ts';
 import { logTo } from '../src/platform/logger.ts';
-import { columns, printable, style, terminalLine } from '../src/tools/cli/output.ts';
+import { columns, printable, printableKey, style, terminalLine } from '../src/tools/cli/output.ts';
 
 const MARKS = [0x061c, 0x200e, 0x200f, 0x202a, 0x202e, 0x2066, 0x2069];
 const CONTROLS = Array.from({ length: 0xa0 }, (_, code) => code).filter((code) => code < 0x20 || code > 0x7e);
@@ -15,6 +15,12 @@ it('control characters and marks of direction become visible, and other text sta
   expect(plainText('é 👨‍👩‍👧 שלום\n')).toBe('é 👨‍👩‍👧 שלום\n');
   expect(plainText('\u009b1m\u202egnp')).toBe('\\u009b1m\\u202egnp');
   expect(plainText(TEXT)).not.toMatch(UNSAFE);
+});
+
+it('keys that look alike are printed apart, and a search takes them as printed', () => {
+  const keys = ['ada', 'ada ', 'a\u200bda', 'ada\u00a0', 'ada\n'];
+  expect(keys.map(printableKey)).toEqual(['ada', 'ada␣', 'a\\u200bda', 'ada\\u00a0', '"ada\\n"']);
+  expect(folded('Ada␣')).toBe('ada ');
 });
 
 it('a line of JSON keeps its meaning', () => {

@@ -1,10 +1,14 @@
 /** What a bulk action reports and changes if the work moves on while it acts. */
-import { expect, it } from 'vitest';
+import { expect, it, onTestFinished } from 'vitest';
 import { ClusterTasks } from '../../src/entity/operations/cluster-tasks.ts';
-import { entity, memory, ReplyError } from '../../src/index.ts';
+import { rerunWarning } from '../../src/entity/operations/task-text.ts';
+import { entity, limiter, memory, ReplyError } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { BulkAction } from '../../src/tools/inspect/bulk.ts';
 import { findFailures } from '../../src/tools/inspect/tasks.ts';
+import type { Any } from '../entity/state/lab.ts';
+
+const Provider = limiter('provider', { rate: { count: 1, per: 1_000 } });
 
 it.for([
   ['one receiver', 1],
@@ -68,4 +72,76 @@ it('a rerun of many does not replace a run that has begun since its list was sho
   await cluster.run(action.change(tasks, [shown.tasks]));
   expect(action.report.runs).toMatchObject([{ outcome: 'skipped', reason: 'changed' }]);
   expect(await cluster.run(node.tasks(Order))).toMatchObject([{ step: 'confirm', isCancelled: false }]);
+});
+
+/** An order whose provider answers by `answer`. */
+async function shop(body: (context: Any, answer: (step: string) => void) => Promise<unknown>, options = {}) {
+  const cluster = new SimCluster({ seed: 1 });
+  onTestFinished(() => cluster.dispose());
+  const errors = new Map<string, Error>();
+  const answer = (step: string) => {
+    if (errors.has(step)) throw errors.get(step);
+  };
+  const Order = entity('order', { state: {} }, (self) => {
+    const pay = self.task('pay', (context) => body(context, answer), { keepInput: true, ...options });
+    return { pay: () => pay.start(), cancel: () => pay.cancel() };
+  });
+  const entities = [Order, Provider];
+  const node = await cluster.start('a@a.sim', { entities, storage: memory(), log: 'silent' });
+  const call = async (method: 'pay' | 'cancel') => {
+    await cluster.run(node.client(Order('1'))[method]());
+    await cluster.advance(2_000);
+  };
+  const tasks = await cluster.run(ClusterTasks.at({ node, timeoutMs: 5_000 }, node.name));
+  const failures = async () => (await cluster.run(findFailures(tasks, 'order', {}, 10))).tasks;
+  const act = async (command: 'retry' | 'rerun') => {
+    const action = new BulkAction(command, cluster.clock);
+    const rows = command === 'retry' ? tasks.stuck('order', undefined) : [await failures()];
+    await cluster.run(action.change(tasks, rows));
+    await cluster.run(action.settle(tasks));
+    return action.report.runs;
+  };
+  return { cluster, errors, call, tasks, failures, act };
+}
+
+it('a rerun of many waits for a step whose limiter is about to let it begin', async () => {
+  const { errors, call, act } = await shop(async ({ step }, answer) => {
+    for (const name of ['check', 'charge'])
+      await step(name, () => answer(name), { limiter: Provider('pay') });
+  });
+  errors.set('check', new ReplyError('closed'));
+  await call('pay');
+  errors.clear();
+  expect(await act('rerun')).toMatchObject([{ outcome: 'finished' }]);
+});
+
+it('a retry that ends the cleanup of a cancelled run has finished', async () => {
+  const { errors, call, act } = await shop(async ({ step, sleep, scope }, answer) => {
+    try {
+      await sleep('delivery', 60_000);
+    } finally {
+      await scope('undo', () => step('refund', () => answer('refund'), { retries: 0 }), { shield: true });
+    }
+  });
+  errors.set('refund', new Error('503'));
+  await call('pay');
+  await call('cancel');
+  errors.clear();
+  expect(await act('retry')).toMatchObject([{ outcome: 'finished', detail: 'It has ended as cancelled' }]);
+});
+
+it.for([
+  ['an earlier run', {}, [false, true]],
+  ['a later run in a queue', { overlap: 'queue' }, [true, false]],
+] as const)('the question before a rerun names the charge of %s', async ([, options, declined]) => {
+  const w = await shop(({ step }, answer) => step('charge', () => answer('charge')), options);
+  let failed: Any;
+  for (const isDeclined of declined) {
+    w.errors.clear();
+    if (isDeclined) w.errors.set('charge', new ReplyError('declined'));
+    await w.call('pay');
+    failed ??= (await w.failures())[0];
+  }
+  const plan = await w.cluster.run(w.tasks.describeRerun(failed, failed.run));
+  expect(rerunWarning(plan)).toContain('other runs of this task and key may have done "charge"');
 });

@@ -14,6 +14,8 @@ import type { ExportedFunctions } from './exports.ts';
 
 export const ERPC = atom('erpc');
 export const EXECUTE_CALL = atom('execute_call');
+/** The module that the command line and the dashboard ask: see `beamish.ts`. */
+export const TOOLS = atom('beamish');
 const EXECUTE_CAST = atom('execute_cast');
 const RETURN = atom('return');
 const ERROR = atom('error');

@@ -21,7 +21,7 @@ import { atom } from '../term/atom.ts';
 import { copyArgs } from '../term/copy.ts';
 import { inspectTerm } from '../term/print.ts';
 import { Tuple } from '../term/tuple.ts';
-import { ERPC, EXECUTE_CALL, exitReason, invoke, type Outcome, readErpcReason } from './erpc.ts';
+import { ERPC, EXECUTE_CALL, exitReason, invoke, type Outcome, readErpcReason, TOOLS } from './erpc.ts';
 import type { Exports } from './exports.ts';
 
 interface Target {
@@ -96,6 +96,7 @@ export class Rpc {
         resolve(await invoke(this.#exports, self, mfa.module, mfa.function, args));
       };
       const process = this.#processes.start(rpc, []);
+      process.supervised = mfa.module === TOOLS;
       this.#processes.whenEnded(process, (reason) => resolve({ kind: 'signal', reason }));
     });
   }

@@ -56,7 +56,7 @@ import { Pid, type Ref } from '../term/identifiers.ts';
 import { inspectTerm } from '../term/print.ts';
 import { type Tuple, tuple } from '../term/tuple.ts';
 import { showTerm } from '../term/value-text.ts';
-import { erpcFunction, reportFailedCast, spawnedFunction } from './erpc.ts';
+import { ERPC, EXECUTE_CALL, erpcFunction, reportFailedCast, spawnedFunction, TOOLS } from './erpc.ts';
 import type { Exports } from './exports.ts';
 import {
   BEAMISH_ACTOR,
@@ -175,7 +175,9 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       reply(0, BADARG);
       return;
     }
-    if (processes.draining) {
+    // Operators need the tools most while a node drains. Their requests are no work that delays the drain.
+    const isOfTool = module === ERPC && fn === EXECUTE_CALL && args[1] === TOOLS;
+    if (processes.draining && !isOfTool) {
       reply(0, DRAINING);
       return;
     }
@@ -220,6 +222,7 @@ export class Spawner implements RemoteSpawner, SpawnHandler {
       reply(0, error.reason instanceof Atom ? error.reason : SYSTEM_LIMIT);
       return;
     }
+    if (isOfTool) process.supervised = true;
     const accept = (): void => {
       if (fromBeamish) processes.failedSetups.watch(process);
       process.extra.parent = linked ? from : undefined;

@@ -408,6 +408,19 @@ describe('a step whose outcome is unknown', () => {
     expect(w.charges()).toEqual([2, 1]);
   });
 
+  it('needs force if a later attempt was refused, which may not know of the first', async () => {
+    const answers = [loseAnswer, declineCard, () => 1];
+    await using w = await world(
+      ({ step }: Any) => step('charge', () => answers.shift()!(), { retries: 1, backoff: 10 }),
+      OPTIONS,
+    );
+    await w.start('1');
+    await w.cluster.advance(2 * SECOND);
+    const row = await w.failed();
+    await expect(w.run(row.rerun())).rejects.toMatchObject({ data: { steps: ['charge'] } });
+    expect(await w.run(row.rerun({ force: true }))).toBe(true);
+  });
+
   it('gets a new key once the service has refused the kept one', async () => {
     const answers = [loseAnswer, declineCard, () => 1];
     await using w = await shop(({ charge }: Any) => charge(answers.shift()));

@@ -69,7 +69,7 @@ describe('the question before a rerun', () => {
     await shop.place(node, ['declined']);
     const { page, press, question } = await visit(node, '#failures?key=order/declined');
     await press('Rerun');
-    expect(await question()).toContain('No step would have its effect twice');
+    expect(await question()).toContain('No step of this run would have its effect twice');
     shop.world.isFixed = true;
     await shop.place(node, ['declined']);
     await press('Yes, rerun');

@@ -96,6 +96,22 @@ describe('the verdict on nodes that have left', () => {
     expect(await page.look(5_000)).toMatchObject({ titles: [], left: [`${B} drained`] });
   });
 
+  it.for([A, B])('stays green on %s while a node drains, and does not delay the drain', async (seer) => {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const Slow = entity('slow', () => ({ work: () => promise }));
+    const { cluster, join, dashboard, open } = await shop({ entities: [Slow] }, [B]);
+    const worked = cluster.node(B).client(Slow('1'), { timeout: MINUTE }).work();
+    await cluster.advance(100);
+    await join(A);
+    const page = dashboard(cluster.node(seer));
+    const stopped = cluster.node(B).stop({ drain: MINUTE });
+    expect(await page.look(5_000)).toMatchObject({ titles: [], nodes: [A, B] });
+    resolve();
+    if (seer === B) page.close();
+    await cluster.run(Promise.all([worked, stopped]));
+    expect(await open()).toMatchObject({ left: [`${B} drained`] });
+  });
+
   it('says that a drain has run out of time', async () => {
     const Slow = entity('slow', () => ({ hang: () => new Promise<void>(() => {}) }));
     const { cluster, join, open, drain } = await shop({ entities: [Slow] }, [B]);

@@ -67,6 +67,8 @@ export interface RerunOutcome {
     | 'changed';
   /** What the rerun would repeat. Always set with `needs force`. */
   readonly succeeded?: Succeeded;
+  /** With `possible`: what the task's other runs have done. Only an operator knows if it was other work. */
+  readonly others?: Succeeded;
   /** Set if the rerun would cancel an open run, because the task has `overlap: 'replace'`. */
   readonly replaces?: true;
   /** Set if a forced rerun with this value would start. It names the task's runs, and `succeeded`. */

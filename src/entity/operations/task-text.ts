@@ -183,13 +183,15 @@ const repeated = (succeeded: Succeeded): string =>
   `what has succeeded or may have, in this run or another run of this task and key: ${succeededText(succeeded)}`;
 
 /** Says in sentences what an operator accepts who confirms this described or refused rerun. */
-export const rerunWarning = ({ outcome, succeeded, replaces }: RerunOutcome): string =>
+export const rerunWarning = ({ outcome, succeeded, others, replaces }: RerunOutcome): string =>
   [
     outcome === 'cancelled' && 'Somebody has cancelled this run.',
     replaces && 'Another run is open, and the rerun cancels it.',
     succeeded
-      ? `The new run would repeat ${repeated(succeeded)}. These steps get new idempotency keys, so a customer can be charged twice.`
-      : 'A new run starts with the same input. No step would have its effect twice, because one whose outcome is unknown keeps its idempotency key.',
+      ? `The new run would repeat ${repeated(succeeded)}. These steps get new idempotency keys, so each can have its effect twice.`
+      : 'A new run starts with the same input. No step of this run would have its effect twice, because one whose outcome is unknown keeps its idempotency key.',
+    others &&
+      `But other runs of this task and key may have done ${succeededText(others)}. Check that they have not done the work of this one.`,
   ]
     .filter(Boolean)
     .join(' ');

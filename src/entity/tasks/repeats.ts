@@ -2,11 +2,12 @@
  * What a rerun would repeat, and which idempotency keys it keeps. It needs `force` if it could have an effect
  * a second time.
  *
- * A step is *doubtful* if its function may have run, and has given neither a result nor a `ReplyError`. The
+ * A step is *doubtful* if an attempt may have run, and has given neither a result nor a `ReplyError`. The
  * rerun gives such a step the same key, so the service has its effect once. But a later step or update may
  * have undone that effect, or the key may reach another item of a loop, and the old key would then do
- * nothing. A refused step gets a new key, because the service would repeat its refusal. So does each
- * `call()`: the end of its run has settled its outcome.
+ * nothing. A refused step gets a new key, because the service would repeat its refusal. It stays doubtful if
+ * an earlier attempt has failed: a service may refuse a key because it is still at work on it. Each `call()`
+ * gets a new key too: the end of its run has settled its outcome.
  */
 import type { KeptKeys } from '../../storage/stored-sends.ts';
 import {
@@ -31,7 +32,9 @@ const isUnknown = (outcome: PastStep[5]): boolean =>
 
 function isDoubtful(step: StepRecord): boolean {
   if (step.kind !== 'step' || step.unstored !== undefined) return false;
-  return step.end ? isUnknown(step.end.outcome) : mayBeInterrupted(step) || step.failures !== undefined;
+  const { end, failures } = step;
+  if (end === undefined) return mayBeInterrupted(step) || failures !== undefined;
+  return end.outcome === 'error' ? Boolean(failures) : isUnknown(end.outcome);
 }
 
 function hasActed(step: StepRecord): boolean {
@@ -89,8 +92,9 @@ function keysToKeep({ head, steps }: Run): KeptKeys {
     if (step.kind !== 'step' && step.kind !== 'unstored') continue;
     if (hasActed(step)) firstDone.getOrInsert(step.name, step.count);
     const key = stepKeyOf(head, step);
-    if (isDoubtful(step) && !mayBeUndone(step, setbacks)) keys.set(key, labelOf(step));
-    else if (isDoubtful(step) || hasActed(step) || step.end?.outcome === 'error') keys.delete(key);
+    if (hasActed(step) || step.end?.outcome === 'error') keys.delete(key);
+    else if (isDoubtful(step) && mayBeUndone(step, setbacks)) keys.delete(key);
+    else if (isDoubtful(step)) keys.set(key, labelOf(step));
   }
   return Array.from(keys, ([key, label]) => [label, key] as const)
     .filter(([label]) => !mayBeOtherWork(label, firstDone))
@@ -138,13 +142,15 @@ export function repeatedBy(
   isQueue: boolean,
 ): Succeeded | undefined {
   if (isQueue) return effectsOfEnded(failed);
-  const later = history.slice(history.indexOf(failed) + 1);
-  return unite([
-    effectsOfEnded(failed),
-    ...later.flatMap((one) => [effectsOfEnded(one), doubtsOf(one)]),
-    effectsOf(open),
-  ]);
+  return unite([effectsOfEnded(failed), effectsOfRuns(history.slice(history.indexOf(failed) + 1), open)]);
 }
+
+/** Returns the steps of ended runs and of an open one that have had their effect, or may have. */
+export const effectsOfRuns = (
+  runs: readonly EndedRun[],
+  open: readonly StepRecord[],
+): Succeeded | undefined =>
+  unite([...runs.flatMap((one) => [effectsOfEnded(one), doubtsOf(one)]), effectsOf(open)]);
 
 /** Returns the doubtful steps of an ended run that would keep their keys in its own rerun. */
 const doubtsOf = ({ input }: EndedRun): Succeeded | undefined =>

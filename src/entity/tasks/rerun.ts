@@ -6,7 +6,7 @@ import type { Rerun, RerunOutcome } from '../key/key-state.ts';
 import { idFrom } from '../state/ids.ts';
 import type { TaskChanges } from './changes.ts';
 import { endedRuns, markRerun } from './history.ts';
-import { repeatedBy } from './repeats.ts';
+import { effectsOfRuns, repeatedBy } from './repeats.ts';
 import type { Task } from './task.ts';
 import { MAX_QUEUED } from './task-api.ts';
 
@@ -40,7 +40,10 @@ export function addRerun(
   if (!isForced && succeeded !== undefined) return { outcome: 'needs force', ...plan };
   const hasChanged = seen !== undefined && seen !== plan.seen;
   if (hasChanged && (isForced || plan.replaces)) return { outcome: 'changed', ...plan };
-  if (isDryRun) return { outcome: 'possible', ...plan };
+  if (isDryRun) {
+    const others = effectsOfRuns(runs.toSpliced(runs.indexOf(failed), 1), steps);
+    return { outcome: 'possible', ...plan, ...(others && { others }) };
+  }
   const next = {
     // If a restore takes the rerun back, the next rerun has the same idempotency keys.
     run: idFrom(`rerun ${failed.run}`).toString('hex'),

@@ -4,7 +4,7 @@ import { CLIENT_FLAGS, withClient } from './client.ts';
 import type { Command, Io } from './command.ts';
 import { UsageError } from './errors.ts';
 import { givenOrLocal } from './identify.ts';
-import { columns, printable, table } from './output.ts';
+import { columns, printable, printableKey, table } from './output.ts';
 
 const DEFAULT_LIMIT = 50;
 const LIMIT_RANGE = { min: 1, max: 100_000 } as const;
@@ -120,7 +120,7 @@ function failingLines(hosts: readonly Host[]): string[] {
   if (count === 0) return [];
   const rows = hosts.flatMap(({ entity, numbers: { failingAlarms = [] } }) =>
     failingAlarms.map(({ key, name, attempts, error }) => [
-      printable(key === '' ? entity : `${entity}/${key}`),
+      printableKey(key === '' ? entity : `${entity}/${key}`),
       printable(name),
       attempts,
       printable(error),
@@ -152,7 +152,7 @@ function stateOf({ hasLease, unjoined }: EntityNumbers): string {
 function keyLines({ keys, hasMore }: KeysPage): string[] {
   if (keys.length === 0) return ['no keys'];
   const rows = keys.map(({ key, node, hasFailingAlarm }) => [
-    printable(key),
+    printableKey(key),
     (node === undefined ? 'inactive' : `runs on ${node}`) + (hasFailingAlarm ? ', an alarm fails' : ''),
   ]);
   return [

@@ -5,7 +5,7 @@ import { CLIENT_FLAGS, NODE_NAME, withClient } from './client.ts';
 import type { Command, Io } from './command.ts';
 import { UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
-import { boldTable, print, printable } from './output.ts';
+import { boldTable, print, printable, printableKey } from './output.ts';
 
 const ACTIONS = ['list', 'pause', 'resume'] as const;
 const DEFAULT_LIMIT = 50;
@@ -63,11 +63,11 @@ export const limiters: Command = {
 function listLines(io: Io, { limiters, total, failed }: LimiterList): string[] {
   if (total === 0) return failed.length > 0 ? [] : ['no limiter is in use'];
   const rows = limiters.map(({ name, key, waiters, permits, longestWaitMs, isPaused }) => [
-    printable(`${name}/${key}`),
+    printableKey(`${name}/${key}`),
     waiters,
     permits,
     waiters > 0 ? durationText(longestWaitMs) : '',
-    isPaused ? 'paused' : 'active',
+    isPaused ? 'paused' : waiters + permits > 0 ? 'active' : 'idle',
   ]);
   return [
     ...boldTable(io, ['limiter', 'waiting', 'running', 'oldest wait', 'state'], rows),

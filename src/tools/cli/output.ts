@@ -1,5 +1,5 @@
 import { inspectTerm } from '../../index.ts';
-import { plainText } from '../../plain-text.ts';
+import { distinct, plainText } from '../../plain-text.ts';
 import { isJson } from '../inspect/actions.ts';
 import type { Input, Io } from './command.ts';
 
@@ -56,6 +56,10 @@ export function boldTable(
 export function printable(text: string): string {
   return text.includes('\n') || plainText(text) !== text ? plainText(JSON.stringify(text)) : text;
 }
+
+/** Like `printable`, for a key, which must not look like another one. */
+export const printableKey = (key: string): string =>
+  printable(key) === key ? distinct(key) : printable(key);
 
 export function toResultLine(value: unknown): string {
   return isJson(value) ? JSON.stringify({ result: value }) : JSON.stringify({ term: inspectTerm(value) });

@@ -20,7 +20,7 @@ import {
   type Work,
 } from '../inspect/tasks.ts';
 import type { Io } from './command.ts';
-import { boldTable, columns, printable } from './output.ts';
+import { boldTable, columns, printable, printableKey } from './output.ts';
 
 /** One long text must not make all lines of a table long. Keys stay whole, because people copy them. */
 const NAME_CHARACTERS = 40;
@@ -48,7 +48,7 @@ export function listLines(
     return failed.length > 0 ? [] : [`no ${statuses.join(', ').replace(/, (\w+)$/, ' or $1')} tasks`];
   const nowMs = Date.now();
   const rows = tasks.map((row) => [
-    printable(addressText(row)),
+    printableKey(addressText(row)),
     row.kind === 'run' ? short(row.task, NAME_CHARACTERS) : printable(row.task),
     statusText(row),
     stepText(row.step, scopeText(row)),
@@ -66,7 +66,7 @@ export function failureLines(io: Io, { tasks, total, failed }: Failures): string
   if (total === 0) return failed.length > 0 ? [] : ['no failed tasks'];
   const rows = tasks.map((row) => [
     new Date(row.stoppedAt!).toJSON(),
-    printable(addressText(row)),
+    printableKey(addressText(row)),
     ...[row.task, row.step, row.code].map((name) => short(name, NAME_CHARACTERS)),
     row.hasInput ? 'kept' : '',
     short(row.error),
@@ -94,7 +94,7 @@ export function timelineLines(io: Io, timeline: Timeline): string[] {
   const nowMs = Date.now();
   const moment = (ms: number): string => `${new Date(ms).toJSON()}, ${durationText(nowMs - ms)} ago`;
   const facts = Object.entries({
-    key: printable(addressText(timeline)),
+    key: printableKey(addressText(timeline)),
     task: printable(task),
     status: statusText(timeline),
     step: step && printable(step),
@@ -164,7 +164,7 @@ function stepLines(io: Io, { steps }: Pick<Timeline, 'steps'>, nowMs: number): s
 export function bulkLines(io: Io, { summary, runs }: BulkReport): string[] {
   if (runs.length === 0) return [summary];
   const rows = runs.map((run) => [
-    printable(addressText(run)),
+    printableKey(addressText(run)),
     printable(run.task),
     run.outcome,
     printable(run.detail),

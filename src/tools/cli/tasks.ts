@@ -27,7 +27,7 @@ import { CLIENT_FLAGS, NODE_NAME, withClient } from './client.ts';
 import type { Command, Flag, Input, Io, Terminal } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 import { localNode } from './identify.ts';
-import { print, printable } from './output.ts';
+import { print, printable, printableKey } from './output.ts';
 import { bulkLines, failureLines, listLines, timelineLines } from './tasks-view.ts';
 
 const DEFAULT_LIMIT = 50;
@@ -349,7 +349,7 @@ async function change(context: Context, command: Parameters<ClusterTasks['comman
   const [address = '', name] = args;
   const { entity, key, task, queued } = await chosen(cluster, address, name, command);
   const result = await cluster.command({ entity, key, task }, command);
-  const line = `task ${printable(task)} of ${printable(addressText({ entity, key }))} ${outcomeText(command, result)}`;
+  const line = `task ${printable(task)} of ${printableKey(addressText({ entity, key }))} ${outcomeText(command, result)}`;
   const mayForce =
     command === 'cancel' && result.status !== 'idle' && !hasEnded(result) && result.kind === 'run';
   if (!result.isApplied) throw new Error(`${line}${mayForce ? '. To end it now, add --force' : ''}`);
@@ -374,7 +374,7 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
     );
   const { entity, key, task, run: last } = choices[0] ?? all.find(({ kind }) => kind === 'run') ?? all[0]!;
   const id = { entity, key, task, run: run ?? last };
-  const title = `task ${printable(task)} of ${printable(addressText(id))}`;
+  const title = `task ${printable(task)} of ${printableKey(addressText(id))}`;
   let result = await cluster.rerun(id, { run: id.run, isForced: false });
   const needsForce = (result.succeeded ?? result.seen) !== undefined;
   if (needsForce && input.on('force')) {

@@ -63,7 +63,7 @@ interface Entry {
   /** The run whose outcome counts. Undefined means the task's current run. */
   followed: string | undefined;
   state: Outcome;
-  /** When the run goes on by itself, if that is known. */
+  /** The earliest time at which the run may go on. Undefined if it cannot be read. */
   nextAt: number | undefined;
 }
 
@@ -161,7 +161,9 @@ export class BulkAction {
         const { task } = entry.id;
         const now = rowOf(task, all);
         entry.state = !now && task === INBOX_TASK ? NOT_FAILING : this.#outcomeOf(now, entry.followed);
-        entry.nextAt = now === undefined || now.status === 'running' ? 0 : now.dueAt;
+        // A limiter, a slot or a child can end a wait at any moment.
+        const hasTime = now?.status === 'waiting' && !(now.kind === 'run' && now.limiter);
+        entry.nextAt = (hasTime ? now.dueAt : undefined) ?? 0;
       } catch (error) {
         entry.state = {
           outcome: 'unknown',
@@ -205,7 +207,7 @@ export class BulkAction {
     // A cancelled run has this code even if a step of its cleanup has failed.
     const isClean =
       code === 'TaskCancelledError' && !steps.some((one) => one.step === step && one.status === 'failed');
-    return isCancel && isClean
+    return this.#command !== 'rerun' && isClean
       ? { outcome: 'finished', detail: 'It has ended as cancelled' }
       : { outcome: 'failed', detail: placeText(step, error) };
   }

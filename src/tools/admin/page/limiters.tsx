@@ -34,7 +34,7 @@ export function Pause({ load }: { readonly load: LimiterLoad }) {
 
 const UNUSED = { key: '', isPaused: false, permits: 0, waiters: 0, longestWaitMs: 0 };
 
-export function Limiters({ canWrite }: { readonly canWrite: boolean }) {
+export function Limiters({ canWrite, hasLoss }: { readonly canWrite: boolean; readonly hasLoss: boolean }) {
   const { data, error } = usePolled<LimiterList>('limiters');
   const { limiters = [], total = 0, idle = [], names = [], failed = [] } = data ?? {};
   const problem = error ?? failed[0]?.error;
@@ -75,6 +75,9 @@ export function Limiters({ canWrite }: { readonly canWrite: boolean }) {
             </tbody>
           </table>
         </div>
+      )}
+      {hasLoss && loads.some(({ permits }) => permits > 0) && (
+        <p class="note">A step of a lost node counts as running for up to 30 s, until its permit returns.</p>
       )}
     </section>
   );

@@ -123,7 +123,13 @@ function App() {
           <Processes nodes={snapshot?.nodes.map(({ name }) => name) ?? []} search={search} />
         )}
         {shows('Entities') && <Entities />}
-        {shows('Tasks') && <Tasks counts={snapshot?.tasks ?? []} canWrite={canWrite} />}
+        {shows('Tasks') && (
+          <Tasks
+            counts={snapshot?.tasks ?? []}
+            hasLoss={snapshot?.left?.some(({ isLoss }) => isLoss) === true}
+            canWrite={canWrite}
+          />
+        )}
         {shows('Failures') && <Failures canWrite={canWrite} />}
         {shows('Pools') && <Pools snapshot={snapshot} />}
         {shows('Calls') && <Methods />}

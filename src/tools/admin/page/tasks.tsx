@@ -28,6 +28,8 @@ const STATUSES = {
 const COUNTED = ['stuck', 'running', 'waiting'] as const;
 
 interface Props {
+  /** Whether a node was lost lately. */
+  readonly hasLoss: boolean;
   readonly counts: readonly TaskCounts[];
   readonly canWrite: boolean;
 }
@@ -35,7 +37,7 @@ interface Props {
 const canCancel = (row: Work): boolean => row.kind === 'run' && row.status !== 'failed' && !row.isCancelled;
 const isStuck = (row: Work): boolean => row.status === 'stuck';
 
-export function Tasks({ counts, canWrite }: Props) {
+export function Tasks({ counts, hasLoss, canWrite }: Props) {
   const entity = field('entity');
   const status = field('status');
   const [pages, turn] = usePages();
@@ -56,7 +58,7 @@ export function Tasks({ counts, canWrite }: Props) {
   return (
     <>
       {counts.length > 0 && <Counts counts={counts} />}
-      <Limiters canWrite={canWrite} />
+      <Limiters canWrite={canWrite} hasLoss={hasLoss} />
       <section class="card" aria-label="Tasks">
         <div class="tools">
           <EntityChoice entities={data.entities} />

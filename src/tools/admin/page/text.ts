@@ -1,4 +1,4 @@
-import { codesOf } from '../../../plain-text.ts';
+import { distinct } from '../../../plain-text.ts';
 import { sizeText } from '../../inspect/size-text.ts';
 import type { LeftNode } from '../dashboard/left-nodes.ts';
 import type { NodeState, Snapshot } from '../dashboard/messages.ts';
@@ -90,14 +90,4 @@ export const plural = (count: number, one: string, many = `${one}s`): string =>
 /** A browser needs many seconds to break a huge word into lines. */
 export const clipped = (name: string): string => (name.length <= 1_000 ? name : `${name.slice(0, 1_000)}…`);
 
-/** Characters that look like nothing or like a space, and the sign that stands for a space here. */
-const UNSEEN = /(?! )[\p{Z}\p{Cc}\p{Cf}\p{Default_Ignorable_Code_Point}\u2800␣]/gu;
-/** A browser drops these spaces, or a person overlooks them. */
-const ODD_SPACE = /(?<=^|[ /]) | (?= |$)/g;
-
-/** Shows a key or a name so that it differs from those with other spaces or invisible characters. */
-export function nameText(name: string): string {
-  const text = clipped(name).replace(UNSEEN, codesOf).replace(ODD_SPACE, '␣');
-  // An `e` and a separate accent look like `é`.
-  return text === text.normalize() ? text : text.replace(/\p{M}/gu, codesOf);
-}
+export const nameText = (name: string): string => distinct(clipped(name));
