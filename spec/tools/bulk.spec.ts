@@ -88,8 +88,8 @@ async function shop(body: (context: Any, answer: (step: string) => void) => Prom
   });
   const entities = [Order, Provider];
   const node = await cluster.start('a@a.sim', { entities, storage: memory(), log: 'silent' });
-  const call = async (method: 'pay' | 'cancel') => {
-    await cluster.run(node.client(Order('1'))[method]());
+  const call = async (method: 'pay' | 'cancel', key = '1') => {
+    await cluster.run(node.client(Order(key))[method]());
     await cluster.advance(2_000);
   };
   const tasks = await cluster.run(ClusterTasks.at({ node, timeoutMs: 5_000 }, node.name));
@@ -144,4 +144,16 @@ it.for([
   }
   const plan = await w.cluster.run(w.tasks.describeRerun(failed, failed.run));
   expect(rerunWarning(plan)).toContain('other runs of this task and key may have done "charge"');
+});
+
+it.for([
+  ['match', 'ada␣', 'ada '],
+  ['match', 'a\\u200bda', 'a\u200bda'],
+  ['search', 'a\\u200bda', 'a\u200bda'],
+] as const)('the filter %s takes the key %s as it is printed', async ([filter, printed, key]) => {
+  const { errors, call, cluster, tasks } = await shop(({ step }, answer) => step('pay', () => answer('pay')));
+  errors.set('pay', new ReplyError('declined'));
+  for (const one of ['ada', key]) await call('pay', one);
+  const found = await cluster.run(findFailures(tasks, 'order', { [filter]: printed }, 10));
+  expect(found.tasks).toMatchObject([{ key }]);
 });

@@ -79,6 +79,17 @@ describe('the verdict on nodes that have left', () => {
     expect(await open()).toMatchObject({ titles: [], left: [`${C} lost`] });
   });
 
+  it.for(['is back', 'stays away'])('explains permits for a minute if a killed node %s', async (fate) => {
+    const { cluster, dashboard, join, kill } = await shop();
+    const { look, snapshots } = dashboard(cluster.node(A));
+    const isExplained = (ms: number) => look(ms).then(() => snapshots.at(-1)!.hasFreshLoss);
+    expect(await isExplained(3_000)).toBe(false);
+    kill(C);
+    await cluster.advance(500);
+    if (fate === 'is back') await join(C);
+    expect([await isExplained(5_000), await isExplained(MINUTE)]).toEqual([true, false]);
+  });
+
   it('is green after a drain and after a plain stop, and tells them apart for ten minutes', async () => {
     const { cluster, open, drain } = await shop();
     await drain(B);

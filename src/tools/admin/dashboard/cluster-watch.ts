@@ -12,7 +12,7 @@ import type { ClusterNode, ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector } from '../../inspect/index.ts';
 import { slowFromMs } from '../../inspect/slow.ts';
 import { ErlangPast } from './erlang-past.ts';
-import { hasStopped, type LeftNode, leftNodes, shownOf } from './left-nodes.ts';
+import { hasFreshLoss, hasStopped, type LeftNode, leftNodes, shownOf } from './left-nodes.ts';
 import {
   type Absent,
   type ClusterEvent,
@@ -338,7 +338,8 @@ export class ClusterWatch {
     const others = this.#absent.filter(({ name }) => !this.#nodes.has(name));
     const select = (isWanted: (node: AbsentNode) => boolean): readonly Absent[] =>
       others.filter(isWanted).map(({ name, problem }) => ({ name, problem }));
-    const allLeft = this.#left().filter(({ name }) => !this.#nodes.has(name));
+    const departed = this.#left();
+    const allLeft = departed.filter(({ name }) => !this.#nodes.has(name));
     // A `new` node is a problem only if it was connected before. Otherwise discovery has just found it, and
     // connects to it now. Gossip also tries a node that has stopped, until its last heartbeat expires.
     const isExpected = (name: string): boolean =>
@@ -371,6 +372,7 @@ export class ClusterWatch {
       absent,
       strangers: select(({ kind }) => kind === 'stranger'),
       left,
+      hasFreshLoss: hasFreshLoss(departed, atMs),
       problems: problemsOf({ nodes, links, absent, left, growing, pools, tasks, hosts: watches }),
       isPartial: !this.#answering.every(({ isChecked }) => isChecked),
       mailboxes: [...longest].sort((a, b) => b.mailbox - a.mailbox).slice(0, SHOWN_MAILBOXES),

@@ -66,6 +66,10 @@ function leftNode(reports: readonly Departure[], nowMs: number): LeftNode {
   return { name, cause, atMs, text: TEXTS[cause], isLoss, isMissed };
 }
 
+/** Whether limiters may still count the permits of a lost node. They do so even if it is back. */
+export const hasFreshLoss = (left: readonly LeftNode[], nowMs: number): boolean =>
+  left.some(({ isLoss, atMs }) => isLoss && nowMs - atMs < MINUTE_MS);
+
 /** A rolling deploy replaces all nodes, and their old names would fill the page. */
 const SHOWN_NODES = 5;
 

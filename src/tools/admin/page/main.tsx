@@ -126,7 +126,7 @@ function App() {
         {shows('Tasks') && (
           <Tasks
             counts={snapshot?.tasks ?? []}
-            hasLoss={snapshot?.left?.some(({ isLoss }) => isLoss) === true}
+            hasLoss={snapshot?.hasFreshLoss === true}
             canWrite={canWrite}
           />
         )}
