@@ -96,6 +96,7 @@ export class Rpc {
         resolve(await invoke(this.#exports, self, mfa.module, mfa.function, args));
       };
       const process = this.#processes.start(rpc, []);
+      // An open dashboard must not delay a drain.
       process.supervised = mfa.module === TOOLS;
       this.#processes.whenEnded(process, (reason) => resolve({ kind: 'signal', reason }));
     });

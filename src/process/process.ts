@@ -260,7 +260,7 @@ export class Process implements Runnable, Caller, RejectionOwner {
   state: typeof STARTING | typeof READY | typeof BUSY | typeof ENDING | typeof DEAD = STARTING;
   queued = false;
   trapExit = false;
-  /** Whether a supervisor ends this process when the node stops. */
+  /** Whether a supervisor ends this process when the node stops. Without a parent, no drain waits for it. */
   supervised = false;
   behaviour: Behaviour | undefined = undefined;
   mailbox: Mailbox | undefined = undefined;

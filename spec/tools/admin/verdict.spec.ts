@@ -107,19 +107,33 @@ describe('the verdict on nodes that have left', () => {
     expect(await page.look(5_000)).toMatchObject({ titles: [], left: [`${B} drained`] });
   });
 
-  it.for([A, B])('stays green on %s while a node drains, and does not delay the drain', async (seer) => {
+  it('stays green while a node drains', async () => {
     const { promise, resolve } = Promise.withResolvers<void>();
     const Slow = entity('slow', () => ({ work: () => promise }));
     const { cluster, join, dashboard, open } = await shop({ entities: [Slow] }, [B]);
     const worked = cluster.node(B).client(Slow('1'), { timeout: MINUTE }).work();
     await cluster.advance(100);
     await join(A);
-    const page = dashboard(cluster.node(seer));
+    const page = dashboard(cluster.node(A));
     const stopped = cluster.node(B).stop({ drain: MINUTE });
     expect(await page.look(5_000)).toMatchObject({ titles: [], nodes: [A, B] });
     resolve();
-    if (seer === B) page.close();
     await cluster.run(Promise.all([worked, stopped]));
+    expect(await open()).toMatchObject({ left: [`${B} drained`] });
+  });
+
+  it.for([A, B])('sees a drain end in time although %s keeps asking the node', async (asker) => {
+    const { cluster, open, drain } = await shop({}, [A, B]);
+    // Each of these questions takes half a second.
+    const ask = () =>
+      void cluster
+        .node(asker)
+        .rpc(B, 'beamish', 'links', [])
+        .then(ask, () => {});
+    ask();
+    await cluster.advance(250);
+    ask();
+    await drain(B);
     expect(await open()).toMatchObject({ left: [`${B} drained`] });
   });
 

@@ -52,6 +52,30 @@ it('`rerun --run` names the steps of a later run that has paid', async () => {
   expect(shop.charges()).toBe(1);
 });
 
+it('`rerun` asks on a terminal if an earlier run has paid, or if it repeats a step', async () => {
+  const answer = (name: string, ...args: string[]) => {
+    const listen = (onKey: (key: object) => void) => {
+      setImmediate(onKey, { name });
+      return () => {};
+    };
+    return run(['tasks', 'rerun', peer.name, ...args], { terminal: { write() {}, listen } as never });
+  };
+  for (const isFixed of [true, false]) {
+    shop.world.isFixed = isFixed;
+    await shop.place(host, ['declined']);
+  }
+  await shop.place(host, ['lost', 'declined-once']);
+  expect(await answer('n', 'order/declined')).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('other runs of this task and key may have done "charge"'),
+  });
+  expect((await answer('n', 'order/lost', '--force')).err).toMatch(/would repeat .*"charge".*not rerun/s);
+  expect(shop.charges()).toBe(2);
+  expect(await answer('n', 'order/declined-once')).toMatchObject({ code: 0, err: '' });
+  expect((await answer('y', 'order/lost', '--force')).code).toBe(0);
+  await expect.poll(() => shop.charges()).toBe(3);
+});
+
 it('`rerun --all` lists each of 55 failures, and charges none twice', async () => {
   const [charged, others] = [keysOf('lost', 28), [...keysOf('declined', 26), 'late']];
   await shop.place(host, [...charged, ...others]);

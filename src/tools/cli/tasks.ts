@@ -70,7 +70,7 @@ const OWN_FLAGS = {
   all: { type: 'boolean', help: 'retry, rerun, cancel: all stuck, failed or open runs of an ENTITY' },
   yes: {
     type: 'boolean',
-    help: 'cancel --all: cancel the runs, instead of counting them; rerun --force: do not ask',
+    help: 'cancel --all: cancel the runs, instead of counting them; rerun: do not ask',
   },
   force: {
     type: 'boolean',
@@ -166,7 +166,7 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     'retry refuses a call or send that may have committed, unless you add --committed or --force.',
     'rerun repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has run. A cancelled run needs --force. So does a step that could have its effect twice, in that run or in another run of the same task and key.',
-    'rerun --force names what it repeats. On a terminal it asks first, and is refused if the runs of the task change meanwhile.',
+    'On a terminal, rerun asks first if it repeats steps or if other runs of the task have had effects. It is refused if those runs change meanwhile.',
     '--all prints the outcome of each run: finished, failed, stuck again, skipped, still at work after 2 seconds, or unknown.',
     '--all never forces a retry or a rerun, and reruns no cancelled run. It exits with 1 if it has left out other work that needs attention.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
@@ -375,12 +375,16 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
   const { entity, key, task, run: last } = choices[0] ?? all.find(({ kind }) => kind === 'run') ?? all[0]!;
   const id = { entity, key, task, run: run ?? last };
   const title = `task ${printable(task)} of ${printableKey(addressText(id))}`;
-  let result = await cluster.rerun(id, { run: id.run, isForced: false });
-  const needsForce = (result.succeeded ?? result.seen) !== undefined;
-  if (needsForce && input.on('force')) {
-    if (io.terminal && !input.on('yes')) {
+  const terminal = input.on('yes') ? undefined : io.terminal;
+  let result = await (terminal && id.run
+    ? cluster.describeRerun(id, id.run)
+    : cluster.rerun(id, { run: id.run, isForced: false }));
+  const isPossible = result.outcome === 'possible';
+  const needsForce = !isPossible && (result.succeeded ?? result.seen) !== undefined;
+  if (isPossible || (needsForce && input.on('force'))) {
+    if (terminal && (needsForce || result.others)) {
       io.err(`${title}: ${printable(rerunWarning(result))}`);
-      if (!(await confirms(io.terminal, 'Rerun it?'))) throw new Error(`${title} was not rerun`);
+      if (!(await confirms(terminal, 'Rerun it?'))) throw new Error(`${title} was not rerun`);
     }
     result = await cluster.rerun(id, { run: id.run, isForced: true, seen: result.seen });
   }

@@ -138,6 +138,7 @@ export class BulkAction {
       return { reason, detail: `It ${outcomeText(command, result)}` };
     }
     const known = 'kind' in row && row.kind === 'run' ? whyNoBulkRerun(row) : undefined;
+    // While a task has no open run, `seen` is the id of its last one.
     const result: RerunOutcome = known
       ? { outcome: known }
       : await cluster.rerun(id, { run: id.run, isForced: false, seen: id.run });
