@@ -6,6 +6,7 @@ import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-quest
 import type { Snapshot } from '../../../src/tools/admin/dashboard/messages.ts';
 import { AbsentNodes } from '../../../src/tools/doctor/absent.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
+import { jsonStorage } from '../../storage/storage-backends.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const TOOL = 'tool@t.sim';
@@ -343,6 +344,29 @@ describe('the verdict on work that waits', () => {
     await cluster.advance(25 * MINUTE);
     expect((await open(B)).titles).toEqual(['No node hosts job']);
   });
+});
+
+it('counts the stuck tasks of a lost node again at once, although a slow count is kept', async () => {
+  const Job = entity('job', { state: {} }, (self) => {
+    const fail = () => Promise.reject(new Error('down'));
+    const work = self.task('work', ({ step }) => step('send', fail, { retries: 0 }));
+    return { start: () => void work.start() };
+  });
+  const inner = jsonStorage();
+  const pause = () => new Promise((resolve) => setTimeout(resolve, 900));
+  const storage: typeof inner = { ...inner, keys: (...args) => pause().then(() => inner.keys(...args)) };
+  const { cluster, dashboard, kill } = await shop({ entities: [Job], storage });
+  for (let key = 0; key < 12; key++)
+    await cluster.run(
+      cluster
+        .node(A)
+        .client(Job(`${key}`))
+        .start(),
+    );
+  const page = dashboard(cluster.node(A));
+  expect((await page.look(10_000)).titles).toEqual(['12 tasks of job are stuck']);
+  kill(C);
+  expect((await page.look(20_000)).titles).toEqual([`${C} is lost`, '12 tasks of job are stuck']);
 });
 
 it('the first snapshots have no traffic, and are partial until each node was asked about its tasks', async () => {

@@ -67,12 +67,14 @@ interface Tally {
 }
 
 interface Counting {
-  /** Set if the last count was slow. */
-  kept?: { readonly tallies: readonly Tally[]; readonly untilMs: number } | undefined;
+  /** Set if the last count was slow. It covers at least `shards`. */
+  kept?:
+    | { readonly tallies: readonly Tally[]; readonly untilMs: number; readonly shards: Set<number> }
+    | undefined;
   running?: Promise<readonly Tally[]> | undefined;
 }
 
-/** A count that takes longer is kept, for `KEPT_TIMES` its duration. */
+/** A count that takes longer is kept, for `KEPT_TIMES` its duration, or until the node gets more shards. */
 const SLOW_MS = 50;
 const KEPT_TIMES = 100;
 
@@ -229,18 +231,20 @@ export class Search {
     const counting = this.#countings.get(entity) ?? {};
     this.#countings.set(entity, counting);
     const { kept } = counting;
+    const { owned } = this.#host.hosted.get(entity)!.holdings;
     const startMs = clock.nowMs();
-    if (counting.running === undefined && (kept === undefined || startMs >= kept.untilMs)) {
+    const isCurrent = kept !== undefined && startMs < kept.untilMs && owned.isSubsetOf(kept.shards);
+    if (counting.running === undefined && !isCurrent) {
+      const shards = new Set(owned);
       const ended = (tallies?: readonly Tally[]): void => {
         const tookMs = clock.nowMs() - startMs;
         const untilMs = startMs + tookMs * KEPT_TIMES;
-        counting.kept = tallies && tookMs >= SLOW_MS ? { tallies, untilMs } : undefined;
+        counting.kept = tallies && tookMs >= SLOW_MS ? { tallies, untilMs, shards } : undefined;
         counting.running = undefined;
       };
       counting.running = this.#tally(entity);
       counting.running.then(ended, () => ended());
     }
-    const { owned } = this.#host.hosted.get(entity)!.holdings;
     for (const { status, shard, count } of kept?.tallies ?? (await counting.running!)) {
       const field = FIELDS[status];
       if (field !== undefined && count > 0 && owned.has(shard)) counts[field] = (counts[field] ?? 0) + count;
