@@ -158,7 +158,8 @@ it('`cancel --all` says how many held-back sends it leaves, and its advice stops
   const server = await PostgresServer.create();
   onTestFinished(() => server.close());
   const Job = entity('job', { state: {} }, (self) => {
-    const hang = async ({ signal }) => void (await once(signal, 'abort'));
+    // A cancellation may come between the commit of a step's start and its function.
+    const hang = async ({ signal }) => void (signal.aborted || (await once(signal, 'abort')));
     const work = self.task('work', ({ step }) => step('hang', hang), { perNode: 1 });
     return { add: () => void work.start(), ping: () => {} };
   });

@@ -242,8 +242,10 @@ describe('the command', () => {
   });
 
   it('`call` prints tuples in Erlang syntax', { tags: 'slow' }, async () => {
-    expect((await run('call', 'shop@127.0.0.1', 'stock', 'pair')).out).toBe('{ok,8}\n');
-    expect((await run('call', 'shop@127.0.0.1', 'stock', 'pair', '--json')).out).toBe('{"term":"{ok,8}"}\n');
+    const call = async (...args: string[]) => (await run('call', 'shop@127.0.0.1', 'stock', ...args)).out;
+    const count = Number(await call('add', '0'));
+    expect(await call('pair')).toBe(`{ok,${count}}\n`);
+    expect(await call('pair', '--json')).toBe(`{"term":"{ok,${count}}"}\n`);
   });
 
   it('`entities` shows all entities, the keys of one entity, and where a key lives', {
