@@ -260,7 +260,10 @@ export class Process implements Runnable, Caller, RejectionOwner {
   state: typeof STARTING | typeof READY | typeof BUSY | typeof ENDING | typeof DEAD = STARTING;
   queued = false;
   trapExit = false;
-  /** Whether a supervisor ends this process when the node stops. Without a parent, no drain waits for it. */
+  /**
+   * Whether a supervisor ends this process when the node stops. If this is set and the process has no parent,
+   * it is the node's own, and no drain waits for it.
+   */
   supervised = false;
   behaviour: Behaviour | undefined = undefined;
   mailbox: Mailbox | undefined = undefined;

@@ -1,7 +1,8 @@
 /** `beamish tasks` names what a rerun repeats, and prints the outcome of each run of `--all`. */
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
-import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
 import { entity, memory, type Node, ReplyError } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { needs } from '../../support/needs.ts';
@@ -52,14 +53,41 @@ it('`rerun --run` names the steps of a later run that has paid', async () => {
   expect(shop.charges()).toBe(1);
 });
 
-it('`rerun` asks on a terminal if an earlier run has paid, or if it repeats a step', async () => {
-  const answer = (name: string, ...args: string[]) => {
-    const listen = (onKey: (key: object) => void) => {
-      setImmediate(onKey, { name });
-      return () => {};
-    };
-    return run(['tasks', 'rerun', peer.name, ...args], { terminal: { write() {}, listen } as never });
+/** Reruns on a terminal, where the operator presses the key `name` at a question. */
+function answer(name: string, ...args: string[]) {
+  const listen = (onKey: (key: object) => void) => {
+    setImmediate(onKey, { name });
+    return () => {};
   };
+  return run(['tasks', 'rerun', peer.name, ...args], { terminal: { write() {}, listen } as never });
+}
+
+it('`rerun` works on a terminal if the host cannot describe it', async () => {
+  const describe = vi.spyOn(ClusterTasks.prototype, 'describeRerun').mockRejectedValue(new Error('undef'));
+  onTestFinished(() => describe.mockRestore());
+  await shop.place(host, ['declined', 'lost']);
+  expect((await answer('n', 'order/declined')).code).toBe(0);
+  expect((await answer('n', 'order/lost', '--force')).err).toMatch(/"charge".*not rerun/s);
+});
+
+it('`rerun` asks on a terminal before it cancels an open run', async () => {
+  const Cart = entity('cart', { state: {} }, (self) => {
+    const body = ({ sleep }, isGood) =>
+      isGood ? sleep('wait', 600_000) : Promise.reject(new ReplyError('no'));
+    const pay = self.task('pay', body, { keepInput: true, overlap: 'replace' });
+    return { pay: (isGood: boolean) => pay.start(isGood) };
+  });
+  const carts = await nodes.start({ entities: [Cart], storage: memory() });
+  await carts.connect(peer.name);
+  await carts.client(Cart('1')).pay(false);
+  await expect.poll(() => carts.tasks(Cart, { status: 'failed' })).toHaveLength(1);
+  const [failed] = await carts.tasks(Cart, { status: 'failed' });
+  await carts.client(Cart('1')).pay(true);
+  expect((await answer('n', 'cart/1', `--run=${failed!.run}`)).err).toMatch(/cancels it.*not rerun/s);
+  expect((await answer('y', 'cart/1', `--run=${failed!.run}`)).code).toBe(0);
+});
+
+it('`rerun` asks on a terminal if an earlier run has paid, or if it repeats a step', async () => {
   for (const isFixed of [true, false]) {
     shop.world.isFixed = isFixed;
     await shop.place(host, ['declined']);
@@ -74,6 +102,7 @@ it('`rerun` asks on a terminal if an earlier run has paid, or if it repeats a st
   expect(await answer('n', 'order/declined-once')).toMatchObject({ code: 0, err: '' });
   expect((await answer('y', 'order/lost', '--force')).code).toBe(0);
   await expect.poll(() => shop.charges()).toBe(3);
+  expect(await answer('n', 'order/declined', '--yes')).toMatchObject({ code: 0, err: '' });
 });
 
 it('`rerun --all` lists each of 55 failures, and charges none twice', async () => {

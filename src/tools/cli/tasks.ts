@@ -166,7 +166,7 @@ export const tasks: Command = {
     'The list shows stuck tasks first. retry and cancel act on the current run, send or stuck alarm, and exit with 1 if they have changed nothing.',
     'retry refuses a call or send that may have committed, unless you add --committed or --force.',
     'rerun repeats all steps. A step whose outcome is unknown keeps its idempotency key, unless a later step has run. A cancelled run needs --force. So does a step that could have its effect twice, in that run or in another run of the same task and key.',
-    'On a terminal, rerun asks first if it repeats steps or if other runs of the task have had effects. It is refused if those runs change meanwhile.',
+    'On a terminal, rerun asks first if it needs --force, cancels an open run, or other runs have had effects. It is refused if the runs change meanwhile.',
     '--all prints the outcome of each run: finished, failed, stuck again, skipped, still at work after 2 seconds, or unknown.',
     '--all never forces a retry or a rerun, and reruns no cancelled run. It exits with 1 if it has left out other work that needs attention.',
     'cancel ENTITY --all only counts the runs until you add --yes. It leaves sends and alarms alone, and queued runs begin.',
@@ -376,17 +376,19 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
   const id = { entity, key, task, run: run ?? last };
   const title = `task ${printable(task)} of ${printableKey(addressText(id))}`;
   const terminal = input.on('yes') ? undefined : io.terminal;
-  let result = await (terminal && id.run
-    ? cluster.describeRerun(id, id.run)
-    : cluster.rerun(id, { run: id.run, isForced: false }));
+  // A host of 0.3.0 describes no rerun. Without force, it refuses one that would repeat a step.
+  const plan = terminal && id.run && (await cluster.describeRerun(id, id.run).catch(() => undefined));
+  let result = plan || (await cluster.rerun(id, { run: id.run, isForced: false }));
   const isPossible = result.outcome === 'possible';
   const needsForce = !isPossible && (result.succeeded ?? result.seen) !== undefined;
   if (isPossible || (needsForce && input.on('force'))) {
-    if (terminal && (needsForce || result.others)) {
+    const hasRisk = needsForce || (result.others ?? result.replaces) !== undefined;
+    if (terminal && hasRisk) {
       io.err(`${title}: ${printable(rerunWarning(result))}`);
       if (!(await confirms(terminal, 'Rerun it?'))) throw new Error(`${title} was not rerun`);
     }
-    result = await cluster.rerun(id, { run: id.run, isForced: true, seen: result.seen });
+    // The key refuses a forced rerun if `seen` is out of date.
+    result = await cluster.rerun(id, { run: id.run, isForced: hasRisk, seen: result.seen });
   }
   const line = `${title} ${printable(rerunText(result))}`;
   if (result.outcome !== 'started')
