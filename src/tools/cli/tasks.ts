@@ -376,7 +376,7 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
   const id = { entity, key, task, run: run ?? last };
   const title = `task ${printable(task)} of ${printableKey(addressText(id))}`;
   const terminal = input.on('yes') ? undefined : io.terminal;
-  // A host of 0.3.0 describes no rerun. Without force, it refuses one that would repeat a step.
+  // A host that cannot describe a rerun still refuses one that would repeat a step.
   const plan = terminal && id.run && (await cluster.describeRerun(id, id.run).catch(() => undefined));
   let result = plan || (await cluster.rerun(id, { run: id.run, isForced: false }));
   const isPossible = result.outcome === 'possible';
@@ -432,7 +432,7 @@ async function changeAll({ input, io, cluster, args }: Context, command: BulkCom
       : runsOf(cluster, entity, statuses, filterOf(input, task));
   const action = new BulkAction(command, clock);
   const isCancel = command === 'cancel' || command === 'end';
-  // They are counted first, because the slots of the cancelled runs let their jobs begin.
+  // Held-back sends are counted first, because their jobs begin in the slots of the cancelled runs.
   for (const { sends } of isCancel && statuses.includes('waiting') ? await cluster.heldBack(entity) : [])
     action.uncovered.push(
       `The command does not cover ${sends} held-back sends from SQL, whose jobs run as slots become free. To stop those, delete their rows from the table entity_sends, and repeat the command`,
