@@ -421,11 +421,36 @@ describe('a step whose outcome is unknown', () => {
     expect(await w.run(row.rerun({ force: true }))).toBe(true);
   });
 
-  it('gets a new key once the service has refused the kept one', async () => {
+  it('needs force and gets a new key once the service has refused the kept one', async () => {
     const answers = [loseAnswer, declineCard, () => 1];
     await using w = await shop(({ charge }: Any) => charge(answers.shift()));
     await w.start('1');
-    expect([await w.rerun(), await w.rerun(), w.charges()]).toEqual([true, true, [3, 2]]);
+    expect([await w.rerun(), await w.rerun(), w.charges()]).toEqual([true, ['charge'], [2, 1]]);
+    expect([await w.rerun(true), w.charges()]).toEqual([true, [3, 2]]);
+  });
+
+  it('needs force if the service has refused the attempt that followed a crash', async () => {
+    const answers = [hang, declineCard, () => 1];
+    await using w = await shop(({ charge }: Any) => charge(() => answers.shift()!()));
+    await w.start('1');
+    w.cluster.crash(HOST);
+    await w.cluster.restart(HOST);
+    await w.cluster.advance(60 * SECOND);
+    expect([await w.rerun(), w.charges()]).toEqual([['charge'], [2, 1]]);
+    expect([await w.rerun(true), w.charges()]).toEqual([true, [3, 2]]);
+  });
+
+  it('needs no force if the crash came before the refused step began', async () => {
+    const answers = [declineCard, () => 1];
+    await using w = await shop(async ({ charge, sleep }: Any) => {
+      await sleep('rest', 30 * SECOND);
+      await charge(() => answers.shift()!());
+    });
+    await w.start('1');
+    w.cluster.crash(HOST);
+    await w.cluster.restart(HOST);
+    await w.cluster.advance(60 * SECOND);
+    expect(await w.rerun()).toBe(true);
   });
 
   it.each<[string, Any]>([

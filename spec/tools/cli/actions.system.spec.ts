@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
-import { entity, memory, type Node, ReplyError } from '../../../src/index.ts';
+import { atom, ExitError, entity, memory, type Node, ReplyError } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
@@ -62,8 +62,19 @@ function answer(name: string, ...args: string[]) {
   return run(['tasks', 'rerun', peer.name, ...args], { terminal: { write() {}, listen } as never });
 }
 
-it('`rerun` works on a terminal if the host cannot describe it', async () => {
-  const describe = vi.spyOn(ClusterTasks.prototype, 'describeRerun').mockRejectedValue(new Error('undef'));
+it('`rerun` stops on a terminal if the description fails', async () => {
+  const describe = vi.spyOn(ClusterTasks.prototype, 'describeRerun').mockRejectedValue(new Error('too late'));
+  onTestFinished(() => describe.mockRestore());
+  await shop.place(host, ['declined']);
+  expect(await answer('y', 'order/declined')).toMatchObject({
+    code: 1,
+    err: expect.stringContaining('too late'),
+  });
+});
+
+it('`rerun` works on a terminal if the host lacks the function that describes it', async () => {
+  const lack = new Error('cannot describe', { cause: new ExitError(atom('undef')) });
+  const describe = vi.spyOn(ClusterTasks.prototype, 'describeRerun').mockRejectedValue(lack);
   onTestFinished(() => describe.mockRestore());
   await shop.place(host, ['declined', 'lost']);
   expect((await answer('n', 'order/declined')).code).toBe(0);

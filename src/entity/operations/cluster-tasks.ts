@@ -353,8 +353,8 @@ export class ClusterTasks {
     await this.findSends(entity);
     const hosts = this.#hostsOf(entity);
     const nodes = nodesOf(hosts);
-    const cannot = (why: string): Error =>
-      new Error(`${addressText({ entity, key })} was not changed: ${why}`);
+    const cannot = (why: string, options?: ErrorOptions): Error =>
+      new Error(`${addressText({ entity, key })} was not changed: ${why}`, options);
     for (let search = 0; search < SEARCHES; search += 1) {
       const { node, unavailable } =
         hosts.hasOnlySends && task === INBOX_TASK
@@ -366,7 +366,8 @@ export class ClusterTasks {
       // `locate` does not know the escapes of `TaskView`. A host that does not own the key changes nothing.
       for (const host of key.includes('\ufffd') ? nodes : [node]) {
         const result = await this.#ask<T | undefined>(host, fn, args).catch((cause) => {
-          if (fn === 'describeRerun') throw cannot(`${host} cannot describe the rerun: ${messageOf(cause)}`);
+          if (fn === 'describeRerun')
+            throw cannot(`${host} cannot describe the rerun: ${messageOf(cause)}`, { cause });
           const text = `${addressText({ entity, key })} may or may not have changed: ${messageOf(cause)}`;
           throw new Error(text, { cause });
         });

@@ -6,8 +6,9 @@
  * rerun gives such a step the same key, so the service has its effect once. But a later step or update may
  * have undone that effect, or the key may reach another item of a loop, and the old key would then do
  * nothing. A refused step gets a new key, because the service would repeat its refusal. It stays doubtful if
- * an earlier attempt has failed: a service may refuse a key because it is still at work on it. Each `call()`
- * gets a new key too: the end of its run has settled its outcome.
+ * an earlier attempt with its key has failed or was interrupted, in this run or in the one before: a service
+ * may refuse a key because it is still at work on it. Each `call()` gets a new key too: the end of its run
+ * has settled its outcome.
  */
 import type { KeptKeys } from '../../storage/stored-sends.ts';
 import {
@@ -34,7 +35,7 @@ function isDoubtful(step: StepRecord): boolean {
   if (step.kind !== 'step' || step.unstored !== undefined) return false;
   const { end, failures } = step;
   if (end === undefined) return mayBeInterrupted(step) || failures !== undefined;
-  return end.outcome === 'error' ? Boolean(failures) : isUnknown(end.outcome);
+  return end.outcome === 'error' ? Boolean(failures || end.wasInterrupted) : isUnknown(end.outcome);
 }
 
 function hasActed(step: StepRecord): boolean {
@@ -113,7 +114,6 @@ export function repeatsOf(
   const { head, steps } = run;
   const keys = keysToKeep(run);
   const kept = new Set(keys.map(([label]) => label));
-  const refused = new Set(steps.filter(({ end }) => end?.outcome === 'error').map(labelOf));
   // This run may have failed before it repeated all effects of the failure that it followed. Those effects
   // remain, and the history may soon forget that failure.
   const followed = earlier.filter(
@@ -123,7 +123,7 @@ export function repeatsOf(
     ...followed.map((one) => repeatedBy(one, earlier, [], isQueue)),
     ...followed.map((one) => (one.rerunAs === head.run ? undefined : doubtsOf(one))),
     effectsOf(steps.filter((step) => hasActed(step) || !kept.has(labelOf(step)))),
-    named((head.keys ?? []).flatMap(([label]) => (kept.has(label) || refused.has(label) ? [] : label))),
+    named((head.keys ?? []).flatMap(([label]) => (kept.has(label) ? [] : label))),
   ]);
   return { keys, ...(succeeded && { succeeded }) };
 }

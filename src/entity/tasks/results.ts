@@ -10,7 +10,7 @@ import { storable } from '../state/shadow.ts';
 import { RECORD_BYTES, weightOf } from '../state/weight.ts';
 
 /** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */
-export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack' | 'hasSent'> {
+export interface Result extends Pick<StepEnd, 'outcome' | 'value' | 'stack' | 'wasInterrupted' | 'hasSent'> {
   /** Set if the step's own value cannot be stored. `value` is then an `Unstored`. */
   readonly isUnstored?: true;
   /** The weight of `value`, if it is known already. It is not stored. */

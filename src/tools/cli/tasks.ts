@@ -3,7 +3,7 @@
 import { clock } from '../../platform/node/clock.ts';
 import { tidy } from '../../settings.ts';
 import { BulkAction, type BulkCommand } from '../inspect/bulk.ts';
-import { Inspector } from '../inspect/index.ts';
+import { Inspector, isUndefined } from '../inspect/index.ts';
 import {
   addChildren,
   addressText,
@@ -376,8 +376,11 @@ async function rerun({ input, io, cluster, args: [address = '', name] }: Context
   const id = { entity, key, task, run: run ?? last };
   const title = `task ${printable(task)} of ${printableKey(addressText(id))}`;
   const terminal = input.on('yes') ? undefined : io.terminal;
-  // A host that cannot describe a rerun still refuses one that would repeat a step.
-  const plan = terminal && id.run && (await cluster.describeRerun(id, id.run).catch(() => undefined));
+  // A host that lacks the function still refuses a rerun that would repeat a step.
+  const unlessLacking = (error: Error): void => {
+    if (!isUndefined(error.cause)) throw error;
+  };
+  const plan = terminal && id.run && (await cluster.describeRerun(id, id.run).catch(unlessLacking));
   let result = plan || (await cluster.rerun(id, { run: id.run, isForced: false }));
   const isPossible = result.outcome === 'possible';
   const needsForce = !isPossible && (result.succeeded ?? result.seen) !== undefined;

@@ -85,7 +85,7 @@ export interface ProcessDetails extends ProcessRow {
 }
 
 /** Whether a call has failed because the node does not have the function. */
-function isUndefined(error: unknown): boolean {
+export function isUndefined(error: unknown): boolean {
   if (!(error instanceof ExitError)) return false;
   const { reason } = error;
   return String(reason instanceof Tuple ? reason.at(0) : reason) === 'undef';
