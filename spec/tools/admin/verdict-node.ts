@@ -2,13 +2,16 @@
  * A host for `verdict.system.spec.ts`. Arguments: its name, the port of the port mapper, the node that it
  * joins, and the URL of PostgreSQL if that is the storage.
  */
-import { entity, startNode } from '../../../src/index.ts';
+import { entity, memory, startNode } from '../../../src/index.ts';
 import { postgres } from '../../../src/storage/postgres/index.ts';
 
 export const roomsIn = (url: string | undefined) =>
-  url
-    ? entity('room', { state: {}, storage: postgres(url) }, (self) => ({ where: () => self.node }))
-    : entity('room', (self) => ({ where: () => self.node }));
+  entity('room', { state: {}, storage: url ? postgres(url) : memory() }, (self) => {
+    // The run stays open until its key has left the depot.
+    const work = () => (self.node.startsWith('depot@') ? new Promise<void>(() => {}) : undefined);
+    const clean = self.task('clean', ({ step }) => step('clean', work));
+    return { where: () => self.node, clean: () => void clean.start() };
+  });
 
 if (import.meta.main) {
   const [, , name, port, peer, url] = process.argv;

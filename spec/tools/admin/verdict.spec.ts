@@ -249,6 +249,32 @@ it('the moves name the lost node, and stay when their target is drained', async 
   ]);
 });
 
+it('a move from a lost node counts each key with stored work once', async () => {
+  const Room = entity('room', { state: {} }, (self) => {
+    const clean = self.task('clean', ({ step }) => step('clean', () => new Promise(() => {})));
+    return { where: () => self.node, clean: () => void clean.start() };
+  });
+  const { cluster, kill } = await shop({ entities: [Room], storage: jsonStorage() }, [A, B]);
+  await cluster.advance(20_000);
+  const room = (key: string) => cluster.node(A).client(Room(key));
+  const lost = [];
+  for (let index = 0; index < 20; index += 1)
+    if ((await cluster.run(room(`r${index}`).where())) === B) lost.push(`r${index}`);
+  const [idle, ...busy] = lost;
+  for (const key of busy) await cluster.run(room(key).clean());
+  kill(B);
+  await cluster.advance(30_000);
+  await cluster.run(room(idle!).clean());
+  await cluster.advance(3 * MINUTE);
+  const move = cluster
+    .node(A)
+    .inspect()
+    .entities.moves.find(({ lostNode }) => lostNode === B)!;
+  expect(busy.length).toBeGreaterThan(3);
+  expect(move.runningKeys).toBe(busy.length);
+  expect(busy).toEqual(expect.arrayContaining([...move.someKeys]));
+});
+
 describe('the verdict on work that waits', () => {
   const Quota = limiter('quota', { concurrency: 1 });
   let finish = (): void => {};

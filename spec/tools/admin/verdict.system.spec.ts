@@ -13,6 +13,7 @@ import { Program } from '../../support/program.ts';
 import { roomsIn } from './verdict-node.ts';
 
 const [SHOP, DEPOT, OFFICE] = ['shop@127.0.0.1', 'depot@127.0.0.1', 'office@127.0.0.1'];
+const LATER = 'start at their next call';
 
 describe('the verdict of the dashboard', needs('Chromium'), () => {
   let browser: Browser;
@@ -79,6 +80,12 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
       await expect.poll(() => shards() >= 341 && shards() <= 342).toBe(true);
       const { page, errors } = await openPage(browser, nodes, shop.adminUrl!);
       await page.getByText('All 3 nodes answer').waitFor();
+      const whereIs = (key: string) => shop.call(Room(key), 'where');
+      const keys = Array.from({ length: 20 }, (_, index) => `r${index}`);
+      const before = await Promise.all(keys.map(whereIs));
+      const busy = keys.filter((_, index) => before[index] === DEPOT).slice(0, 3);
+      expect(busy).not.toEqual([]);
+      for (const key of busy) await shop.call(Room(key), 'clean');
       await depot.end('SIGKILL');
       await problemsOf(page).getByText(`${DEPOT} is lost`).waitFor();
       await page.getByText('of 3', { exact: true }).waitFor();
@@ -86,10 +93,14 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
       await page.getByRole('link', { name: 'Entities' }).click();
       const moves = page.getByRole('region', { name: 'Moves' });
       const row = (name: string) => moves.getByRole('row', { name }).first();
-      for (const to of [SHOP, OFFICE]) await row(`${DEPOT} → ${to}`).getByText('not handed over').waitFor();
+      for (const to of [SHOP, OFFICE]) await row(`${DEPOT} → ${to}`).getByText(LATER).waitFor();
+      const targets = await Promise.all(busy.map(whereIs));
+      for (const [index, key] of busy.entries())
+        await row(`${DEPOT} → ${targets[index]}`)
+          .getByText(new RegExp(`Restarted.* ${key}\\b`))
+          .waitFor();
       await row(`${DEPOT}: lost`).waitFor();
-      const keys = Array.from({ length: 20 }, (_, index) => `r${index}`);
-      const places = await Promise.all(keys.map((key) => shop.call(Room(key), 'where')));
+      const places = await Promise.all(keys.map(whereIs));
 
       await page.getByRole('link', { name: 'Overview' }).click();
       await page.getByRole('button', { name: OFFICE }).click();
@@ -105,9 +116,9 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
       await row(`${OFFICE} → ${SHOP}`)
         .getByText(`and ${length - 3} more`)
         .waitFor();
-      await row(`${DEPOT} → ${OFFICE}`).getByText('not handed over').waitFor();
+      await row(`${DEPOT} → ${OFFICE}`).getByText(LATER).waitFor();
       // The first host has taken its shards from nobody.
-      expect(await moves.getByText('not handed over').count()).toBe(2);
+      expect(await moves.getByText(LATER).count()).toBe(2);
 
       await host('depot-2@127.0.0.1', server.url);
       await host('office-2@127.0.0.1', server.url);

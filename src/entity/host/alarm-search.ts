@@ -20,6 +20,8 @@ const KEYS_PER_TURN = 4_096;
 export interface Searcher {
   readonly storage: Storage;
   readonly owned: ReadonlySet<number>;
+  /** Called before each search. */
+  begins?(shards: ReadonlySet<number>): void;
   /** `key` is empty for a singleton. It may belong to a shard of another host. */
   found(key: string): void;
   /** Resolves when the keys that were found have started. */
@@ -86,6 +88,7 @@ export class AlarmSearch {
 
   async #searchIn(shards: ReadonlySet<number>): Promise<void> {
     const { clock } = this.#system;
+    for (const searcher of this.#entities.values()) searcher.begins?.(shards);
     await this.#someDue(
       shards,
       () => clock.wallMs() + ASK_MS,

@@ -10,7 +10,7 @@ const NAMED_KEYS = 10;
 const PAUSE_MS = 2_000;
 
 interface Current {
-  readonly move: Omit<EntityMove, 'tookMs'>;
+  move: Omit<EntityMove, 'tookMs'>;
   readonly startMs: number;
   endMs: number;
 }
@@ -18,8 +18,10 @@ interface Current {
 /** Remembers the latest moves of shards to this node, and writes them to the log. */
 export class Moves {
   readonly #system: ProcessSystem;
-  #ended: readonly EntityMove[] = [];
+  #ended: readonly Current[] = [];
   readonly #current = new Map<string, Current>();
+  /** By entity: the shards from lost nodes that no search for alarms has looked at yet. */
+  readonly #unsearched = new Map<string, Map<number, Current>>();
 
   constructor(system: ProcessSystem) {
     this.#system = system;
@@ -27,21 +29,21 @@ export class Moves {
 
   /**
    * Called when this node has taken over shards.
-   * @param keys - the keys of these shards that had a running process on the previous node
+   * @param keys - the keys of these shards that are known to have had a process on the previous node
    * @param conflicts - how many of these keys also have a process on this node
    */
   took(
     entity: string,
     source: Pick<EntityMove, 'from' | 'lostNode'>,
-    shards: number,
+    shards: readonly number[],
     keys: readonly string[] = [],
     conflicts = 0,
   ): void {
-    if (shards === 0) return;
+    if (shards.length === 0) return;
     const { clock, node } = this.#system;
     const nowMs = clock.nowMs();
     const id = `${entity} ${source.from ?? `lost ${source.lostNode}`}`;
-    const { move, startMs } = this.#current.get(id) ?? {
+    const current = this.#current.get(id) ?? {
       move: {
         entity,
         ...source,
@@ -53,18 +55,34 @@ export class Moves {
         conflicts: 0,
       },
       startMs: nowMs,
-    };
-    this.#current.set(id, {
-      move: {
-        ...move,
-        shards: move.shards + shards,
-        runningKeys: move.runningKeys + keys.length,
-        someKeys: [...move.someKeys, ...keys].slice(0, NAMED_KEYS),
-        conflicts: move.conflicts + conflicts,
-      },
-      startMs,
       endMs: nowMs,
-    });
+    };
+    const { move } = current;
+    current.move = { ...move, shards: move.shards + shards.length, conflicts: move.conflicts + conflicts };
+    current.endMs = nowMs;
+    addKeys(current, keys);
+    this.#current.set(id, current);
+    const unsearched = this.#unsearched.getOrInsertComputed(entity, () => new Map());
+    for (const shard of shards)
+      if (source.from === undefined) unsearched.set(shard, current);
+      else unsearched.delete(shard);
+  }
+
+  /**
+   * Called when a search for alarms begins. Returns the function that counts the keys that it finds. Only a
+   * shard's first search after a loss counts. It waits for the lease, so the move may have ended by then.
+   */
+  counter(entity: string, shards: Iterable<number>): (shard: number, key: string) => void {
+    const unsearched = this.#unsearched.get(entity);
+    const counted = new Map<number, Current>();
+    for (const shard of shards) {
+      const current = unsearched?.get(shard);
+      if (current !== undefined) counted.set(shard, current);
+      unsearched?.delete(shard);
+    }
+    return (shard, key) => {
+      if (counted.has(shard)) addKeys(counted.get(shard)!, [key]);
+    };
   }
 
   /** Called when the state of a key has arrived from its previous node. */
@@ -79,9 +97,9 @@ export class Moves {
       const current = [...this.#current].filter(([, { move }]) => move.entity === entity);
       if (current.some(([, { endMs }]) => nowMs - endMs < PAUSE_MS)) continue;
       for (const [id] of current) this.#current.delete(id);
-      const moves = current.map(([, one]) => finished(one));
+      const moves = current.map(([, one]) => one);
       this.#ended = [...this.#ended, ...moves].slice(-KEPT_MOVES);
-      this.#system.logger.info('process', describe(moves));
+      this.#system.logger.info('process', describe(moves.map(finished)));
     }
   }
 
@@ -91,10 +109,14 @@ export class Moves {
 
   /** The latest moves, the oldest first. */
   recent(): readonly EntityMove[] {
-    return this.#current.size === 0
-      ? this.#ended
-      : [...this.#ended, ...Array.from(this.#current.values(), finished)].slice(-KEPT_MOVES);
+    return [...this.#ended, ...this.#current.values()].slice(-KEPT_MOVES).map(finished);
   }
+}
+
+function addKeys(current: Current, keys: readonly string[]): void {
+  const { move } = current;
+  const someKeys = [...move.someKeys, ...keys].slice(0, NAMED_KEYS);
+  current.move = { ...move, runningKeys: move.runningKeys + keys.length, someKeys };
 }
 
 const finished = ({ move, startMs, endMs }: Current): EntityMove => ({

@@ -109,7 +109,7 @@ export class Transfers {
     if (storageCheck.doubts(from)) return NOT_TAKEN;
     const { taken, arriving, actions } = this.#core.decide((driver, around) => driver.take(transfer, around));
     if (taken.shards.length === 0) return taken;
-    moves.took(entity, { from }, taken.shards.length, arriving, taken.running.length);
+    moves.took(entity, { from }, taken.shards, arriving, taken.running.length);
     this.#reportConflicts(transfer, taken);
     this.#core.perform(actions);
     hosted.get(entity)!.took(taken.shards);

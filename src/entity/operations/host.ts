@@ -83,7 +83,10 @@ export interface EntityMove {
   readonly tookMs: number;
   /** How many shards moved. */
   readonly shards: number;
-  /** How many keys of these shards had a running process on `from`. Only a lost node knew its own. */
+  /**
+   * How many keys of these shards had a running process on `from`. After a loss: how many restart without a
+   * call, as a singleton or for stored work, such as an open run, a waiting send or an alarm within a minute.
+   */
   readonly runningKeys: number;
   /** The first ten of these keys. */
   readonly someKeys: readonly string[];

@@ -39,7 +39,7 @@ export function Moves({ moves, left }: Props) {
                 <th>Entity</th>
                 <th>Nodes</th>
                 <th class="number">Shards</th>
-                <th class="wider">Running keys</th>
+                <th class="wider">Keys</th>
                 <th class="number wide">Took</th>
                 <th class="number wide">Conflicts</th>
               </tr>
@@ -81,7 +81,7 @@ function Move({ move }: { readonly move: EntityMove }) {
         {source === undefined ? 'unknown' : <NodeName name={source} />} → <NodeName name={to} />
       </td>
       <td class="number">{countText(shards)}</td>
-      <td class="wider">{keysText(move)}</td>
+      <td class="wider wrap">{keysText(move)}</td>
       <td class="number wide">{timeText(from === undefined ? undefined : tookMs)}</td>
       <td
         class={`number wide ${conflicts > 0 ? 'warn' : ''}`}
@@ -93,9 +93,15 @@ function Move({ move }: { readonly move: EntityMove }) {
   );
 }
 
-function keysText({ from, runningKeys, someKeys }: EntityMove): string {
-  if (from === undefined) return 'not handed over: they restart with what is stored';
-  if (runningKeys === 0) return 'none was running';
+function keysText(move: EntityMove): string {
+  const hasKeys = move.runningKeys > 0;
+  if (move.from !== undefined) return hasKeys ? namesText(move) : 'none was running';
+  if (move.someKeys[0] === '') return 'The singleton restarts.';
+  const first = hasKeys ? `Restarted for stored work: ${namesText(move)}. Other keys` : 'Keys';
+  return `${first} start at their next call or alarm.`;
+}
+
+function namesText({ runningKeys, someKeys }: EntityMove): string {
   const named = someKeys.filter((key) => key !== '').slice(0, NAMED_KEYS);
   if (named.length === 0) return plural(runningKeys, 'key');
   const more = runningKeys - named.length;
