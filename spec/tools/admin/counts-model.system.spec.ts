@@ -1,19 +1,64 @@
-/** The counts that the page gets equal those of a model, under random jobs, pauses and crashes. */
+/** The counts that the page shows equal those of a model, under random jobs, pauses and crashes. */
 import { expect, it } from 'vitest';
 import { entity, hosts, limiter, memory, ReplyError } from '../../../src/index.ts';
-import { sumTasks } from '../../../src/tools/admin/dashboard/tasks.ts';
+import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
+import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-questions.ts';
+import type { Snapshot, TaskCounts } from '../../../src/tools/admin/dashboard/messages.ts';
+import { limiterFacts, otherWorkText, taskFacts } from '../../../src/tools/admin/page/task-numbers.ts';
+import { Inspector } from '../../../src/tools/inspect/index.ts';
 import { randomOf, simulate } from '../../properties/common.ts';
+import { jsonStorage } from '../../storage/storage-backends.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';
 import { storeOf } from '../recovery-cases.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
+const TOOL = 'tool@t.sim';
 const TENANTS = ['acme', 'zeta'];
 const KINDS = [...TENANTS, ...TENANTS, 'slot', 'retry', 'sleep', 'child', 'stuck', 'refused send'];
 const CONCURRENCY = 2;
 const DAY = 86_400_000;
-/** After a crash, keys move and permits expire within this time. */
-const RECOVERY_MS = 100_000;
+/** After a node has come or gone, keys move and permits expire within this time. */
+const RECOVERY_MS = 40_000;
+/** The other nodes need this much longer to notice a crash that closes no connection. */
+const SILENCE_MS = 60_000;
+/** A node keeps a count that was this slow for longer than any recovery takes. */
+const SLOW_COUNT_MS = 2_000;
+/** A change takes effect, the server asks for counts every 3 s, and it sends a snapshot every second. */
+const SHOWN_MS = 6_000;
 const SEEDS = seedsFor(40);
+
+/** Opens the Tasks view of the dashboard that `node` serves. One watch lives as long as the view. */
+function openTasks(cluster, node) {
+  const inspector = new Inspector(node, 5_000);
+  const failures: string[] = [];
+  const watch = new ClusterWatch({
+    inspector,
+    clock: cluster.clock,
+    peer: NAMES[0]!,
+    isAlwaysOn: false,
+    failed: (message) => failures.push(message),
+    findAbsent: async () => [],
+  });
+  const questions = new EntityQuestions(inspector, () => watch.members());
+  let snapshot: Snapshot;
+  const close = watch.listen((text) => (snapshot = JSON.parse(text)));
+  const read = async () => {
+    const { limiters, idle, failed } = await cluster.run(questions.limiters());
+    return {
+      failures: [...failures, ...failed],
+      tasks: snapshot.tasks.map((one) => ({
+        Entity: one.entity,
+        ...Object.fromEntries(taskFacts(one)),
+        other: otherWorkText(one),
+      })),
+      limiters: [...limiters, ...idle]
+        .map((load) => ({ Key: load.key, ...Object.fromEntries(limiterFacts(load)) }))
+        .filter(({ Status }) => Status !== 'idle')
+        .sort((one, other) => one.Key.localeCompare(other.Key)),
+    };
+  };
+  return { read, [Symbol.dispose]: close };
+}
 
 async function countsEqualModel(seed: number): Promise<void> {
   using cluster = simulate(seed, { latencyMs: 1, record: false });
@@ -53,7 +98,15 @@ async function countsEqualModel(seed: number): Promise<void> {
       };
     });
   const Job = jobOn('');
-  const storage = memory();
+  const inner = jsonStorage();
+  let isSlow = false;
+  const storage: typeof inner = {
+    ...inner,
+    async keys(...args) {
+      if (isSlow) await new Promise((resolve) => setTimeout(resolve, SLOW_COUNT_MS));
+      return await inner.keys(...args);
+    },
+  };
   const start = (name: string) =>
     cluster.start(name, {
       entities: [Quota, Peer, jobOn(name)],
@@ -63,22 +116,36 @@ async function countsEqualModel(seed: number): Promise<void> {
     });
   for (const name of NAMES) await start(name);
   await cluster.advance(20_000);
+  // `beamish dashboard` outlives the crash of any node. A node that serves the page itself must not crash.
+  const server =
+    seed % 2 === 1 ? await cluster.start(TOOL, { hidden: true, discovery: {} }) : cluster.node(NAMES[0]!);
+  using page = openTasks(cluster, server);
+  await cluster.advance(SHOWN_MS);
+  const members = () => cluster.nodes().filter(({ name }) => name !== TOOL);
 
   const keysOf = (...kinds: string[]) => [...jobs.keys()].filter((key) => kinds.includes(jobs.get(key)!));
-  /** Asks and adds up as the server of the dashboard does. */
-  const shown = async () => {
-    const asker = pick(cluster.nodes());
-    const ask = ({ name }) => asker.rpc<Parameters<typeof sumTasks>[0]>(name, 'beamish', 'taskCounts', []);
-    return sumTasks((await cluster.run(Promise.all(cluster.nodes().map(ask)))).flat());
-  };
   const expected = () => {
     const stuck = keysOf('stuck', 'refused send').length;
-    return [
-      { entity: 'job', running: steps.size, waiting: jobs.size - steps.size - stuck, stuck },
-      { entity: 'peer', running: 0, waiting: keysOf('child').length, stuck: 0 },
-    ].filter(({ running, waiting, stuck }) => running + waiting + stuck > 0);
+    const row = (Entity: string, running: number, waiting: number, stuck: number) =>
+      running + waiting + stuck === 0
+        ? []
+        : [{ Entity, Running: `${running}`, Waiting: `${waiting}`, Stuck: `${stuck}`, other: '' }];
+    return {
+      failures: [],
+      tasks: [
+        ...row('job', steps.size, jobs.size - steps.size - stuck, stuck),
+        ...row('peer', 0, keysOf('child').length, 0),
+      ],
+      limiters: TENANTS.filter((tenant) => paused.has(tenant) || keysOf(tenant).length > 0).map((tenant) => ({
+        Key: tenant,
+        Running: `${keysOf(tenant).filter((key) => steps.has(key)).length}`,
+        'Waiting steps': `${keysOf(tenant).filter((key) => !steps.has(key)).length}`,
+        'Oldest wait': expect.any(String),
+        Status: paused.has(tenant) ? 'paused' : 'active',
+      })),
+    };
   };
-  const client = (address) => pick(cluster.nodes()).client<Record<string, (kind?) => unknown>>(address);
+  const client = (address) => pick(members()).client<Record<string, (kind?) => unknown>>(address);
   let made = 0;
   const actions = {
     async add() {
@@ -87,9 +154,13 @@ async function countsEqualModel(seed: number): Promise<void> {
         jobs.set(`${++made}`, kind);
         await cluster.run(client(Job(`${made}`)).add!(kind));
       }
-      // The requests of the new runs are still in their outboxes.
-      const { running = 0, waiting = 0 } = (await shown()).find(({ entity }) => entity === 'job') ?? {};
-      expect(running + waiting).toBeLessThanOrEqual(jobs.size - keysOf('refused send').length);
+      // The requests of the new runs are still in their outboxes. The watch rarely asks in this moment.
+      const ask = (node) => node.rpc(node.name, 'beamish', 'taskCounts', []);
+      const counts: TaskCounts[] = (await cluster.run(Promise.all(members().map(ask)))).flat();
+      const active = counts
+        .filter(({ entity }) => entity === 'job')
+        .reduce((sum, { running, waiting }) => sum + running + waiting, 0);
+      expect(active).toBeLessThanOrEqual(jobs.size - keysOf('refused send').length);
     },
     async pauseOrResume() {
       const tenant = pick(TENANTS);
@@ -108,19 +179,24 @@ async function countsEqualModel(seed: number): Promise<void> {
     },
     async crashOrRestart() {
       const down = NAMES.find((name) => !cluster.isRunning(name));
-      const name = down ?? pick(NAMES);
-      if (down) await start(name);
-      else cluster.crash(name);
-      for (const [key, { node }] of steps) if (!down && node === name) steps.delete(key);
-      await cluster.advance(RECOVERY_MS);
+      if (down) return await start(down).then(() => cluster.advance(RECOVERY_MS));
+      // The survivors keep their slow counts, which lack the keys that they take over.
+      isSlow = true;
+      await cluster.advance(SHOWN_MS);
+      isSlow = false;
+      const name = pick(NAMES.filter((one) => one !== server.name));
+      const silently = pick([true, false, false]);
+      cluster.crash(name, { silently });
+      for (const [key, { node }] of steps) if (node === name) steps.delete(key);
+      await cluster.advance(RECOVERY_MS + (silently ? SILENCE_MS : 0));
     },
   };
   const story: string[] = [];
   for (let turn = 0; turn < 16; turn += 1) {
     story.push(pick(['add', 'add', ...Object.keys(actions)]));
     await actions[story.at(-1)!]();
-    await cluster.advance(2_000);
-    expect(await shown(), story.join(', ')).toEqual(expected());
+    await cluster.advance(SHOWN_MS);
+    expect(await page.read(), story.join(', ')).toEqual(expected());
     for (const tenant of TENANTS.filter((one) => !paused.has(one))) {
       const keys = keysOf(tenant);
       const running = keys.filter((key) => steps.has(key));

@@ -1,21 +1,13 @@
 /** The table of limiters, and the button that pauses or resumes one key. */
 import { useState } from 'preact/hooks';
-import { durationText } from '../../../entity/operations/task-text.ts';
 import type { LimiterList, LimiterLoad } from '../dashboard/messages.ts';
 import { Changes } from './changes.tsx';
 import { change, usePolled } from './data.ts';
 import { KeyLink } from './key-link.tsx';
+import { limiterFacts } from './task-numbers.ts';
 import { clipped, countText } from './text.ts';
 
 const addressOf = ({ name, key }: LimiterLoad): string => `${name}/${key}`;
-
-export const limiterFacts = ({ waiters, permits, longestWaitMs, isPaused }: LimiterLoad) =>
-  [
-    ['Waiting steps', countText(waiters)],
-    ['Running', countText(permits)],
-    ['Oldest wait', waiters > 0 ? durationText(longestWaitMs) : '–'],
-    ['Status', isPaused ? 'paused' : waiters + permits > 0 ? 'active' : 'idle'],
-  ] as const;
 
 export function Pause({ load }: { readonly load: LimiterLoad }) {
   const { isPaused } = load;

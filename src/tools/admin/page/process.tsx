@@ -7,12 +7,13 @@ import { Call, type Change, Changes } from './changes.tsx';
 import { change, isRecorded, usePolled } from './data.ts';
 import { Followed } from './followed.tsx';
 import { type ProcessId, ProcessLink, panelFields } from './key-link.tsx';
-import { limiterFacts, Pause } from './limiters.tsx';
+import { Pause } from './limiters.tsx';
 import { Panel } from './panel.tsx';
 import { ReadOnly } from './read-only.tsx';
 import { States } from './states.tsx';
 import { StoredKey } from './stored-key.tsx';
 import { TasksOfKey } from './task.tsx';
+import { limiterFacts } from './task-numbers.ts';
 import { countText, LONG_MAILBOX, plural, sizeText } from './text.ts';
 import { Value } from './value.tsx';
 

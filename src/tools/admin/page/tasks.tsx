@@ -16,7 +16,8 @@ import { KeyLink } from './key-link.tsx';
 import { Limiters } from './limiters.tsx';
 import { Pager, usePages } from './pager.tsx';
 import { changeSelected, type Selection, useSelection } from './selection.tsx';
-import { clipped, countText, dateText, plural } from './text.ts';
+import { otherWorkText, taskFacts } from './task-numbers.ts';
+import { clipped, countText, dateText } from './text.ts';
 
 const STATUSES = {
   '': 'Not ended',
@@ -25,7 +26,6 @@ const STATUSES = {
   waiting: 'Waiting',
   failed: 'Last run failed',
 } as const;
-const COUNTED = ['stuck', 'running', 'waiting'] as const;
 
 interface Props {
   /** Whether a node was lost lately. */
@@ -146,15 +146,6 @@ function changesOf(entity: string, listed: readonly Work[], selected: readonly W
   return [{ label: 'Retry all stuck', warning, subject: entity, action: 'retry-tasks', wish: { entity } }];
 }
 
-const otherWorkText = ({ failingSends, heldBack, receipts }: TaskCounts): string =>
-  [
-    failingSends && plural(failingSends, 'failing send'),
-    heldBack && `${plural(heldBack, 'send')} from SQL held back`,
-    receipts && `receipts held for ${plural(receipts, 'sender')}`,
-  ]
-    .filter(Boolean)
-    .join(', ');
-
 function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
   return (
     <section class="card scroll">
@@ -162,9 +153,9 @@ function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
         <thead>
           <tr>
             <th>Entity</th>
-            {COUNTED.map((status) => (
-              <th key={status} class="number">
-                {STATUSES[status]}
+            {taskFacts(counts[0]!).map(([title]) => (
+              <th key={title} class="number">
+                {title}
               </th>
             ))}
           </tr>
@@ -178,9 +169,9 @@ function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
                 </a>
                 <p class="other-work soft">{otherWorkText(one)}</p>
               </td>
-              {COUNTED.map((status) => (
-                <td key={status} class={`number ${status === 'stuck' && one.stuck > 0 ? 'bad' : ''}`}>
-                  {countText(one[status])}
+              {taskFacts(one).map(([title, text]) => (
+                <td key={title} class={`number ${title === 'Stuck' && one.stuck > 0 ? 'bad' : ''}`}>
+                  {text}
                 </td>
               ))}
             </tr>
