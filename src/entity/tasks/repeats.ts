@@ -35,7 +35,9 @@ function isDoubtful(step: StepRecord): boolean {
   if (step.kind !== 'step' || step.unstored !== undefined) return false;
   const { end, failures } = step;
   if (end === undefined) return mayBeInterrupted(step) || failures !== undefined;
-  return end.outcome === 'error' ? Boolean(failures || end.wasInterrupted) : isUnknown(end.outcome);
+  if (end.outcome !== 'error') return isUnknown(end.outcome);
+  // After a crash loop, `failures` can be 0, although the function has run.
+  return failures !== undefined || end.wasInterrupted === true;
 }
 
 function hasActed(step: StepRecord): boolean {
