@@ -71,8 +71,9 @@ describe('the step machine', () => {
     expect(() => after(begin('call'), CALL, { ...CALL, to: 'bank/2' })).toThrow('keeps its receiver');
   });
 
-  it('a step has surely not run before its first permit, but may have run before its second', () => {
-    const waiting = after(begin('step'), REQUEST);
+  it('a step that asks for a permit may have run, unless it was postponed and has had no attempt', () => {
+    expect(mayBeInterrupted(after(begin('step'), REQUEST))).toBe(true);
+    const waiting = after(begin('step'), { type: 'postpone', nowMs: 2 }, REQUEST);
     expect(mayBeInterrupted(waiting)).toBe(false);
     const repeated = after(waiting, { type: 'leave queue' }, { type: 'attempt' }, REQUEST);
     expect(repeated.permits).toBe(2);

@@ -440,6 +440,40 @@ describe('a step whose outcome is unknown', () => {
     expect([await w.rerun(true), w.charges()]).toEqual([true, [3, 2]]);
   });
 
+  it('needs force if the service has refused the retry of a step that was stuck in a crash loop', async () => {
+    let answer: () => unknown = hang;
+    await using w = await shop(({ charge }: Any) => charge(() => answer()));
+    await w.start('1');
+    for (let crashes = 0; crashes < 20 && (await w.list())[0]!.status !== 'stuck'; crashes += 1) {
+      w.cluster.crash(HOST);
+      await w.cluster.restart(HOST);
+      await w.cluster.advance(30 * SECOND);
+    }
+    const [stuck] = await w.list({ status: 'stuck' });
+    answer = declineCard;
+    await w.run(stuck!.retry());
+    expect(await w.rerun()).toEqual(['charge']);
+  });
+
+  it('needs force if a deploy has given the interrupted step a limiter before its refusal', async () => {
+    let answer: () => unknown = hang;
+    let options = {};
+    await using w = await shop(({ step }: Any) => step('charge', () => answer(), options));
+    await w.start('1');
+    w.cluster.crash(HOST);
+    answer = declineCard;
+    options = { limiter: Bank('1') };
+    await w.cluster.restart(HOST);
+    await w.cluster.advance(60 * SECOND);
+    expect(await w.rerun()).toEqual(['charge']);
+  });
+
+  it('needs no force if the service has refused the first attempt of a step with a limiter', async () => {
+    await using w = await shop(({ step }: Any) => step('charge', declineCard, { limiter: Bank('1') }));
+    await w.start('1');
+    expect(await w.rerun()).toBe(true);
+  });
+
   it('needs no force if the crash came before the refused step began', async () => {
     const answers = [declineCard, () => 1];
     await using w = await shop(async ({ charge, sleep }: Any) => {

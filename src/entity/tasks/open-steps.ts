@@ -206,6 +206,8 @@ export class OpenSteps {
     if (!staysQueued && this.attempts.held.holds(step)) return;
     // A deploy may have removed the limiter of a queued step. `admit` then takes the step out of the queue.
     const usesLimiter = limiter !== undefined || isQueued;
+    // A new step must not look interrupted in the queue. An older one may have run before it had a limiter.
+    if (usesLimiter) this.attempts.held.postponeIfNew(step);
     const mayBegin = !usesLimiter || this.attempts.usePermits().admit(step, limiter);
     // `admit` may have replaced the step's record, so `step` is out of date from here on.
     if (mayBegin) this.attempts.prepareOrQueue(step.index, plan);
