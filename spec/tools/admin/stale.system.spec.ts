@@ -2,6 +2,7 @@
 import type { Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { entity, memory, type Node, states } from '../../../src/index.ts';
+import { OWN_ERROR } from '../../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { needs } from '../../support/needs.ts';
 import { SOON, shopOf } from '../task-cases.ts';
@@ -32,7 +33,9 @@ describe('the page', needs('Chromium'), () => {
   ])('says when the view %s no longer gets answers', { tags: 'slow' }, async (view, path, text) => {
     const page = await open(await nodes.start({ admin: {}, entities: [Room], storage: memory() }), view);
     await textOf(page).toContain(text);
-    await page.route(`**/api/${path}?*`, (route) => route.fulfill({ status: 502, body: 'too late' }));
+    await page.route(`**/api/${path}?*`, (route) =>
+      route.fulfill({ status: 502, headers: { [OWN_ERROR]: 'true' }, body: 'too late' }),
+    );
     await textOf(page).toContain('too late');
   });
 

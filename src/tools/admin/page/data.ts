@@ -18,7 +18,8 @@ import { takeToken } from './token.ts';
 
 export type { Query };
 
-const TOKEN = takeToken();
+/** The token is never part of an address, because proxies write addresses to their logs. */
+const HEADERS = { 'x-beamish-token': takeToken() };
 
 let source: Source | undefined;
 
@@ -33,8 +34,59 @@ export function answerFrom(recording: Source): void {
 export const isRecorded = (): boolean => source !== undefined;
 
 /** The address is relative, so that the page also works below a path of a proxy. */
-const addressOf = (path: string, query: Query = {}): string =>
-  `api/${path}?${new URLSearchParams({ ...query, token: TOKEN })}`;
+const addressOf = (path: string, query: Query = {}): string => `api/${path}?${new URLSearchParams(query)}`;
+
+const NO_ANSWER = 'The server of this page does not answer.';
+
+/** An answer with the status of an error. Its `cause` is the status, if the server itself has answered. */
+class ErrorAnswer extends Error {}
+
+/** Other errors come from `fetch`, or from a body that is not the server's, such as a login page. */
+const errorText = (error: unknown): string => (error instanceof ErrorAnswer ? error.message : NO_ANSWER);
+
+/** @throws ErrorAnswer with a sentence for the user, which is never the error page of a proxy */
+async function read(address: string, signal: AbortSignal): Promise<Response> {
+  const response = await fetch(address, { headers: HEADERS, signal });
+  const { ok, status, headers } = response;
+  if (ok) return response;
+  if (headers.has(OWN_ERROR)) throw new ErrorAnswer(await response.text(), { cause: status });
+  throw new ErrorAnswer(
+    `The server of this page ${status === 504 ? 'has not answered in time' : 'cannot be reached'} (status ${status}).`,
+  );
+}
+
+/**
+ * Reads a stream of the server's events, which an `EventSource` cannot do with a header.
+ * @param onEvent - gets no name for an ordinary event. The event `end` is the last one
+ * @param onLost - is called if the stream breaks before that event
+ * @returns a function that ends the stream
+ */
+function listen(
+  address: string,
+  onEvent: (data: unknown, name: string | undefined) => void,
+  onLost: (error?: unknown) => void,
+): () => void {
+  const stop = new AbortController();
+  const readEvents = async (): Promise<void> => {
+    const reader = (await read(address, stop.signal)).body!.pipeThrough(new TextDecoderStream()).getReader();
+    let rest = '';
+    for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
+      const events = (rest + chunk.value).split('\n\n');
+      rest = events.pop()!;
+      for (const event of events) {
+        const [, name, data] = /^(?:event: (\w+)\n)?data: (.*)/s.exec(event)!;
+        onEvent(JSON.parse(data!), name);
+        if (name === 'end') return stop.abort();
+      }
+    }
+  };
+  const ended = (error?: unknown): void => {
+    if (!stop.signal.aborted) onLost(error);
+    stop.abort();
+  };
+  readEvents().then(ended, ended);
+  return () => stop.abort();
+}
 
 export interface Live {
   readonly snapshot: Snapshot | undefined;
@@ -62,54 +114,39 @@ export function useLive(): Live {
     canWrite: false,
   });
   useEffect(() => {
-    let source: EventSource | undefined;
+    let close: (() => void) | undefined;
     let timer: ReturnType<typeof setTimeout> | undefined;
     const follow = (): void => {
-      source?.close();
+      close?.();
       clearTimeout(timer);
       if (document.hidden) return;
-      const current = new EventSource(addressOf('live'));
-      source = current;
-      source.addEventListener('history', ({ data }) => {
-        const { canWrite, server, ...history } = JSON.parse(data as string) as Opening;
-        setLive((old) => ({ ...old, history, canWrite, server, isConnected: true }));
-      });
-      source.addEventListener('message', ({ data }) => {
-        const snapshot = JSON.parse(data as string) as Snapshot;
-        setLive((old) => ({ ...old, snapshot, history: longer(old.history, snapshot), isConnected: true }));
-      });
-      source.addEventListener('error', async () => {
-        setLive((old) => ({ ...old, isConnected: false }));
-        // The browser connects again itself, except after an answer such as 403, or 502 from a proxy.
-        if (current.readyState !== EventSource.CLOSED) return;
-        const isRefused = (await statusOf('live')) === 403;
-        if (source !== current) return;
-        if (isRefused) setLive((old) => ({ ...old, isRefused }));
-        else timer = setTimeout(follow, RETRY_MS);
-      });
+      close = listen(
+        addressOf('live'),
+        (data, name) => {
+          if (name === 'history') {
+            const { canWrite, server, ...history } = data as Opening;
+            setLive((old) => ({ ...old, history, canWrite, server, isConnected: true }));
+          } else {
+            const snapshot = data as Snapshot;
+            setLive((old) => ({ ...old, snapshot, history: longer(old.history, snapshot) }));
+          }
+        },
+        (error) => {
+          const isRefused = error instanceof ErrorAnswer && error.cause === 403;
+          setLive((old) => ({ ...old, isConnected: false, isRefused }));
+          if (!isRefused) timer = setTimeout(follow, RETRY_MS);
+        },
+      );
     };
     follow();
     document.addEventListener('visibilitychange', follow);
     return () => {
-      source?.close();
-      source = undefined;
+      close?.();
       clearTimeout(timer);
       document.removeEventListener('visibilitychange', follow);
     };
   }, []);
   return live;
-}
-
-/** Returns undefined if there is no answer. */
-async function statusOf(path: string): Promise<number | undefined> {
-  const stop = new AbortController();
-  try {
-    return (await fetch(addressOf(path), { signal: stop.signal })).status;
-  } catch {
-    return undefined;
-  } finally {
-    stop.abort();
-  }
 }
 
 export interface Polled<T> {
@@ -152,8 +189,7 @@ export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
       let factor = PAUSE_FACTOR;
       if (!document.hidden) {
         try {
-          const response = await fetch(address, { signal: stop.signal });
-          if (!response.ok) throw new Error(await response.text());
+          const response = await read(address, stop.signal);
           setAnswer({ data: (await response.json()) as T, from: address });
         } catch (error) {
           if (stop.signal.aborted) return;
@@ -177,10 +213,6 @@ export function usePolled<T>(path: string, query: Query = {}): Polled<T> {
   };
 }
 
-/** `fetch` throws a `TypeError` if it gets no answer. */
-const errorText = (error: unknown): string =>
-  error instanceof TypeError ? 'The server of this page does not answer.' : (error as Error).message;
-
 /** A request for a change has ended without the server's answer. */
 export class LostAnswer extends Error {
   constructor(why: string) {
@@ -200,7 +232,7 @@ export async function change<T>(action: string, wish: object): Promise<T> {
   };
   const response = await fetch(`api/${action}`, {
     method: 'POST',
-    headers: { 'content-type': 'application/json', 'x-beamish-token': TOKEN },
+    headers: { 'content-type': 'application/json', ...HEADERS },
     body: JSON.stringify(wish),
   }).catch(lost);
   if (!response.ok && !response.headers.has(OWN_ERROR))
@@ -228,21 +260,33 @@ export function useMessages({ node, pid }: { readonly node: string; readonly pid
     end: undefined,
   });
   useEffect(() => {
-    const source = new EventSource(addressOf('messages', { node, pid }));
-    source.addEventListener('message', ({ data }) => {
-      const batch = JSON.parse(data as string) as MessageBatch;
-      setFollowed(({ messages, skipped }) => ({
-        messages: [...batch.messages.toReversed(), ...messages].slice(0, SHOWN_MESSAGES),
-        skipped: skipped + batch.skipped,
-        isReady: true,
-        end: undefined,
-      }));
-    });
-    source.addEventListener('end', ({ data }) => {
-      source.close();
-      setFollowed((old) => ({ ...old, end: JSON.parse(data as string) as string }));
-    });
-    return () => source.close();
+    let close: () => void;
+    let timer: ReturnType<typeof setTimeout> | undefined;
+    const end = (why: string): void => setFollowed((old) => ({ ...old, end: why }));
+    const follow = (): void => {
+      close = listen(
+        addressOf('messages', { node, pid }),
+        (data, name) => {
+          if (name === 'end') return end(data as string);
+          const batch = data as MessageBatch;
+          setFollowed(({ messages, skipped }) => ({
+            messages: [...batch.messages.toReversed(), ...messages].slice(0, SHOWN_MESSAGES),
+            skipped: skipped + batch.skipped,
+            isReady: true,
+            end: undefined,
+          }));
+        },
+        (error) => {
+          end(errorText(error));
+          timer = setTimeout(follow, RETRY_MS);
+        },
+      );
+    };
+    follow();
+    return () => {
+      close();
+      clearTimeout(timer);
+    };
   }, [node, pid]);
   return followed;
 }
@@ -265,19 +309,16 @@ export function useChecks(question: Question | undefined): Checked {
   useEffect(() => {
     if (question === undefined) return;
     setChecked({ findings: [], isRunning: true, error: '' });
-    const source = new EventSource(addressOf('check', { node: question.text }));
-    const end = (error: string): void => {
-      source.close();
+    const end = (error: string): void =>
       setChecked(({ findings }) => ({ findings, isRunning: false, error }));
-    };
-    source.addEventListener('message', ({ data }) => {
-      const finding = JSON.parse(data as string) as NodeFinding;
-      setChecked((old) => ({ ...old, findings: [...old.findings, finding] }));
-    });
-    source.addEventListener('end', ({ data }) => end(JSON.parse(data as string) as string));
-    // Without this, the browser would connect again and start all checks again.
-    source.addEventListener('error', () => end('The server of this page does not answer.'));
-    return () => source.close();
+    return listen(
+      addressOf('check', { node: question.text }),
+      (data, name) => {
+        if (name === 'end') end(data as string);
+        else setChecked((old) => ({ ...old, findings: [...old.findings, data as NodeFinding] }));
+      },
+      (error) => end(errorText(error)),
+    );
   }, [question]);
   return checked;
 }

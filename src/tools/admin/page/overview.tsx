@@ -44,7 +44,7 @@ export function Overview({ live }: { readonly live: Live }) {
   const over = (read: (sample: Sample) => number) => ({
     points: samples.map((sample) => ({ atMs: sample.atMs, value: read(sample) })),
     // While the numbers of a new node are missing, there is no sample.
-    now: snapshot.sample && read(snapshot.sample),
+    now: isConnected ? snapshot.sample && read(snapshot.sample) : null,
   });
   const missed = left.filter(({ isMissed }) => isMissed);
   const count = new Set([...nodes, ...absent, ...missed].map(({ name }) => name)).size;
@@ -78,7 +78,7 @@ export function Overview({ live }: { readonly live: Live }) {
         <Tile
           title="Nodes that answer"
           {...over(({ answering }) => answering)}
-          now={nodes.filter(({ error }) => error === undefined).length}
+          now={isConnected ? nodes.filter(({ error }) => error === undefined).length : null}
           scale={{ ...COUNTS, atLeast: Math.max(2, count) }}
           state={count > nodes.length || nodes.some(({ error }) => error) ? 'bad' : ''}
           note={(atMs) => (atMs === undefined ? `of ${countText(count)}` : undefined)}

@@ -5,8 +5,8 @@ interface Props {
   readonly title: string;
   readonly points: readonly Point[];
   readonly scale: Scale;
-  /** The current value. By default, that of the latest point. */
-  readonly now?: number | undefined;
+  /** The current value. By default, that of the latest point. `null` if it is unknown. */
+  readonly now?: number | null | undefined;
   /** The CSS class that colours the number and its chart: `warn`, `bad`, or empty. */
   readonly state?: string;
   /** What to say beside the number. @param atMs - undefined for the current value */
@@ -21,7 +21,7 @@ interface Props {
  */
 export function Tile({ title, points, scale, now, state = '', note, atMs }: Props) {
   const past = usePointed(points, atMs !== undefined);
-  const value = past?.value ?? now ?? points.at(-1)?.value;
+  const value = past?.value ?? (now === null ? undefined : (now ?? points.at(-1)?.value));
   const notes = [past && `at ${clockText(past.atMs)}`, note?.(past?.atMs)].filter(Boolean);
   return (
     <section class="tile">
