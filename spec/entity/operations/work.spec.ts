@@ -1,7 +1,7 @@
 /** The tools tell the kinds of work apart in the rows that hosts send. */
 import { expect, it } from 'vitest';
 import { outcomeText } from '../../../src/entity/operations/task-text.ts';
-import { commandedOf, workOf } from '../../../src/entity/operations/work.ts';
+import { commandedOf, sumCounts, workOf } from '../../../src/entity/operations/work.ts';
 
 const ROW = {
   ...{ entity: 'order', key: '1', status: 'stuck', isCancelled: false, startedAt: 0, stoppedAt: 0 },
@@ -20,4 +20,13 @@ it.each([
   const result = { isApplied: true, status: 'failed' } as const;
   expect(commandedOf(task, { ...result, ...marks })).toEqual({ ...result, kind: fields.kind });
   expect(outcomeText('cancel', commandedOf(task, result))).toBe('was cancelled. Its status is failed');
+});
+
+it('a sum of counts is as old as its oldest part', () => {
+  const parts = [{ ageMs: 9_000 }, { ageMs: 6_000 }, {}].map((age) => ({
+    entity: 'mail',
+    waiting: 1,
+    ...age,
+  }));
+  expect(sumCounts(parts)).toEqual([{ entity: 'mail', running: 0, waiting: 3, stuck: 0, ageMs: 9_000 }]);
 });

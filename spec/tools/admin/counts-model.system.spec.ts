@@ -21,7 +21,7 @@ const DAY = 86_400_000;
 const RECOVERY_MS = 40_000;
 /** The other nodes need this much longer to notice a crash that closes no connection. */
 const SILENCE_MS = 60_000;
-/** A node keeps a count that was this slow for longer than any recovery takes. */
+/** A node keeps a count that was this slow for 20 s. */
 const SLOW_COUNT_MS = 2_000;
 /** A change takes effect, the server asks for counts every 3 s, and it sends a snapshot every second. */
 const SHOWN_MS = 6_000;
@@ -245,4 +245,64 @@ it('a send counts as failing also while its retry is under way', async () => {
     { kind: 'other sends' },
     { task: 'outbox:peer/1', status: 'running', attempts: 1, error: expect.stringContaining('down') },
   ]);
+});
+
+/** Starts hosts of `mail` whose limiter is paused, and whose counts take `slow.ms` from then on. */
+async function slowCounts(cluster, names) {
+  const { Mail, Mails, entities } = storeOf();
+  const inner = jsonStorage();
+  const slow = { ms: 0, counts: 0 };
+  const storage: typeof inner = {
+    ...inner,
+    async keys(...args) {
+      if (slow.ms > 0 && String(args[0]).startsWith('mail') && !String(args[0]).startsWith('mails')) {
+        slow.counts += 1;
+        await new Promise((resolve) => setTimeout(resolve, slow.ms));
+      }
+      return await inner.keys(...args);
+    },
+  };
+  for (const name of names) await cluster.start(name, { entities, storage, discovery: hosts(names) });
+  await cluster.advance(20_000);
+  const node = cluster.node(names[0]);
+  await cluster.run(node.client(Mails('acme')).pause());
+  return {
+    slow,
+    async add(from, to) {
+      for (let key = from; key < to; key += 1) await cluster.run(node.client(Mail(`${key}`)).send('acme'));
+      await cluster.advance(100);
+    },
+    count: async () =>
+      (await cluster.run(node.rpc(node.name, 'beamish', 'taskCounts', []))).find(
+        ({ entity }) => entity === 'mail',
+      ),
+  };
+}
+
+it('a slow count is renewed within seconds, but not for each question', async () => {
+  using cluster = simulate(1);
+  const { slow, add, count } = await slowCounts(cluster, NAMES.slice(0, 1));
+  await add(0, 37);
+  slow.ms = 300;
+  expect(await count()).toMatchObject({ waiting: 37 });
+  await add(37, 40);
+  for (let asked = 0; asked < 20; asked += 1) await count();
+  expect(slow.counts).toBe(1);
+  await cluster.advance(3_000);
+  expect(await count()).toEqual({ entity: 'mail', running: 0, waiting: 40, stuck: 0 });
+});
+
+it('a very slow count says its age, and is renewed when the node gets more shards', async () => {
+  using cluster = simulate(1);
+  const { slow, add, count } = await slowCounts(cluster, NAMES.slice(0, 2));
+  await add(0, 40);
+  slow.ms = 20_000;
+  await count();
+  await cluster.advance(29_000);
+  slow.ms = 0;
+  const { waiting, ageMs } = await count();
+  expect([waiting < 40, Math.round(ageMs / 1_000)]).toEqual([true, 30]);
+  await cluster.run(cluster.node(NAMES[1]!).stop());
+  await cluster.advance(RECOVERY_MS);
+  expect(await count()).toEqual({ entity: 'mail', running: 0, waiting: 40, stuck: 0 });
 });

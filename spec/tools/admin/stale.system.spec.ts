@@ -1,8 +1,9 @@
 /** The page must not pass off an old or partial answer as the present one. */
 import type { Page, Route } from 'playwright-core';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { entity, memory, type Node, states } from '../../../src/index.ts';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
+import { entity, memory, type Node, ReplyError, states } from '../../../src/index.ts';
 import { OWN_ERROR } from '../../../src/tools/admin/dashboard/messages.ts';
+import { searchOf } from '../../entity/operations/search/where-cases.ts';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { needs } from '../../support/needs.ts';
 import { SOON, shopOf } from '../task-cases.ts';
@@ -51,6 +52,32 @@ describe('the page', needs('Chromium'), () => {
     expect(await page.locator('body').innerText()).not.toContain('order/a');
     await route.continue();
     await textOf(page).toContain('No such tasks.');
+  });
+
+  it('says how old a count is while the next one hangs', { tags: 'slow' }, async () => {
+    const cases = shopOf();
+    const node = await nodes.start({ admin: {}, entities: cases.entities, storage: memory() });
+    await cases.place(node, { a: 'waiting' });
+    const page = await open(node, 'tasks');
+    await page.getByRole('table', { name: 'Numbers of tasks' }).waitFor();
+    vi.spyOn(searchOf(node), 'taskCounts').mockReturnValue(new Promise(() => {}));
+    await textOf(page).toMatch(/counted [\d.]+ s ago/);
+  });
+
+  it('says why "Rerun all" leaves out some of the failed runs', async () => {
+    const fail = () => Promise.reject(new ReplyError('no'));
+    const Job = entity('job', { state: {} }, (self) => {
+      const tasks = [
+        self.task('kept', ({ step }) => step('work', fail), { keepInput: true }),
+        self.task('bare', ({ step }) => step('work', fail)),
+      ];
+      return { start: () => void tasks.map((task) => task.start()) };
+    });
+    const node = await nodes.start({ admin: { write: true }, entities: [Job], storage: memory() });
+    await node.client(Job('1')).start();
+    const page = await open(node, 'failures');
+    await textOf(page).toMatch(/Rerun all \(up to 1\).*2 failed runs/s);
+    await textOf(page).toContain('"Rerun all" leaves out 1 (cancelled, or no input kept).');
   });
 
   it('does not deny a saved state before the search has answered', async () => {

@@ -47,6 +47,29 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
     expect(errors).toEqual([]);
   });
 
+  it('names the first problem at the top of each other view', async () => {
+    const Job = entity('job', { state: {} }, (self) => {
+      const work = self.task('work', () => Promise.reject(new Error('down')));
+      return { add: () => work.start() };
+    });
+    const shop = await nodes.start({ name: SHOP, admin: {}, entities: [Job], storage: memory() });
+    await shop.client(Job('1')).add();
+    const depot = await host(DEPOT);
+    const { page, errors } = await openPage(browser, nodes, `${shop.adminUrl}#failures`);
+    await depot.end('SIGKILL');
+    const first = page.getByRole('complementary', { name: 'First problem' });
+    for (const name of ['Failures', 'Tasks', 'Processes', 'Names', 'Groups', 'Entities', 'Pools', 'Calls']) {
+      await page.getByRole('navigation').getByRole('link', { name }).click();
+      await expect
+        .poll(() => first.allInnerTexts())
+        .toEqual([expect.stringMatching(/^depot@127.0.0.1 is lost, and \d more problems?\./)]);
+    }
+    expect(await paleTexts(page)).toEqual([]);
+    await first.getByRole('link', { name: 'Open the Overview' }).click();
+    await problemsOf(page).getByText(`${DEPOT} is lost`).waitFor();
+    expect([await first.count(), errors]).toEqual([0, []]);
+  });
+
   it('names a paused limiter, and links to it', async () => {
     const Quota = limiter('quota', { concurrency: 1 });
     const Mail = entity('mail', { state: {} }, (self) => {
@@ -102,7 +125,7 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
       await row(`${DEPOT}: lost`).waitFor();
       const places = await Promise.all(keys.map(whereIs));
 
-      await page.getByRole('link', { name: 'Overview' }).click();
+      await page.getByRole('link', { name: 'Overview', exact: true }).click();
       await page.getByRole('button', { name: OFFICE }).click();
       await page.getByRole('button', { name: 'Drain and stop the node' }).click();
       await page.getByRole('button', { name: 'Yes, drain' }).click();
@@ -122,7 +145,7 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
 
       await host('depot-2@127.0.0.1', server.url);
       await host('office-2@127.0.0.1', server.url);
-      await page.getByRole('link', { name: 'Overview' }).click();
+      await page.getByRole('link', { name: 'Overview', exact: true }).click();
       await page.getByRole('status').getByText(`${DEPOT} was lost on`).waitFor();
       expect(errors).toEqual([]);
     } finally {

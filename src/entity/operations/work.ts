@@ -153,14 +153,19 @@ export interface Counts {
 
 export interface TaskCounts extends Readonly<Counts> {
   readonly entity: string;
+  /** How long ago the counting began. Absent if that was only a few seconds ago. */
+  readonly ageMs?: number;
 }
 
-/** Returns one sum for each entity. */
-export function sumCounts(parts: readonly (Partial<Counts> & { readonly entity: string })[]): TaskCounts[] {
-  const sums = new Map<string, Counts>();
-  for (const { entity, ...part } of parts) {
+/** Returns one sum for each entity. A sum is as old as its oldest part. */
+export function sumCounts(
+  parts: readonly (Partial<TaskCounts> & { readonly entity: string })[],
+): TaskCounts[] {
+  const sums = new Map<string, Counts & { ageMs?: number }>();
+  for (const { entity, ageMs = 0, ...part } of parts) {
     const sum = sums.get(entity) ?? { running: 0, waiting: 0, stuck: 0 };
     sums.set(entity, sum);
+    if (ageMs > (sum.ageMs ?? 0)) sum.ageMs = ageMs;
     for (const [field, count] of Object.entries(part) as [keyof Counts, number][])
       if (count > 0) sum[field] = (sum[field] ?? 0) + count;
   }

@@ -13,6 +13,7 @@
 
 import { show, wrongOption } from '../../../checks.ts';
 import { OptionsError } from '../../../errors.ts';
+import { atMost } from '../../../platform/wait.ts';
 import { indexOf, inspectionOf, isCopies } from '../../../storage/abilities.ts';
 import type { Envelope } from '../../../storage/envelope.ts';
 import { FIELD_RECORDS } from '../../../storage/field-records.ts';
@@ -72,11 +73,18 @@ interface Counting {
     | { readonly tallies: readonly Tally[]; readonly untilMs: number; readonly shards: Set<number> }
     | undefined;
   running?: Promise<readonly Tally[]> | undefined;
+  /** When the last successful count began. */
+  countedMs?: number;
 }
 
-/** A count that takes longer is kept, for `KEPT_TIMES` its duration, or until the node gets more shards. */
+/**
+ * A count that takes longer is kept, for `KEPT_TIMES` its duration, or until the node gets more shards. So a
+ * node spends at most a tenth of the time on the slow counts of an entity, however many people look.
+ */
 const SLOW_MS = 50;
-const KEPT_TIMES = 100;
+const KEPT_TIMES = 10;
+/** If the renewal of a kept count takes longer, the kept count is the answer. */
+const RENEWAL_MS = 500;
 
 export class Search {
   readonly scan: Scan;
@@ -223,7 +231,7 @@ export class Search {
     return { tasks, total, rerunnable };
   }
 
-  /** Counts the tasks in the shards of this node. A slow count is kept, and renewed in the background. */
+  /** Counts the tasks in the shards of this node. A slow count is kept for a while. */
   async taskCounts(entity: string): Promise<Counts> {
     const counts: Counts = { running: 0, waiting: 0, stuck: 0 };
     if (this.#definitionOf(entity).options.state === undefined) return counts;
@@ -241,15 +249,24 @@ export class Search {
         const untilMs = startMs + tookMs * KEPT_TIMES;
         counting.kept = tallies && tookMs >= SLOW_MS ? { tallies, untilMs, shards } : undefined;
         counting.running = undefined;
+        if (tallies) counting.countedMs = startMs;
       };
       counting.running = this.#tally(entity);
       counting.running.then(ended, () => ended());
     }
-    for (const { status, shard, count } of kept?.tallies ?? (await counting.running!)) {
+    const { running } = counting;
+    if (kept && running) await atMost(clock, RENEWAL_MS, running);
+    for (const { status, shard, count } of counting.kept?.tallies ?? (await running!)) {
       const field = FIELDS[status];
       if (field !== undefined && count > 0 && owned.has(shard)) counts[field] = (counts[field] ?? 0) + count;
     }
     return counts;
+  }
+
+  /** Returns how long ago the last successful count of `taskCounts` began, or 0 if there was none. */
+  countAgeMs(entity: string): number {
+    const nowMs = this.#host.system.clock.nowMs();
+    return nowMs - (this.#countings.get(entity)?.countedMs ?? nowMs);
   }
 
   /** Returns the last run of each task of a key, with only the steps that are in its head. */

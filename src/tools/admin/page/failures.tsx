@@ -43,6 +43,7 @@ export function Failures({ canWrite }: { readonly canWrite: boolean }) {
   };
   // The count of all lacks the runs of an entity that could not be listed.
   const canRerunAll = isCurrent && data.failed.length === 0 && data.rerunnable + data.cutOff.length > 0;
+  const leftOut = canWrite && isCurrent ? data.total - data.rerunnable : 0;
   const changes =
     selected.length === 0 && canRerunAll ? [rerunAll] : changeSelected('Rerun', selected, WARNING);
   return (
@@ -71,6 +72,7 @@ export function Failures({ canWrite }: { readonly canWrite: boolean }) {
       <p class="note">
         {isCurrent ? `${plural(data.total, 'failed run')}, the latest first.` : 'Asking the nodes…'} Only the
         last run of each task counts. The page of a key also has its earlier runs.
+        {leftOut > 0 && <b> "Rerun all" leaves out {countText(leftOut)} (cancelled, or no input kept).</b>}
       </p>
       {tasks.length > 0 && (
         <div class="scroll">

@@ -25,6 +25,7 @@ import { RunHeader, RunOverview, useRun } from './run-overview.tsx';
 import { Search } from './search.tsx';
 import { Tasks } from './tasks.tsx';
 import { clockText, plural } from './text.ts';
+import { FirstProblem } from './verdict.tsx';
 
 /** A recorded simulation has only these. */
 const RECORDED = ['Overview', 'Processes', 'Names', 'Groups', 'Entities'] as const;
@@ -102,6 +103,7 @@ function App() {
         {problems > 0 && plural(problems, 'problem')}
       </p>
       <main>
+        {run === undefined && !shows('Overview') && <FirstProblem problems={snapshot?.problems ?? []} />}
         {shows('Overview') && run?.recorded.failure && <Failure run={run} failure={run.recorded.failure} />}
         {run !== undefined && <RunHeader run={run} />}
         {snapshot !== undefined && !isConnected && (

@@ -4,6 +4,7 @@ import {
   addressText,
   childText,
   deadlineText,
+  durationText,
   nextText,
   pathText,
   statusText,
@@ -168,6 +169,7 @@ function Counts({ counts }: { readonly counts: readonly TaskCounts[] }) {
                   {one.entity}
                 </a>
                 <p class="other-work soft">{otherWorkText(one)}</p>
+                {one.ageMs && <b class="other-work warn">counted {durationText(one.ageMs)} ago</b>}
               </td>
               {taskFacts(one).map(([title, text]) => (
                 <td key={title} class={`number ${title === 'Stuck' && one.stuck > 0 ? 'bad' : ''}`}>

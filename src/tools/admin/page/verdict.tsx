@@ -1,9 +1,23 @@
-/** The top of the Overview: what is wrong, or that nothing is. */
+/** The top of each view: what is wrong. The Overview has all problems, or says that there are none. */
 import type { Problem, Snapshot } from '../dashboard/messages.ts';
 import { useFlag } from './address.ts';
 import { ProcessLink } from './key-link.tsx';
 import type { Ask } from './missing.tsx';
-import { clockText, dateText } from './text.ts';
+import { clockText, dateText, plural } from './text.ts';
+
+export function FirstProblem({ problems }: Pick<Snapshot, 'problems'>) {
+  const [first, ...others] = problems.flatMap((problem) => problem.more ?? problem);
+  if (first === undefined) return null;
+  return (
+    <aside class="card first-problem" aria-label="First problem">
+      <b>{first.title}</b>
+      {others.length > 0 && `, and ${plural(others.length, 'more problem')}`}.{' '}
+      <a class="link" href="#overview">
+        Open the Overview
+      </a>
+    </aside>
+  );
+}
 
 interface ProblemsProps {
   readonly snapshot: Snapshot;
