@@ -78,10 +78,14 @@ export default defineConfig({
   resolve: {
     alias: [
       { find: /^beamish$/, replacement: `${import.meta.dirname}/src/index.ts` },
-      { find: /^beamish\/postgres$/, replacement: `${import.meta.dirname}/src/storage/postgres/index.ts` },
       {
-        find: /^beamish\/(testing|web|browser)$/,
-        replacement: `${import.meta.dirname}/src/$1/index.ts`,
+        find: /^beamish\/postgres$/,
+        replacement: `${import.meta.dirname}/src/durable/storage/backends/postgres/index.ts`,
+      },
+      { find: /^beamish\/testing$/, replacement: `${import.meta.dirname}/src/testing/index.ts` },
+      {
+        find: /^beamish\/(web|browser)$/,
+        replacement: `${import.meta.dirname}/src/bridges/$1/index.ts`,
       },
     ],
   },

@@ -3,10 +3,10 @@
  * `storage/postgres/sends.system.spec.ts` has the size of a send from SQL.
  */
 import { expect, it } from 'vitest';
-import { toJson } from '../src/browser/protocol.ts';
+import { toJson } from '../src/bridges/browser/protocol.ts';
 import { entity } from '../src/index.ts';
 import { faultPlan } from '../src/testing/index.ts';
-import { type Any, start } from './entity/state/lab.ts';
+import { type Any, start } from './durable/entity/state/lab.ts';
 
 it("a row's key has at most 1,024 bytes", async () => {
   using lab = await start();

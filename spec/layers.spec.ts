@@ -12,71 +12,80 @@ const SRC = join(ROOT, 'src');
 
 /** Folders and files of `src/`, lowest layer first. Each may import itself and lower layers. */
 const LAYERS: readonly (readonly string[])[] = [
-  ['copies.ts', 'inbox.ts', 'node-name.ts', 'plain-text.ts'],
+  ['core/copies.ts', 'core/own-files.ts', 'core/inbox.ts', 'core/node-name.ts', 'core/plain-text.ts'],
   // An entity checks by the protocol whether a browser can get an answer.
-  ['errors.ts', 'browser/protocol.ts'],
-  ['checks.ts'],
-  ['settings.ts'],
-  ['platform'],
-  ['term'],
-  ['epmd', 'wire'],
-  ['process'],
-  ['actor', 'cluster', 'discovery'],
-  ['erlang', 'names', 'storage'],
-  ['entity/placement'],
-  ['entity/key'],
-  ['entity/state'],
-  ['entity/outbox'],
-  ['entity/limiters'],
-  ['entity/tasks'],
-  ['entity/durable'],
-  ['entity/on-save'],
-  ['entity/operations'],
-  ['entity/host'],
-  ['entity'],
-  ['options.ts', 'platform/node', 'storage/postgres'],
-  ['resolve-options.ts', 'pool'],
+  ['core/errors.ts', 'bridges/browser/protocol.ts'],
+  ['core/checks.ts'],
+  ['core/settings.ts'],
+  ['core/platform'],
+  ['core/term'],
+  ['core/epmd', 'core/wire'],
+  ['core/process'],
+  ['core/actor', 'core/cluster', 'core/discovery'],
+  ['core/erlang', 'core/names', 'durable/storage'],
+  ['durable/entity/placement'],
+  ['durable/entity/key'],
+  ['durable/entity/state'],
+  ['durable/entity/outbox'],
+  ['durable/entity/limiters'],
+  ['durable/entity/tasks'],
+  ['durable/entity/durable'],
+  ['durable/entity/on-save'],
+  ['durable/entity/operations'],
+  ['durable/entity/host'],
+  ['durable/entity'],
+  ['options.ts', 'core/platform/node', 'durable/storage/backends/postgres'],
+  ['resolve-options.ts', 'core/pool'],
   ['runtime.ts'],
   ['node-view.ts'],
   ['node.ts'],
   ['app'],
-  ['index.ts', 'browser'],
-  ['react', 'web'],
+  ['index.ts', 'bridges/browser'],
+  ['bridges/react', 'bridges/web'],
   ['tools/inspect'],
   ['tools/doctor'],
-  ['tools/admin', 'entity/strict'],
-  ['simulation/functions'],
-  ['simulation/loader'],
-  ['simulation', 'tools/cli', 'serve', 'beamish-epmd.ts'],
+  ['tools/admin', 'durable/entity/strict'],
+  ['testing/simulation/functions'],
+  ['testing/simulation/loader'],
+  ['testing/simulation', 'tools/cli', 'bridges/serve', 'beamish-epmd.ts'],
   ['testing/pglite'],
   ['testing', 'tools'],
-  ['lint'],
+  ['tools/lint'],
 ];
 
 /** Folders that may import only these folders and files, and not all lower layers. */
 const ONLY: Readonly<Record<string, readonly string[]>> = {
   // From `process`, only types.
-  'browser/protocol.ts': ['inbox.ts'],
-  browser: ['browser/protocol.ts', 'inbox.ts', 'process'],
-  react: ['browser', 'browser/protocol.ts'],
-  lint: [],
-  'platform/node': ['copies.ts', 'plain-text.ts', 'errors.ts', 'checks.ts', 'settings.ts', 'platform'],
+  'bridges/browser/protocol.ts': ['core/inbox.ts'],
+  'bridges/browser': ['bridges/browser/protocol.ts', 'core/inbox.ts', 'core/process'],
+  'bridges/react': ['bridges/browser', 'bridges/browser/protocol.ts'],
+  'tools/lint': [],
+  'core/platform/node': [
+    'core/copies.ts',
+    'core/own-files.ts',
+    'core/plain-text.ts',
+    'core/errors.ts',
+    'core/checks.ts',
+    'core/settings.ts',
+    'core/platform',
+  ],
   'tools/cli': [
-    'checks.ts',
-    'plain-text.ts',
-    'settings.ts',
+    'core/checks.ts',
+    'core/own-files.ts',
+    'core/plain-text.ts',
+    'core/settings.ts',
     'index.ts',
     'tools/inspect',
     'tools/doctor',
     'tools/admin',
-    'platform',
-    'platform/node',
-    'storage/postgres',
+    'core/platform',
+    'core/platform/node',
+    'durable/storage/backends/postgres',
   ],
 };
 
 /** All that `entity/placement` may import from other folders, besides `node:assert`. These files import nothing. */
-const FOR_PLACEMENT = ['storage/arbiter.ts'];
+const FOR_PLACEMENT = ['durable/storage/contract/arbiter.ts'];
 
 /** The only files and folders that may import the implementations in `platform/node/`. */
 const USERS_OF_NODE_JS = [
@@ -84,40 +93,40 @@ const USERS_OF_NODE_JS = [
   'beamish-epmd.ts',
   'runtime.ts',
   'node.ts',
-  'pool',
-  'simulation',
+  'core/pool',
+  'testing/simulation',
   'tools/cli',
   'tools/doctor',
-  'serve',
+  'bridges/serve',
 ];
 
 /** `node.ts` loads these with `import()`, and only if an option asks for them. */
-const ON_DEMAND = ['entity/strict', 'tools/admin'];
+const ON_DEMAND = ['durable/entity/strict', 'tools/admin'];
 
 /** These imports of a higher layer are allowed. */
 const ALLOWED = [
   // A worker of a pool loads only the module of its actor, so its own code must come with `actor()`.
-  'actor/behaviour.ts imports pool',
+  'core/actor/behaviour.ts imports core/pool',
   // `states()` works without a node that could give it a clock.
-  'entity/operations/states/access.ts imports platform/node',
+  'durable/entity/operations/states/access.ts imports core/platform/node',
   // Stored values fill the real heap, also in a tool, which has no node.
-  'storage/state-codec.ts imports platform/node',
-  'storage/postgres/reads.ts imports platform/node',
+  'durable/storage/formats/state-codec.ts imports core/platform/node',
+  'durable/storage/backends/postgres/reads.ts imports core/platform/node',
 ];
 
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */
 const OUTSIDE = [
-  'platform/node',
-  'storage/postgres',
-  'simulation/functions',
-  'simulation/loader',
+  'core/platform/node',
+  'durable/storage/backends/postgres',
+  'testing/simulation/functions',
+  'testing/simulation/loader',
   'testing/pglite',
   'tools/cli',
   'tools/doctor',
-  'serve',
-  'browser',
-  'react',
-  'web',
+  'bridges/serve',
+  'bridges/browser',
+  'bridges/react',
+  'bridges/web',
 ];
 
 /**
@@ -127,57 +136,57 @@ const OUTSIDE = [
  */
 const OUTSIDE_FILES = [
   'beamish-epmd.ts',
-  'discovery/kubernetes-api.ts',
-  'entity/operations/states/access.ts',
-  'platform/address.ts',
-  'platform/json-file.ts',
-  'storage/backup/files.ts',
-  'storage/backup/foreign.ts',
-  'storage/backup/held-files.ts',
-  'storage/backup/index.ts',
-  'storage/backup/key-file.ts',
-  'storage/backup/paths.ts',
-  'storage/backup/restore.ts',
-  'storage/backup/sqlite.ts',
-  'storage/backup/staging.ts',
-  'storage/earlier/files-format-1.ts',
-  'storage/files/alarm-files.ts',
-  'storage/files/disk.ts',
-  'storage/files/fence.ts',
-  'storage/files/folders.ts',
+  'core/discovery/kubernetes-api.ts',
+  'durable/entity/operations/states/access.ts',
+  'core/platform/address.ts',
+  'core/platform/json-file.ts',
+  'durable/storage/backup/files.ts',
+  'durable/storage/backup/foreign.ts',
+  'durable/storage/backup/held-files.ts',
+  'durable/storage/backup/index.ts',
+  'durable/storage/backup/key-file.ts',
+  'durable/storage/backup/paths.ts',
+  'durable/storage/backup/restore.ts',
+  'durable/storage/backup/sqlite.ts',
+  'durable/storage/backup/staging.ts',
+  'durable/storage/earlier/files-format-1.ts',
+  'durable/storage/backends/files/alarm-files.ts',
+  'durable/storage/backends/files/disk.ts',
+  'durable/storage/backends/files/fence.ts',
+  'durable/storage/backends/files/folders.ts',
 
-  'storage/files/index.ts',
-  'storage/files/inspection.ts',
-  'storage/files/key-files.ts',
-  'storage/files/removed-keys.ts',
-  'storage/files/saved-keys.ts',
-  'storage/files/state-file.ts',
-  'storage/files/sweep.ts',
-  'storage/hosts/index.ts',
-  'storage/hosts/life.ts',
-  'storage/hosts/list.ts',
-  'storage/hosts/own-entry.ts',
-  'storage/local-folder.ts',
-  'storage/local.ts',
-  'storage/on-disk.ts',
-  'storage/sqlite/connection.ts',
-  'storage/sqlite/file.ts',
-  'storage/sqlite/group-commit.ts',
-  'storage/sqlite/index.ts',
-  'storage/sqlite/locks.ts',
-  'storage/sqlite/service.ts',
-  'storage/sqlite/sharing.ts',
-  'storage/sqlite/thread-main.ts',
-  'storage/sqlite/thread.ts',
-  'storage/sqlite/transactions.ts',
-  'storage/sqlite/write-ahead-log.ts',
-  'simulation/cluster-options.ts',
-  'simulation/fault-targets.ts',
-  'simulation/first-files.ts',
-  'simulation/program.ts',
-  'simulation/program-process.ts',
-  'simulation/replay.ts',
-  'simulation/report.ts',
+  'durable/storage/backends/files/index.ts',
+  'durable/storage/backends/files/inspection.ts',
+  'durable/storage/backends/files/key-files.ts',
+  'durable/storage/backends/files/removed-keys.ts',
+  'durable/storage/backends/files/saved-keys.ts',
+  'durable/storage/backends/files/state-file.ts',
+  'durable/storage/backends/files/sweep.ts',
+  'durable/storage/backends/hosts/index.ts',
+  'durable/storage/backends/hosts/life.ts',
+  'durable/storage/backends/hosts/list.ts',
+  'durable/storage/backends/hosts/own-entry.ts',
+  'durable/storage/backends/local-folder.ts',
+  'durable/storage/backends/local.ts',
+  'durable/storage/backends/on-disk.ts',
+  'durable/storage/backends/sqlite/connection.ts',
+  'durable/storage/backends/sqlite/file.ts',
+  'durable/storage/backends/sqlite/group-commit.ts',
+  'durable/storage/backends/sqlite/index.ts',
+  'durable/storage/backends/sqlite/locks.ts',
+  'durable/storage/backends/sqlite/service.ts',
+  'durable/storage/backends/sqlite/sharing.ts',
+  'durable/storage/backends/sqlite/thread-main.ts',
+  'durable/storage/backends/sqlite/thread.ts',
+  'durable/storage/backends/sqlite/transactions.ts',
+  'durable/storage/backends/sqlite/write-ahead-log.ts',
+  'testing/simulation/cluster-options.ts',
+  'testing/simulation/fault-targets.ts',
+  'testing/simulation/first-files.ts',
+  'testing/simulation/program.ts',
+  'testing/simulation/program-process.ts',
+  'testing/simulation/replay.ts',
+  'testing/simulation/report.ts',
   'testing/arbitrary/library.ts',
   'testing/explore/index.ts',
   'testing/explore/processes.ts',
@@ -194,11 +203,11 @@ const OWN_MODULES: Readonly<Record<string, readonly string[]>> = {
 /** Packages that a file or folder uses only if they are installed. */
 const OPTIONAL: Readonly<Record<string, string>> = {
   'testing/arbitrary/library.ts': 'fast-check',
-  'platform/node/tracing.ts': '@opentelemetry/api',
-  'simulation/replay.ts': 'vitest',
+  'core/platform/node/tracing.ts': '@opentelemetry/api',
+  'testing/simulation/replay.ts': 'vitest',
   'testing/pglite': '@electric-sql/pglite',
-  'storage/postgres': 'pg',
-  react: 'react',
+  'durable/storage/backends/postgres': 'pg',
+  'bridges/react': 'react',
 };
 
 /** Development dependencies that the build puts into the loader, so that users of the rest do not install them. */
@@ -288,7 +297,7 @@ describe('the layers of src', () => {
         const allowed =
           (path === 'node.ts' && ON_DEMAND.includes(target)) ||
           ((ONLY[folder]?.includes(target) ?? layerOf(target) < layerOf(folder)) &&
-            (target !== 'platform/node' || USERS_OF_NODE_JS.includes(folder)));
+            (target !== 'core/platform/node' || USERS_OF_NODE_JS.includes(folder)));
         const found = `${path} imports ${target}`;
         if (!allowed && !ALLOWED.includes(found)) wrong.push(found);
       }
@@ -298,9 +307,9 @@ describe('the layers of src', () => {
 
   it('no more imports bypass the index of `process` than before', () => {
     const bypassing = sources
-      .filter(({ folder }) => folder !== 'process')
+      .filter(({ folder }) => folder !== 'core/process')
       .flatMap(({ imports }) =>
-        imports.filter((path) => folderOf(path) === 'process' && path !== 'process/index.ts'),
+        imports.filter((path) => folderOf(path) === 'core/process' && path !== 'core/process/index.ts'),
       );
     // Lower this number when an import goes. Never raise it: export the name from the index instead.
     expect(bypassing).toHaveLength(85);
@@ -320,13 +329,13 @@ describe('the layers of src', () => {
   });
 
   it('the files of entities and storages import no types in a circle either', () => {
-    const checked = sources.filter(({ path }) => /^(entity|storage)\//.test(path));
+    const checked = sources.filter(({ path }) => path.startsWith('durable/'));
     expect(findCircle(new Map(checked.map(({ path, imports }) => [path, imports])))).toEqual([]);
   });
 
   it('placement has only machines: it imports no clock, process or I/O, and awaits nothing', () => {
     const wrong = sources
-      .filter(({ folder }) => folder === 'entity/placement')
+      .filter(({ folder }) => folder === 'durable/entity/placement')
       .flatMap(({ path, code }) => [
         ...specifiers(code)
           .filter((one) => one !== 'node:assert')
@@ -368,11 +377,11 @@ describe('the layers of src', () => {
   it('only documented APIs of Node.js are used, except in simulations', () => {
     const wrong: string[] = [];
     for (const { path, folder, code } of sources) {
-      if (folder.startsWith('simulation')) continue;
+      if (folder.startsWith('testing/simulation')) continue;
       for (const pattern of UNDOCUMENTED) {
         const found = pattern.exec(code);
         // `v8.deserialize` and the statistics of the heap are documented, and affect nothing else.
-        const readers = ['storage/postgres/example-table.ts', 'platform/node/heap.ts'];
+        const readers = ['durable/storage/backends/postgres/example-table.ts', 'core/platform/node/heap.ts'];
         const isAllowed = readers.includes(path) && found?.[0] === "'node:v8'";
         if (found !== null && !isAllowed) wrong.push(`${path}: ${found[0]}`);
       }
@@ -383,9 +392,9 @@ describe('the layers of src', () => {
   it("only the simulator and the hint for `callSignal` read a function's source text", () => {
     const reading = sources.filter(
       ({ folder, code }) =>
-        !folder.startsWith('simulation') && /\bFunction\.prototype\.toString\b/.test(code),
+        !folder.startsWith('testing/simulation') && /\bFunction\.prototype\.toString\b/.test(code),
     );
-    expect(reading.map(({ path }) => path)).toEqual(['actor/call-signals.ts']);
+    expect(reading.map(({ path }) => path)).toEqual(['core/actor/call-signals.ts']);
   });
 
   it('comments keep the line width of code, except in tables and examples', () => {
@@ -412,9 +421,9 @@ describe('the layers of src', () => {
           .join('/');
         const isOptional = (OPTIONAL[path] ?? OPTIONAL[folder]) === name;
         if (isOptional && Object.hasOwn(manifest.peerDependencies ?? {}, name)) continue;
-        if (folder === 'simulation/loader' && BUNDLED.includes(name)) continue;
+        if (folder === 'testing/simulation/loader' && BUNDLED.includes(name)) continue;
         // Only types, which the published declarations do not mention.
-        if (folder === 'lint' && name === 'estree') continue;
+        if (folder === 'tools/lint' && name === 'estree') continue;
         if (!known.includes(name)) wrong.push(`${path} imports ${specifier}`);
         const core = ['@msgpack/msgpack', 'croner', 'tweetnacl', 'xstate'];
         if (!OUTSIDE.includes(folder) && !core.includes(name)) wrong.push(`${path} imports ${specifier}`);
@@ -471,8 +480,10 @@ describe('the public names', () => {
   });
 
   it('beamish/postgres exports these names', async () => {
-    expect(Object.keys(await import('../src/storage/postgres/index.ts'))).toEqual(['postgres']);
-    expect(typesOf('storage/postgres/index.ts')).toEqual([
+    expect(Object.keys(await import('../src/durable/storage/backends/postgres/index.ts'))).toEqual([
+      'postgres',
+    ]);
+    expect(typesOf('durable/storage/backends/postgres/index.ts')).toEqual([
       'PostgresOptions',
       'PostgresPool',
       'PostgresStorage',
@@ -483,7 +494,7 @@ describe('the public names', () => {
 
   it('beamish/react exports these names', async () => {
     const hooks = ['useFeed', 'useLatest', 'usePresence', 'useStatus', 'useStream'];
-    expect(Object.keys(await import('../src/react/index.ts')).sort()).toEqual(hooks);
+    expect(Object.keys(await import('../src/bridges/react/index.ts')).sort()).toEqual(hooks);
   });
 
   it('every published entry is built from an existing source file', () => {
@@ -497,7 +508,9 @@ describe('the public names', () => {
       const source = file.replace(/^(?:\.\/)?dist\//, '').replace(/(?:\.d\.c?ts|\.c?js)$/, '.ts');
       return (
         !/^(?:\.\/)?dist\//.test(file) ||
-        ![SRC, join(SRC, 'storage'), join(SRC, 'tools')].some((folder) => existsSync(join(folder, source)))
+        !['.', 'bridges', 'durable/storage/backends', 'tools'].some((folder) =>
+          existsSync(join(SRC, folder, source)),
+        )
       );
     });
     expect(missing).toEqual([]);
@@ -543,10 +556,9 @@ function readSources(): readonly Source[] {
 
 /** A top-level file counts as a folder of its own. The migrations of `postgres()` count as a part of it. */
 function folderOf(path: string): string {
-  if (path.startsWith('storage/earlier/postgres/')) return 'storage/postgres';
-  const [top = path, below] = path.split('/');
-  const folder = `${top}/${below}`;
-  return layerOf(folder) < 0 ? top : folder;
+  if (path.startsWith('durable/storage/earlier/postgres/')) return 'durable/storage/backends/postgres';
+  const parent = path.slice(0, path.lastIndexOf('/'));
+  return layerOf(path) >= 0 || !path.includes('/') ? path : folderOf(parent);
 }
 
 function resolve(from: string, specifier: string): string {

@@ -1,6 +1,8 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import type { Clock } from '../src/core/platform/index.ts';
+import { platformEnv } from '../src/core/platform/node/index.ts';
 import {
   actor,
   at,
@@ -18,8 +20,6 @@ import {
   startNode,
 } from '../src/index.ts';
 import { runtimeOf } from '../src/node.ts';
-import type { Clock } from '../src/platform/index.ts';
-import { platformEnv } from '../src/platform/node/index.ts';
 import { SimCluster } from '../src/testing/index.ts';
 import { compiled } from './support/compiled.ts';
 import { collector, history, Nodes, once } from './support/nodes.ts';

@@ -1,6 +1,11 @@
 import { readFileSync } from 'node:fs';
 import { runInNewContext } from 'node:vm';
 import { describe, expect, it } from 'vitest';
+import { isLongName } from '../src/core/node-name.ts';
+import * as address from '../src/core/platform/address.ts';
+import type { Env, Log } from '../src/core/platform/index.ts';
+import { platformEnv } from '../src/core/platform/node/index.ts';
+import { postgres } from '../src/durable/storage/backends/postgres/index.ts';
 import {
   actor,
   DEFAULT_OPTIONS,
@@ -11,12 +16,7 @@ import {
   startNode,
   type Topology,
 } from '../src/index.ts';
-import { isLongName } from '../src/node-name.ts';
-import * as address from '../src/platform/address.ts';
-import type { Env, Log } from '../src/platform/index.ts';
-import { platformEnv } from '../src/platform/node/index.ts';
 import { defaultHost, resolveAddress, resolveEnv, resolveOptions } from '../src/resolve-options.ts';
-import { postgres } from '../src/storage/postgres/index.ts';
 
 /** It never connects. */
 const DB = postgres('postgres://127.0.0.1/shop');

@@ -11,8 +11,12 @@ import { dirname } from 'node:path';
 import pg from 'pg';
 import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { Dialer } from '../src/browser/dial.ts';
-import { connect } from '../src/browser/index.ts';
+import { Dialer } from '../src/bridges/browser/dial.ts';
+import { connect } from '../src/bridges/browser/index.ts';
+import { serve } from '../src/bridges/web/index.ts';
+import { accountCookie } from '../src/core/platform/node/cookie-file.ts';
+import { checkUrl } from '../src/core/pool/options.ts';
+import { postgres } from '../src/durable/storage/backends/postgres/index.ts';
 import {
   actor,
   atom,
@@ -27,10 +31,6 @@ import {
   startNode,
   tuple,
 } from '../src/index.ts';
-import { accountCookie } from '../src/platform/node/cookie-file.ts';
-import { checkUrl } from '../src/pool/options.ts';
-import { postgres } from '../src/storage/postgres/index.ts';
-import { serve } from '../src/web/index.ts';
 import { Authority, Files } from './support/certificates.ts';
 import { httpRequest, tokenOf } from './support/dashboard.ts';
 import { MARK, Witness } from './support/leaks.ts';

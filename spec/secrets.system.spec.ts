@@ -1,8 +1,8 @@
 /** The parts of `secrets.spec.ts` that wait for the network, or need a real server. */
 import pg from 'pg';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../src/durable/storage/backends/postgres/index.ts';
 import { entity } from '../src/index.ts';
-import { postgres } from '../src/storage/postgres/index.ts';
 import { MARK, Witness } from './support/leaks.ts';
 import { needs } from './support/needs.ts';
 import { freePort, freeUdpPort } from './support/ports.ts';

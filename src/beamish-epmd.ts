@@ -4,16 +4,16 @@
  * when no node has been registered for a while.
  */
 
-import type { ConnectionState } from './epmd/mapper.ts';
-import { startEmbeddedEpmd } from './epmd/server.ts';
-import { Telemetry } from './platform/events.ts';
-import { DEFAULT_LIMITS } from './platform/limits.ts';
-import { Logger } from './platform/logger.ts';
-import { clock } from './platform/node/clock.ts';
-import { host } from './platform/node/host.ts';
-import { random } from './platform/node/index.ts';
-import { streams } from './platform/node/streams.ts';
-import { receiveSockets } from './platform/node/successor.ts';
+import type { ConnectionState } from './core/epmd/mapper.ts';
+import { startEmbeddedEpmd } from './core/epmd/server.ts';
+import { Telemetry } from './core/platform/events.ts';
+import { DEFAULT_LIMITS } from './core/platform/limits.ts';
+import { Logger } from './core/platform/logger.ts';
+import { clock } from './core/platform/node/clock.ts';
+import { host } from './core/platform/node/host.ts';
+import { random } from './core/platform/node/index.ts';
+import { streams } from './core/platform/node/streams.ts';
+import { receiveSockets } from './core/platform/node/successor.ts';
 
 /**
  * When an Erlang node starts, it checks whether a port mapper runs, and registers a moment later. So this

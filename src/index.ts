@@ -1,4 +1,6 @@
 /** Every public name of the package. */
+
+export { appNode } from './app/index.ts';
 export {
   type ActorOptions,
   type ActorSelf,
@@ -19,10 +21,9 @@ export {
   type SupervisorOptions,
   statechart,
   supervisor,
-} from './actor/index.ts';
-export { appNode } from './app/index.ts';
-export type { PeerInfo } from './cluster/node-events.ts';
-export type { TlsOptions, TlsSideOptions } from './cluster/tls.ts';
+} from './core/actor/index.ts';
+export type { PeerInfo } from './core/cluster/node-events.ts';
+export type { TlsOptions, TlsSideOptions } from './core/cluster/tls.ts';
 export type {
   DnsOptions,
   EpmdStrategyOptions,
@@ -35,39 +36,9 @@ export type {
   StrategyHandle,
   Topology,
   Whereabouts,
-} from './discovery/index.ts';
-export { dns, epmd, gossip, hosts, kubernetes } from './discovery/index.ts';
-export type { JoinedOptions } from './discovery/joined.ts';
-export type { StateSelf } from './entity/durable/state-self.ts';
-export { entity, entityAt, singleton } from './entity/entity.ts';
-export type {
-  AnyEntity,
-  Entity,
-  EntityOptions,
-  KeyQuery,
-  Singleton,
-  StateOptions,
-  StateQuery,
-  StateRow,
-} from './entity/key/definition.ts';
-export type { Feed, FeedOptions, FeedReader, FeedState } from './entity/key/feed-interface.ts';
-export type { Presence } from './entity/key/presence.ts';
-export type { EntitySelf } from './entity/key/self.ts';
-export { type Limiter, type LimiterMethods, type LimiterOptions, limiter } from './entity/limiter.ts';
-export type { EntitiesSnapshot, EntityNumbers, EntityPlace } from './entity/operations/entity-view.ts';
-export type { EntityMove } from './entity/operations/host.ts';
-export type { CopyOptions, CopyReport } from './entity/operations/states/copy.ts';
-export { type States, type StoredState, states } from './entity/operations/states/index.ts';
-export type { ListOptions, Table } from './entity/state/table.ts';
-export type {
-  AddedOptions,
-  PastRun,
-  RetryOptions,
-  StepContext,
-  Task,
-  TaskContext,
-  TaskOptions,
-} from './entity/tasks/interface.ts';
+} from './core/discovery/index.ts';
+export { dns, epmd, gossip, hosts, kubernetes } from './core/discovery/index.ts';
+export type { JoinedOptions } from './core/discovery/joined.ts';
 export {
   type ExportedModules,
   type ExportOptions,
@@ -76,8 +47,8 @@ export {
   type PhoenixPubSub,
   type PubSubNode,
   phoenixPubSub,
-} from './erlang/index.ts';
-export type { ErrorCode } from './errors.ts';
+} from './core/erlang/index.ts';
+export type { ErrorCode } from './core/errors.ts';
 export {
   BeamishError,
   CallTimeoutError,
@@ -96,19 +67,9 @@ export {
   RetryAfterError,
   StepFailedError,
   TaskCancelledError,
-} from './errors.ts';
-export type { FeedPosition, FeedProgress } from './inbox.ts';
-export type { ConnectOptions, NodeSnapshot, NodesKind } from './node.ts';
-export { Node, startNode } from './node.ts';
-export type {
-  AdminOptions,
-  EpmdOptions,
-  ListenOptions,
-  NodeOptions,
-  ReadyCheck,
-  StopOptions,
-} from './options.ts';
-export { type CallContext, withContext } from './platform/call-context.ts';
+} from './core/errors.ts';
+export type { FeedPosition, FeedProgress } from './core/inbox.ts';
+export { type CallContext, withContext } from './core/platform/call-context.ts';
 export type {
   AppLogger,
   Clock,
@@ -134,13 +95,13 @@ export type {
   TlsPeer,
   TlsServerOptions,
   TlsVersion,
-} from './platform/index.ts';
-export type { Limits } from './platform/limits.ts';
-export type { Pool } from './pool/index.ts';
-export type { MapOptions, PoolMap } from './pool/map.ts';
-export type { PoolOptions } from './pool/options.ts';
-export { transfer } from './pool/transfer.ts';
-export type { AroundCall, IncomingCall } from './process/around-call.ts';
+} from './core/platform/index.ts';
+export type { Limits } from './core/platform/limits.ts';
+export type { Pool } from './core/pool/index.ts';
+export type { MapOptions, PoolMap } from './core/pool/map.ts';
+export type { PoolOptions } from './core/pool/options.ts';
+export { transfer } from './core/pool/transfer.ts';
+export type { AroundCall, IncomingCall } from './core/process/around-call.ts';
 export type {
   ChangeOptions,
   GlobalConflict,
@@ -151,8 +112,8 @@ export type {
   Resolve,
   ResolverFunction,
   WaitOptions,
-} from './process/global-registry.ts';
-export type { GroupEvent, GroupListener, GroupMonitor, Groups, Scope } from './process/groups.ts';
+} from './core/process/global-registry.ts';
+export type { GroupEvent, GroupListener, GroupMonitor, Groups, Scope } from './core/process/groups.ts';
 export type {
   Actor,
   CallOptions,
@@ -170,7 +131,7 @@ export type {
   SpawnOnOptions,
   SpawnOptions,
   TaskRun,
-} from './process/index.ts';
+} from './core/process/index.ts';
 export {
   at,
   type Destination,
@@ -185,20 +146,11 @@ export {
   mfa,
   NodeDown,
   NodeUp,
-} from './process/index.ts';
-export type { Io } from './process/io.ts';
-export { type SubscribeOptions, type Subscription, type Topic, topic } from './process/topics.ts';
-export type { WatchOptions } from './process/watch.ts';
-export { DEFAULT_OPTIONS } from './resolve-options.ts';
-export { copies } from './storage/copies/index.ts';
-export { files } from './storage/files/index.ts';
-export type { Opened, SaveDetails, Storage } from './storage/index.ts';
-export type { TableKey } from './storage/key-order.ts';
-export { local } from './storage/local.ts';
-export { memory } from './storage/memory.ts';
-export type { DiskOptions } from './storage/on-disk.ts';
-export { sqlite } from './storage/sqlite/index.ts';
-export type { DecodeOptions, EncodeOptions } from './term/index.ts';
+} from './core/process/index.ts';
+export type { Io } from './core/process/io.ts';
+export { type SubscribeOptions, type Subscription, type Topic, topic } from './core/process/topics.ts';
+export type { WatchOptions } from './core/process/watch.ts';
+export type { DecodeOptions, EncodeOptions } from './core/term/index.ts';
 export {
   Atom,
   AtomMap,
@@ -223,29 +175,82 @@ export {
   Tuple,
   text,
   tuple,
-} from './term/index.ts';
+} from './core/term/index.ts';
+export type { StateSelf } from './durable/entity/durable/state-self.ts';
+export { entity, entityAt, singleton } from './durable/entity/entity.ts';
+export type {
+  AnyEntity,
+  Entity,
+  EntityOptions,
+  KeyQuery,
+  Singleton,
+  StateOptions,
+  StateQuery,
+  StateRow,
+} from './durable/entity/key/definition.ts';
+export type { Feed, FeedOptions, FeedReader, FeedState } from './durable/entity/key/feed-interface.ts';
+export type { Presence } from './durable/entity/key/presence.ts';
+export type { EntitySelf } from './durable/entity/key/self.ts';
+export { type Limiter, type LimiterMethods, type LimiterOptions, limiter } from './durable/entity/limiter.ts';
+export type {
+  EntitiesSnapshot,
+  EntityNumbers,
+  EntityPlace,
+} from './durable/entity/operations/entity-view.ts';
+export type { EntityMove } from './durable/entity/operations/host.ts';
+export type { CopyOptions, CopyReport } from './durable/entity/operations/states/copy.ts';
+export { type States, type StoredState, states } from './durable/entity/operations/states/index.ts';
+export type { ListOptions, Table } from './durable/entity/state/table.ts';
+export type {
+  AddedOptions,
+  PastRun,
+  RetryOptions,
+  StepContext,
+  Task,
+  TaskContext,
+  TaskOptions,
+} from './durable/entity/tasks/interface.ts';
+export { copies } from './durable/storage/backends/copies/index.ts';
+export { files } from './durable/storage/backends/files/index.ts';
+export { local } from './durable/storage/backends/local.ts';
+export { memory } from './durable/storage/backends/memory.ts';
+export type { DiskOptions } from './durable/storage/backends/on-disk.ts';
+export { sqlite } from './durable/storage/backends/sqlite/index.ts';
+export type { TableKey } from './durable/storage/formats/key-order.ts';
+export type { Opened, SaveDetails, Storage } from './durable/storage/index.ts';
+export type { ConnectOptions, NodeSnapshot, NodesKind } from './node.ts';
+export { Node, startNode } from './node.ts';
+export type {
+  AdminOptions,
+  EpmdOptions,
+  ListenOptions,
+  NodeOptions,
+  ReadyCheck,
+  StopOptions,
+} from './options.ts';
+export { DEFAULT_OPTIONS } from './resolve-options.ts';
 
 // Inferred types: a project with `declaration: true` needs their names. The reference does not list them as
 // exports.
 
-export type { StatechartLogic } from './actor/index.ts';
-export type { SelfNode } from './discovery/strategy.ts';
-export type { Definition } from './entity/key/definition.ts';
-export type { FailingAlarm } from './entity/key/failing-alarms.ts';
-export type { FeedEntry } from './entity/key/feed-interface.ts';
-export type { ListedTask, TaskQuery } from './entity/operations/task-rows.ts';
-export type { LimiterKey } from './entity/tasks/interface.ts';
-export type { DatagramHandlers, DatagramOptions, DatagramSocket, RemoteInfo } from './platform/datagrams.ts';
-export type { Telemetry } from './platform/events.ts';
-export type { HostMemory, NetworkInterface, ServiceRecord } from './platform/index.ts';
-export type { Logger } from './platform/logger.ts';
+export type { StatechartLogic } from './core/actor/index.ts';
+export type { SelfNode } from './core/discovery/strategy.ts';
+export type {
+  DatagramHandlers,
+  DatagramOptions,
+  DatagramSocket,
+  RemoteInfo,
+} from './core/platform/datagrams.ts';
+export type { Telemetry } from './core/platform/events.ts';
+export type { HostMemory, NetworkInterface, ServiceRecord } from './core/platform/index.ts';
+export type { Logger } from './core/platform/logger.ts';
 export type {
   Caller,
   Listener,
   StreamConnectOptions,
   StreamHandlers,
   StreamListenOptions,
-} from './platform/streams.ts';
+} from './core/platform/streams.ts';
 export type {
   AnyActor,
   AnyDestination,
@@ -258,5 +263,10 @@ export type {
   MethodResult,
   MethodsOf,
   SpawnRest,
-} from './process/index.ts';
-export type { KeyPart } from './storage/key-order.ts';
+} from './core/process/index.ts';
+export type { Definition } from './durable/entity/key/definition.ts';
+export type { FailingAlarm } from './durable/entity/key/failing-alarms.ts';
+export type { FeedEntry } from './durable/entity/key/feed-interface.ts';
+export type { ListedTask, TaskQuery } from './durable/entity/operations/task-rows.ts';
+export type { LimiterKey } from './durable/entity/tasks/interface.ts';
+export type { KeyPart } from './durable/storage/formats/key-order.ts';

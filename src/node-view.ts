@@ -1,8 +1,8 @@
 /** What the command line and the dashboard can read and do on a node, through `erlang/beamish.ts`. */
-import type { NodeView } from './erlang/beamish.ts';
-import { VERSION } from './erlang/tools/applications.ts';
-import type { LogArea } from './platform/index.ts';
-import { EntityAddress } from './process/index.ts';
+import type { NodeView } from './core/erlang/beamish.ts';
+import { VERSION } from './core/erlang/tools/applications.ts';
+import type { LogArea } from './core/platform/index.ts';
+import { EntityAddress } from './core/process/index.ts';
 import type { Runtime } from './runtime.ts';
 
 /** The methods of `Node` that the view needs. */

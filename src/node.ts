@@ -3,38 +3,24 @@
  * behind it.
  */
 
-import { show, wrongOption } from './checks.ts';
-import { type PeerInfo, peerInfo } from './cluster/node-events.ts';
-import { shared } from './copies.ts';
-import type { JoinedOptions } from './discovery/joined.ts';
-import {
-  type AnyEntity,
-  definitionOf,
-  type KeyQuery,
-  type OrderByOf,
-  type StateQuery,
-  type StateRow,
-} from './entity/key/definition.ts';
-import { hasStrictChecks } from './entity/key/strict-hooks.ts';
-import { ClusterTasks } from './entity/operations/cluster-tasks.ts';
-import type { EntitiesSnapshot, EntityPlace } from './entity/operations/entity-view.ts';
-import { type ListedTask, listTasks, type TaskQuery } from './entity/operations/task-rows.ts';
-import { VERSION } from './erlang/tools/applications.ts';
-import { BeamishError, ConnectionError, OptionsError } from './errors.ts';
-import { iterable } from './inbox.ts';
-import { viewOf } from './node-view.ts';
-import type { NodeOptions, StopOptions } from './options.ts';
-import type { Env, LogArea } from './platform/index.ts';
-import { LOG_AREAS } from './platform/logger.ts';
-import { platformEnv } from './platform/node/index.ts';
-import { simulated } from './platform/simulated.ts';
-import { within } from './platform/wait.ts';
-import { pendingXState } from './platform/xstate.ts';
-import { Pool } from './pool/index.ts';
-import type { PoolOptions } from './pool/options.ts';
-import { makeClient } from './process/client.ts';
-import type { GlobalRegistry } from './process/global-registry.ts';
-import type { Groups } from './process/groups.ts';
+import { show, wrongOption } from './core/checks.ts';
+import { type PeerInfo, peerInfo } from './core/cluster/node-events.ts';
+import { shared } from './core/copies.ts';
+import type { JoinedOptions } from './core/discovery/joined.ts';
+import { VERSION } from './core/erlang/tools/applications.ts';
+import { BeamishError, ConnectionError, OptionsError } from './core/errors.ts';
+import { iterable } from './core/inbox.ts';
+import type { Env, LogArea } from './core/platform/index.ts';
+import { LOG_AREAS } from './core/platform/logger.ts';
+import { platformEnv } from './core/platform/node/index.ts';
+import { simulated } from './core/platform/simulated.ts';
+import { within } from './core/platform/wait.ts';
+import { pendingXState } from './core/platform/xstate.ts';
+import { Pool } from './core/pool/index.ts';
+import type { PoolOptions } from './core/pool/options.ts';
+import { makeClient } from './core/process/client.ts';
+import type { GlobalRegistry } from './core/process/global-registry.ts';
+import type { Groups } from './core/process/groups.ts';
 import {
   type AnyActor,
   type AnyDestination,
@@ -60,16 +46,33 @@ import {
   type SpawnOnOptions,
   type SpawnOptions,
   toReason,
-} from './process/index.ts';
-import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './process/program.ts';
+} from './core/process/index.ts';
+import type { Program, ProgramArgs, ProgramPid, SpawnRest } from './core/process/program.ts';
 import {
   nameOfTopic,
   type SubscribeOptions,
   Subscriber,
   type Subscription,
   type Topic,
-} from './process/topics.ts';
-import { type WatchOptions, watch } from './process/watch.ts';
+} from './core/process/topics.ts';
+import { type WatchOptions, watch } from './core/process/watch.ts';
+import { atom } from './core/term/atom.ts';
+import type { Pid, Ref } from './core/term/identifiers.ts';
+import { tuple } from './core/term/tuple.ts';
+import {
+  type AnyEntity,
+  definitionOf,
+  type KeyQuery,
+  type OrderByOf,
+  type StateQuery,
+  type StateRow,
+} from './durable/entity/key/definition.ts';
+import { hasStrictChecks } from './durable/entity/key/strict-hooks.ts';
+import { ClusterTasks } from './durable/entity/operations/cluster-tasks.ts';
+import type { EntitiesSnapshot, EntityPlace } from './durable/entity/operations/entity-view.ts';
+import { type ListedTask, listTasks, type TaskQuery } from './durable/entity/operations/task-rows.ts';
+import { viewOf } from './node-view.ts';
+import type { NodeOptions, StopOptions } from './options.ts';
 import {
   defaultHost,
   type ResolvedOptions,
@@ -79,9 +82,6 @@ import {
   resolveOptions,
 } from './resolve-options.ts';
 import { Runtime } from './runtime.ts';
-import { atom } from './term/atom.ts';
-import type { Pid, Ref } from './term/identifiers.ts';
-import { tuple } from './term/tuple.ts';
 
 /** Options of `node.connect()`. */
 export interface ConnectOptions {
@@ -180,7 +180,8 @@ export async function startNode(options: NodeOptions = {}): Promise<Node> {
 }
 
 async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {
-  if (options.strict && !hasStrictChecks()) (await import('./entity/strict/index.ts')).installStrictChecks();
+  if (options.strict && !hasStrictChecks())
+    (await import('./durable/entity/strict/index.ts')).installStrictChecks();
   const node = new Node(options, env);
   await node[START]();
   env.started?.(node);

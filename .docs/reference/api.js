@@ -25,7 +25,8 @@ const entries = Object.entries(exports)
     join(
       ROOT,
       entry.import.default
-        .replace('./dist/postgres', 'src/storage/postgres')
+        .replace('./dist/postgres', 'src/durable/storage/backends/postgres')
+        .replace(/^\.\/dist(?=\/(browser|react|serve|web)\/)/, 'src/bridges')
         .replace('./dist', 'src')
         .replace(/js$/, 'ts'),
     ),
@@ -75,7 +76,11 @@ const isType = ({ declarations: [node] }) =>
   ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node);
 
 const isExported = (node) => (ts.getCombinedModifierFlags(node) & ts.ModifierFlags.Export) !== 0;
-const pathOf = (node) => node.getSourceFile().fileName.split(`${ROOT}src/`)[1];
+const pathOf = (node) =>
+  node
+    .getSourceFile()
+    .fileName.split(`${ROOT}src/`)[1]
+    ?.replace(/^(core|durable|bridges)\//, '');
 const resolve = (symbol) => (symbol.flags & ts.SymbolFlags.Alias ? checker.getAliasedSymbol(symbol) : symbol);
 
 /** The types that a declaration mentions outside of function bodies. */

@@ -46,7 +46,7 @@ export const OPTIONS = [
 
 /**
  * The pages that describe exports, in the order of the index. An export belongs to the topic that matches or
- * lists its name (`names`, `first`), or else matches the longest part of its file's path in `src` (`paths`).
+ * lists its name (`names`, `first`), or else matches the longest part of its file's path in its part of `src` (`paths`).
  * All pages of options match the same names, so `apis` chooses among them. The exports in `first` open a page.
  */
 export const TOPICS = [
@@ -109,7 +109,7 @@ export const TOPICS = [
     title: 'Simulation API',
     about: 'The simulated cluster, network, clock and storage in `beamish/testing`.',
     guide: 'testing/simulator.md',
-    paths: /^(simulation|testing)/,
+    paths: /^testing/,
     first: ['SimCluster'],
   },
   {

@@ -1,10 +1,10 @@
 /** The page "Warnings": one section for each code, from its rule and its docstring in the catalogue. */
-import { WARNINGS } from '../../src/platform/warnings/index.ts';
+import { WARNINGS } from '../../src/core/platform/warnings/index.ts';
 import { read } from '../files.js';
 import { undescribed } from './api.js';
 
 const CATALOGUE = ['nodes', 'network', 'processes', 'entities', 'keys', 'tasks'].map((name) =>
-  read(`src/platform/warnings/${name}.ts`),
+  read(`src/core/platform/warnings/${name}.ts`),
 );
 
 /** A docstring, and the code that follows it. */

@@ -6,15 +6,18 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect } from '../../src/browser/index.ts';
+import { connect } from '../../src/bridges/browser/index.ts';
+import * as web from '../../src/bridges/web/index.ts';
 import * as beamish from '../../src/index.ts';
-import * as web from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 import { freePort } from '../support/ports.ts';
 
 vi.resetModules();
 const first = { ...beamish, ...web };
-const second = { ...(await import('../../src/index.ts')), ...(await import('../../src/web/index.ts')) };
+const second = {
+  ...(await import('../../src/index.ts')),
+  ...(await import('../../src/bridges/web/index.ts')),
+};
 
 let nodes: Nodes;
 let folder: string;

@@ -10,7 +10,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '../../src/simulation/seeded-random.ts';
+import { SeededRandom } from '../../src/testing/simulation/seeded-random.ts';
 import { ChaosCluster, HOST_COUNT, MEMBERS, type MemberId } from './cluster.ts';
 import { problemsOf } from './problems.ts';
 

@@ -8,7 +8,7 @@ import { json } from 'node:stream/consumers';
 import type { Page } from 'playwright-core';
 import { expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect } from '../../src/browser/index.ts';
+import { connect } from '../../src/bridges/browser/index.ts';
 import { draw, launchBrowser, paleTexts } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { unpackInto } from '../support/packed.ts';

@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import type { Page } from 'playwright-core';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect } from '../../src/browser/index.ts';
+import { connect } from '../../src/bridges/browser/index.ts';
 import { launchBrowser } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { answers, WebApp } from '../support/web-app.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { get, type IncomingMessage } from 'node:http';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { WebSocket } from 'ws';
-import { connect } from '../../src/browser/index.ts';
+import { connect } from '../../src/bridges/browser/index.ts';
 import { launchBrowser } from '../support/browser.ts';
 import { needs } from '../support/needs.ts';
 import { type Running, WebApp } from '../support/web-app.ts';

@@ -1,4 +1,4 @@
-import { BeamishError } from '../../src/errors.ts';
+import { BeamishError } from '../../src/core/errors.ts';
 import { Dice, mutate } from './mutate.ts';
 import type { Target } from './targets.ts';
 

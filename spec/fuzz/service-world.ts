@@ -6,9 +6,16 @@
  */
 import { expect, vi } from 'vitest';
 import { createMachine } from 'xstate';
-import { Outbound } from '../../src/cluster/outbound.ts';
-import { Followers } from '../../src/entity/host/routing/followers.ts';
-import { Exports } from '../../src/erlang/exports.ts';
+import { Outbound } from '../../src/core/cluster/outbound.ts';
+import { Exports } from '../../src/core/erlang/exports.ts';
+import { Answers } from '../../src/core/process/answers.ts';
+import { Messages } from '../../src/core/process/messages.ts';
+import type { Process } from '../../src/core/process/process.ts';
+import { describeThrown } from '../../src/core/process/reasons.ts';
+import { isHandle } from '../../src/core/process/streams/index.ts';
+import { ERROR, STOP } from '../../src/core/process/streams/protocol.ts';
+import { ProcessSystem } from '../../src/core/process/system.ts';
+import { Followers } from '../../src/durable/entity/host/routing/followers.ts';
 import {
   actor,
   at,
@@ -31,13 +38,6 @@ import {
   topic,
   tuple,
 } from '../../src/index.ts';
-import { Answers } from '../../src/process/answers.ts';
-import { Messages } from '../../src/process/messages.ts';
-import type { Process } from '../../src/process/process.ts';
-import { describeThrown } from '../../src/process/reasons.ts';
-import { isHandle } from '../../src/process/streams/index.ts';
-import { ERROR, STOP } from '../../src/process/streams/protocol.ts';
-import { ProcessSystem } from '../../src/process/system.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { type Change, kindOf } from './odd-terms.ts';
 

@@ -1,7 +1,7 @@
 /** No message of another node ends a built-in process. */
 import * as fc from 'fast-check';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { inspectStart } from '../../src/term/print.ts';
+import { inspectStart } from '../../src/core/term/print.ts';
 import { runs } from '../support/seeds.ts';
 import { oddTerm, placesIn } from './odd-terms.ts';
 import { SENDERS, World } from './service-world.ts';

@@ -8,23 +8,23 @@ import {
   decodeNamesResponse,
   decodePort2Response,
   decodeRequest,
-} from '../../src/epmd/messages.ts';
-import { isNodeName } from '../../src/node-name.ts';
-import { LengthFramer } from '../../src/term/bytes/framer.ts';
-import { ByteWriter } from '../../src/term/bytes/writer.ts';
-import { decodeTerm } from '../../src/term/etf/codec.ts';
-import { TermDecoder } from '../../src/term/etf/decode.ts';
-import { encodeTerm } from '../../src/term/index.ts';
-import { DistDecoder } from '../../src/wire/control/decode.ts';
-import { plainFormat, SEALED_PRELUDE } from '../../src/wire/gossip/datagram.ts';
-import { encryptedFormat } from '../../src/wire/gossip/encrypted.ts';
-import { sealedFormat } from '../../src/wire/gossip/sealed.ts';
-import { Acceptor, type AcceptorAction, type Decision } from '../../src/wire/handshake/acceptor.ts';
-import { offeredFlags } from '../../src/wire/handshake/flags.ts';
-import { Initiator } from '../../src/wire/handshake/initiator.ts';
-import { MsgpackPayload } from '../../src/wire/payload/msgpack.ts';
-import { recorder } from '../wire/control/recorder.ts';
-import { SURVIVES } from '../wire/payload/values.ts';
+} from '../../src/core/epmd/messages.ts';
+import { isNodeName } from '../../src/core/node-name.ts';
+import { LengthFramer } from '../../src/core/term/bytes/framer.ts';
+import { ByteWriter } from '../../src/core/term/bytes/writer.ts';
+import { decodeTerm } from '../../src/core/term/etf/codec.ts';
+import { TermDecoder } from '../../src/core/term/etf/decode.ts';
+import { encodeTerm } from '../../src/core/term/index.ts';
+import { DistDecoder } from '../../src/core/wire/control/decode.ts';
+import { plainFormat, SEALED_PRELUDE } from '../../src/core/wire/gossip/datagram.ts';
+import { encryptedFormat } from '../../src/core/wire/gossip/encrypted.ts';
+import { sealedFormat } from '../../src/core/wire/gossip/sealed.ts';
+import { Acceptor, type AcceptorAction, type Decision } from '../../src/core/wire/handshake/acceptor.ts';
+import { offeredFlags } from '../../src/core/wire/handshake/flags.ts';
+import { Initiator } from '../../src/core/wire/handshake/initiator.ts';
+import { MsgpackPayload } from '../../src/core/wire/payload/msgpack.ts';
+import { recorder } from '../core/wire/control/recorder.ts';
+import { SURVIVES } from '../core/wire/payload/values.ts';
 import type { Dice } from './mutate.ts';
 
 export interface Target {

@@ -1,5 +1,6 @@
 import { createHash } from 'node:crypto';
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import {
   type Atom,
   at,
@@ -11,7 +12,6 @@ import {
   type Tuple,
   tuple,
 } from '../../src/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { type Beam, describeBeam, otpRelease } from '../support/beam.ts';
 import { expectSmallCallsToPass } from '../support/small-calls.ts';
 import { inProcess, Lab, once } from './lab.ts';

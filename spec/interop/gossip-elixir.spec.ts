@@ -2,7 +2,7 @@ import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { gossip, startNode } from '../../src/index.ts';
-import { freeGossipPort } from '../discovery/seeker.ts';
+import { freeGossipPort } from '../core/discovery/seeker.ts';
 import { describeBeam, type Epmd, startEpmd } from '../support/beam.ts';
 import { spawnElixir } from '../support/elixir.ts';
 import { needs } from '../support/needs.ts';

@@ -1,7 +1,7 @@
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
 import { gossip, startNode } from '../../src/index.ts';
-import { freeGossipPort, seeker } from '../discovery/seeker.ts';
+import { freeGossipPort, seeker } from '../core/discovery/seeker.ts';
 import { type Beam, describeBeam, type Epmd, startBeam, startEpmd } from '../support/beam.ts';
 
 const GOSSIPER = fileURLToPath(new URL('./fixtures/gossiper.erl', import.meta.url));

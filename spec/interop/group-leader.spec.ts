@@ -1,5 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
-import { ioFormat } from '../../src/erlang/io-lib.ts';
+import { ioFormat } from '../../src/core/erlang/io-lib.ts';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import {
   actor,
   atom,
@@ -13,7 +14,6 @@ import {
   type Tuple,
   tuple,
 } from '../../src/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { inProcess, Lab } from './lab.ts';
 

@@ -1,6 +1,6 @@
 import { fileURLToPath } from 'node:url';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { type Node, type NodeOptions, type Self, startNode } from '../../src/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { type Beam, type BeamOptions, type Epmd, startBeam, startEpmd } from '../support/beam.ts';
 
 const SERVER = fileURLToPath(new URL('../support/beam/beamish_server.erl', import.meta.url));

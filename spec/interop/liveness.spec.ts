@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { at, atom, type Node, tuple } from '../../src/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { describeBeam } from '../support/beam.ts';
 import { FarNode } from '../support/far/far-node.ts';
 import { watchedStreams } from '../support/watched-streams.ts';

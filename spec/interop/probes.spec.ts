@@ -1,11 +1,11 @@
 /**
  * An Erlang node that wants a connection waits for the handshake that a Beamish node has begun. If that handshake fails, `global`
- * disconnects the cluster. So a Beamish node asks with a probe before it gives an answer that may be wrong (`src/cluster/probe.ts`).
+ * disconnects the cluster. So a Beamish node asks with a probe before it gives an answer that may be wrong (`src/core/cluster/probe.ts`).
  */
 import { afterAll, beforeAll, expect, it, onTestFinished } from 'vitest';
+import { genDigest, isOurs, ourChallenge } from '../../src/core/wire/handshake/digest.ts';
+import * as m from '../../src/core/wire/handshake/messages.ts';
 import type { Node } from '../../src/index.ts';
-import { genDigest, isOurs, ourChallenge } from '../../src/wire/handshake/digest.ts';
-import * as m from '../../src/wire/handshake/messages.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { RawListener, RawPeer } from '../support/raw-peer.ts';
 import { slowExcept } from '../support/slow.ts';

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { at, atom, Pid, startNode } from '../../src/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { type Beam, describeBeam, startBeam } from '../support/beam.ts';
 import { registerOld } from '../support/old-registration.ts';
 import { freePort } from '../support/ports.ts';

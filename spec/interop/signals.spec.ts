@@ -1,15 +1,15 @@
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { at, type Node, type Self } from '../../src/index.ts';
-import { Director, normal, type Stage } from '../process/director.ts';
-import { keeper } from '../process/puppet.ts';
-import { type Rule, rules } from '../process/rules.ts';
+import { Director, normal, type Stage } from '../core/process/director.ts';
+import { keeper } from '../core/process/puppet.ts';
+import { type Rule, rules } from '../core/process/rules.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { inProcess, Lab } from './lab.ts';
 
 const PUPPET = new URL('./fixtures/beamish_puppet.erl', import.meta.url).pathname;
 
 /**
- * Checks the rules of spec/process/rules.ts on real connections. The tests without a Beamish node show that these are the rules
+ * Checks the rules of spec/core/process/rules.ts on real connections. The tests without a Beamish node show that these are the rules
  * of Erlang.
  */
 describeBeam('rules of links, monitors and exits', () => {

@@ -1,6 +1,6 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
-import { play } from '../actor/supervisor-play.ts';
-import { type Scenario, scenarios } from '../actor/supervisor-scenarios.ts';
+import { play } from '../core/actor/supervisor-play.ts';
+import { type Scenario, scenarios } from '../core/actor/supervisor-scenarios.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { Lab } from './lab.ts';
 

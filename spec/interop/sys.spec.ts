@@ -1,7 +1,7 @@
 /** Erlang's module `sys` inspects and changes running processes. */
 import { afterAll, beforeAll, expect, it } from 'vitest';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { actor, type Node, type Tuple, tuple } from '../../src/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { Lab } from './lab.ts';
 

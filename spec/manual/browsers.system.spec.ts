@@ -7,9 +7,9 @@ import { transformSync } from 'esbuild';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { z } from 'zod';
-import { connect } from '../../src/browser/index.ts';
+import { connect } from '../../src/bridges/browser/index.ts';
+import { serve } from '../../src/bridges/web/index.ts';
 import { entity, memory } from '../../src/index.ts';
-import { serve } from '../../src/web/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const PAGE = readFileSync(new URL('../../docs/guides/browsers.md', import.meta.url), 'utf8');

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { gossip } from '../../src/index.ts';
-import { freeGossipPort } from '../discovery/seeker.ts';
+import { freeGossipPort } from '../core/discovery/seeker.ts';
 import { ElixirCluster } from '../interop/elixir-cluster.ts';
 import { needs } from '../support/needs.ts';
 import { ROOT } from '../support/suites.ts';

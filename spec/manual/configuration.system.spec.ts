@@ -2,7 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
-import { newShell } from '../storage/backup/manual.ts';
+import { newShell } from '../durable/storage/backup/manual.ts';
 import { compiled } from '../support/compiled.ts';
 import { blocksOf } from './operations-blocks.ts';
 

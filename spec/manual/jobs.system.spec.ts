@@ -1,8 +1,8 @@
 /** Runs the SQL of docs/guides/jobs.md. */
 import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
 import { entity } from '../../src/index.ts';
-import { postgres } from '../../src/storage/postgres/index.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';

@@ -6,8 +6,8 @@ import { createRequire } from 'node:module';
 import type { AddressInfo } from 'node:net';
 import { expect, it, onTestFinished } from 'vitest';
 import { kubernetes as inPod, type KubernetesOptions, type NodeOptions } from '../../src/index.ts';
-import { page, pod } from '../discovery/kubernetes-lab.ts';
-import { newFolder, newShell } from '../storage/backup/manual.ts';
+import { page, pod } from '../core/discovery/kubernetes-lab.ts';
+import { newFolder, newShell } from '../durable/storage/backup/manual.ts';
 import { Nodes } from '../support/nodes.ts';
 import { blocksOf } from './operations-blocks.ts';
 

@@ -1,9 +1,9 @@
 /** Runs the blocks of docs/operations/postgresql.md. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
 import { entity, type NodeOptions, states } from '../../src/index.ts';
-import { postgres } from '../../src/storage/postgres/index.ts';
-import { newShell } from '../storage/backup/manual.ts';
-import { releasedSchema } from '../storage/postgres/released-schema.ts';
+import { releasedSchema } from '../durable/storage/backends/postgres/released-schema.ts';
+import { newShell } from '../durable/storage/backup/manual.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';

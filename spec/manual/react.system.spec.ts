@@ -3,9 +3,9 @@ import { createElement } from 'react';
 import { createRoot } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { allClients } from '../../src/browser/status.ts';
+import { allClients } from '../../src/bridges/browser/status.ts';
+import { useFeed } from '../../src/bridges/react/index.ts';
 import { entity, memory } from '../../src/index.ts';
-import { useFeed } from '../../src/react/index.ts';
 import { Nodes } from '../support/nodes.ts';
 
 const Room = entity('room', { state: {} }, (self) => {

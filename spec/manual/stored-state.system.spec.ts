@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
 import { entity, local, states } from '../../src/index.ts';
-import { postgres } from '../../src/storage/postgres/index.ts';
-import { newShell } from '../storage/backup/manual.ts';
+import { newShell } from '../durable/storage/backup/manual.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';

@@ -126,9 +126,9 @@ describe('the package', () => {
   it('keeps the names of private methods, which users read in stack traces', () => {
     const namesIn = (path: string) => readFileSync(path, 'utf8').match(/(?<=this\.)#\w+(?=\()/g) ?? [];
     for (const [source, built] of [
-      ['process/process.ts', 'dist/shared/runtime.js'],
-      ['simulation/cluster.ts', 'dist/testing/index.js'],
-      ['term/bytes/framer.ts', 'src/elixir/priv/beamish.mjs'],
+      ['core/process/process.ts', 'dist/shared/runtime.js'],
+      ['testing/simulation/cluster.ts', 'dist/testing/index.js'],
+      ['core/term/bytes/framer.ts', 'src/elixir/priv/beamish.mjs'],
     ]) {
       const names = namesIn(fileURLToPath(new URL(`../../src/${source}`, import.meta.url)));
       expect(names).not.toEqual([]);

@@ -1,5 +1,5 @@
 import { entity, hosts } from '../../src/index.ts';
-import { ArbiterDatabase } from '../entity/placement/arbiter-database.ts';
+import { ArbiterDatabase } from '../durable/entity/placement/arbiter-database.ts';
 import { assert, names, randomOf, simulate, TICK_MS } from './common.ts';
 import { DENSE_MS } from './dense.ts';
 

@@ -1,11 +1,11 @@
 /**
- * Makes a failed assertion of `src/entity/placement/` fail a property. By itself it may not: in a request of another
+ * Makes a failed assertion of `src/durable/entity/placement/` fail a property. By itself it may not: in a request of another
  * host, it only fails that request or restarts the process that serves it, and the cluster recovers. The log does not
  * help either, because some properties replace it or switch it off.
  */
 import { AssertionError } from 'node:assert';
-import { Arbitration } from '../../src/entity/placement/arbitration.ts';
-import { HostMachine } from '../../src/entity/placement/host-machine.ts';
+import { Arbitration } from '../../src/durable/entity/placement/arbitration.ts';
+import { HostMachine } from '../../src/durable/entity/placement/host-machine.ts';
 import { type Property, replayOf } from './common.ts';
 
 interface Machine {

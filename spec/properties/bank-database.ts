@@ -1,11 +1,11 @@
 /**
  * The database of the bank: the states, the arbiter, the table of the sends from SQL, and one row of the app
- * itself. It does in memory what `src/storage/postgres/functions/sends.ts` does, because `pglite()` is too
+ * itself. It does in memory what `src/durable/storage/backends/postgres/functions/sends.ts` does, because `pglite()` is too
  * slow for many seeds. So all code that runs on a host is the product's own.
  */
-import { memory, states } from '../../src/index.ts';
-import { addressOf } from '../../src/process/index.ts';
-import type { Arbiter } from '../../src/storage/arbiter.ts';
+
+import { addressOf } from '../../src/core/process/index.ts';
+import type { Arbiter } from '../../src/durable/storage/contract/arbiter.ts';
 import {
   EVERY_HOST,
   type InboxChange,
@@ -15,8 +15,9 @@ import {
   type SessionWithInbox,
   type Take,
   type TakenSend,
-} from '../../src/storage/inbox.ts';
-import { shardOfFullKey } from '../../src/storage/shards.ts';
+} from '../../src/durable/storage/contract/inbox.ts';
+import { shardOfFullKey } from '../../src/durable/storage/contract/shards.ts';
+import { memory, states } from '../../src/index.ts';
 import { ArbiterTable } from '../../src/testing/explore/arbiter-table.ts';
 
 /** The lane of a send is the address of its receiver. */

@@ -3,8 +3,9 @@
  * days, whole restores, and each retry and rerun that needs no `force`. No money may appear or vanish, each
  * outside effect has one idempotency key, and no receipt is held at the end.
  */
+
+import { withAbilities } from '../../src/durable/storage/contract/abilities.ts';
 import { entity, hosts, type ListedTask, type Node, ReplyError, type Storage } from '../../src/index.ts';
-import { withAbilities } from '../../src/storage/abilities.ts';
 import { BankDatabase } from './bank-database.ts';
 import { assert, names, randomOf, simulate } from './common.ts';
 

@@ -1,7 +1,7 @@
 import { expect, it } from 'vitest';
 import { entity, TaskCancelledError } from '../../src/index.ts';
 import { explore } from '../../src/testing/index.ts';
-import type { Any } from '../entity/state/lab.ts';
+import type { Any } from '../durable/entity/state/lab.ts';
 
 const HOUR = 3_600_000;
 

@@ -1,9 +1,9 @@
+import { withAbilities } from '../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../src/durable/storage/formats/appended.ts';
 import { hosts, type Node, type Storage } from '../../src/index.ts';
-import { withAbilities } from '../../src/storage/abilities.ts';
-import type { AppendingStorage } from '../../src/storage/appended.ts';
 import { Database } from '../../src/testing/explore/database.ts';
 import { converged } from '../../src/testing/index.ts';
-import { pick } from '../storage/keys.ts';
+import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate, TICK_MS } from './common.ts';
 import { JobHistory } from './workloads/job-history.ts';
 import { JobWorkload } from './workloads/jobs.ts';

@@ -1,11 +1,11 @@
+import { withAbilities } from '../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../src/durable/storage/formats/appended.ts';
+import { open } from '../../src/durable/storage/formats/envelope.ts';
+import { hasEnded, type StoredTask } from '../../src/durable/storage/formats/stored-tasks.ts';
 import { hosts, limiter, memory, type Node, type Storage } from '../../src/index.ts';
-import { withAbilities } from '../../src/storage/abilities.ts';
-import type { AppendingStorage } from '../../src/storage/appended.ts';
-import { open } from '../../src/storage/envelope.ts';
-import { hasEnded, type StoredTask } from '../../src/storage/stored-tasks.ts';
 import { Database } from '../../src/testing/explore/database.ts';
 import { converged } from '../../src/testing/index.ts';
-import { pick } from '../storage/keys.ts';
+import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate, TICK_MS } from './common.ts';
 import { type Caller, Provider, type Quota, type Request } from './workloads/provider.ts';
 

@@ -27,7 +27,10 @@ const env = {
   BEAMISH_SEED: values.seed ?? '1',
   BEAMISH_RUNS: values.seeds ?? (values.seed === undefined ? '200' : '1'),
 };
-const files = ['spec/properties/properties.system.spec.ts', 'spec/simulation/determinism.system.spec.ts'];
+const files = [
+  'spec/properties/properties.system.spec.ts',
+  'spec/testing/simulation/determinism.system.spec.ts',
+];
 const only = values.testNamePattern === undefined ? [] : ['-t', values.testNamePattern];
 spawn('npx', ['vitest', 'run', '--project', 'deep', ...files, ...only], { stdio: 'inherit', env }).on(
   'exit',

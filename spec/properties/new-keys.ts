@@ -1,7 +1,7 @@
 import { entity, gossip, type Node } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
 import { converged } from '../../src/testing/index.ts';
-import { pick } from '../storage/keys.ts';
+import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate } from './common.ts';
 
 const CLIENT = 'z@z.sim';

@@ -7,7 +7,6 @@
 import { setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { gossip, hosts } from '../../src/index.ts';
-import { noStreamIsStuck } from '../../src/simulation/predicates.ts';
 import {
   all,
   checkConvergence,
@@ -22,6 +21,7 @@ import {
   type SimNodeOptions,
   simEnv,
 } from '../../src/testing/index.ts';
+import { noStreamIsStuck } from '../../src/testing/simulation/predicates.ts';
 import {
   crashedEntitiesKeepTheirSaves,
   entitiesKeepTheirPromises,
@@ -30,7 +30,7 @@ import {
   plannedMovesFailNoCall,
   restartsKeepStates,
   splitEntitiesMerge,
-} from '../entity/plans.ts';
+} from '../durable/entity/plans.ts';
 import { arbitratedReadsAreFresh } from './arbiter.ts';
 import { noticingAssertions } from './assertions.ts';
 import { bankBalances } from './bank.ts';

@@ -5,7 +5,7 @@
 import assert from 'node:assert/strict';
 import { entity, hosts, memory, ReplyError, RetryAfterError, TaskCancelledError } from '../../src/index.ts';
 import { converged } from '../../src/testing/index.ts';
-import type { Any } from '../entity/state/lab.ts';
+import type { Any } from '../durable/entity/state/lab.ts';
 import { type Property, simulate, TICK_MS } from './common.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'];

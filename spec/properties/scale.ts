@@ -2,15 +2,15 @@
  * Simulates how up to a thousand nodes find each other by gossip. It runs the real code of discovery, but without real connections,
  * which would need too much memory. An attempt to connect only takes as long as a handshake, and is counted.
  */
-import { Discovery } from '../../src/discovery/discovery.ts';
-import { gossip, type Strategy } from '../../src/discovery/index.ts';
-import { ConnectionError } from '../../src/errors.ts';
-import { Telemetry } from '../../src/platform/events.ts';
-import type { DatagramHandlers, DatagramSocket, Env } from '../../src/platform/index.ts';
-import { Logger } from '../../src/platform/logger.ts';
+import { Discovery } from '../../src/core/discovery/discovery.ts';
+import { gossip, type Strategy } from '../../src/core/discovery/index.ts';
+import { ConnectionError } from '../../src/core/errors.ts';
+import { Telemetry } from '../../src/core/platform/events.ts';
+import type { DatagramHandlers, DatagramSocket, Env } from '../../src/core/platform/index.ts';
+import { Logger } from '../../src/core/platform/logger.ts';
+import { plainFormat } from '../../src/core/wire/gossip/datagram.ts';
+import { GossipWire } from '../../src/core/wire/gossip/wire.ts';
 import { SeededRandom, SimNetwork, simEnv, VirtualClock } from '../../src/testing/index.ts';
-import { plainFormat } from '../../src/wire/gossip/datagram.ts';
-import { GossipWire } from '../../src/wire/gossip/wire.ts';
 
 /**
  * When nodes send heartbeats. `beamish`: several heartbeats at the start, then one every 1 to 5 s.

@@ -1,7 +1,7 @@
 import { entity, hosts, limiter, memory, ReplyError, TaskCancelledError } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
 import type { SimCluster } from '../../src/testing/index.ts';
-import { pick } from '../storage/keys.ts';
+import { pick } from '../durable/storage/keys.ts';
 import { assert, names, randomOf, simulate } from './common.ts';
 import { type Part, programOf } from './workloads/scoped-programs.ts';
 

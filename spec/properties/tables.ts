@@ -1,8 +1,8 @@
 import { copies, files, memory, type Node, type Storage, startNode } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
 import { converged, type SeededRandom, type SimCluster } from '../../src/testing/index.ts';
-import { pick } from '../storage/keys.ts';
-import { jsonStorage } from '../storage/storage-backends.ts';
+import { pick } from '../durable/storage/keys.ts';
+import { jsonStorage } from '../durable/storage/storage-backends.ts';
 import { randomOf, simulate, TICK_MS } from './common.ts';
 import { TableWorkload, withDelays } from './workloads/tables.ts';
 
@@ -12,7 +12,7 @@ const ROUNDS = 25;
 
 /**
  * Each read of a table or a paged feed gives what a sorted map would, while writes and other reads are in
- * flight, and across throws, crashes, moves and splits. `spec/entity/state/tables-backends.system.spec.ts`
+ * flight, and across throws, crashes, moves and splits. `spec/durable/entity/state/tables-backends.system.spec.ts`
  * does the same with `sqlite()` and `postgres()`.
  */
 export async function tablesAreSortedMaps(seed: number): Promise<void> {

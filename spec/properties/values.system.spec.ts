@@ -7,13 +7,13 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
 import { copies, entity, files, memory, type Node, type Storage, sqlite, topic } from '../../src/index.ts';
-import { postgres } from '../../src/storage/postgres/index.ts';
-import { newSchema, useServer } from '../storage/postgres/server.ts';
+import { connected } from '../bridges/web/connected.ts';
+import { newSchema, useServer } from '../durable/storage/backends/postgres/server.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
-import { connected } from '../web/connected.ts';
 import { isEqual, RULES, type Rule, type Sample, samples, shown, text } from './values.ts';
 
 const SEEDS = seedsFor(20);

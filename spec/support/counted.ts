@@ -1,6 +1,6 @@
 /** Counts allocated memory and system calls. Unlike a duration, these numbers do not depend on the speed of the machine. */
 import { setFlagsFromString } from 'node:v8';
-import type { Stream, Streams } from '../../src/platform/streams.ts';
+import type { Stream, Streams } from '../../src/core/platform/streams.ts';
 import { watchedStreams } from './watched-streams.ts';
 
 /**

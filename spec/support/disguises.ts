@@ -6,7 +6,7 @@ import { build } from 'esbuild';
 import type { TestProjectInlineConfiguration } from 'vitest/config';
 
 export const isAboutState = (file: string): boolean =>
-  /^spec\/entity\/(state\/|on-save\/|key\/|mistakes\.|states\.)/.test(file);
+  /^spec\/durable\/entity\/(state\/|on-save\/|key\/|mistakes\.|states\.)/.test(file);
 
 /** Replaces a spec file with one minified bundle of it and the library. */
 async function minify(_code: string, file: string) {

@@ -1,4 +1,4 @@
-import { DistFlag, type DistFlagName, type DistFlags, hasFlag } from '../../src/wire/handshake/flags.ts';
+import { DistFlag, type DistFlagName, type DistFlags, hasFlag } from '../../src/core/wire/handshake/flags.ts';
 
 export function flagSet(flags: DistFlags): Readonly<Record<DistFlagName, boolean>> {
   const names = Object.keys(DistFlag) as DistFlagName[];

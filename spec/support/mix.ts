@@ -38,9 +38,9 @@ export class ElixirPackage {
         filter: (path) => !/\/(_build|deps|priv|node_modules)$/.test(path),
       });
     const { default: configs } = (await import(join(ROOT, 'rolldown.config.js'))) as { default: Config[] };
-    await bundle(configs, 'src/serve/main.ts', join(made.project, 'priv/beamish.mjs'));
+    await bundle(configs, 'src/bridges/serve/main.ts', join(made.project, 'priv/beamish.mjs'));
     for (const name of ['elixir', 'vite'])
-      await bundle(configs, `src/serve/${name}.ts`, join(made.folder, `dist/serve/${name}.js`));
+      await bundle(configs, `src/bridges/serve/${name}.ts`, join(made.folder, `dist/serve/${name}.js`));
     return made;
   }
 

@@ -1,7 +1,7 @@
 import { randomBytes } from 'node:crypto';
+import type { LogRecord } from '../../src/core/platform/index.ts';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { type Node, type NodeOptions, startNode } from '../../src/index.ts';
-import type { LogRecord } from '../../src/platform/index.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
 import { keepOutput } from './output.ts';
 import { freePort } from './ports.ts';
 

@@ -1,5 +1,5 @@
-import { encodeRequest } from '../../src/epmd/messages.ts';
-import { platformEnv } from '../../src/platform/node/index.ts';
+import { encodeRequest } from '../../src/core/epmd/messages.ts';
+import { platformEnv } from '../../src/core/platform/node/index.ts';
 
 /**
  * Registers a node that knows only version 5 of the handshake, like the nodes of OTP 22 and earlier. Returns a function that unregisters

@@ -1,4 +1,4 @@
-/** The server behind nginx in `spec/web/nginx.deep.spec.ts`. Its argument is its port. */
+/** The server behind nginx in `spec/bridges/web/nginx.deep.spec.ts`. Its argument is its port. */
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';

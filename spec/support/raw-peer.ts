@@ -1,9 +1,9 @@
 import { connect, createServer, type Server, type Socket } from 'node:net';
+import { Acceptor } from '../../src/core/wire/handshake/acceptor.ts';
+import { DistFlag, type DistFlags, offeredFlags } from '../../src/core/wire/handshake/flags.ts';
+import { Initiator } from '../../src/core/wire/handshake/initiator.ts';
+import { Capability, type Extension, framed, NONCE_BYTES } from '../../src/core/wire/handshake/messages.ts';
 import { encodeTerm } from '../../src/index.ts';
-import { Acceptor } from '../../src/wire/handshake/acceptor.ts';
-import { DistFlag, type DistFlags, offeredFlags } from '../../src/wire/handshake/flags.ts';
-import { Initiator } from '../../src/wire/handshake/initiator.ts';
-import { Capability, type Extension, framed, NONCE_BYTES } from '../../src/wire/handshake/messages.ts';
 
 /** The usual flags, without distribution headers: a test can read and write frames without headers more easily. */
 const PASS_THROUGH = offeredFlags(true) & ~(DistFlag.DIST_HDR_ATOM_CACHE | DistFlag.FRAGMENTS);

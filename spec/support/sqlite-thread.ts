@@ -4,7 +4,9 @@ import { buildSync } from 'esbuild';
 /** The option `define` of esbuild that gives a bundle of the source the thread of SQLite, as the build does. */
 export function withSqliteThread(): Record<string, string> {
   const { outputFiles } = buildSync({
-    entryPoints: [fileURLToPath(new URL('../../src/storage/sqlite/thread-main.ts', import.meta.url))],
+    entryPoints: [
+      fileURLToPath(new URL('../../src/durable/storage/backends/sqlite/thread-main.ts', import.meta.url)),
+    ],
     bundle: true,
     platform: 'node',
     write: false,

@@ -8,7 +8,7 @@ import { dirname, join } from 'node:path';
 import { inspect, stripVTControlCharacters } from 'node:util';
 import type { SerializedError, UserConsoleLog } from 'vitest';
 import type { Reporter, TestCase, TestModule, TestSuite, Vitest } from 'vitest/node';
-import { shellCommand, shellOf } from '../../src/simulation/shell-command.ts';
+import { shellCommand, shellOf } from '../../src/testing/simulation/shell-command.ts';
 
 declare module 'vitest' {
   interface TaskMeta {

@@ -1,4 +1,4 @@
-import type { Stream, Streams } from '../../src/platform/streams.ts';
+import type { Stream, Streams } from '../../src/core/platform/streams.ts';
 
 /** Calls `heard` for each received chunk, before the node gets it. While `isHeld` returns true, the node cannot resume a stream. */
 export function watchedStreams(

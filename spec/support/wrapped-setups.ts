@@ -2,7 +2,7 @@
 import { types } from 'node:util';
 import { assert, vi } from 'vitest';
 
-vi.mock(import('../../src/entity/entity.ts'), async (original) => {
+vi.mock(import('../../src/durable/entity/entity.ts'), async (original) => {
   const wrap = (given: unknown) =>
     typeof given === 'function' && !('behave' in given) ? (...args: unknown[]) => given(...args) : given;
   const wrapping = <F extends object>(define: F): F =>

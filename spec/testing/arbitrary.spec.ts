@@ -1,10 +1,10 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { isNodeName } from '../../src/core/node-name.ts';
+import { plainFormat } from '../../src/core/wire/gossip/datagram.ts';
+import { encryptedFormat } from '../../src/core/wire/gossip/encrypted.ts';
 import { decodeTerm, encodeTerm, equalTerms } from '../../src/index.ts';
-import { isNodeName } from '../../src/node-name.ts';
 import { anyDatagram, anyNodeName, anySchedule, anyTerm, clusterCommands } from '../../src/testing/index.ts';
-import { plainFormat } from '../../src/wire/gossip/datagram.ts';
-import { encryptedFormat } from '../../src/wire/gossip/encrypted.ts';
 import { runs } from '../support/seeds.ts';
 import { shrunk } from '../support/shrunk.ts';
 

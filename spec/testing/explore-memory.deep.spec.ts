@@ -4,7 +4,7 @@ import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { explore as exploreHere } from '../../src/testing/index.ts';
-import { project } from '../simulation/loader/project.ts';
+import { project } from './simulation/loader/project.ts';
 
 const SCRIPT = fileURLToPath(new URL('explore/growing.ts', import.meta.url));
 

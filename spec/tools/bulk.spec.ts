@@ -1,12 +1,12 @@
 /** What a bulk action reports and changes if the work moves on while it acts. */
 import { expect, it, onTestFinished } from 'vitest';
-import { ClusterTasks } from '../../src/entity/operations/cluster-tasks.ts';
-import { rerunWarning } from '../../src/entity/operations/task-text.ts';
+import { ClusterTasks } from '../../src/durable/entity/operations/cluster-tasks.ts';
+import { rerunWarning } from '../../src/durable/entity/operations/task-text.ts';
 import { entity, limiter, memory, ReplyError } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { BulkAction } from '../../src/tools/inspect/bulk.ts';
 import { findFailures } from '../../src/tools/inspect/tasks.ts';
-import type { Any } from '../entity/state/lab.ts';
+import type { Any } from '../durable/entity/state/lab.ts';
 
 const Provider = limiter('provider', { rate: { count: 1, per: 1_000 } });
 

@@ -3,13 +3,13 @@
  * starts the node, gives it the newest entities, and runs the newest setup. So edits may come at any time.
  */
 
-import { messageOf } from '../errors.ts';
+import { messageOf } from '../core/errors.ts';
+import type { WarningCode } from '../core/platform/logger.ts';
+import type { Scope } from '../core/platform/scope.ts';
+import { atMost } from '../core/platform/wait.ts';
+import { describeThrown } from '../core/process/index.ts';
 import { type Node, runtimeOf, startNode } from '../node.ts';
 import type { NodeOptions } from '../options.ts';
-import type { WarningCode } from '../platform/logger.ts';
-import type { Scope } from '../platform/scope.ts';
-import { atMost } from '../platform/wait.ts';
-import { describeThrown } from '../process/index.ts';
 import type { Pages, Runtime } from '../runtime.ts';
 import { checkEdits, clashOf, takeEdits } from './edits.ts';
 

@@ -1,11 +1,11 @@
 /** Gives a running node the options of a new evaluation, and finds those that need a restart. */
-import { isPlain } from '../checks.ts';
-import { type Definition, definitionOf } from '../entity/key/definition.ts';
+import { isPlain } from '../core/checks.ts';
+import { type Definition, definitionOf } from '../durable/entity/key/definition.ts';
+import { isCopies } from '../durable/storage/contract/abilities.ts';
+import type { Storage } from '../durable/storage/index.ts';
 import type { NodeOptions } from '../options.ts';
 import { resolveOptions } from '../resolve-options.ts';
 import type { Runtime } from '../runtime.ts';
-import { isCopies } from '../storage/abilities.ts';
-import type { Storage } from '../storage/index.ts';
 
 /** Options with the user's code, which a running node cannot take. */
 const CODE = ['actors', 'exports', 'aroundCall'];

@@ -3,15 +3,15 @@
  * evaluates them after each edit, and Next.js once for each bundle, each time with another copy of this
  * package. All copies use the `App` of the copy that comes first.
  */
-import { checkFunction, checkPlain } from '../checks.ts';
-import { shared } from '../copies.ts';
+import { checkFunction, checkPlain } from '../core/checks.ts';
+import { shared } from '../core/copies.ts';
+import { platformEnv } from '../core/platform/node/index.ts';
+import { currentScope } from '../core/platform/scope.ts';
+import { simulated } from '../core/platform/simulated.ts';
+import { pendingXState } from '../core/platform/xstate.ts';
+import { tidy } from '../core/settings.ts';
 import type { Node } from '../node.ts';
 import type { NodeOptions } from '../options.ts';
-import { platformEnv } from '../platform/node/index.ts';
-import { currentScope } from '../platform/scope.ts';
-import { simulated } from '../platform/simulated.ts';
-import { pendingXState } from '../platform/xstate.ts';
-import { tidy } from '../settings.ts';
 import { App, type Evaluation } from './app.ts';
 
 /** By `globalThis` for the real program, and by its environment for each run of a simulated one. */

@@ -1,10 +1,12 @@
-import { checkBoolean, checkMs, checkOptions, checkText, wrongOption } from '../checks.ts';
-import { messageOf } from '../errors.ts';
+import { checkBoolean, checkMs, checkOptions, checkText, wrongOption } from '../core/checks.ts';
+import { messageOf } from '../core/errors.ts';
 import type { Node } from '../node.ts';
-import { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
-import { ConvergenceError } from '../simulation/convergence-error.ts';
-import { linkSettingsOf } from '../simulation/links.ts';
-import type { SimNodeOptions } from '../simulation/member.ts';
+import type { FaultPlan, FaultStep } from './plan.ts';
+import { PlanNodes } from './plan-nodes.ts';
+import { SimCluster, type SimClusterOptions } from './simulation/cluster.ts';
+import { ConvergenceError } from './simulation/convergence-error.ts';
+import { linkSettingsOf } from './simulation/links.ts';
+import type { SimNodeOptions } from './simulation/member.ts';
 import {
   all,
   converged,
@@ -13,10 +15,8 @@ import {
   noDeadNodeIsKnown,
   noStreamIsStuck,
   type Predicate,
-} from '../simulation/predicates.ts';
-import { forgetReplay } from '../simulation/replay.ts';
-import type { FaultPlan, FaultStep } from './plan.ts';
-import { PlanNodes } from './plan-nodes.ts';
+} from './simulation/predicates.ts';
+import { forgetReplay } from './simulation/replay.ts';
 
 /** Options of `checkConvergence`. */
 export interface CheckOptions {

@@ -1,13 +1,13 @@
 /** Checks for tests. They find out whether entities behave as Beamish promises. */
-import { type AnyEntity, definitionOf } from '../entity/key/definition.ts';
-import { BEAT_MS, LOST_MS } from '../entity/placement/failure-detector.ts';
+import { type AnyEntity, definitionOf } from '../durable/entity/key/definition.ts';
+import { BEAT_MS, LOST_MS } from '../durable/entity/placement/failure-detector.ts';
+import { memory } from '../durable/storage/backends/memory.ts';
+import { abilitiesOf } from '../durable/storage/contract/abilities.ts';
+import type { Opened, SaveDetails, Storage } from '../durable/storage/index.ts';
 import { type Node, runtimeOf } from '../node.ts';
-import type { SimCluster } from '../simulation/cluster.ts';
-import type { Predicate } from '../simulation/predicates.ts';
-import type { SeededRandom } from '../simulation/seeded-random.ts';
-import { abilitiesOf } from '../storage/abilities.ts';
-import type { Opened, SaveDetails, Storage } from '../storage/index.ts';
-import { memory } from '../storage/memory.ts';
+import type { SimCluster } from './simulation/cluster.ts';
+import type { Predicate } from './simulation/predicates.ts';
+import type { SeededRandom } from './simulation/seeded-random.ts';
 
 /** After this time, nodes that were kept apart agree on the owner of each key. */
 const AGREED_MS = 10_000;

@@ -22,27 +22,6 @@
  * No other folder imports this folder. It uses no real timers and no real sockets.
  */
 
-export { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
-export { ConvergenceError } from '../simulation/convergence-error.ts';
-export { EscapeError } from '../simulation/escapes.ts';
-export type { Latency, LinkSettings } from '../simulation/links.ts';
-export type { SimNodeOptions } from '../simulation/member.ts';
-export { SimNetwork, type SimNetworkOptions } from '../simulation/network.ts';
-export {
-  all,
-  converged,
-  groupsAgree,
-  namesAgree,
-  noOrphans,
-  type Predicate,
-} from '../simulation/predicates.ts';
-export type { ClockSkew } from '../simulation/process.ts';
-export type { ProgramOptions, ProgramSource } from '../simulation/program.ts';
-export { mermaid } from '../simulation/report.ts';
-export { SeededRandom } from '../simulation/seeded-random.ts';
-export { type SimEnv, type SimEnvOptions, simEnv } from '../simulation/sim-env.ts';
-export { Timeline, type TimelineEvent } from '../simulation/timeline.ts';
-export { VirtualClock } from '../simulation/virtual-clock.ts';
 export {
   type ClusterCommand,
   type ClusterCommandsOptions,
@@ -87,12 +66,33 @@ export {
 } from './plan.ts';
 export { remote } from './remote.ts';
 export { checkShapes } from './shapes/index.ts';
+export { SimCluster, type SimClusterOptions } from './simulation/cluster.ts';
+export { ConvergenceError } from './simulation/convergence-error.ts';
+export { EscapeError } from './simulation/escapes.ts';
+export type { Latency, LinkSettings } from './simulation/links.ts';
+export type { SimNodeOptions } from './simulation/member.ts';
+export { SimNetwork, type SimNetworkOptions } from './simulation/network.ts';
+export {
+  all,
+  converged,
+  groupsAgree,
+  namesAgree,
+  noOrphans,
+  type Predicate,
+} from './simulation/predicates.ts';
+export type { ClockSkew } from './simulation/process.ts';
+export type { ProgramOptions, ProgramSource } from './simulation/program.ts';
+export { mermaid } from './simulation/report.ts';
+export { SeededRandom } from './simulation/seeded-random.ts';
+export { type SimEnv, type SimEnvOptions, simEnv } from './simulation/sim-env.ts';
+export { Timeline, type TimelineEvent } from './simulation/timeline.ts';
+export { VirtualClock } from './simulation/virtual-clock.ts';
 export { type StorageCase, storageCases } from './storage-cases.ts';
 
 // Inferred types: as in `../index.ts`.
 
-export type { CrashOptions } from '../simulation/cluster-options.ts';
-export type { Dial, Link } from '../simulation/links.ts';
-export type { Machine } from '../simulation/machine.ts';
-export type { SimProcess } from '../simulation/process.ts';
-export type { SimLog } from '../simulation/sim-log.ts';
+export type { CrashOptions } from './simulation/cluster-options.ts';
+export type { Dial, Link } from './simulation/links.ts';
+export type { Machine } from './simulation/machine.ts';
+export type { SimProcess } from './simulation/process.ts';
+export type { SimLog } from './simulation/sim-log.ts';

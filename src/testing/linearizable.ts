@@ -12,8 +12,8 @@
  *   state that the call changes, and then begins again.
  */
 import { inspect, isDeepStrictEqual } from 'node:util';
-import { checkInteger, checkOptions, show, wrongOption } from '../checks.ts';
-import { OptionsError } from '../errors.ts';
+import { checkInteger, checkOptions, show, wrongOption } from '../core/checks.ts';
+import { OptionsError } from '../core/errors.ts';
 
 /** A call that a client has made. */
 export interface RecordedCall<Input = unknown, Output = unknown> {

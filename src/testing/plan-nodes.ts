@@ -6,15 +6,15 @@
  * crashes after the faults, as an error ends a program that starts, and gets another start.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { BeamishError, messageOf } from '../errors.ts';
+import { BeamishError, messageOf } from '../core/errors.ts';
+import { isPromise } from '../core/platform/listeners.ts';
 import type { Node } from '../node.ts';
-import { isPromise } from '../platform/listeners.ts';
-import type { SimCluster } from '../simulation/cluster.ts';
-import { ConvergenceError } from '../simulation/convergence-error.ts';
-import { onStandstill, STANDSTILL } from '../simulation/functions/index.ts';
-import { fullName } from '../simulation/machine.ts';
 import type { CheckOptions } from './check.ts';
 import type { FaultPlan } from './plan.ts';
+import type { SimCluster } from './simulation/cluster.ts';
+import { ConvergenceError } from './simulation/convergence-error.ts';
+import { onStandstill, STANDSTILL } from './simulation/functions/index.ts';
+import { fullName } from './simulation/machine.ts';
 
 /** Longer than it takes to notice a dead node, for which a registration in `started` may wait. */
 const LIMIT_MS = 200_000;

@@ -2,9 +2,9 @@
  * Plans of faults for a cluster, as plain data: makes random ones, checks them, and shrinks a failing one to
  * a few steps.
  */
-import { checkBoolean, checkMs, checkOptions, wrongOption } from '../checks.ts';
-import type { LinkSettings } from '../simulation/links.ts';
-import type { SeededRandom } from '../simulation/seeded-random.ts';
+import { checkBoolean, checkMs, checkOptions, wrongOption } from '../core/checks.ts';
+import type { LinkSettings } from './simulation/links.ts';
+import type { SeededRandom } from './simulation/seeded-random.ts';
 
 /**
  * A fault as plain data. The method of `SimCluster` with the same name explains what the fault does. These

@@ -1,8 +1,8 @@
 /** Fake services that outlive the crash of their caller. */
-import { show, wrongOption } from '../checks.ts';
-import { noteRequest } from '../entity/strict/index.ts';
-import { currentGuest, type Guest, within, withoutProgram } from '../simulation/functions/guest.ts';
-import { errorText, methodText, valueText } from '../simulation/story.ts';
+import { show, wrongOption } from '../core/checks.ts';
+import { noteRequest } from '../durable/entity/strict/index.ts';
+import { currentGuest, type Guest, within, withoutProgram } from './simulation/functions/guest.ts';
+import { errorText, methodText, valueText } from './simulation/story.ts';
 
 /** Virtual milliseconds for each way. */
 const MAX_LATENCY_MS = 20;

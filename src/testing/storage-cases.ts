@@ -5,9 +5,9 @@
  * seed, so a failure repeats.
  */
 import assert from 'node:assert/strict';
-import { FencedError, messageOf } from '../errors.ts';
-import { SeededRandom } from '../simulation/seeded-random.ts';
-import type { Storage } from '../storage/index.ts';
+import { FencedError, messageOf } from '../core/errors.ts';
+import type { Storage } from '../durable/storage/index.ts';
+import { SeededRandom } from './simulation/seeded-random.ts';
 
 /** One test of a storage backend. */
 export interface StorageCase {

@@ -1,6 +1,6 @@
 /** The faults of the plan `data`. Each resolves when it is over, and is recorded with its time. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import type { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import type { Network } from '../network.ts';
 import { DISKS } from './plan.ts';
 import { PROGRAMS, type Programs } from './programs.ts';

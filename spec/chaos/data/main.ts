@@ -11,7 +11,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import { mountDisk } from '../../support/netns/ip.ts';
 import { bundle, removeBundles } from '../bundle.ts';
 import { Database } from '../database.ts';

@@ -12,7 +12,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { local, states } from '../../../src/index.ts';
-import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import { freePort } from '../../support/ports.ts';
 import { bundle, removeBundles } from '../bundle.ts';
 import { eventually } from '../postgres/nodes.ts';

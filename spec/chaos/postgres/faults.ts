@@ -1,6 +1,6 @@
 /** The faults of the plan `postgres`. Each lasts while the function `during` runs, and resolves when it is over. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import type { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import type { Database, Shutdown } from '../database.ts';
 import type { CutKind, Network } from '../network.ts';
 import { pick } from './load.ts';

@@ -1,6 +1,6 @@
 /** The calls of the plan `postgres`. Each one goes into the history of its key. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import type { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import { isRefused } from '../data/plan.ts';
 import { eventually, type Nodes } from './nodes.ts';
 import { now, type Request, type Result } from './protocol.ts';

@@ -22,7 +22,7 @@
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
-import { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import { bundle, removeBundles } from '../bundle.ts';
 import { Database } from '../database.ts';
 import { Network } from '../network.ts';

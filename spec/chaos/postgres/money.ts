@@ -1,6 +1,6 @@
 /** Moves money between the accounts of `accounts.ts`, and checks that the total stays. */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import type { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import type { Database } from '../database.ts';
 import { pick } from './load.ts';
 import { eventually, type Nodes } from './nodes.ts';

@@ -3,7 +3,7 @@
  * begins on a cluster at rest, under load, and no other fault happens meanwhile.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { SeededRandom } from '../../../src/simulation/seeded-random.ts';
+import type { SeededRandom } from '../../../src/testing/simulation/seeded-random.ts';
 import type { Database } from '../database.ts';
 import { type During, type Faults, othersThan } from './faults.ts';
 import { type Load, pick } from './load.ts';

@@ -19,7 +19,7 @@ export function sourceWith({ bug, file, find, replace }: Change): string {
   const parts = readFileSync(join(ROOT, 'src', file), 'utf8').split(find);
   if (parts.length === 2) return parts.join(replace);
   throw new Error(
-    `the mutant "${bug}" needs an update in spec/properties/mutants/ or spec/entity/search/bugs.ts: src/${file} must contain this text once, but has it ${parts.length - 1} times: ${find}`,
+    `the mutant "${bug}" needs an update in spec/properties/mutants/ or spec/durable/entity/search/bugs.ts: src/${file} must contain this text once, but has it ${parts.length - 1} times: ${find}`,
   );
 }
 

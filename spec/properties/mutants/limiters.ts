@@ -1,8 +1,8 @@
 /** The part of `list.ts` that removes each rule of limiters in turn. */
 import type { Mutant } from './list.ts';
 
-const LIMITER = 'entity/limiters/limiter.ts';
-const PERMIT = 'entity/limiters/permit.ts';
+const LIMITER = 'durable/entity/limiters/limiter.ts';
+const PERMIT = 'durable/entity/limiters/permit.ts';
 
 export const LIMITER_MUTANTS: readonly Mutant[] = [
   {
@@ -101,7 +101,7 @@ export const LIMITER_MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'an attempt that loses its permit counts as a failure',
-    file: 'entity/tasks/attempt.ts',
+    file: 'durable/entity/tasks/steps/attempt.ts',
     find: "{ error: reason, kind: 'revoked' }",
     replace: "{ error: reason, kind: 'transient' }",
     caughtBy: 'lostPermitsEnd',

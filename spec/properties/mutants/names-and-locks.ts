@@ -6,7 +6,7 @@ const caughtBy = 'namesAndLocksSurviveFaults';
 export const NAME_MUTANTS: readonly Mutant[] = [
   {
     bug: 'the lease of a lock never expires',
-    file: 'names/global/lease.ts',
+    file: 'core/names/global/lease.ts',
     find: 'return this.#renewedMs + this.#lastsMs - nowMs;',
     replace: 'return this.#lastsMs;',
     caughtBy,
@@ -15,7 +15,7 @@ export const NAME_MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a node without a majority stops waiting for silent nodes',
-    file: 'cluster/detector.ts',
+    file: 'core/cluster/detector.ts',
     find: 'isOver || this.#outnumbers(peer);',
     replace: 'true;',
     caughtBy,
@@ -24,7 +24,7 @@ export const NAME_MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a broken connection is not repaired',
-    file: 'cluster/watch.ts',
+    file: 'core/cluster/watch.ts',
     find: 'if (!isWanted || link?.connection.isUp || this.#repairs.has(node)) return;',
     replace: 'if (true) return;',
     caughtBy,

@@ -2,17 +2,17 @@
 import type { RUN_RULES } from '../run-rules.ts';
 import type { Mutant } from './list.ts';
 
-const ACTOR = 'entity/durable/state-actor.ts';
-const API = 'entity/tasks/task-api.ts';
-const ATTEMPTS = 'entity/tasks/attempts.ts';
-const CALLERS = 'entity/tasks/callers.ts';
-const CANCELLED = 'entity/tasks/cancelled-steps.ts';
-const CHILD_MESSAGES = 'entity/tasks/child-messages.ts';
-const CHILDREN = 'entity/tasks/children.ts';
-const LANES = 'entity/outbox/lanes.ts';
-const MESSAGE_CHANGES = 'entity/outbox/message-changes.ts';
-const OUTBOX = 'entity/outbox/outbox.ts';
-const TASK = 'entity/tasks/task.ts';
+const ACTOR = 'durable/entity/durable/state-actor.ts';
+const API = 'durable/entity/tasks/task-api.ts';
+const ATTEMPTS = 'durable/entity/tasks/steps/attempts.ts';
+const CALLERS = 'durable/entity/tasks/children/callers.ts';
+const CANCELLED = 'durable/entity/tasks/scopes/cancelled-steps.ts';
+const CHILD_MESSAGES = 'durable/entity/tasks/children/child-messages.ts';
+const CHILDREN = 'durable/entity/tasks/children/children.ts';
+const LANES = 'durable/entity/outbox/lanes.ts';
+const MESSAGE_CHANGES = 'durable/entity/outbox/message-changes.ts';
+const OUTBOX = 'durable/entity/outbox/outbox.ts';
+const TASK = 'durable/entity/tasks/task.ts';
 
 /** @param by - a rule, or a seed with which `tasksCompose` has found the bug */
 const mutant = (
@@ -40,33 +40,39 @@ const inBank = (bug: string, file: string, find: string, replace: string, likely
 export const RUN_MUTANTS: readonly Mutant[] = [
   inBank(
     'the bank holds no receipt',
-    'entity/durable/durable-key.ts',
+    'durable/entity/durable/durable-key.ts',
     'this.#useHeld().add(plain, heldFor);',
     '',
     1,
   ),
   inBank(
     'a send from SQL has no held receipt',
-    'entity/outbox/inbox.ts',
+    'durable/entity/outbox/inbox.ts',
     'heldFor: send.isHeld &&',
     'heldFor: undefined &&',
     2,
   ),
   inBank(
     'the receipt of a send from SQL is released while its row is there',
-    'entity/outbox/inbox.ts',
+    'durable/entity/outbox/inbox.ts',
     'this.#asked.push(send);',
     'void send;',
     6,
   ),
   inBank(
     'a receipt is never released',
-    'entity/durable/own-methods.ts',
+    'durable/entity/durable/own-methods.ts',
     'questions.filter(isOpen)',
     'questions',
     1,
   ),
-  inBank('no id comes from its cause', 'entity/state/ids.ts', 'if (cause === undefined) return', 'return', 5),
+  inBank(
+    'no id comes from its cause',
+    'durable/entity/state/ids.ts',
+    'if (cause === undefined) return',
+    'return',
+    5,
+  ),
   inBank(
     'a cancelled run starts its successor',
     API,
@@ -76,7 +82,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a method may keep its run to itself',
-    'entity/durable/call.ts',
+    'durable/entity/durable/call.ts',
     'if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);',
     '',
     'a method that does not return its run fails, and starts nothing',
@@ -104,7 +110,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'the default timeout covers the whole run',
-    'process/calls.ts',
+    'core/process/calls.ts',
     'options?.timeout !== undefined || isInHandler',
     'true',
     'a caller without a key gets a result that has come while it was away',
@@ -125,7 +131,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a result without a key stays for one minute',
-    'entity/state/receipts.ts',
+    'durable/entity/state/receipts.ts',
     'RESULT_MS = 600_000',
     'RESULT_MS = 60_000',
     'a caller without a key gets a result that has come while it was away',
@@ -188,7 +194,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a failed run is not logged',
-    'entity/tasks/turn.ts',
+    'durable/entity/tasks/body/turn.ts',
     'logEnd(task.owner, task.run!, body);',
     '',
     'the history has the last runs, and a failed run is logged',
@@ -202,7 +208,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a RetryAfterError has the usual backoff',
-    'entity/tasks/failures.ts',
+    'durable/entity/tasks/steps/failures.ts',
     'if (error instanceof RetryAfterError &&',
     'if (false &&',
     'a step chooses its next delay, and its exhaustion fails the run',
@@ -246,7 +252,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a removed key does not deliver its outbox',
-    'entity/durable/committed-state.ts',
+    'durable/entity/durable/committed-state.ts',
     'if (isAsked || key.working.length > 0) return true;',
     'if (isAsked) return true;',
     1,
@@ -400,7 +406,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a receipt expires while its sender is away',
-    'entity/durable/durable-key.ts',
+    'durable/entity/durable/durable-key.ts',
     'this.#useHeld().add(plain, heldFor);',
     '',
     'a send and a call commit once, however long their sender is away',

@@ -1,8 +1,9 @@
 /** What the storage has got from the jobs of `jobs.ts`, and the rules that it must follow. */
+
+import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import { type Envelope, exists, open } from '../../../src/durable/storage/formats/envelope.ts';
+import { hasEnded, type StoredTask } from '../../../src/durable/storage/formats/stored-tasks.ts';
 import { memory } from '../../../src/index.ts';
-import type { AppendingStorage } from '../../../src/storage/appended.ts';
-import { type Envelope, exists, open } from '../../../src/storage/envelope.ts';
-import { hasEnded, type StoredTask } from '../../../src/storage/stored-tasks.ts';
 import { assert } from '../common.ts';
 import { CANCELLED, type Entry, type Job, type JobWorkload, type Message, treeOf } from './jobs.ts';
 

@@ -7,7 +7,7 @@
  */
 import { entity, type Node, ReplyError, TaskCancelledError, withContext } from '../../../src/index.ts';
 import type { SeededRandom } from '../../../src/testing/index.ts';
-import { pick } from '../../storage/keys.ts';
+import { pick } from '../../durable/storage/keys.ts';
 
 const OVERLAPS = ['queue', 'replace', 'skip'] as const;
 export type Overlap = (typeof OVERLAPS)[number];

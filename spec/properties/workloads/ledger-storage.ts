@@ -1,8 +1,8 @@
 import { hash } from 'node:crypto';
+import { withAbilities } from '../../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import { open } from '../../../src/durable/storage/formats/envelope.ts';
 import { memory, type Storage } from '../../../src/index.ts';
-import { withAbilities } from '../../../src/storage/abilities.ts';
-import type { AppendingStorage } from '../../../src/storage/appended.ts';
-import { open } from '../../../src/storage/envelope.ts';
 import type { SimCluster } from '../../../src/testing/index.ts';
 
 /** Names one state of one key: `a:3:Qm9v…`. */

@@ -1,5 +1,5 @@
 /** Jobs whose steps call a fake provider under a limiter. The provider knows what really runs. */
-import type { LimiterKey } from '../../../src/entity/tasks/interface.ts';
+import type { LimiterKey } from '../../../src/durable/entity/tasks/interface.ts';
 import { entity } from '../../../src/index.ts';
 import { assert } from '../common.ts';
 

@@ -1,6 +1,6 @@
 /** Random bodies of tasks, as data: nested scopes, steps, calls, children and limiters. */
 import type { SeededRandom } from '../../../src/testing/index.ts';
-import { pick } from '../../storage/keys.ts';
+import { pick } from '../../durable/storage/keys.ts';
 
 /** What the place of a part in its program says about it. */
 export interface Place {

@@ -5,10 +5,17 @@
  * events that belong to this state. So each read knows its right result, whichever writes a crash has lost.
  */
 import { inspect, isDeepStrictEqual } from 'node:util';
+import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
 import { ExitError, entity, type Node, ReplyError, type Storage, type TableKey } from '../../../src/index.ts';
-import type { AppendingStorage } from '../../../src/storage/appended.ts';
 import type { SeededRandom } from '../../../src/testing/index.ts';
-import { compareKeys, hasPrefix, normalized, pick, randomKeys, randomText } from '../../storage/keys.ts';
+import {
+  compareKeys,
+  hasPrefix,
+  normalized,
+  pick,
+  randomKeys,
+  randomText,
+} from '../../durable/storage/keys.ts';
 import { assert } from '../common.ts';
 
 type Row = { readonly key: TableKey; readonly value: unknown };

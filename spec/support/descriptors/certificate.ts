@@ -3,9 +3,9 @@
  * `flaws` says what is wrong with the certificate that the node uses: before the renewal, twice while no descriptor is free, and at the
  * end.
  */
-import { flawOf } from '../../../src/platform/node/tls-errors.ts';
-import { secure } from '../../../src/platform/node/tls-identity.ts';
-import type { TlsMaterial } from '../../../src/platform/streams.ts';
+import { flawOf } from '../../../src/core/platform/node/tls-errors.ts';
+import { secure } from '../../../src/core/platform/node/tls-identity.ts';
+import type { TlsMaterial } from '../../../src/core/platform/streams.ts';
 import { Authority, Files } from '../certificates.ts';
 import { giveBack, leave } from './take.ts';
 

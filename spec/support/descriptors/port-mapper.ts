@@ -4,8 +4,8 @@
  */
 import { connect } from 'node:net';
 import { networkInterfaces } from 'node:os';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { type Env, gossip, startNode } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import { giveBack, leave } from './take.ts';
 
 const HOST = '10.0.0.1';

@@ -3,10 +3,10 @@
  * port of the node. It prints a line of JSON after each registration. `role` says whether this process runs the port mapper.
  */
 import { subscribe } from 'node:diagnostics_channel';
-import { EpmdKeeper } from '../../../src/epmd/keeper.ts';
-import { Telemetry } from '../../../src/platform/events.ts';
-import { Logger } from '../../../src/platform/logger.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
+import { EpmdKeeper } from '../../../src/core/epmd/keeper.ts';
+import { Telemetry } from '../../../src/core/platform/events.ts';
+import { Logger } from '../../../src/core/platform/logger.ts';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 
 const [epmdPort, name = '', port] = process.argv.slice(2);
 const env = platformEnv();

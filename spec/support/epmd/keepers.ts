@@ -1,10 +1,10 @@
 import { type ChildProcess, spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { EpmdKeeper, type EpmdKeeperOptions, type EpmdMode } from '../../../src/epmd/keeper.ts';
-import { Telemetry } from '../../../src/platform/events.ts';
-import type { LogRecord } from '../../../src/platform/logger.ts';
-import { Logger } from '../../../src/platform/logger.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
+import { EpmdKeeper, type EpmdKeeperOptions, type EpmdMode } from '../../../src/core/epmd/keeper.ts';
+import { Telemetry } from '../../../src/core/platform/events.ts';
+import type { LogRecord } from '../../../src/core/platform/logger.ts';
+import { Logger } from '../../../src/core/platform/logger.ts';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { compiled } from '../compiled.ts';
 
 export interface TestKeeper {

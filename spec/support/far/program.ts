@@ -1,7 +1,7 @@
 /** A program with one node. Argument: node options as JSON. It prints `up` when the node has started. */
 import { createHash } from 'node:crypto';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { actor, atom, type Pid, startNode, type Tuple, tuple } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 
 const node = await startNode({
   ...JSON.parse(process.argv[2] ?? '{}'),

@@ -14,9 +14,9 @@
  * It ends on SIGTERM, or when stdin ends.
  */
 import { createInterface } from 'node:readline';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
+import type { Stream } from '../../../src/core/platform/streams.ts';
 import { at, gossip, startNode } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
-import type { Stream } from '../../../src/platform/streams.ts';
 import { watchedStreams } from '../watched-streams.ts';
 
 const say = (event: Record<string, unknown>): void => console.log(JSON.stringify(event));

@@ -5,8 +5,8 @@
  */
 import { createSocket } from 'node:dgram';
 import { lookup } from 'node:dns/promises';
+import { resolver } from '../../../src/core/platform/node/resolver.ts';
 import { hosts, startNode } from '../../../src/index.ts';
-import { resolver } from '../../../src/platform/node/resolver.ts';
 
 const server = createSocket('udp4', (query, from) => {
   const end = query.indexOf(0, 12) + 5;

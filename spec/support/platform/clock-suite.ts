@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Clock } from '../../../src/platform/clock.ts';
+import type { Clock } from '../../../src/core/platform/clock.ts';
 
 export interface ClockWorld {
   readonly clock: Clock;

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import type { Random } from '../../../src/platform/index.ts';
+import type { Random } from '../../../src/core/platform/index.ts';
 
 export function randomSuite(title: string, makeRandom: () => Random): void {
   describe(title, () => {

@@ -1,6 +1,6 @@
 import { afterEach, describe, expect, it } from 'vitest';
-import { ConnectionError } from '../../../src/errors.ts';
-import type { Listener, Stream, Streams } from '../../../src/platform/streams.ts';
+import { ConnectionError } from '../../../src/core/errors.ts';
+import type { Listener, Stream, Streams } from '../../../src/core/platform/streams.ts';
 
 export interface StreamsWorld {
   readonly streams: Streams;

@@ -5,9 +5,9 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import { setTimeout as delay } from 'node:timers/promises';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
+import { describeReason } from '../../../src/core/process/reasons.ts';
 import { actor, Down, type Node, startNode } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
-import { describeReason } from '../../../src/process/reasons.ts';
 
 const say = (what: unknown): void => console.log(JSON.stringify(what));
 

@@ -1,8 +1,9 @@
 /**
  * The watchdog of the first node cannot start its thread, because no file descriptor is free. The watchdog of the second node can start.
  */
+
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { startNode } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import { giveBack, leave } from '../descriptors/take.ts';
 
 const options = { cookie: 'k', listen: false, epmd: { mode: 'off' }, watchdog: 100 } as const;

@@ -1,14 +1,14 @@
 /** Faults at each moment of the first write of a job, in the simulated database. */
 import { expect, it, vi } from 'vitest';
+import { abilitiesOf } from '../../../src/durable/storage/contract/abilities.ts';
+import type { Change } from '../../../src/durable/storage/contract/arbiter.ts';
+import { NewKeys } from '../../../src/durable/storage/contract/new-keys.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
 import { entity, FencedError } from '../../../src/index.ts';
-import { abilitiesOf } from '../../../src/storage/abilities.ts';
-import type { AppendingStorage } from '../../../src/storage/appended.ts';
-import type { Change } from '../../../src/storage/arbiter.ts';
-import { NewKeys } from '../../../src/storage/new-keys.ts';
 import { Database } from '../../../src/testing/explore/database.ts';
 import { worldOfEntities } from '../../../src/testing/explore/worlds.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
-import { jobIn } from '../../storage/postgres/first-write-job.ts';
+import { jobIn } from '../../durable/storage/backends/postgres/first-write-job.ts';
 import { PATIENT } from './support.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest';
-import { abilitiesOf } from '../../../src/storage/abilities.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
+import { abilitiesOf } from '../../../src/durable/storage/contract/abilities.ts';
 import { pglite, SimCluster } from '../../../src/testing/index.ts';
 
 it('the row of a lock in pglite() expires in virtual time', { tags: 'slow' }, async () => {

@@ -1,7 +1,7 @@
 /** Beamish's own `postgres()` on `pglite()`. */
 import { expect, it } from 'vitest';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
 import { entity, type Node, startNode } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
 import { pglite, SeededRandom, SimCluster } from '../../../src/testing/index.ts';
 
 const Log = entity('log', { state: { items: [] as number[] } }, (self) => ({

@@ -2,6 +2,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import {
   actor,
   child,
@@ -13,7 +14,6 @@ import {
   singleton,
   supervisor,
 } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { METRICS } from '../../../src/tools/admin/metrics.ts';
 import { Nodes } from '../../support/nodes.ts';

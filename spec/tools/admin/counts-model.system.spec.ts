@@ -6,8 +6,8 @@ import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-quest
 import type { Snapshot, TaskCounts } from '../../../src/tools/admin/dashboard/messages.ts';
 import { limiterFacts, otherWorkText, taskFacts } from '../../../src/tools/admin/page/task-numbers.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
+import { jsonStorage } from '../../durable/storage/storage-backends.ts';
 import { randomOf, simulate } from '../../properties/common.ts';
-import { jsonStorage } from '../../storage/storage-backends.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';
 import { storeOf } from '../recovery-cases.ts';
 

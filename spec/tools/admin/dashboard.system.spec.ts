@@ -5,7 +5,8 @@ import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
-import { VERSION } from '../../../src/erlang/tools/applications.ts';
+import { VERSION } from '../../../src/core/erlang/tools/applications.ts';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import {
   actor,
   child,
@@ -18,7 +19,6 @@ import {
   singleton,
   supervisor,
 } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import type {
   EntityList,
   FoundKeys,

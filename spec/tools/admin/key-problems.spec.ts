@@ -1,6 +1,6 @@
 import { afterEach, beforeEach, expect, it } from 'vitest';
+import { pack } from '../../../src/durable/storage/formats/envelope.ts';
 import { entity, memory, type Node } from '../../../src/index.ts';
-import { pack } from '../../../src/storage/envelope.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
 import type { Problem } from '../../../src/tools/admin/dashboard/messages.ts';

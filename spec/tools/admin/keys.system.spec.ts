@@ -1,6 +1,6 @@
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
 import { copies, entity, memory, type Node, states, withContext } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
 import type {
   EntryPage,
   IndexPage,

@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it } from 'vitest';
+import { valueText } from '../../../src/core/term/value-text.ts';
 import { atom, inspectTerm, tuple } from '../../../src/index.ts';
-import { valueText } from '../../../src/term/value-text.ts';
 import { layOut } from '../../../src/tools/admin/page/lay-out.ts';
 
 describe('a long value', () => {

@@ -1,7 +1,7 @@
 import type { Browser } from 'playwright-core';
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { gossip, hosts, type Node, type NodeOptions } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import type { NodeFinding } from '../../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { apiUrl, buildDashboard, eventsOf, follow, httpRequest } from '../../support/dashboard.ts';

@@ -1,8 +1,8 @@
 /** The dashboard finds failed runs and reruns them, cancels many runs, and pauses limiters. */
 import type { Browser, Page } from 'playwright-core';
 import { afterAll, beforeEach, expect, it, onTestFinished, vi } from 'vitest';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
 import { memory, type Node, type Storage } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';

@@ -1,7 +1,7 @@
 import { EventEmitter, once } from 'node:events';
 import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { actor, entity } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import type { GroupList, NameList, ProcessView } from '../../../src/tools/admin/dashboard/messages.ts';
 import { serveDashboard } from '../../../src/tools/admin/index.ts';
 import { serve } from '../../../src/tools/admin/server.ts';

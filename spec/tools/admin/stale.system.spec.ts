@@ -3,7 +3,7 @@ import type { Page, Route } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { entity, memory, type Node, ReplyError, states } from '../../../src/index.ts';
 import { OWN_ERROR } from '../../../src/tools/admin/dashboard/messages.ts';
-import { searchOf } from '../../entity/operations/search/where-cases.ts';
+import { searchOf } from '../../durable/entity/operations/search/where-cases.ts';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { needs } from '../../support/needs.ts';
 import { SOON, shopOf } from '../task-cases.ts';

@@ -2,8 +2,9 @@
  * A host for `verdict.system.spec.ts`. Arguments: its name, the port of the port mapper, the node that it
  * joins, and the URL of PostgreSQL if that is the storage.
  */
+
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
 import { entity, memory, startNode } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
 
 export const roomsIn = (url: string | undefined) =>
   entity('room', { state: {}, storage: url ? postgres(url) : memory() }, (self) => {

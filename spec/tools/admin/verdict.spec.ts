@@ -6,7 +6,7 @@ import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-quest
 import type { Snapshot } from '../../../src/tools/admin/dashboard/messages.ts';
 import { AbsentNodes } from '../../../src/tools/doctor/absent.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
-import { jsonStorage } from '../../storage/storage-backends.ts';
+import { jsonStorage } from '../../durable/storage/storage-backends.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const TOOL = 'tool@t.sim';

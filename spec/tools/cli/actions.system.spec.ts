@@ -2,9 +2,9 @@
 import { once } from 'node:events';
 import { setTimeout } from 'node:timers/promises';
 import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
-import { ClusterTasks } from '../../../src/entity/operations/cluster-tasks.ts';
+import { ClusterTasks } from '../../../src/durable/entity/operations/cluster-tasks.ts';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
 import { atom, ExitError, entity, memory, type Node, ReplyError } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { bankOf } from '../compose-cases.ts';

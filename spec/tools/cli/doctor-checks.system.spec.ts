@@ -5,13 +5,13 @@ import { type AddressInfo, createServer as createTcpServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
-import { EpmdClient } from '../../../src/epmd/client.ts';
+import { EpmdClient } from '../../../src/core/epmd/client.ts';
+import { platformEnv } from '../../../src/core/platform/node/index.ts';
+import { sealedFormat } from '../../../src/core/wire/gossip/sealed.ts';
+import { DistFlag, OFFERED_FLAGS } from '../../../src/core/wire/handshake/flags.ts';
+import { encodeChallenge, encodeStatus, framed } from '../../../src/core/wire/handshake/messages.ts';
 import { type Node, type NodeOptions, startNode } from '../../../src/index.ts';
-import { platformEnv } from '../../../src/platform/node/index.ts';
 import { examine, type Finding } from '../../../src/tools/doctor/index.ts';
-import { sealedFormat } from '../../../src/wire/gossip/sealed.ts';
-import { DistFlag, OFFERED_FLAGS } from '../../../src/wire/handshake/flags.ts';
-import { encodeChallenge, encodeStatus, framed } from '../../../src/wire/handshake/messages.ts';
 import { freePort, freeUdpPort } from '../../support/ports.ts';
 import { doctor, failuresOf } from './run-doctor.ts';
 

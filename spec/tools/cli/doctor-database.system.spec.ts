@@ -1,7 +1,7 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
+import { schemaScript } from '../../../src/durable/storage/backends/postgres/schema.ts';
 import { entity, type Node, type NodeOptions } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
-import { schemaScript } from '../../../src/storage/postgres/schema.ts';
 import type { Finding } from '../../../src/tools/doctor/index.ts';
 import { apiUrl, buildDashboard, eventsOf } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';

@@ -4,12 +4,12 @@ import { type AddressInfo, createServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
+import { STAMP } from '../../../src/durable/storage/backends/postgres/tables.ts';
 import { states } from '../../../src/index.ts';
-import { postgres } from '../../../src/storage/postgres/index.ts';
-import { STAMP } from '../../../src/storage/postgres/tables.ts';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
-import { done } from '../../entity/operations/states/cases.ts';
+import { done } from '../../durable/entity/operations/states/cases.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { setUp } from './run-command.ts';
@@ -72,7 +72,9 @@ describe('beamish states with PostgreSQL', needs('PostgreSQL'), () => {
     await fill('old');
     const folder = mkdtempSync(join(tmpdir(), 'beamish-states-'));
     const module = join(folder, 'next.mjs');
-    const from = JSON.stringify(join(import.meta.dirname, '../../../src/storage/postgres/index.ts'));
+    const from = JSON.stringify(
+      join(import.meta.dirname, '../../../src/durable/storage/backends/postgres/index.ts'),
+    );
     const storage = `postgres('${server.url}', { schema: 'next' })`;
     writeFileSync(module, `import { postgres } from ${from}; export const storage = ${storage};`);
     const copying = statesJson('copy', server.url, module, '--schema', 'old');

@@ -5,7 +5,7 @@ import { afterAll, expect, it } from 'vitest';
 import { copies, entity, files, local, states } from '../../../src/index.ts';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
-import { ADA, Cart, done, fill, RICH, shop, Till } from '../../entity/operations/states/cases.ts';
+import { ADA, Cart, done, fill, RICH, shop, Till } from '../../durable/entity/operations/states/cases.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { nodes, setUp } from './run-command.ts';
 import { runStates, statesJson } from './run-states.ts';
@@ -173,7 +173,7 @@ it('copies() is read through a running node, and cannot be changed', async () =>
 });
 
 it("a module gives a user's storage", async () => {
-  const backends = JSON.stringify(join(import.meta.dirname, '../../storage/storage-backends.ts'));
+  const backends = JSON.stringify(join(import.meta.dirname, '../../durable/storage/storage-backends.ts'));
   const module = fileWith(
     `import { jsonStorage } from ${backends}; export const storage = jsonStorage();`,
     'own.ts',

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
-import type { TaskPage, Timeline } from '../../../src/entity/operations/cluster-tasks.ts';
+import type { TaskPage, Timeline } from '../../../src/durable/entity/operations/cluster-tasks.ts';
 import { entity, files, limiter, memory, type Node, type Storage } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { Metrics } from '../../../src/tools/admin/metrics.ts';

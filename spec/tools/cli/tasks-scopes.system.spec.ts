@@ -1,6 +1,6 @@
 /** `beamish tasks` with scopes. */
 import { beforeEach, expect, it } from 'vitest';
-import type { TaskPage, Timeline } from '../../../src/entity/operations/cluster-tasks.ts';
+import type { TaskPage, Timeline } from '../../../src/durable/entity/operations/cluster-tasks.ts';
 import { startTrips } from '../scope-cases.ts';
 import { SOON } from '../task-cases.ts';
 import { json, nodes, run, setUp, shop } from './run-command.ts';

@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import type { Env } from '../../../src/platform/index.ts';
+import type { Env } from '../../../src/core/platform/index.ts';
 import { checkListedNodes } from '../../../src/tools/doctor/database.ts';
 
 const failure = (code: string) => Promise.reject(Object.assign(new Error(code), { code }));

@@ -1,5 +1,5 @@
-import { checkInteger, checkOptions } from '../../checks.ts';
-import type { SimCluster } from '../../simulation/cluster.ts';
+import { checkInteger, checkOptions } from '../../core/checks.ts';
+import type { SimCluster } from '../simulation/cluster.ts';
 import { type Arbitrary, type AsyncCommand, checkNames, fastCheck } from './library.ts';
 
 /** The expected state of a cluster in a model-based test. The commands keep it up to date. */

@@ -1,5 +1,5 @@
-import { plainFormat } from '../../wire/gossip/datagram.ts';
-import { encryptedFormat } from '../../wire/gossip/encrypted.ts';
+import { plainFormat } from '../../core/wire/gossip/datagram.ts';
+import { encryptedFormat } from '../../core/wire/gossip/encrypted.ts';
 import { type Arbitrary, fastCheck } from './library.ts';
 
 /**

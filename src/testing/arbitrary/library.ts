@@ -1,8 +1,8 @@
 // biome-ignore-all lint/suspicious/noTsIgnore: the comments stay in the published types, which must compile without fast-check
 import { createRequire } from 'node:module';
-import { wrongOption } from '../../checks.ts';
-import { OptionsError } from '../../errors.ts';
-import { OWN_MODULE } from '../../platform/own-files.ts';
+import { wrongOption } from '../../core/checks.ts';
+import { OptionsError } from '../../core/errors.ts';
+import { OWN_MODULE } from '../../core/own-files.ts';
 
 /** @ts-ignore: the type is `any` if fast-check is not installed */
 export type Library = typeof import('fast-check');

@@ -1,5 +1,5 @@
-import { SeededRandom } from '../../simulation/seeded-random.ts';
 import { checkPlanOptions, type FaultPlan, type FaultPlanOptions, randomPlan, shrinkPlan } from '../plan.ts';
+import { SeededRandom } from '../simulation/seeded-random.ts';
 import { type Arbitrary, fastCheck } from './library.ts';
 
 /**

@@ -1,4 +1,4 @@
-import { checkInteger, checkOptions } from '../../checks.ts';
+import { checkInteger, checkOptions } from '../../core/checks.ts';
 import { type Arbitrary, checkNames, fastCheck } from './library.ts';
 
 /** A time and a node at which a test does something. */

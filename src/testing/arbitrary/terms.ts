@@ -1,11 +1,11 @@
-import { atom } from '../../term/atom.ts';
-import { atoms } from '../../term/atom-map.ts';
-import { BitString } from '../../term/binary.ts';
-import { Float } from '../../term/float.ts';
-import { ExternalFun } from '../../term/fun.ts';
-import { internPid, Port, Ref } from '../../term/identifiers.ts';
-import { ImproperList } from '../../term/list.ts';
-import { Tuple } from '../../term/tuple.ts';
+import { atom } from '../../core/term/atom.ts';
+import { atoms } from '../../core/term/atom-map.ts';
+import { BitString } from '../../core/term/binary.ts';
+import { Float } from '../../core/term/float.ts';
+import { ExternalFun } from '../../core/term/fun.ts';
+import { internPid, Port, Ref } from '../../core/term/identifiers.ts';
+import { ImproperList } from '../../core/term/list.ts';
+import { Tuple } from '../../core/term/tuple.ts';
 import { type Arbitrary, anyCharacter, fastCheck } from './library.ts';
 
 /**

@@ -2,8 +2,8 @@
  * Lists the answers that the steps of tasks get in one run, and loses or delays the one of the run's point.
  * The service has acted by then. `simulation/story.ts` says which answers count.
  */
-import type { Answer, AskingStep, TaskEvent } from '../../simulation/story.ts';
-import type { VirtualClock } from '../../simulation/virtual-clock.ts';
+import type { Answer, AskingStep, TaskEvent } from '../simulation/story.ts';
+import type { VirtualClock } from '../simulation/virtual-clock.ts';
 
 /**
  * What can happen to an answer:

@@ -1,8 +1,8 @@
 /**
- * What the function `renew` of `postgres()` does, in memory. `spec/storage/postgres/hosts.system.spec.ts`
- * compares the two.
+ * What the function `renew` of `postgres()` does, in memory.
+ * `spec/durable/storage/backends/postgres/hosts.system.spec.ts` compares the two.
  */
-import type { HostInfo, HostRow, Renewal, Renewed } from '../../storage/arbiter.ts';
+import type { HostInfo, HostRow, Renewal, Renewed } from '../../durable/storage/contract/arbiter.ts';
 
 export class ArbiterTable {
   rows: HostRow[] = [];

@@ -1,8 +1,9 @@
 /** Lets one request of a step fail before its effect. `requests.ts` finds the request. */
-import { pauseAfter } from '../../entity/outbox/retry.ts';
-import { CallTimeoutError, messageOf, ofCall, ReplyError, RetryAfterError } from '../../errors.ts';
-import type { AskingStep, TaskEvent } from '../../simulation/story.ts';
-import type { VirtualClock } from '../../simulation/virtual-clock.ts';
+
+import { CallTimeoutError, messageOf, ofCall, ReplyError, RetryAfterError } from '../../core/errors.ts';
+import { pauseAfter } from '../../durable/entity/outbox/retry.ts';
+import type { AskingStep, TaskEvent } from '../simulation/story.ts';
+import type { VirtualClock } from '../simulation/virtual-clock.ts';
 
 /**
  * What can happen to a request:

@@ -1,8 +1,8 @@
 /** Turns a run that has failed into an error, with the fewest faults that it finds for the failure. */
 
-import { showIfItFails } from '../../simulation/replay.ts';
 import { describePlan } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
+import { showIfItFails } from '../simulation/replay.ts';
 import type { Progress } from './progress.ts';
 import { shrinkFaults } from './random-faults.ts';
 import { messageOfFailure, type Outcome, replayOf } from './run.ts';

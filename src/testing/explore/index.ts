@@ -15,12 +15,12 @@ import {
   checkText,
   show,
   wrongOption,
-} from '../../checks.ts';
-import { messageOf, OptionsError } from '../../errors.ts';
-import type { SimClusterOptions } from '../../simulation/cluster.ts';
-import { hasGrownLarge } from '../../simulation/loader/index.ts';
-import { callersFile, replayedFaults, replayedSeed } from '../../simulation/replay.ts';
+} from '../../core/checks.ts';
+import { messageOf, OptionsError } from '../../core/errors.ts';
 import { checkPlanOptions, type FaultKind } from '../plan.ts';
+import type { SimClusterOptions } from '../simulation/cluster.ts';
+import { hasGrownLarge } from '../simulation/loader/index.ts';
+import { callersFile, replayedFaults, replayedSeed } from '../simulation/replay.ts';
 import { CrashPoints, describeExplored, type Explored } from './crash-points.ts';
 import { differenceOf, Explainer } from './failure.ts';
 import { allCores, commandOf, endShare, nameCall, SharedRuns } from './processes.ts';

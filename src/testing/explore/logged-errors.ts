@@ -2,9 +2,9 @@
  * The errors and warnings that nodes log in the runs of `explore`. An error that reaches no caller, as that
  * of an alarm or a cast, fails no run, because a test may cause it on purpose. So they are printed.
  */
-import { plainText } from '../../plain-text.ts';
-import type { TimelineEvent } from '../../simulation/timeline.ts';
-import { cut } from '../../term/print.ts';
+import { plainText } from '../../core/plain-text.ts';
+import { cut } from '../../core/term/print.ts';
+import type { TimelineEvent } from '../simulation/timeline.ts';
 
 /** The level and the area, with which a log line begins in the timeline. */
 const OF_ERRORS = /^error \S+ /;

@@ -1,15 +1,15 @@
 /**
  * What `postgres()` does with the keys of hosts, on top of `memory()`: it opens a new key by a read, and its
- * first write checks the claim of its shard (`../../storage/new-keys.ts`). Each request is atomic here, so
- * keys need no locks.
+ * first write checks the claim of its shard (`../../durable/storage/contract/new-keys.ts`). Each request is
+ * atomic here, so keys need no locks.
  */
-import { FencedError } from '../../errors.ts';
-import { abilitiesOf } from '../../storage/abilities.ts';
-import type { AppendingStorage, OpenedToAppend } from '../../storage/appended.ts';
-import type { Renewal } from '../../storage/arbiter.ts';
-import { NewKeys, type Opening, type Owner } from '../../storage/new-keys.ts';
-import { entityOf, type Reader } from '../../storage/reader.ts';
-import type { Blank, Sweeper } from '../../storage/sweeper.ts';
+import { FencedError } from '../../core/errors.ts';
+import { abilitiesOf } from '../../durable/storage/contract/abilities.ts';
+import type { Renewal } from '../../durable/storage/contract/arbiter.ts';
+import { NewKeys, type Opening, type Owner } from '../../durable/storage/contract/new-keys.ts';
+import { entityOf, type Reader } from '../../durable/storage/contract/reader.ts';
+import type { Blank, Sweeper } from '../../durable/storage/contract/sweeper.ts';
+import type { AppendingStorage, OpenedToAppend } from '../../durable/storage/formats/appended.ts';
 import type { ArbiterTable } from './arbiter-table.ts';
 
 /** The token of a host. */

@@ -23,7 +23,7 @@ import { createRequire } from 'node:module';
 import { availableParallelism, tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import process from 'node:process';
-import { whereCalled } from '../../simulation/functions/callers.ts';
+import { whereCalled } from '../simulation/functions/callers.ts';
 
 /** Set in the processes that `explore` starts. */
 const SHARE_VARIABLE = 'BEAMISH_EXPLORE_SHARE';

@@ -1,5 +1,5 @@
 /** The faults that follow from the seed of a run, and how they are shrunk. */
-import { SeededRandom } from '../../simulation/seeded-random.ts';
+
 import {
   type Fault,
   type FaultKind,
@@ -9,6 +9,7 @@ import {
   randomWeather,
   shrinkPlan,
 } from '../plan.ts';
+import { SeededRandom } from '../simulation/seeded-random.ts';
 import type { Point, Write } from './watch.ts';
 import { CLIENT, type World } from './worlds.ts';
 

@@ -5,8 +5,8 @@
  * The simulator cannot see the call of a plain fake. So the start of each attempt is listed too, and stands
  * for the request of a step that gets no answer from any service. It also stands for a `call()`.
  */
-import type { AskingStep, TaskEvent } from '../../simulation/story.ts';
-import type { VirtualClock } from '../../simulation/virtual-clock.ts';
+import type { AskingStep, TaskEvent } from '../simulation/story.ts';
+import type { VirtualClock } from '../simulation/virtual-clock.ts';
 import { FailedRequest, type RequestPoint } from './failed-request.ts';
 
 /** A request that may fail, with its faults. */

@@ -3,18 +3,18 @@
  * end.
  */
 
-import { messageOf } from '../../errors.ts';
-import { isOfThrow } from '../../process/index.ts';
-import { SimCluster, type SimClusterOptions } from '../../simulation/cluster.ts';
-import { onStandstill } from '../../simulation/functions/index.ts';
-import { linkSettingsOf } from '../../simulation/links.ts';
-import { disksOf } from '../../simulation/machine.ts';
-import { replayCommand } from '../../simulation/replay.ts';
-import { writeReport } from '../../simulation/report.ts';
-import { eventLines, type TimelineEvent } from '../../simulation/timeline.ts';
-import { showData } from '../../term/value-text.ts';
+import { messageOf } from '../../core/errors.ts';
+import { isOfThrow } from '../../core/process/index.ts';
+import { showData } from '../../core/term/value-text.ts';
 import { describeStep, failIfFalse, ignoreFailure, inject } from '../check.ts';
 import type { FaultPlan } from '../plan.ts';
+import { SimCluster, type SimClusterOptions } from '../simulation/cluster.ts';
+import { onStandstill } from '../simulation/functions/index.ts';
+import { linkSettingsOf } from '../simulation/links.ts';
+import { disksOf } from '../simulation/machine.ts';
+import { replayCommand } from '../simulation/replay.ts';
+import { writeReport } from '../simulation/report.ts';
+import { eventLines, type TimelineEvent } from '../simulation/timeline.ts';
 import { type AnswerPoint, Answers, type StepAnswer } from './answers.ts';
 import type { RequestPoint } from './failed-request.ts';
 import { errorsIn } from './logged-errors.ts';

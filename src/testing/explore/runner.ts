@@ -2,7 +2,7 @@
  * Does the runs of the first process of `explore`: those of its seeds, the crash points, and the shrinking.
  * That process cannot be replaced. So when it has grown large, it hands each run over to a deputy, which can.
  */
-import { stackOf } from '../../errors.ts';
+import { stackOf } from '../../core/errors.ts';
 import type { Deputy } from './processes.ts';
 import { beginsAtWrite, type RandomFaults, randomPlan } from './random-faults.ts';
 import { type Outcome, type Plan, run, type Script, wholeMessageOf } from './run.ts';

@@ -2,8 +2,8 @@
  * Lists the sends of outboxes in one run, and delays the one of the run's point. Calls and other sends
  * overtake that send, except the later sends of its key to the same receiver.
  */
-import { methodText, type OutboxSend } from '../../simulation/story.ts';
-import type { VirtualClock } from '../../simulation/virtual-clock.ts';
+import { methodText, type OutboxSend } from '../simulation/story.ts';
+import type { VirtualClock } from '../simulation/virtual-clock.ts';
 import { LATE_MS } from './answers.ts';
 
 export interface SendPoint {

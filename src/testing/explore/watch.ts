@@ -1,4 +1,6 @@
 /** Follows the tasks and the writes of entities in one run, and holds a node at the run's crash point. */
+
+import { cut } from '../../core/term/print.ts';
 import {
   type Answer,
   type AskingStep,
@@ -7,9 +9,8 @@ import {
   type OutboxSend,
   type TaskEvent,
   type WritePoint,
-} from '../../simulation/story.ts';
-import type { VirtualClock } from '../../simulation/virtual-clock.ts';
-import { cut } from '../../term/print.ts';
+} from '../simulation/story.ts';
+import type { VirtualClock } from '../simulation/virtual-clock.ts';
 import type { Answers } from './answers.ts';
 import type { Requests } from './requests.ts';
 import type { Sends } from './sends.ts';

@@ -1,14 +1,21 @@
 /** What `explore` tests: ordinary programs, or entities on nodes that it starts itself. */
-import { checkFunction, checkInteger, checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
-import { OptionsError } from '../../errors.ts';
+import {
+  checkFunction,
+  checkInteger,
+  checkOptions,
+  checkPlain,
+  show,
+  wrongOption,
+} from '../../core/checks.ts';
+import { OptionsError } from '../../core/errors.ts';
 import { hosts, memory, type Node } from '../../index.ts';
 import { runtimeOf } from '../../node.ts';
-import type { SimCluster } from '../../simulation/cluster.ts';
-import { within } from '../../simulation/functions/index.ts';
-import { fullName } from '../../simulation/machine.ts';
-import type { SimNodeOptions } from '../../simulation/member.ts';
-import type { ProgramOptions, ProgramSource } from '../../simulation/program.ts';
-import type { SimEnv } from '../../simulation/sim-env.ts';
+import type { SimCluster } from '../simulation/cluster.ts';
+import { within } from '../simulation/functions/index.ts';
+import { fullName } from '../simulation/machine.ts';
+import type { SimNodeOptions } from '../simulation/member.ts';
+import type { ProgramOptions, ProgramSource } from '../simulation/program.ts';
+import type { SimEnv } from '../simulation/sim-env.ts';
 import { DATABASE, Database } from './database.ts';
 
 /** A program: the path of its main module, or a function that starts it; with options if needed. */

@@ -3,10 +3,10 @@
  * source of randomness: it gets time and random bytes from the machine whose database it runs.
  */
 import type { Extension, PGlite, PGliteOptions } from '@electric-sql/pglite';
-import { OptionsError } from '../../errors.ts';
-import { outside } from '../../simulation/functions/index.ts';
-import { SeededRandom } from '../../simulation/seeded-random.ts';
-import { EPOCH_MS } from '../../simulation/virtual-clock.ts';
+import { OptionsError } from '../../core/errors.ts';
+import { outside } from '../simulation/functions/index.ts';
+import { SeededRandom } from '../simulation/seeded-random.ts';
+import { EPOCH_MS } from '../simulation/virtual-clock.ts';
 import { DEVICE, FACTS_FILE, FUNCTIONS, INTERRUPT } from './functions.ts';
 import type { Library } from './library.ts';
 import { fieldOf, message, split, typeOf, valuesOf } from './messages.ts';

@@ -10,9 +10,9 @@
  * When another connection gets the session, `session-state.ts` exchanges settings, advisory locks and
  * temporary tables. `functions.ts` replaces the SQL functions that must know of time or of other connections.
  */
-import { checkOptions, checkPlain, show, wrongOption } from '../../checks.ts';
-import { currentGuest, type Guest, outside, untilDone } from '../../simulation/functions/index.ts';
-import { simulatedProcess } from '../../storage/postgres/per-process.ts';
+import { checkOptions, checkPlain, show, wrongOption } from '../../core/checks.ts';
+import { simulatedProcess } from '../../durable/storage/backends/postgres/per-process.ts';
+import { currentGuest, type Guest, outside, untilDone } from '../simulation/functions/index.ts';
 import { type Database, newDatabase, type Recipe } from './engine.ts';
 import { library } from './library.ts';
 import { Server } from './server.ts';

@@ -6,9 +6,9 @@ import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
 import { dirname, join, sep } from 'node:path';
 import type { PGlite } from '@electric-sql/pglite';
-import { messageOf, OptionsError } from '../../errors.ts';
-import { readJson } from '../../platform/json-file.ts';
-import { OWN_MODULE } from '../../platform/own-files.ts';
+import { messageOf, OptionsError } from '../../core/errors.ts';
+import { OWN_MODULE } from '../../core/own-files.ts';
+import { readJson } from '../../core/platform/json-file.ts';
 
 const PACKAGE = '@electric-sql/pglite';
 const HASH_BYTES = 32;

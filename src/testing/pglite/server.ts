@@ -3,7 +3,7 @@
  * have come, but a transaction keeps the session until it ends.
  */
 import { createServer } from 'node:net';
-import type { Guest } from '../../simulation/functions/index.ts';
+import type { Guest } from '../simulation/functions/index.ts';
 import { Connection, type Listener } from './connection.ts';
 import type { Database, Rewind } from './engine.ts';
 import { NEXT_XID } from './functions.ts';

@@ -2,9 +2,9 @@
 
 import { existsSync, mkdirSync, writeFileSync } from 'node:fs';
 import { dirname } from 'node:path';
-import { isPlain, show } from '../../checks.ts';
-import { messageOf, OptionsError } from '../../errors.ts';
-import { readJson } from '../../platform/json-file.ts';
+import { isPlain, show } from '../../core/checks.ts';
+import { messageOf, OptionsError } from '../../core/errors.ts';
+import { readJson } from '../../core/platform/json-file.ts';
 import type { EntityShapes, Shapes, StepShape } from './changes.ts';
 
 const isCount = (value: unknown): boolean => value === undefined || Number.isInteger(value);

@@ -4,13 +4,19 @@
  * shapes for the next check.
  */
 import { fileURLToPath } from 'node:url';
-import { checkBoolean, checkMs, checkOptions, checkText, isPlain, show, wrongOption } from '../../checks.ts';
-import { isLimiterState } from '../../entity/limiters/limiter.ts';
-import { OptionsError } from '../../errors.ts';
+import {
+  checkBoolean,
+  checkMs,
+  checkOptions,
+  checkText,
+  isPlain,
+  show,
+  wrongOption,
+} from '../../core/checks.ts';
+import { OptionsError } from '../../core/errors.ts';
+import { isLimiterState } from '../../durable/entity/limiters/limiter.ts';
+import { isUnstored, kindOf, type StepRecord } from '../../durable/storage/formats/stored-tasks.ts';
 import { runtimeOf } from '../../node.ts';
-import type { SimCluster } from '../../simulation/cluster.ts';
-import { callersFile } from '../../simulation/replay.ts';
-import { isUnstored, kindOf, type StepRecord } from '../../storage/stored-tasks.ts';
 import { type ExploreOptions, FOR_ENTITIES, FOR_PROGRAMS, RECOVER_MS } from '../explore/index.ts';
 import { messageOfFailure, run, type Script } from '../explore/run.ts';
 import {
@@ -20,6 +26,8 @@ import {
   worldOfEntities,
   worldsOfPrograms,
 } from '../explore/worlds.ts';
+import type { SimCluster } from '../simulation/cluster.ts';
+import { callersFile } from '../simulation/replay.ts';
 import { breaks, type EntityShapes, type StepShape, updated } from './changes.ts';
 import { readShapes, writeShapes } from './file.ts';
 import { addValue } from './shape.ts';

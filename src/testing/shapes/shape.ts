@@ -1,6 +1,6 @@
 /** The *shape* of values: their fields and types, without their content. */
 import { types } from 'node:util';
-import { isPlain } from '../../checks.ts';
+import { isPlain } from '../../core/checks.ts';
 
 /** The types at each path, as in `{ 'result.items[].price': 'number | string' }`. */
 export type Shape = Record<string, string>;

@@ -3,12 +3,12 @@
  * platforms, `/metrics` for Prometheus, and the dashboard at `/`. `node.ts` loads this folder only if the
  * option is set.
  */
-import { ConnectionError, messageOf } from '../../errors.ts';
+import { ConnectionError, messageOf } from '../../core/errors.ts';
+import { plainText } from '../../core/plain-text.ts';
+import type { Clock } from '../../core/platform/clock.ts';
+import { atMost, within } from '../../core/platform/wait.ts';
 import type { Node } from '../../node.ts';
 import type { AdminOptions, ReadyCheck } from '../../options.ts';
-import { plainText } from '../../plain-text.ts';
-import type { Clock } from '../../platform/clock.ts';
-import { atMost, within } from '../../platform/wait.ts';
 import type { AdminServer, Runtime } from '../../runtime.ts';
 import { checkingNode, type StartNode } from '../doctor/checking-node.ts';
 import { Dashboard, type DashboardOptions } from './dashboard/index.ts';

@@ -1,11 +1,11 @@
 /** The page `/metrics`, in the OpenMetrics format. `METRICS` lists each metric with its description. */
 import { monitorEventLoopDelay } from 'node:perf_hooks';
-import type { Connection } from '../../cluster/connection.ts';
-import { OPERATIONS, type Operation } from '../../entity/host/storage-meter.ts';
-import { type LimiterLoad, limiterLoads } from '../../entity/limiters/limiter.ts';
-import type { TaskCounts } from '../../entity/operations/task-view.ts';
+import type { Connection } from '../../core/cluster/connection.ts';
+import { plainText } from '../../core/plain-text.ts';
+import { OPERATIONS, type Operation } from '../../durable/entity/host/storage-meter.ts';
+import { type LimiterLoad, limiterLoads } from '../../durable/entity/limiters/limiter.ts';
+import type { TaskCounts } from '../../durable/entity/operations/task-view.ts';
 import type { EntityNumbers } from '../../index.ts';
-import { plainText } from '../../plain-text.ts';
 import type { Runtime } from '../../runtime.ts';
 import { Histogram, numberLabel, type Sample } from './histogram.ts';
 

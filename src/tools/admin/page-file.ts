@@ -1,6 +1,6 @@
 import { createHash } from 'node:crypto';
 import { readFile } from 'node:fs/promises';
-import { DASHBOARD_FILE } from '../../platform/own-files.ts';
+import { DASHBOARD_FILE } from '../../core/own-files.ts';
 import type { Answer } from './server.ts';
 
 /** The browser runs only the script of the file, and the page can only talk to its own server. */

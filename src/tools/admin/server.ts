@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from 'node:http';
-import { ConnectionError, messageOf } from '../../errors.ts';
+import { ConnectionError, messageOf } from '../../core/errors.ts';
 
 const MAX_UNSENT_BYTES = 4_000_000;
 const TEXT = 'text/plain; charset=utf-8';

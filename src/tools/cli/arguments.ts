@@ -1,6 +1,6 @@
 import { parseArgs } from 'node:util';
-import { mayBeSecret, showWord } from '../../checks.ts';
-import { tidy, tidyOptions } from '../../settings.ts';
+import { mayBeSecret, showWord } from '../../core/checks.ts';
+import { tidy, tidyOptions } from '../../core/settings.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import type { Command, Input } from './command.ts';
 import { UsageError } from './errors.ts';

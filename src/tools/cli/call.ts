@@ -1,4 +1,4 @@
-import { plainText } from '../../plain-text.ts';
+import { plainText } from '../../core/plain-text.ts';
 import { callKey, callMethod, connectToHost, toText } from '../inspect/actions.ts';
 import { Inspector } from '../inspect/index.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';

@@ -1,6 +1,6 @@
 import { randomBytes } from 'node:crypto';
 import { hostname } from 'node:os';
-import { mayBeSecret, showWord } from '../../checks.ts';
+import { mayBeSecret, showWord } from '../../core/checks.ts';
 import { type Node, type NodeOptions, startNode } from '../../index.ts';
 import type { Flag, Input } from './command.ts';
 import { CannotConnectError, UsageError } from './errors.ts';

@@ -1,4 +1,4 @@
-import { platformEnv } from '../../platform/node/index.ts';
+import { platformEnv } from '../../core/platform/node/index.ts';
 import { CLIENT_FLAGS, PORT_RANGE, tlsOf, withClient, withNode } from './client.ts';
 import type { Command } from './command.ts';
 import { UsageError } from './errors.ts';

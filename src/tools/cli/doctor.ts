@@ -1,6 +1,6 @@
+import { plainText } from '../../core/plain-text.ts';
+import { ifSet } from '../../core/settings.ts';
 import type { NodeOptions } from '../../index.ts';
-import { plainText } from '../../plain-text.ts';
-import { ifSet } from '../../settings.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import { type DatabaseQuestion, type Encryption, examine, type Finding } from '../doctor/index.ts';
 import {

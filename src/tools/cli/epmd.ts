@@ -1,4 +1,4 @@
-import { ifSet } from '../../settings.ts';
+import { ifSet } from '../../core/settings.ts';
 import { identify } from '../doctor/identify.ts';
 import { registeredNodes } from '../doctor/index.ts';
 import { CLIENT_FLAGS, PORT_RANGE, timeoutOf, withNode } from './client.ts';

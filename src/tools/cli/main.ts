@@ -5,9 +5,9 @@
  */
 import { createRequire } from 'node:module';
 import { emitKeypressEvents } from 'node:readline';
-import { plainText } from '../../plain-text.ts';
-import { stopSignals } from '../../platform/node/stop-signals.ts';
-import { PACKAGE_FOLDER } from '../../platform/own-files.ts';
+import { PACKAGE_FOLDER } from '../../core/own-files.ts';
+import { plainText } from '../../core/plain-text.ts';
+import { stopSignals } from '../../core/platform/node/stop-signals.ts';
 import type { Io, Key, Terminal } from './command.ts';
 import { terminalLine } from './output.ts';
 import { runProgram } from './program.ts';

@@ -5,10 +5,10 @@ import { copyFile, cp, mkdir, readdir, readFile, rm, writeFile } from 'node:fs/p
 import { basename, join, resolve } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { promisify } from 'node:util';
-import { readJson } from '../../platform/json-file.ts';
-import { withParents } from '../../platform/node/project-cluster.ts';
-import { PACKAGE_FOLDER } from '../../platform/own-files.ts';
-import { ifSet } from '../../settings.ts';
+import { PACKAGE_FOLDER } from '../../core/own-files.ts';
+import { readJson } from '../../core/platform/json-file.ts';
+import { withParents } from '../../core/platform/node/project-cluster.ts';
+import { ifSet } from '../../core/settings.ts';
 import type { Command } from './command.ts';
 import { UsageError } from './errors.ts';
 
@@ -62,7 +62,7 @@ export const newProject: Command = {
     // For a file, npm would warn about the script `prepare`, which only a build from Git needs.
     const allowScripts = copy === undefined ? undefined : { [beamishFrom]: false };
     // The id keeps the project apart from others on this machine. The app derives its cookie from it (see
-    // `src/platform/node/project-cluster.ts`). The cluster gossips with it, and keeps Erlang's cookie.
+    // `src/core/platform/node/project-cluster.ts`). The cluster gossips with it, and keeps Erlang's cookie.
     const id = `${name}-${randomBytes(4).toString('hex')}`;
     const beamish = isCluster ? undefined : { cluster: id };
     await writeFile(

@@ -1,5 +1,5 @@
+import { distinct, plainText } from '../../core/plain-text.ts';
 import { inspectTerm } from '../../index.ts';
-import { distinct, plainText } from '../../plain-text.ts';
 import { isJson } from '../inspect/actions.ts';
 import type { Input, Io } from './command.ts';
 

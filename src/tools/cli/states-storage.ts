@@ -1,6 +1,7 @@
 /** Makes a storage from an argument of `beamish states`. */
+
+import { tidy } from '../../core/settings.ts';
 import { files, local, type Storage, sqlite } from '../../index.ts';
-import { tidy } from '../../settings.ts';
 import { hasPg, isPostgresUrl } from '../doctor/database.ts';
 import { checkStorage, copiesAt } from '../inspect/states.ts';
 import { withClient } from './client.ts';
@@ -40,8 +41,11 @@ async function postgresAt(
 ): Promise<Storage> {
   if (!hasPg()) throw new Error('a postgres:// URL needs the package pg. Run: npm install pg');
   if (table !== undefined)
-    return (await import('../../storage/postgres/example-table.ts')).exampleTable(url, table);
-  return (await import('../../storage/postgres/index.ts')).postgres(url, { schema });
+    return (await import('../../durable/storage/backends/postgres/example-table.ts')).exampleTable(
+      url,
+      table,
+    );
+  return (await import('../../durable/storage/backends/postgres/index.ts')).postgres(url, { schema });
 }
 
 async function exportedBy(file: string): Promise<Storage> {

@@ -5,9 +5,9 @@ import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { buffer as readAll } from 'node:stream/consumers';
 import { isDeepStrictEqual } from 'node:util';
+import { plainText } from '../../core/plain-text.ts';
+import { readJson } from '../../core/platform/json-file.ts';
 import { type CopyReport, files, type States, type Storage, sqlite } from '../../index.ts';
-import { plainText } from '../../plain-text.ts';
-import { readJson } from '../../platform/json-file.ts';
 import { isPostgresUrl } from '../doctor/database.ts';
 import {
   abilitiesOf,

@@ -1,7 +1,7 @@
 /** `beamish tasks`: reads its command line. `entity/operations/cluster-tasks.ts` asks the cluster. */
 
-import { clock } from '../../platform/node/clock.ts';
-import { tidy } from '../../settings.ts';
+import { clock } from '../../core/platform/node/clock.ts';
+import { tidy } from '../../core/settings.ts';
 import { BulkAction, type BulkCommand } from '../inspect/bulk.ts';
 import { Inspector, isUndefined } from '../inspect/index.ts';
 import {

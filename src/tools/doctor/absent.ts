@@ -1,5 +1,5 @@
-import type { NameAndPort } from '../../epmd/messages.ts';
-import { hostOf, isUnnamed } from '../../node-name.ts';
+import type { NameAndPort } from '../../core/epmd/messages.ts';
+import { hostOf, isUnnamed } from '../../core/node-name.ts';
 import type { ClusterNode } from '../inspect/cluster.ts';
 import { type Connector, type Identity, identify, machineOf } from './identify.ts';
 

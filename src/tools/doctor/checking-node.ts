@@ -1,7 +1,7 @@
-import { gossipOptionsOf } from '../../discovery/index.ts';
+import { gossipOptionsOf } from '../../core/discovery/index.ts';
+import { isLongName } from '../../core/node-name.ts';
+import type { Env } from '../../core/platform/index.ts';
 import type { Node } from '../../node.ts';
-import { isLongName } from '../../node-name.ts';
-import type { Env } from '../../platform/index.ts';
 import type { ResolvedOptions } from '../../resolve-options.ts';
 import type { Runtime } from '../../runtime.ts';
 import type { CheckingProgram } from './index.ts';

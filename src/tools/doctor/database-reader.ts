@@ -2,12 +2,12 @@
  * Reads what `beamish doctor` wants to know about a database. Unlike `postgres()`, it never creates or
  * migrates the schema. Import this file on demand: it loads `pg`.
  */
-import type { Strategy } from '../../discovery/index.ts';
-import { Database } from '../../storage/postgres/database.ts';
-import { Hosts } from '../../storage/postgres/hosts.ts';
-import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../storage/postgres/schema.ts';
-import { seesAllRows } from '../../storage/postgres/settings.ts';
-import { LASTVAL, STAMP } from '../../storage/postgres/tables.ts';
+import type { Strategy } from '../../core/discovery/index.ts';
+import { Database } from '../../durable/storage/backends/postgres/database.ts';
+import { Hosts } from '../../durable/storage/backends/postgres/hosts.ts';
+import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../durable/storage/backends/postgres/schema.ts';
+import { seesAllRows } from '../../durable/storage/backends/postgres/settings.ts';
+import { LASTVAL, STAMP } from '../../durable/storage/backends/postgres/tables.ts';
 
 export interface Server {
   readonly version: string;

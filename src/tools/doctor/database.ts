@@ -1,13 +1,13 @@
 /** Finds out whether nodes can use a PostgreSQL database, and what is wrong with the nodes that it lists. */
 import { createRequire } from 'node:module';
 import { setTimeout as sleep } from 'node:timers/promises';
-import type { Strategy } from '../../discovery/index.ts';
-import { messageOf } from '../../errors.ts';
-import { hostOf, isNodeName } from '../../node-name.ts';
-import type { Env } from '../../platform/index.ts';
-import { tidy } from '../../settings.ts';
-import { SHOW_ALL_ROWS } from '../../storage/postgres/failure.ts';
-import { OLDEST_SERVER } from '../../storage/postgres/schema.ts';
+import type { Strategy } from '../../core/discovery/index.ts';
+import { messageOf } from '../../core/errors.ts';
+import { hostOf, isNodeName } from '../../core/node-name.ts';
+import type { Env } from '../../core/platform/index.ts';
+import { tidy } from '../../core/settings.ts';
+import { SHOW_ALL_ROWS } from '../../durable/storage/backends/postgres/failure.ts';
+import { OLDEST_SERVER } from '../../durable/storage/backends/postgres/schema.ts';
 import type { DatabaseReader, ListedNode, Server } from './database-reader.ts';
 import { type Finding, type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback } from './machine.ts';

@@ -1,16 +1,16 @@
 /** Finds out whether the gossip of other nodes arrives, and if not, why. */
-import { MAX_HEARTBEAT_PAUSE_MS } from '../../discovery/gossip-machine.ts';
-import { type GossipOptions, secretsOf } from '../../discovery/gossip-options.ts';
-import { interfaceOf, planGossip } from '../../discovery/gossip-plan.ts';
-import { messageOf } from '../../errors.ts';
-import { hostOf } from '../../node-name.ts';
-import { loopbackName, sameName } from '../../platform/advice.ts';
-import type { DatagramSocket, Env } from '../../platform/index.ts';
-import { waitFor } from '../../platform/wait.ts';
-import { plainFormat } from '../../wire/gossip/datagram.ts';
-import { encryptedFormat } from '../../wire/gossip/encrypted.ts';
-import { FRESH_WINDOW_MS } from '../../wire/gossip/freshness.ts';
-import { sealedFormat } from '../../wire/gossip/sealed.ts';
+import { MAX_HEARTBEAT_PAUSE_MS } from '../../core/discovery/gossip-machine.ts';
+import { type GossipOptions, secretsOf } from '../../core/discovery/gossip-options.ts';
+import { interfaceOf, planGossip } from '../../core/discovery/gossip-plan.ts';
+import { messageOf } from '../../core/errors.ts';
+import { hostOf } from '../../core/node-name.ts';
+import { loopbackName, sameName } from '../../core/platform/advice.ts';
+import type { DatagramSocket, Env } from '../../core/platform/index.ts';
+import { waitFor } from '../../core/platform/wait.ts';
+import { plainFormat } from '../../core/wire/gossip/datagram.ts';
+import { encryptedFormat } from '../../core/wire/gossip/encrypted.ts';
+import { FRESH_WINDOW_MS } from '../../core/wire/gossip/freshness.ts';
+import { sealedFormat } from '../../core/wire/gossip/sealed.ts';
 import { type Report, reporter, sentence } from './finding.ts';
 import { isLoopback } from './machine.ts';
 

@@ -1,8 +1,8 @@
 import { networkInterfaces } from 'node:os';
-import type { PeerAddress } from '../../cluster/peer-addresses.ts';
-import type { NameAndPort } from '../../epmd/messages.ts';
-import { messageOf } from '../../errors.ts';
-import { NO_ANSWER } from '../../wire/handshake/handshake.ts';
+import type { PeerAddress } from '../../core/cluster/peer-addresses.ts';
+import type { NameAndPort } from '../../core/epmd/messages.ts';
+import { messageOf } from '../../core/errors.ts';
+import { NO_ANSWER } from '../../core/wire/handshake/handshake.ts';
 import { isLoopback } from './machine.ts';
 import { actualName, explainHandshake, isRefused } from './peer.ts';
 

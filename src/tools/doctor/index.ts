@@ -6,13 +6,13 @@
  * `src/tools/cli/doctor.ts` runs the checks with `examine`, prints the results, and starts the temporary node
  * that connects to a peer. The dashboard runs them with `MissingNodes`.
  */
-import { type GossipOptions, gossip } from '../../discovery/index.ts';
-import type { NameAndPort } from '../../epmd/messages.ts';
-import { ConnectionError } from '../../errors.ts';
-import { hostOf } from '../../node-name.ts';
+import { type GossipOptions, gossip } from '../../core/discovery/index.ts';
+import type { NameAndPort } from '../../core/epmd/messages.ts';
+import { ConnectionError } from '../../core/errors.ts';
+import { hostOf } from '../../core/node-name.ts';
+import type { Resolver } from '../../core/platform/index.ts';
+import { platformEnv } from '../../core/platform/node/index.ts';
 import type { NodeOptions } from '../../options.ts';
-import type { Resolver } from '../../platform/index.ts';
-import { platformEnv } from '../../platform/node/index.ts';
 import { defaultHost, resolveOptions } from '../../resolve-options.ts';
 import { checkDatabase, checkListedNodes, type DatabaseQuestion } from './database.ts';
 import type { Finding, Report } from './finding.ts';

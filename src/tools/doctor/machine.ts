@@ -1,11 +1,11 @@
-import { warningFor } from '../../cluster/cookies.ts';
-import { messageOf } from '../../errors.ts';
-import { aliveOf, hostOf } from '../../node-name.ts';
-import { addressElsewhere, unresolvableHost } from '../../platform/advice.ts';
-import type { Env, Host } from '../../platform/index.ts';
-import { existingCookie } from '../../platform/node/cookie-file.ts';
-import { projectCluster, projectCookie } from '../../platform/node/project-cluster.ts';
-import { isBlank } from '../../settings.ts';
+import { warningFor } from '../../core/cluster/cookies.ts';
+import { messageOf } from '../../core/errors.ts';
+import { aliveOf, hostOf } from '../../core/node-name.ts';
+import { addressElsewhere, unresolvableHost } from '../../core/platform/advice.ts';
+import type { Env, Host } from '../../core/platform/index.ts';
+import { existingCookie } from '../../core/platform/node/cookie-file.ts';
+import { projectCluster, projectCookie } from '../../core/platform/node/project-cluster.ts';
+import { isBlank } from '../../core/settings.ts';
 import { type Report, reporter } from './finding.ts';
 import { askPortMapper, listNodes, refusalOf } from './port-mapper.ts';
 

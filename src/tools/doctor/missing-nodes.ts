@@ -5,12 +5,12 @@
  * Temporary hidden nodes make the connections, so the node that serves the dashboard never joins the cluster
  * of another node.
  */
-import type { PeerAddress } from '../../cluster/peer-addresses.ts';
-import type { GossipOptions } from '../../discovery/index.ts';
-import { ConnectionError, messageOf } from '../../errors.ts';
-import { aliveOf, hostOf, isHost, isNodeName, isUnnamed } from '../../node-name.ts';
-import type { Env, Stream } from '../../platform/index.ts';
-import { delay, within } from '../../platform/wait.ts';
+import type { PeerAddress } from '../../core/cluster/peer-addresses.ts';
+import type { GossipOptions } from '../../core/discovery/index.ts';
+import { ConnectionError, messageOf } from '../../core/errors.ts';
+import { aliveOf, hostOf, isHost, isNodeName, isUnnamed } from '../../core/node-name.ts';
+import type { Env, Stream } from '../../core/platform/index.ts';
+import { delay, within } from '../../core/platform/wait.ts';
 import type { ClusterNode } from '../inspect/cluster.ts';
 import {
   type AbsentNode,

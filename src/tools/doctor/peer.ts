@@ -2,13 +2,13 @@
  * Finds out why one node cannot be reached: its name, its host, the port mapper there, its port, and then the
  * handshake.
  */
-import type { PeerAddress } from '../../cluster/peer-addresses.ts';
-import { causeCode } from '../../epmd/client.ts';
-import { HandshakeError, messageOf } from '../../errors.ts';
-import { aliveOf, hostOf, isLongName } from '../../node-name.ts';
-import { otherCookie } from '../../platform/advice.ts';
-import type { Env } from '../../platform/index.ts';
-import { isOtherCookie } from '../../wire/handshake/handshake.ts';
+import type { PeerAddress } from '../../core/cluster/peer-addresses.ts';
+import { causeCode } from '../../core/epmd/client.ts';
+import { HandshakeError, messageOf } from '../../core/errors.ts';
+import { aliveOf, hostOf, isLongName } from '../../core/node-name.ts';
+import { otherCookie } from '../../core/platform/advice.ts';
+import type { Env } from '../../core/platform/index.ts';
+import { isOtherCookie } from '../../core/wire/handshake/handshake.ts';
 import { type Report, reporter } from './finding.ts';
 import { explainLookUp, isLoopback, outerAddress } from './machine.ts';
 import { askPortMapper, exchange, listNodes, type PortMapper } from './port-mapper.ts';

@@ -1,8 +1,8 @@
-import { causeCode } from '../../epmd/client.ts';
-import { decodeNamesResponse, encodeRequest, type NameAndPort } from '../../epmd/messages.ts';
-import { messageOf } from '../../errors.ts';
-import { foreignPortMapper, silentPortMapper } from '../../platform/advice.ts';
-import type { Env } from '../../platform/index.ts';
+import { causeCode } from '../../core/epmd/client.ts';
+import { decodeNamesResponse, encodeRequest, type NameAndPort } from '../../core/epmd/messages.ts';
+import { messageOf } from '../../core/errors.ts';
+import { foreignPortMapper, silentPortMapper } from '../../core/platform/advice.ts';
+import type { Env } from '../../core/platform/index.ts';
 
 export type PortMapper =
   | { readonly type: 'nodes'; readonly nodes: readonly NameAndPort[] }

@@ -1,13 +1,13 @@
 /** What the command line and the dashboard can change in a running cluster. */
-import { OptionsError } from '../../errors.ts';
+import { OptionsError } from '../../core/errors.ts';
+import { addressOf, Down, NodeDown, OWN_METHOD, type Self } from '../../core/process/index.ts';
+import { atom } from '../../core/term/atom.ts';
+import { tuple } from '../../core/term/tuple.ts';
 import type { EntityPlace } from '../../index.ts';
 import type { Node } from '../../node.ts';
-import { addressOf, Down, NodeDown, OWN_METHOD, type Self } from '../../process/index.ts';
-import { atom } from '../../term/atom.ts';
-import { tuple } from '../../term/tuple.ts';
 import type { Inspector } from './index.ts';
 
-export { isJson, toText } from '../../term/print.ts';
+export { isJson, toText } from '../../core/term/print.ts';
 export { addressOf };
 
 /** How long a node may take to stop when its work is done. */

@@ -3,12 +3,13 @@
  * run its command once, and never forces a retry or a rerun. A command that a key has accepted says little:
  * the run may be stuck again a moment later. So the action then reads the runs, until each has an outcome.
  */
-import type { RerunOutcome } from '../../entity/key/key-state.ts';
-import { messageOf } from '../../errors.ts';
-import type { Clock } from '../../platform/clock.ts';
-import { INBOX_TASK } from '../../storage/inbox.ts';
-import { OTHER_SENDS, taskOfSends } from '../../storage/stored-sends.ts';
-import type { Succeeded } from '../../storage/stored-tasks.ts';
+
+import { messageOf } from '../../core/errors.ts';
+import type { Clock } from '../../core/platform/clock.ts';
+import type { RerunOutcome } from '../../durable/entity/key/key-state.ts';
+import { INBOX_TASK } from '../../durable/storage/contract/inbox.ts';
+import { OTHER_SENDS, taskOfSends } from '../../durable/storage/formats/stored-sends.ts';
+import type { Succeeded } from '../../durable/storage/formats/stored-tasks.ts';
 import {
   addressText,
   type ClusterTasks,

@@ -1,4 +1,4 @@
-import { messageOf } from '../../errors.ts';
+import { messageOf } from '../../core/errors.ts';
 import type { Inspector, ProcessRow, Summary } from './index.ts';
 
 export interface ClusterProcess extends ProcessRow {

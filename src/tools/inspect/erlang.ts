@@ -2,10 +2,11 @@
  * Asks nodes of Erlang and Elixir the same questions as Beamish nodes. Each question is Erlang code, which
  * the node evaluates, so nothing must be installed there.
  */
+
+import { atom } from '../../core/term/atom.ts';
+import { charlist } from '../../core/term/list.ts';
+import { Tuple, tuple } from '../../core/term/tuple.ts';
 import type { Node } from '../../node.ts';
-import { atom } from '../../term/atom.ts';
-import { charlist } from '../../term/list.ts';
-import { Tuple, tuple } from '../../term/tuple.ts';
 
 const TEXT = `
   Text = fun(X) when is_atom(X) ->

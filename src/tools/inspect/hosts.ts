@@ -1,7 +1,8 @@
 /** Asks the hosts of an entity about its stored keys and indexes. */
-import { askAny, askHost, checkKey, snapshotsAt } from '../../entity/operations/ask-hosts.ts';
-import { noHost } from '../../entity/operations/entity-view.ts';
-import { addressOf } from '../../process/index.ts';
+
+import { addressOf } from '../../core/process/index.ts';
+import { askAny, askHost, checkKey, snapshotsAt } from '../../durable/entity/operations/ask-hosts.ts';
+import { noHost } from '../../durable/entity/operations/entity-view.ts';
 import type { Inspector } from './index.ts';
 
 export type {
@@ -12,7 +13,7 @@ export type {
   IndexQuery,
   ListId,
   StoredKey,
-} from '../../entity/operations/key-view/index.ts';
+} from '../../durable/entity/operations/key-view/index.ts';
 
 /** A question for `KeyView`, about an entity or the address of a key: `order/42`, or a singleton's name. */
 export type Question = readonly [

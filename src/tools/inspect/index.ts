@@ -3,19 +3,19 @@
  * question. On Erlang and Elixir nodes, we run the Erlang code in `erlang.ts`, which returns the same
  * objects.
  */
-import type { ChartState } from '../../actor/statechart-states.ts';
-import type { Departure } from '../../cluster/index.ts';
-import type { Wait } from '../../entity/operations/host.ts';
-import { ExitError, messageOf } from '../../errors.ts';
+import type { ChartState } from '../../core/actor/statechart-states.ts';
+import type { Departure } from '../../core/cluster/index.ts';
+import { ExitError, messageOf } from '../../core/errors.ts';
+import type { PoolNumbers } from '../../core/pool/index.ts';
+import type { MeasuredMethods } from '../../core/process/index.ts';
+import type { Pid } from '../../core/term/identifiers.ts';
+import { Tuple } from '../../core/term/tuple.ts';
+import type { Wait } from '../../durable/entity/operations/host.ts';
 import type { Node } from '../../node.ts';
-import type { PoolNumbers } from '../../pool/index.ts';
-import type { MeasuredMethods } from '../../process/index.ts';
-import type { Pid } from '../../term/identifiers.ts';
-import { Tuple } from '../../term/tuple.ts';
 import { Evaluator, QUESTIONS } from './erlang.ts';
 import { withoutBrackets } from './pid-text.ts';
 
-export type { ChartEvent, ChartState } from '../../actor/statechart-states.ts';
+export type { ChartEvent, ChartState } from '../../core/actor/statechart-states.ts';
 export {
   type CallNumbers,
   type KeyNumbers,
@@ -23,7 +23,7 @@ export {
   type MethodNumbers,
   sumMethods,
   topKeys,
-} from '../../process/index.ts';
+} from '../../core/process/index.ts';
 
 const KEEP_LOG_MS = 30_000;
 

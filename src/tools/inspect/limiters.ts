@@ -1,13 +1,14 @@
 /** Lists the keys of limiters, and pauses or resumes one, for the command line and the dashboard. */
-import { askAny, askHost, checkKey, snapshotsAt } from '../../entity/operations/ask-hosts.ts';
+
+import { messageOf } from '../../core/errors.ts';
+import { askAny, askHost, checkKey, snapshotsAt } from '../../durable/entity/operations/ask-hosts.ts';
 import {
   byUrgency,
   type LimiterLoad,
   type LimitersHere,
   noHost,
-} from '../../entity/operations/entity-view.ts';
-import { unescaped } from '../../entity/operations/escapes.ts';
-import { messageOf } from '../../errors.ts';
+} from '../../durable/entity/operations/entity-view.ts';
+import { unescaped } from '../../durable/entity/operations/escapes.ts';
 import { addressOf, callKey } from './actions.ts';
 import type { Inspector } from './index.ts';
 

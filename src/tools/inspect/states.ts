@@ -1,19 +1,20 @@
 /** What `beamish states` needs beside the public API: JSON for states, and the answers of hosts. */
-import { ENTITIES } from '../../entity/host/protocol.ts';
-import { snapshotsAt } from '../../entity/operations/ask-hosts.ts';
+
+import { at } from '../../core/process/index.ts';
+import { ENTITIES } from '../../durable/entity/host/protocol.ts';
+import { snapshotsAt } from '../../durable/entity/operations/ask-hosts.ts';
+import { COPIES_ARE_READ_ONLY, copiesReader } from '../../durable/storage/backends/copies/reader.ts';
+import { onlyReadable } from '../../durable/storage/contract/abilities.ts';
+import type { Storage } from '../../durable/storage/index.ts';
 import type { Node } from '../../node.ts';
-import { at } from '../../process/index.ts';
-import { onlyReadable } from '../../storage/abilities.ts';
-import { COPIES_ARE_READ_ONLY, copiesReader } from '../../storage/copies/reader.ts';
-import type { Storage } from '../../storage/index.ts';
 import { askStored } from './hosts.ts';
 import { Inspector } from './index.ts';
 
-export { keyCountsIn, keysIn, statesIn } from '../../entity/operations/states/index.ts';
-export { fromJson } from '../../entity/operations/states/json.ts';
-export { documentOf } from '../../entity/operations/states/shown.ts';
-export { abilitiesOf, checkStorage } from '../../storage/abilities.ts';
-export { entityOf } from '../../storage/reader.ts';
+export { keyCountsIn, keysIn, statesIn } from '../../durable/entity/operations/states/index.ts';
+export { fromJson } from '../../durable/entity/operations/states/json.ts';
+export { documentOf } from '../../durable/entity/operations/states/shown.ts';
+export { abilitiesOf, checkStorage } from '../../durable/storage/contract/abilities.ts';
+export { entityOf } from '../../durable/storage/contract/reader.ts';
 
 /** A temporary node that is connected to `peer`. */
 interface Asker {

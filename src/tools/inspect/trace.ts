@@ -1,7 +1,7 @@
-import { Down } from '../../process/index.ts';
-import { atom } from '../../term/atom.ts';
-import { inspectTerm } from '../../term/print.ts';
-import { Tuple } from '../../term/tuple.ts';
+import { Down } from '../../core/process/index.ts';
+import { atom } from '../../core/term/atom.ts';
+import { inspectTerm } from '../../core/term/print.ts';
+import { Tuple } from '../../core/term/tuple.ts';
 import type { Inspector } from './index.ts';
 
 const MAX_CALLERS = 1_000;

@@ -1,6 +1,6 @@
 defmodule Beamish.Frame do
   @moduledoc false
-  # Writes and reads the frames that travel between Elixir and a Node.js process. `src/serve/protocol.ts` explains them.
+  # Writes and reads the frames that travel between Elixir and a Node.js process. `src/bridges/serve/protocol.ts` explains them.
 
   # Flags of a call.
   @terms 1

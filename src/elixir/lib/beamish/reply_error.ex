@@ -11,7 +11,7 @@ defmodule Beamish.ReplyError do
   @type t :: %__MODULE__{code: String.t(), message: String.t(), data: term}
 
   @doc false
-  # Converts the `codedReply` of `src/process/reasons.ts`, and returns any other term unchanged.
+  # Converts the `codedReply` of `src/core/process/reasons.ts`, and returns any other term unchanged.
   def from_reply({:"$beamish:reply_error", code, message, data}),
     do: {:error, %__MODULE__{code: code, message: message, data: if(data != :undefined, do: data)}}
 

@@ -22,7 +22,7 @@ defmodule Beamish.Stream do
   # A producer ends if no reader has come after this many milliseconds.
   @unread_ms 5_000
   @ask_ms 5_000
-  # A call that is repeated must outlast a failover. The same as `OPENING_MS` in `src/inbox.ts`.
+  # A call that is repeated must outlast a failover. The same as `OPENING_MS` in `src/core/inbox.ts`.
   @retry_ms 20_000
   @check_ms 1_000
 
@@ -144,7 +144,7 @@ defmodule Beamish.Stream do
     give(%{reader | users: users}, users)
   end
 
-  # A map is a `ListChange` of `src/process/streams/protocol.ts`.
+  # A map is a `ListChange` of `src/core/process/streams/protocol.ts`.
   defp users_after(_users, list) when is_list(list), do: list
   defp users_after(users, %{"left" => [], "came" => came}), do: users ++ came
 

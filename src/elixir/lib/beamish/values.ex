@@ -1,6 +1,6 @@
 defmodule Beamish.Values do
   @moduledoc false
-  # Converts Elixir values to values that JavaScript can read, and back. The JavaScript side does the rest (`src/term/json.ts`).
+  # Converts Elixir values to values that JavaScript can read, and back. The JavaScript side does the rest (`src/core/term/json.ts`).
 
   @doc "Replaces all structs, and raises an error for a function. Copies only values that contain structs, because copying is slow."
   def plain(value), do: if(plain?(value), do: value, else: replace(value))

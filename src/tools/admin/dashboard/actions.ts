@@ -1,5 +1,5 @@
-import { checkBoolean, checkText, show, wrongOption } from '../../../checks.ts';
-import { inspectStart } from '../../../term/print.ts';
+import { checkBoolean, checkText, show, wrongOption } from '../../../core/checks.ts';
+import { inspectStart } from '../../../core/term/print.ts';
 import {
   callKey,
   callMethod,

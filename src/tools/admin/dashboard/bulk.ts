@@ -2,11 +2,11 @@
  * The bulk actions of the page. The page gives each an id, and the server keeps the latest ones. So the page
  * can follow an action while it runs and after a lost answer, and a request that comes twice acts once.
  */
-import { checkInteger, checkText, isPlain, show, wrongOption } from '../../../checks.ts';
-import { messageOf } from '../../../errors.ts';
-import type { Clock } from '../../../platform/clock.ts';
-import { atMost } from '../../../platform/wait.ts';
-import { cut } from '../../../term/print.ts';
+import { checkInteger, checkText, isPlain, show, wrongOption } from '../../../core/checks.ts';
+import { messageOf } from '../../../core/errors.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import { atMost } from '../../../core/platform/wait.ts';
+import { cut } from '../../../core/term/print.ts';
 import { BulkAction } from '../../inspect/bulk.ts';
 import { type ClusterTasks, runsOf } from '../../inspect/tasks.ts';
 import type { Action, Wish } from './actions.ts';

@@ -2,11 +2,11 @@
  * Makes one snapshot a second for all listeners together. Without a listener, it asks no node and has no
  * timer, unless `isAlwaysOn` is true.
  */
-import { checkText, showName } from '../../../checks.ts';
-import { Departures } from '../../../cluster/index.ts';
-import { messageOf } from '../../../errors.ts';
-import type { Clock } from '../../../platform/clock.ts';
-import { delay } from '../../../platform/wait.ts';
+import { checkText, showName } from '../../../core/checks.ts';
+import { Departures } from '../../../core/cluster/index.ts';
+import { messageOf } from '../../../core/errors.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import { delay } from '../../../core/platform/wait.ts';
 import type { AbsentNode } from '../../doctor/index.ts';
 import type { ClusterNode, ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector } from '../../inspect/index.ts';

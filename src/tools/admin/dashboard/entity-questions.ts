@@ -1,9 +1,9 @@
-import { checkBoolean, checkOneOf, checkText } from '../../../checks.ts';
-import { snapshotsAt } from '../../../entity/operations/ask-hosts.ts';
-import { ClusterTasks } from '../../../entity/operations/cluster-tasks.ts';
-import type { KeysPage } from '../../../entity/operations/entity-view.ts';
+import { checkBoolean, checkOneOf, checkText } from '../../../core/checks.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import { snapshotsAt } from '../../../durable/entity/operations/ask-hosts.ts';
+import { ClusterTasks } from '../../../durable/entity/operations/cluster-tasks.ts';
+import type { KeysPage } from '../../../durable/entity/operations/entity-view.ts';
 import type { EntityPlace } from '../../../index.ts';
-import type { Clock } from '../../../platform/clock.ts';
 import { addressOf } from '../../inspect/actions.ts';
 import { askStored, type EntryPage, type Question, type StoredKey } from '../../inspect/hosts.ts';
 import type { Inspector } from '../../inspect/index.ts';

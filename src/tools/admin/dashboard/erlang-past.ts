@@ -1,4 +1,4 @@
-import { RecentLines } from '../../../platform/logger.ts';
+import { RecentLines } from '../../../core/platform/logger.ts';
 import type { LogLine } from '../../inspect/index.ts';
 import { type ErlangRecord, HISTORY_SAMPLES, isSamePeriod, PERIOD_MS } from './messages.ts';
 

@@ -2,7 +2,7 @@
  * Joins what the nodes remember of those that have left, and decides which of these are a problem. The nodes
  * remember it themselves, so a page that opens later shows the same.
  */
-import type { Cause, Departure } from '../../../cluster/index.ts';
+import type { Cause, Departure } from '../../../core/cluster/index.ts';
 
 export interface LeftNode extends Pick<Departure, 'name' | 'cause' | 'atMs'> {
   /** What a person needs to know about the cause. */

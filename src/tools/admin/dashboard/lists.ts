@@ -3,8 +3,8 @@
  * recorded.
  */
 
+import { folded } from '../../../core/plain-text.ts';
 import type { EntitiesSnapshot } from '../../../index.ts';
-import { folded } from '../../../plain-text.ts';
 import type { GroupRow, NameRow, Place } from '../../inspect/index.ts';
 import type { EntityList, GroupList, GroupView, NameList } from './messages.ts';
 

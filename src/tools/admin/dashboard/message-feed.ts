@@ -1,10 +1,10 @@
-import { messageOf } from '../../../errors.ts';
-import type { Clock } from '../../../platform/clock.ts';
-import { delay } from '../../../platform/wait.ts';
-import { Atom } from '../../../term/atom.ts';
-import { inspectStart, inspectTerm } from '../../../term/print.ts';
-import { Tuple } from '../../../term/tuple.ts';
-import { requestText, valueText } from '../../../term/value-text.ts';
+import { messageOf } from '../../../core/errors.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import { delay } from '../../../core/platform/wait.ts';
+import { Atom } from '../../../core/term/atom.ts';
+import { inspectStart, inspectTerm } from '../../../core/term/print.ts';
+import { Tuple } from '../../../core/term/tuple.ts';
+import { requestText, valueText } from '../../../core/term/value-text.ts';
 import type { Inspector } from '../../inspect/index.ts';
 import { type Traced, traceMessages } from '../../inspect/trace.ts';
 import { programProcess } from './actions.ts';

@@ -1,12 +1,13 @@
 /** Asks one node again and again. A node that does not answer delays no other node. */
-import { ENTITIES } from '../../../entity/host/protocol.ts';
-import type { TaskCounts } from '../../../entity/operations/cluster-tasks.ts';
-import type { EntitiesSnapshot } from '../../../entity/operations/entity-view.ts';
-import { CallTimeoutError, messageOf } from '../../../errors.ts';
-import type { Clock } from '../../../platform/clock.ts';
-import { delay } from '../../../platform/wait.ts';
-import { At } from '../../../process/index.ts';
-import { atom } from '../../../term/atom.ts';
+
+import { CallTimeoutError, messageOf } from '../../../core/errors.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import { delay } from '../../../core/platform/wait.ts';
+import { At } from '../../../core/process/index.ts';
+import { atom } from '../../../core/term/atom.ts';
+import { ENTITIES } from '../../../durable/entity/host/protocol.ts';
+import type { TaskCounts } from '../../../durable/entity/operations/cluster-tasks.ts';
+import type { EntitiesSnapshot } from '../../../durable/entity/operations/entity-view.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type { Inspector, LinkRow, LogLine, Summary } from '../../inspect/index.ts';
 import type { ErlangPast } from './erlang-past.ts';

@@ -1,10 +1,10 @@
 /** Says in words what is wrong in a cluster. */
 
-import type { EntityNumbers } from '../../../entity/operations/entity-view.ts';
-import type { Wait } from '../../../entity/operations/host.ts';
-import { isUnnamed } from '../../../node-name.ts';
-import { fullKey } from '../../../storage/shards.ts';
-import { cut } from '../../../term/print.ts';
+import { isUnnamed } from '../../../core/node-name.ts';
+import { cut } from '../../../core/term/print.ts';
+import type { EntityNumbers } from '../../../durable/entity/operations/entity-view.ts';
+import type { Wait } from '../../../durable/entity/operations/host.ts';
+import { fullKey } from '../../../durable/storage/contract/shards.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type { Summary } from '../../inspect/index.ts';
 import { sizeText } from '../../inspect/size-text.ts';

@@ -1,4 +1,4 @@
-import { folded } from '../../../plain-text.ts';
+import { folded } from '../../../core/plain-text.ts';
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import { withoutBrackets } from '../../inspect/pid-text.ts';
 import { type Branch, branchesOf } from '../../inspect/tree.ts';

@@ -1,6 +1,6 @@
 /**
- * A recorded simulation, as its report contains it. `src/simulation/recorder.ts` writes it, and the page of
- * the dashboard shows it.
+ * A recorded simulation, as its report contains it. `src/testing/simulation/recorder.ts` writes it, and the
+ * page of the dashboard shows it.
  */
 import type { EntitiesSnapshot } from '../../../index.ts';
 import type { GroupRow, NameRow, ProcessDetails } from '../../inspect/index.ts';

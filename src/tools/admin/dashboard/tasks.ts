@@ -1,8 +1,8 @@
 /** What the page can ask and change about tasks. As states, results and arguments never reach a log line. */
-import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../checks.ts';
-import { sumCounts } from '../../../entity/operations/work.ts';
-import type { Clock } from '../../../platform/clock.ts';
-import { cut } from '../../../term/print.ts';
+import { checkBoolean, checkInteger, checkOneOf, checkText } from '../../../core/checks.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import { cut } from '../../../core/term/print.ts';
+import { sumCounts } from '../../../durable/entity/operations/work.ts';
 import { addressOf } from '../../inspect/actions.ts';
 import {
   addChildren,

@@ -1,6 +1,6 @@
 /** The buttons that change many runs, and the outcome of each run. `dashboard/bulk.ts` is the other side. */
 import { useState } from 'preact/hooks';
-import { addressText } from '../../../entity/operations/task-text.ts';
+import { addressText } from '../../../durable/entity/operations/task-text.ts';
 import type { BulkOutcomes } from '../dashboard/messages.ts';
 import { type Change, Changes } from './changes.tsx';
 import { change, LostAnswer, usePolled } from './data.ts';

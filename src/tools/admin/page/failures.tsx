@@ -1,6 +1,6 @@
 /** The view with the tasks whose last run has failed, the latest first. */
 
-import { addressText, durationText, whyNoBulkRerun } from '../../../entity/operations/task-text.ts';
+import { addressText, durationText, whyNoBulkRerun } from '../../../durable/entity/operations/task-text.ts';
 import type { FailureList } from '../dashboard/messages.ts';
 import { field, go } from './address.ts';
 import { type BulkChange, BulkChanges } from './bulk.tsx';

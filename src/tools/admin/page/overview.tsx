@@ -2,7 +2,7 @@
 
 import { Fragment } from 'preact';
 import { useState } from 'preact/hooks';
-import { isUnnamed } from '../../../node-name.ts';
+import { isUnnamed } from '../../../core/node-name.ts';
 import type { ClusterEvent, NodeState, Sample, Snapshot } from '../dashboard/messages.ts';
 import { useField, useFlag } from './address.ts';
 import { Changes } from './changes.tsx';

@@ -1,5 +1,5 @@
 import { options, type VNode } from 'preact';
-import { plainText } from '../../../plain-text.ts';
+import { plainText } from '../../../core/plain-text.ts';
 
 /** Attributes that the browser shows or reads to people. */
 const SHOWN = ['title', 'aria-label', 'placeholder'] as const;

@@ -1,6 +1,6 @@
 /** Checkboxes in a list of tasks. */
 import { useState } from 'preact/hooks';
-import { addressText } from '../../../entity/operations/task-text.ts';
+import { addressText } from '../../../durable/entity/operations/task-text.ts';
 import type { Work } from '../dashboard/messages.ts';
 import type { BulkChange } from './bulk.tsx';
 import { nameText } from './text.ts';

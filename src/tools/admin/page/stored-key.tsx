@@ -2,7 +2,7 @@
 
 import type { ComponentChildren } from 'preact';
 import { useEffect, useState } from 'preact/hooks';
-import { durationText } from '../../../entity/operations/task-text.ts';
+import { durationText } from '../../../durable/entity/operations/task-text.ts';
 import type { Entry, EntryPage, KeyDetails, ListId } from '../dashboard/messages.ts';
 import { useField } from './address.ts';
 import { usePolled } from './data.ts';

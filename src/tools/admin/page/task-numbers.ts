@@ -1,5 +1,5 @@
 /** The numbers of the Tasks view, as pairs of a title and a text. This file needs no browser. */
-import { durationText } from '../../../entity/operations/task-text.ts';
+import { durationText } from '../../../durable/entity/operations/task-text.ts';
 import type { LimiterLoad, TaskCounts } from '../dashboard/messages.ts';
 import { countText, plural } from './text.ts';
 

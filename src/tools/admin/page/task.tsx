@@ -1,7 +1,7 @@
 /** The tasks in the panel of a key, each with its steps and its ended runs. */
 
 import { useState } from 'preact/hooks';
-import type { RunRow, Timeline } from '../../../entity/operations/cluster-tasks.ts';
+import type { RunRow, Timeline } from '../../../durable/entity/operations/cluster-tasks.ts';
 import {
   durationText,
   hasEnded,
@@ -11,7 +11,7 @@ import {
   stepNextText,
   stepStatusText,
   tookText,
-} from '../../../entity/operations/task-text.ts';
+} from '../../../durable/entity/operations/task-text.ts';
 import type { KeyTasks, RerunQuestion, StepRow, TaskAnswer } from '../dashboard/messages.ts';
 import { useField } from './address.ts';
 import { type Change, Changes, type DescribedChange } from './changes.tsx';

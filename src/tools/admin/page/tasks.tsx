@@ -8,7 +8,7 @@ import {
   nextText,
   pathText,
   statusText,
-} from '../../../entity/operations/task-text.ts';
+} from '../../../durable/entity/operations/task-text.ts';
 import type { TaskCounts, TaskList, Work } from '../dashboard/messages.ts';
 import { field, go, hrefWith } from './address.ts';
 import { type BulkChange, BulkChanges } from './bulk.tsx';

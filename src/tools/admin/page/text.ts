@@ -1,4 +1,4 @@
-import { distinct } from '../../../plain-text.ts';
+import { distinct } from '../../../core/plain-text.ts';
 import { sizeText } from '../../inspect/size-text.ts';
 import type { LeftNode } from '../dashboard/left-nodes.ts';
 import type { NodeState, Snapshot } from '../dashboard/messages.ts';

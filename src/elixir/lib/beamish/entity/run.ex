@@ -1,7 +1,7 @@
 defmodule Beamish.Entity.Run do
   @moduledoc false
   # The wait for a method that returns `task.run()`. Its answer is a stream that resumes, whose only item is the result
-  # (`src/process/runs.ts`). After a move or a crash, the stream asks for the run by its ticket, and never repeats the method.
+  # (`src/core/process/runs.ts`). After a move or a crash, the stream asks for the run by its ticket, and never repeats the method.
 
   alias Beamish.Entity.Hosts
 

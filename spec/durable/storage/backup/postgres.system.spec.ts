@@ -1,0 +1,162 @@
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { postgres } from '../../../../src/durable/storage/backends/postgres/index.ts';
+import { states } from '../../../../src/index.ts';
+import { needs } from '../../../support/needs.ts';
+import { Nodes } from '../../../support/nodes.ts';
+import { PostgresServer } from '../../../support/postgres.ts';
+import { runs } from '../../../support/seeds.ts';
+import { slowExcept } from '../../../support/slow.ts';
+import { Cart } from './cases.ts';
+import { commandsOf, newShell } from './manual.ts';
+
+const [BACKUP, RESTORE] = [commandsOf('Back up PostgreSQL'), commandsOf('Restore PostgreSQL')];
+const commandIn = ({ message }: Error): string => message.split('PGPASSWORD: ')[1]!.trim();
+
+describe('with PostgreSQL', needs('PostgreSQL'), () => {
+  let server: PostgresServer;
+  beforeAll(async () => {
+    server = await PostgresServer.create();
+    await server.query('CREATE DATABASE drill');
+  });
+  afterAll(() => server.close());
+
+  async function shellFor(database: string) {
+    await server.query(`CREATE DATABASE ${database}`);
+    const url = server.urlOf(database);
+    const PATH = `${server.bin}:${process.env.PATH}`;
+    return { url, ...(await newShell({ ADMIN_URL: url, DRILL_URL: server.urlOf('drill'), PATH })) };
+  }
+
+  // After each restore, the node waits for the lease in the dump.
+  it("a busy bank has its exact total after each of the manual's backups and restores", async () => {
+    const { url, run, startBank, audit } = await shellFor('bank');
+    const kill = await startBank(url);
+    const rounds = [...Array(runs(20, 1)).keys()];
+    for (const round of rounds) await run(`${BACKUP} && cp beamish.dump ${round}.dump`);
+    expect(await run(commandsOf('A restore drill', 1))).toMatch(/account +20/);
+    await kill();
+    for (const round of rounds) {
+      await run(`cp ${round}.dump beamish.dump && ${RESTORE}`);
+      await audit(url);
+    }
+  });
+
+  it('a node on a copy says that it waits for the copied lease, and then gets keys', {
+    tags: 'slow',
+  }, async () => {
+    const [original, copy] = [await shellFor('original'), await shellFor('copied')];
+    const nodes = await Nodes.open();
+    onTestFinished(() => nodes.close());
+    const start = (url: string) => nodes.start({ entities: [Cart], storage: postgres(url) });
+    await (await start(original.url)).client(Cart('ada')).add();
+    await original.run(`${BACKUP} && pg_restore --dbname='${copy.url}' beamish.dump`);
+    const node = await start(copy.url);
+    const add = (key: string, timeout: number) => node.client(Cart(key), { timeout }).add();
+    await expect
+      .poll(() => add('ben', 500).catch(String), { timeout: 20_000 })
+      .toMatch('waits for that lease to end');
+    expect(await add('ada', 60_000)).toBe(2);
+  });
+
+  it('a role without grants is told those that let it list the states', async () => {
+    await states(postgres(server.url)).put('cart/ada', 1);
+    await server.query('CREATE ROLE support LOGIN');
+    const list = () => states(postgres(server.urlOf('postgres', 'support'))).list();
+    const message = String(await list().catch(String));
+    for (const [grant] of message.matchAll(/GRANT (?:USAGE|SELECT) ON .*? TO/g))
+      await server.query(`${grant} support`);
+    expect(await list()).toEqual(['cart/ada']);
+  });
+
+  it('a dump from before an upgrade is restored, and a bad dump changes nothing', async () => {
+    const { url, cwd, run } = await shellFor('upgrade');
+    const golden = readFileSync(new URL('../../../golden/postgres-2.sql', import.meta.url), 'utf8');
+    writeFileSync(join(cwd, 'old.sql'), golden.replaceAll('golden2', 'beamish'));
+    await run(`psql -X -f old.sql "$ADMIN_URL" && ${BACKUP} && mv beamish.dump good.dump`);
+    const saved = () => states(postgres(url));
+    const before = await saved().list();
+    await saved().put('cart/later', 1);
+    for (const spoil of [
+      'true',
+      'head -c $(($(wc -c < good.dump) - 50)) good.dump > beamish.dump',
+      'pg_dump -Fc --exclude-schema=beamish -f beamish.dump "$ADMIN_URL"',
+      'pg_dump -Fc --schema-only -f beamish.dump "$ADMIN_URL"',
+    ]) {
+      await run(spoil);
+      await expect(run(RESTORE)).rejects.toThrow();
+      expect(await saved().list()).toContain('cart/later');
+    }
+    await run(`mv good.dump beamish.dump && ${RESTORE}`);
+    expect(await server.query('SELECT version FROM beamish.beamish_version', [], url)).toEqual([
+      { version: 2 },
+    ]);
+    expect(await saved().list()).toEqual(before);
+  });
+
+  it.each([
+    ['backup', BACKUP],
+    ['restore', RESTORE],
+  ])("%s fails, and prints the manual's commands without the password", async (action, commands) => {
+    const { run } = await newShell();
+    const url = `${server.urlOf('postgres', 'postgres:secret')}?password=secret&sslmode=disable`;
+    const { code, stderr } = await run(`npx beamish states ${action} '${url}' beamish.dump`).catch(
+      (error) => error,
+    );
+    expect(code).toBe(1);
+    expect(stderr).not.toContain('secret');
+    expect(stderr).toContain(
+      commands.replace(/[\s\\]+/g, ' ').replace('"$ADMIN_URL"', `'${server.url}?sslmode=disable'`),
+    );
+  });
+
+  slowExcept(it, 1).each(['beamish', 'public'])(
+    "the printed restore of %s drops none of the app's objects",
+    async (schema) => {
+      const { url, run } = await shellFor(`shared_${schema}`);
+      const saved = states(postgres(url, { schema }));
+      const restore = () => saved.restore('dump').catch((error) => run(commandIn(error)));
+      await saved.put('cart/ada', 1);
+      await saved.backup('dump').catch((error) => run(commandIn(error)));
+      await saved.put('cart/ben', 1);
+      await server.query('CREATE SCHEMA app', [], url);
+      for (const [object, definition] of [
+        [`FUNCTION ${schema}.mine()`, 'RETURNS int RETURN 1'],
+        [`FUNCTION ${schema}.send(mine int)`, 'RETURNS int RETURN 1'],
+        [`TABLE ${schema}.mine`, '(id int)'],
+        [`TYPE ${schema}.mine`, "AS ENUM ('paid')"],
+        [`SEQUENCE ${schema}.mine`, ''],
+        ['VIEW app.mine', `AS SELECT key FROM ${schema}.states`],
+        ['TABLE app.mine', `(archived ${schema}.states)`],
+        ['FUNCTION app.mine()', `RETURNS void BEGIN ATOMIC SELECT ${schema}.send('cart', 'ada', 'add'); END`],
+      ]) {
+        await server.query(`CREATE ${object} ${definition}`, [], url);
+        await expect(restore(), object).rejects.toMatchObject({
+          stderr: expect.stringMatching(/would drop objects of your own.*DETAIL: .*(mine|send)/s),
+        });
+        // This fails if the restore has dropped the object.
+        await server.query(`DROP ${object}`, [], url);
+      }
+      expect(await saved.list()).toEqual(['cart/ada', 'cart/ben']);
+      await restore();
+      expect(await saved.list()).toEqual(['cart/ada']);
+      const empty = `DROP SCHEMA ${schema} CASCADE`;
+      await server.query(`${empty}; CREATE SCHEMA ${schema}; CREATE TABLE ${schema}.events ()`, [], url);
+      await expect(restore()).rejects.toMatchObject({ stderr: expect.stringMatching(/DETAIL: .*events/s) });
+      await server.query(empty, [], url);
+      await restore();
+      expect(await saved.list()).toEqual(['cart/ada']);
+    },
+  );
+
+  it('the printed commands work for an unusual schema and path', async () => {
+    const { url, run } = await shellFor('unusual');
+    const saved = states(postgres(url, { schema: `Ada's "shop".*` }));
+    await saved.put('cart/ada', 1);
+    await saved.backup("-ada's $dump").catch((error) => run(commandIn(error)));
+    await saved.put('cart/ben', 1);
+    await saved.restore("-ada's $dump").catch((error) => run(commandIn(error)));
+    expect(await saved.list()).toEqual(['cart/ada']);
+  });
+});

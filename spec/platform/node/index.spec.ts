@@ -1,4 +1,0 @@
-import { platformEnv } from '../../../src/platform/node/index.ts';
-import { randomSuite } from '../../support/platform/random-suite.ts';
-
-randomSuite("the system's randomness", () => platformEnv().random);

@@ -1,0 +1,66 @@
+/**
+ * The runs of tasks for which one browser waits (`process/runs.ts`).
+ *
+ * When a run has started, the page gets a signed ticket. After a lost connection, it sends its call again
+ * with that ticket. The call passes the checks, and then only waits: the method does not run again.
+ */
+import { awaitRun, type Once, ticketIn } from '../../core/process/index.ts';
+import type { Tuple } from '../../core/term/tuple.ts';
+import { Leaving, Refusal } from './failures.ts';
+import type { CallMessage } from './messages.ts';
+import type { Page } from './page.ts';
+
+/** Without more, it stands for the idempotency key of the call, whose id would tell the user's id. */
+const RUN = 'run_';
+
+export class Runs {
+  readonly #page: Page;
+  readonly #waits = new Set<(error: unknown) => void>();
+  #isLeaving = false;
+
+  constructor(page: Page) {
+    this.#page = page;
+  }
+
+  #subjectOf([, , actor, key, method]: CallMessage): string {
+    return JSON.stringify([RUN, this.#page.options.userId, actor, key, method]);
+  }
+
+  /** Returns the entity's ticket, if the call only waits for a run. @throws Refusal */
+  resumedBy(message: CallMessage, once: Once | undefined): string | undefined {
+    if (!message[7]?.startsWith(RUN)) return undefined;
+    const signed = this.#page.options.tickets.verify(this.#subjectOf(message), message[7]);
+    const ticket = signed === RUN ? once?.id : signed?.slice(RUN.length);
+    if (ticket !== undefined) return ticket;
+    throw new Refusal(
+      'ConnectionError',
+      'its run goes on, but this server does not accept the ticket for it',
+    );
+  }
+
+  /** Returns the result of the run. */
+  wait(message: CallMessage, once: Once | undefined, handle: Tuple, signal: AbortSignal): Promise<unknown> {
+    const [, id, , , method] = message;
+    const { system, tickets } = this.#page.options;
+    const position = ticketIn(handle) === once?.id ? RUN : RUN + ticketIn(handle);
+    signal.throwIfAborted();
+    this.#page.send(['started', id, tickets.issue(this.#subjectOf(message), position)]);
+    if (this.#isLeaving) throw new Leaving();
+    let end = (): void => {};
+    return new Promise((resolve, reject) => {
+      const stop = awaitRun(system, handle, { method, resolve, reject });
+      signal.addEventListener('abort', () => reject(signal.reason));
+      this.#waits.add(reject);
+      end = () => {
+        this.#waits.delete(reject);
+        stop();
+      };
+    }).finally(() => end());
+  }
+
+  /** A run may take days, so the page waits on at another server. */
+  leave(): void {
+    this.#isLeaving = true;
+    for (const reject of this.#waits) reject(new Leaving());
+  }
+}

@@ -1,0 +1,98 @@
+/** Which users count as the same, what each has on this node, and how to disconnect one on all nodes. */
+import { hash } from 'node:crypto';
+import { isPlain, show, wrongOption } from '../../core/checks.ts';
+import { At } from '../../core/process/index.ts';
+import { atom } from '../../core/term/atom.ts';
+import type { Runtime } from '../../runtime.ts';
+import { markOf } from '../browser/status.ts';
+import type { Page } from './page.ts';
+
+/** How long `disconnect` waits for another node. */
+const CONFIRM_MS = 5_000;
+const BURST_MS = 1_000;
+/** Sums of fractions of a second are not exact. */
+const ROUNDING_MS = 1e-4;
+
+/** What tells a user from others: its `id`, or else the whole value. */
+export const idOf = (user: unknown): unknown => (user as { readonly id?: unknown } | undefined)?.id ?? user;
+
+const sorted = (_name: string, value: unknown): unknown =>
+  isPlain(value) ? Object.fromEntries(Object.entries(value).sort(([a], [b]) => (a < b ? -1 : 1))) : value;
+
+/** The same string for the same user, in whatever order its fields are. @param user - a JSON value */
+export const identityOf = (user: unknown): string => JSON.stringify(idOf(user), sorted);
+
+/** The hash keeps a tag short. It does not hide a value that can be guessed, but only its user gets it. */
+export const tagOf = (text = ''): string => hash('sha256', text, 'base64url').slice(0, 8);
+
+/** The `id` in `hello`. It is empty for a user without an `id`. */
+export const userTagOf = (user: unknown): string => (idOf(user) === user ? '' : tagOf(identityOf(user)));
+
+/** What the option `user` of a hook must match. */
+export function userMarkOf(user: unknown): string {
+  const id = idOf(user);
+  return markOf(typeof id === 'object' ? tagOf(identityOf(user)) : id);
+}
+
+/** What one user has on this node. */
+export class Usage {
+  connections = 0;
+  calls = 0;
+  streams = 0;
+  /** Calls of `allow` that have not returned, also for calls that were cancelled. */
+  checks = 0;
+  /** Also those that have closed, until their last call has ended. */
+  readonly pages = new Set<Page>();
+  /** The token bucket of `limits.callsPerSecond` is full again at this time. */
+  #fullAtMs = Number.NEGATIVE_INFINITY;
+
+  /** Counts a call and returns 0, or returns in how many milliseconds the rate admits one. */
+  takeCall(perSecond: number, nowMs: number): number {
+    const fullAtMs = Math.max(this.#fullAtMs, nowMs) + 1_000 / perSecond;
+    const waitMs = fullAtMs - nowMs - BURST_MS - ROUNDING_MS * Math.min(perSecond, 1_000);
+    if (waitMs > 0) return Math.ceil(waitMs);
+    this.#fullAtMs = fullAtMs;
+    return 0;
+  }
+
+  /** Whether a new `Usage` would do the same. */
+  isIdle(nowMs: number): boolean {
+    return this.pages.size === 0 && this.checks === 0 && this.#fullAtMs <= nowMs;
+  }
+}
+
+/**
+ * Asks the process `beamish` of each node, which also answers while its node drains. A node that was silent
+ * still gets the request if its connection recovers.
+ */
+export async function disconnectUser(runtime: Runtime, user: unknown): Promise<void> {
+  const identity = identityOf(checkUser(user));
+  runtime.disconnectUser(identity);
+  const { processes, connections, logger } = runtime;
+  const ask = async (node: string): Promise<string[]> => {
+    try {
+      const to = new At(node, atom('beamish'));
+      await processes.ask(processes.outside, to, 'disconnectUser', [identity], { timeout: CONFIRM_MS });
+      return [];
+    } catch {
+      return [node];
+    }
+  };
+  const peers = [...connections.all()].filter(({ isBeamish }) => isBeamish);
+  const failed = (await Promise.all(peers.map(({ peerName }) => ask(peerName)))).flat();
+  if (failed.length > 0)
+    logger.report(
+      'BROWSER_DISCONNECT_INCOMPLETE',
+      `disconnect(): the user may still have connections at ${failed.join(', ')} (no answer)`,
+    );
+}
+
+/** Returns the user as `authorize` would have stored it. */
+function checkUser(user: unknown): unknown {
+  try {
+    if (user !== null && user !== '' && typeof user !== 'boolean') return JSON.parse(JSON.stringify(user));
+  } catch {
+    // It is no JSON value.
+  }
+  throw wrongOption('user', 'what authorize has returned for the user, or its id', show(user));
+}

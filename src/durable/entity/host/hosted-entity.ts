@@ -1,0 +1,650 @@
+/**
+ * One entity on one host. It tells the machines of its keys (`../key/key-machine.ts`) what happens to their
+ * processes, and carries out their actions: it starts and wakes processes, and sends their states.
+ */
+
+import { FencedError } from '../../../core/errors.ts';
+import { type Clock, upkeepOf } from '../../../core/platform/clock.ts';
+import { backoffMs } from '../../../core/platform/wait.ts';
+import { addressOf, EntityAddress, type Process, type Progress } from '../../../core/process/index.ts';
+import { messageToJson } from '../../../core/process/json-messages.ts';
+import type { Merge } from '../../storage/backends/copies/keeper.ts';
+import { abilitiesOf } from '../../storage/contract/abilities.ts';
+import { fullKey, shardsOf } from '../../storage/contract/shards.ts';
+import type { AppendingStorage } from '../../storage/formats/appended.ts';
+import { type Envelope, ONLY_IF_STORED, open, pack } from '../../storage/formats/envelope.ts';
+import type { Question } from '../../storage/formats/stored-sends.ts';
+import { AlarmStarts } from '../key/alarm-starts.ts';
+import type { DeathWatch } from '../key/deaths/watch.ts';
+import type { Definition } from '../key/definition.ts';
+import type { KeyAction, KeyEvent, Leave } from '../key/key-machine.ts';
+import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import { Keys } from '../key/keys.ts';
+import { NewerKeys } from '../key/newer-keys.ts';
+import type { Lane, Pacer } from '../key/pacer.ts';
+import { survivor } from '../key/survivor.ts';
+import type { StorageUses } from '../operations/states/users.ts';
+import { receiptIdOf } from '../outbox/delivery.ts';
+import type { Inbox } from '../outbox/inbox.ts';
+import { Backlog } from '../outbox/inbox-backlog.ts';
+import { Holdings } from '../placement/holdings.ts';
+import type { AlarmSearch } from './alarm-search.ts';
+import { CodeSwap } from './code-swap.ts';
+import { FieldCheck, type FieldLinks } from './field-check.ts';
+import { Holds } from './holds.ts';
+import { IdleStops } from './idle-stops.ts';
+import type { KeyBudget } from './key-budget.ts';
+import { type KeyHost, KeyProcess } from './key-process.ts';
+import type { Leases } from './leases.ts';
+import { LongHandlers } from './long-handlers.ts';
+import type { Moves } from './moves.ts';
+import { whyNoLease } from './pauses.ts';
+import { Slots } from './slots.ts';
+import type { Need, StartQueue } from './start-queue.ts';
+import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
+import { HostedSteps, type StepLinks } from './steps.ts';
+import { logNextWarning } from './storage-health.ts';
+import type { StorageMeter } from './storage-meter.ts';
+import type { Storages } from './storages.ts';
+import type { Sweep } from './sweep.ts';
+import { Unsendable } from './unsendable.ts';
+
+/** If the wall clock moves by more than this against the clock for durations, it has jumped. */
+const JUMP_MS = 500;
+
+/** If so many keys await a lease or a state, messages start no more of them. */
+const MAX_AWAITING = 64;
+
+const RESTART_MS = 500;
+/**
+ * The longest pause before a restart. A singleton that ran for longer than this starts again with the
+ * shortest pause.
+ */
+const STABLE_MS = 30_000;
+
+export interface EntityLinks extends HandoffLinks, Pick<FieldLinks, 'fail'> {
+  readonly storages: Storages;
+  readonly budget: KeyBudget;
+  readonly moves: Pick<Moves, 'counter'>;
+  readonly deathWatch: DeathWatch;
+  readonly inboxes: readonly Inbox[];
+  readonly steps: StepLinks;
+  readonly router: { redeliver(to: EntityAddress, messages: readonly unknown[]): void };
+  readonly search: KeyHost['search'] & FieldLinks['search'];
+  readonly uses: Pick<StorageUses, 'starts'>;
+  readonly storageHold: { whyHeldBack(entity: string): string | undefined };
+  sendEnded(to: EntityAddress, id: string): boolean;
+}
+
+const versionOf = ({ options }: Definition): number => options.version ?? 1;
+
+export class HostedEntity implements KeyHost {
+  /** The code of the processes that start from now on. */
+  definition: Definition;
+  readonly storage: AppendingStorage | undefined;
+  readonly leases: Leases | undefined;
+  readonly appends: boolean;
+  readonly holdings: Holdings;
+  readonly keys: Keys<Process>;
+  readonly alarms: AlarmStarts;
+  readonly pacer: Pacer;
+  readonly starts: StartQueue;
+  readonly handoff: StateHandoff;
+  readonly fields: FieldCheck;
+  readonly longHandlers = new LongHandlers();
+  readonly newerKeys: NewerKeys = new NewerKeys(this);
+  readonly #swap: CodeSwap;
+  isOutOfTime = false;
+  hasRunKey = false;
+  /** Whether the storage needs a new stamp (`storage-stamps.ts`). */
+  isUnstamped = true;
+  /** Set while this host takes no keys, because it is not listed, or has not joined an earlier host. */
+  whyUnjoined: string | undefined;
+  readonly holds: Holds = new Holds(this);
+  readonly steps: HostedSteps;
+  /** By the name of the task. */
+  readonly slots = new Map<string, Slots>();
+  readonly backlog: Backlog = new Backlog({
+    queuesOf: (key, sinceMs) => {
+      const tasks = this.keyProcessOf(key)?.state.tasks;
+      const isNew = (task: string): boolean => (tasks?.named(task)?.run?.head.startedMs ?? -1) >= sinceMs;
+      return [...this.slots].flatMap(([task, slots]) => (isNew(task) ? slots : []));
+    },
+    stopWaiting: (queue) => {
+      for (const one of this.keyProcesses()) if (queue.isQueued(one.key)) this.idleStops.stopEarly(one);
+    },
+    hasDeferred: (key, id) =>
+      this.keyProcessOf(key)?.owesReply === true &&
+      !!this.progressOf(key)?.deferred.includes(receiptIdOf(id)),
+  });
+  readonly idleStops: IdleStops;
+  /** The keys that wait in the pacer for their turn at the storage. */
+  readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
+  readonly #search: AlarmSearch;
+  /** Counts the keys of a lost node that the running search finds. */
+  #countRestart: ReturnType<Moves['counter']> | undefined;
+  readonly #sweep: Sweep | undefined;
+  /** The difference between the two clocks when the timers were started. */
+  #clocksMs = Number.NaN;
+  #usesTimers = false;
+  readonly #unsendable: Unsendable;
+  /** When a singleton may start again after a crash. */
+  #restartMs = Number.NEGATIVE_INFINITY;
+  #crashes = 0;
+  readonly #links: EntityLinks;
+  /** The clock of leases and of the machines. */
+  readonly #upkeep: Clock;
+
+  constructor(definition: Definition, links: EntityLinks) {
+    this.definition = definition;
+    this.#links = links;
+    this.#upkeep = upkeepOf(links.system.clock);
+    this.#unsendable = new Unsendable((key) => this.keyProcessOf(key), links);
+    const { options } = definition;
+    const { members, onPartition } = options;
+    const { appends = false, arbiter } = abilitiesOf(options.storage);
+    this.appends = appends;
+    if (options.upgrade !== undefined && (options.version ?? 1) === 1)
+      links.system.logger.report(
+        'UPGRADE_NEVER_RUNS',
+        `the option upgrade of ${definition.name} never runs, because its version is 1. Give it version: 2`,
+      );
+    this.holdings = new Holdings(
+      {
+        shards: shardsOf(definition.isSingleton),
+        version: versionOf(definition),
+        members: onPartition === 'stop' ? members : undefined,
+      },
+      arbiter !== undefined,
+    );
+    this.steps = new HostedSteps(this.holdings, links.steps);
+    const merge: Merge = (mine, theirs, key) =>
+      pack(
+        survivor([open(mine), open(theirs)], {
+          key,
+          options: this.definition.options,
+          report: (text) => links.system.logger.report('MERGE_FAILED', text, { key }),
+        })!,
+      );
+    this.fields = new FieldCheck(definition, links);
+    const { kind, storage, pacer, search, sweep, starts, leases } = links.storages.attach(
+      options.storage,
+      options.merge && merge,
+      (name) => this.keyProcessOf(addressOf(name).key)?.resumes(),
+      this.fields,
+      () => {
+        this.isUnstamped = true;
+      },
+    );
+    this.storage = storage;
+    this.pacer = pacer;
+    this.starts = starts;
+    this.#search = search;
+    this.#sweep = sweep;
+    sweep?.add(this.name, {
+      owned: this.holdings.owned,
+      isDormant: (key) => this.owns(key) && this.mayOpen(key) && !this.keys.machines.has(key),
+    });
+    this.leases = leases;
+    leases?.machine.entities.set(this.name, this.holdings);
+    if (this.storage !== undefined)
+      search.add(this.name, {
+        storage: this.storage,
+        owned: this.holdings.owned,
+        begins: (shards) => {
+          this.#countRestart = links.moves.counter(this.name, shards);
+        },
+        found: (key) => this.#found(key),
+        started: () => this.alarms.started(),
+        awaits: (key) => this.alarms.awaits(key),
+      });
+    this.alarms = new AlarmStarts({
+      hasStorage: storage !== undefined,
+      clock: links.system.clock,
+      pacer,
+      owns: (key) => this.owns(key),
+      hasProcess: (key) => this.processOf(key) !== undefined,
+      // The key may have been removed since its alarm was read.
+      start: (key) => void this.start(key, ONLY_IF_STORED),
+      afterBackground: (go) => links.system.scheduler.background.add(this.name, go),
+    });
+    this.keys = new Keys(this.name, this.holdings, { storage: kind, merges: options.merge !== undefined });
+    this.handoff = new StateHandoff(this, this.keys, (key, event) => this.step(key, event), links);
+    this.idleStops = new IdleStops(this, links.system, links.budget);
+    this.#swap = new CodeSwap(this, links.system);
+  }
+
+  /** Runs all keys with this code from now on. It must have the same storage. */
+  replace(definition: Definition): void {
+    this.definition = definition;
+    this.holdings.version = versionOf(definition);
+    this.#restartMs = Number.NEGATIVE_INFINITY;
+    this.newerKeys.clear();
+    this.#swap.begin();
+    // The new code may cure a singleton, an alarm or a task that has failed.
+    this.claimed([...(this.holdings.claims?.held ?? this.holdings.owned)]);
+  }
+
+  get deathWatch(): DeathWatch {
+    return this.#links.deathWatch;
+  }
+
+  get hasState(): boolean {
+    return this.definition.options.state !== undefined;
+  }
+
+  get name(): string {
+    return this.definition.name;
+  }
+
+  get meter(): StorageMeter {
+    return this.#links.storages.meter;
+  }
+
+  get shards(): number {
+    return this.holdings.shards;
+  }
+
+  /** When the lease ends, on the node's clock. */
+  get leaseMs(): number {
+    const { leaseMs, leaseWallMs, claims } = this.holdings;
+    const hasSlept = claims !== undefined && this.#upkeep.wallMs() >= leaseWallMs;
+    return hasSlept
+      ? Number.NEGATIVE_INFINITY
+      : leaseMs + (this.#links.system.clock.upkeep?.skippedMs() ?? 0);
+  }
+
+  mayOpen(key: string): boolean {
+    return this.keys.mayOpen(key, this.#upkeep.nowMs());
+  }
+
+  /** Why this host takes no keys, apart from its lease. */
+  get whyBarred(): string | undefined {
+    return this.whyUnjoined ?? this.#links.storageHold.whyHeldBack(this.name);
+  }
+
+  /** False for `copies()`, which keeps states on the nodes themselves. */
+  get hasPlace(): boolean {
+    return this.keys.traits.storage === 'shared';
+  }
+
+  get copiesStates(): boolean {
+    return this.keys.traits.storage === 'copies';
+  }
+
+  get place(): string {
+    const { storage } = this.definition.options;
+    return storage === undefined ? 'no storage' : (storage.place ?? 'a storage');
+  }
+
+  get search(): KeyHost['search'] {
+    return this.#links.search;
+  }
+
+  shardOf(key: string): number {
+    return this.keys.shardOf(key);
+  }
+
+  owns(key: string): boolean {
+    return this.holdings.owned.has(this.shardOf(key));
+  }
+
+  processOf(key: string): Process | undefined {
+    return this.keys.machines.get(key)?.process;
+  }
+
+  /** Returns the process for a message. Somebody waits for it now, so its work is not paced any more. */
+  receiver(key: string): Process | undefined {
+    if (this.#turns.size > 0) this.#turns.get(key)?.begin();
+    return this.processOf(key);
+  }
+
+  turn(key: string, lane: Lane): Promise<void> | undefined {
+    if (this.pacer.hasRoom) return undefined;
+    if (!this.#turns.has(key)) {
+      const { promise, resolve } = Promise.withResolvers<void>();
+      const begin = (): void => {
+        if (this.#turns.get(key)?.begin === begin) this.#turns.delete(key);
+        resolve();
+      };
+      this.#turns.set(key, { promise, begin });
+      this.pacer.add(lane, 'storage call', begin);
+    }
+    return this.#turns.get(key)!.promise;
+  }
+
+  keyProcessOf(key: string): KeyProcess | undefined {
+    return this.processOf(key)?.behaviour as KeyProcess | undefined;
+  }
+
+  *keyProcesses(): Generator<KeyProcess> {
+    for (const { process } of this.keys.machines.values())
+      if (process !== undefined) yield process.behaviour as KeyProcess;
+  }
+
+  /** Yields the keys for whose tasks a caller waits. */
+  *#awaitedKeys(): Generator<string> {
+    for (const { key, state } of this.keyProcesses())
+      if ((state.tasks?.waiter ?? 'nobody') !== 'nobody') yield key;
+  }
+
+  get isAnyKeyAwaited(): boolean {
+    return !this.#awaitedKeys().next().done;
+  }
+
+  sendEnded(to: string, id: string): boolean {
+    return this.#links.sendEnded(addressOf(to), id);
+  }
+
+  async sqlSendsAmong(key: string, sends: readonly Question[]): Promise<string[]> {
+    const places = sends.map(({ row }) => [this.name, key, row!] as const);
+    const held = await Promise.all(this.#links.inboxes.map((inbox) => inbox.heldIds(places)));
+    return sends.flatMap(({ id }) => (held.some((some) => some.has(id)) ? id : []));
+  }
+
+  slotsOf(task: string): Slots {
+    const slots =
+      this.slots.get(task) ??
+      new Slots({
+        nowMs: () => this.#links.system.clock.nowMs(),
+        awaitedInDrain: () => (this.steps.isDraining ? this.#awaitedKeys() : undefined),
+        wake: (key) => this.#wakeForSlot(key),
+        advanced: () => this.backlog.advanced(),
+        hasProcess: (key) => this.processOf(key) !== undefined,
+      });
+    this.slots.set(task, slots);
+    return slots;
+  }
+
+  #wakeForSlot(key: string): boolean {
+    const keyProcess = this.keyProcessOf(key);
+    if (keyProcess === undefined) {
+      // A shard that is about to move may stay after all, and then the search must find the key.
+      this.alarms.skipped.delete(key);
+      return this.owns(key) && this.start(key, ONLY_IF_STORED) !== undefined;
+    }
+    // The process may be about to end, and then the next one must take the slot.
+    if (keyProcess.isLeaving) this.alarms.set(key, this.#links.system.clock.wallMs());
+    keyProcess.state.tasks?.wake();
+    return true;
+  }
+
+  /** A key that has not begun waits in the start queue, so its senders get the progress of that queue. */
+  progressOf(key: string): Progress | undefined {
+    const [keyProcess, { advancedMs }] = [this.keyProcessOf(key), this.starts];
+    if (keyProcess?.hasBegun) return keyProcess.progress;
+    if (!this.owns(key) || advancedMs === undefined) return undefined;
+    return { sinceAnswerMs: this.#links.system.clock.nowMs() - advancedMs, deferred: [] };
+  }
+
+  running(): string[] {
+    const keys: string[] = [];
+    for (const { key, hasBegun } of this.keyProcesses()) if (hasBegun) keys.push(key);
+    return keys;
+  }
+
+  /** Returns whole keys, such as `room/42`. */
+  keysWithState(): string[] {
+    return [...this.keyProcesses()].flatMap((one) => (one.state.keepsState ? [one.fullKey] : []));
+  }
+
+  // ---- The machines ----
+
+  step(key: string, event: KeyEvent): void {
+    if (event.type === 'opened') {
+      this.#swap.opened(key);
+      this.newerKeys.forget(key);
+    }
+    const moment = { nowMs: this.#upkeep.nowMs(), isStopping: this.#links.system.stopping };
+    for (const { action } of this.keys.step(key, event, moment)) this.perform(key, action);
+  }
+
+  perform(key: string, action: KeyAction): void {
+    switch (action.type) {
+      case 'start':
+        this.#startProcess(key);
+        break;
+      case 'open':
+        this.hasRunKey = true;
+        this.keyProcessOf(key)!.open(action.states);
+        break;
+      case 'resume':
+        this.keyProcessOf(key)!.resume();
+        break;
+      case 'wake':
+        this.keyProcessOf(key)!.wake();
+        break;
+      case 'check':
+        this.keyProcessOf(key)!.checkState();
+        break;
+      case 'send':
+        this.handoff.send(action.to, key, action.states);
+        break;
+      default:
+        action satisfies never;
+    }
+  }
+
+  /** For the start queue. A few keys await their lease with a process, which opens as soon as it comes. */
+  needs(key: string): Need {
+    const isStartable = this.owns(key) && this.processOf(key) === undefined && !this.#links.system.stopping;
+    if (!isStartable || this.storage === undefined) return 'nothing';
+    if (this.mayOpen(key)) return 'turn';
+    return this.keys.waitingCount < MAX_AWAITING ? 'nothing' : 'lease';
+  }
+
+  whyNotStarted(key: string): string {
+    return this.mayOpen(key) ? 'it has not started, because many other keys start now' : whyNoLease(this);
+  }
+
+  /** Returns undefined while the node stops. */
+  start(key: string, state?: Envelope): Process | undefined {
+    this.step(key, { type: 'needed', state: this.#swap.stateOf(key) ?? state });
+    return this.processOf(key);
+  }
+
+  async commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
+    const result = await this.#command(key, (state) => state.commandTask!(task, command, run));
+    return result ?? { isApplied: false, status: 'idle' };
+  }
+
+  async rerunTask(key: string, task: string, rerun: Rerun): Promise<RerunOutcome> {
+    return (await this.#command(key, (state) => state.rerunTask!(task, rerun))) ?? { outcome: 'no task' };
+  }
+
+  /**
+   * Starts the key, and resolves when the change is durable. Resolves with undefined if the key is not
+   * stored.
+   */
+  async #command<T>(key: string, send: (state: KeyState) => Promise<T | undefined>): Promise<T | undefined> {
+    const starts = this.hasState && this.owns(key) && this.receiver(key) === undefined;
+    if (starts) this.start(key, ONLY_IF_STORED);
+    const state = this.keyProcessOf(key)?.state;
+    if (state?.commandTask === undefined) {
+      const why = this.hasState
+        ? 'is not on this node now. Try again'
+        : 'has no option state, so it has no tasks';
+      throw new Error(`${fullKey(this.name, key)} ${why}`);
+    }
+    // A new process misses its first message only if nothing is stored. An older process was already leaving.
+    return (await send(state)) ?? (starts ? undefined : await this.#command(key, send));
+  }
+
+  /** Like `commandTask`, for a stuck alarm. */
+  commandAlarm(key: string, name: string, command: TaskCommand): Promise<TaskCommanded> {
+    if (this.receiver(key) === undefined) this.start(key, ONLY_IF_STORED);
+    const keyProcess = this.keyProcessOf(key);
+    if (keyProcess !== undefined) return keyProcess.commandAlarm(name, command);
+    return Promise.reject(new Error(`${fullKey(this.name, key)} is not on this node now. Try again`));
+  }
+
+  #startProcess(key: string): void {
+    const { system } = this.#links;
+    this.#links.uses.starts(this.name);
+    const machine = this.keys.machines.get(key)!;
+    const program = {
+      name: fullKey(this.name, key),
+      behave: (process: Process) => new KeyProcess(process, this, key, machine),
+      ...(this.definition.usesJson && { fromBeam: messageToJson }),
+    };
+    const { mailbox } = this.definition.options;
+    const process = system.start(program as never, [], mailbox && { mailbox });
+    process.forgetProgram();
+    machine.process = process;
+    if (this.storage === undefined) this.#unsendable.started(key);
+    this.alarms.set(key, undefined);
+    system.telemetry.countOf('entity.started', this.name);
+    this.idleStops.started();
+  }
+
+  left(keyProcess: KeyProcess, why: Leave, state: Envelope | undefined, rest: readonly unknown[]): void {
+    const { key } = keyProcess;
+    this.#swap.left(keyProcess, state);
+    this.#sweep?.ended(keyProcess.fullKey);
+    if (why === 'idle' && this.alarms.stuckAlarms.has(key)) this.alarms.skipped.add(key);
+    this.step(key, { type: 'left', state });
+    keyProcess.end(why);
+    this.#links.router.redeliver(new EntityAddress(this.name, key), rest);
+  }
+
+  crashed(key: string, rest: readonly unknown[]): void {
+    const { clock } = this.#links.system;
+    if (this.definition.isSingleton) {
+      const nowMs = clock.nowMs();
+      this.#crashes = nowMs - this.#restartMs > STABLE_MS ? 1 : this.#crashes + 1;
+      this.#restartMs = nowMs + backoffMs(this.#crashes, RESTART_MS, STABLE_MS);
+    }
+    this.#sweep?.ended(fullKey(this.name, key));
+    this.step(key, { type: 'crashed' });
+    this.#links.router.redeliver(new EntityAddress(this.name, key), rest);
+  }
+
+  /**
+   * Ends the processes because the node stops. Without a drain, processes that have nothing to save end
+   * later, like all other processes of the program.
+   * @returns the processes that end now
+   */
+  shutDown(isDrained: boolean): Process[] {
+    this.holdings.owned.clear();
+    this.alarms.times.clear();
+    const ending = [...this.keyProcesses()].filter(
+      ({ mayKeepState }) => isDrained || (this.storage !== undefined && mayKeepState),
+    );
+    for (const { key } of ending) this.step(key, { type: 'order', why: 'shutdown' });
+    for (const { begin } of this.#turns.values()) begin();
+    this.starts.sweepNow();
+    return ending.map(({ process }) => process);
+  }
+
+  /** Called when the arbiter may have given the shards to other hosts. The processes have their orders. */
+  runEnds(): void {
+    this.leases!.resume();
+    this.alarms.times.clear();
+    for (const { state, fullKey } of this.keyProcesses())
+      state.overtaken(
+        new FencedError(fullKey, `the node of ${fullKey} has lost its lease, so this process ends`),
+      );
+  }
+
+  // ---- Time ----
+
+  /** Called when this host has got these shards. */
+  took(shards: readonly number[]): void {
+    // Until the arbiter agrees, their last owner may still set alarms.
+    if (this.leases === undefined) this.claimed(shards);
+  }
+
+  claimed(shards: readonly number[]): void {
+    const taken = new Set(shards);
+    this.alarms.claimed((key) => taken.has(this.shardOf(key)));
+    if (this.storage !== undefined) this.#search.search(shards);
+    this.#startSingleton();
+  }
+
+  /** Called once a second. */
+  tick(nowMs: number): void {
+    this.#startSingleton();
+    this.pacer.tick(nowMs);
+    this.alarms.tick();
+    for (const slots of this.slots.values()) slots.tick(nowMs);
+    this.#swap.tick(nowMs);
+    this.longHandlers.tick(nowMs);
+    this.newerKeys.tick(nowMs);
+    this.fields.tick();
+    this.#search.tick(nowMs);
+    this.#sweep?.tick();
+    this.#followClock(nowMs);
+    this.#unsendable.checkStarted();
+    void this.handoff.askForLate(this.#upkeep.nowMs());
+    this.idleStops.tick(nowMs);
+    logNextWarning(this.#links.system.logger, this.definition.options.storage);
+  }
+
+  /** For a simulation: how long `tick` has nothing to do, apart from searches of the storage. */
+  idleMs(): number {
+    const { isSingleton } = this.definition;
+    const { owned, giving } = this.holdings;
+    const nowMs = this.#links.system.clock.nowMs();
+    if (giving.size > 0 || this.leases?.problem !== undefined || this.keys.waitingCount > 0) return 0;
+    if (this.#swap.isUnderWay) return 0;
+    if (owned.size > 0 && (nowMs >= this.leaseMs || (isSingleton && !this.processOf('')))) return 0;
+    const ofSlots = Array.from(this.slots.values(), ({ idleMs }) => idleMs);
+    const limitMs = Math.min(this.alarms.idleMs, this.longHandlers.idleMs(nowMs), ...ofSlots);
+    return this.idleStops.untilNextMs(nowMs, limitMs);
+  }
+
+  #startSingleton(): void {
+    if (
+      this.definition.isSingleton &&
+      this.holdings.owned.has(0) &&
+      this.processOf('') === undefined &&
+      this.#links.system.clock.nowMs() >= this.#restartMs
+    )
+      this.start('');
+  }
+
+  notLoaded(): void {
+    this.#search.searchSoon();
+  }
+
+  /** The storage has an alarm of this key for the next minute. */
+  #found(key: string): void {
+    if (this.definition.isSingleton) this.#startSingleton();
+    else if (key !== '') {
+      this.#countRestart?.(this.shardOf(key), key);
+      this.alarms.start(key);
+    }
+  }
+
+  /** The timers of the processes stand still while the machine sleeps. */
+  #followClock(nowMs: number): void {
+    const clocksMs = this.#links.system.clock.wallMs() - nowMs;
+    if (Math.abs(clocksMs - this.#clocksMs) <= JUMP_MS) return;
+    const isFirst = Number.isNaN(this.#clocksMs);
+    this.#clocksMs = clocksMs;
+    if (!isFirst) for (const { state } of this.keyProcesses()) state.restartTimers();
+  }
+
+  usesTimer(): void {
+    if (this.#usesTimers) return;
+    this.#usesTimers = true;
+    this.#links.system.logger.report(
+      'SEND_AFTER_NOT_DURABLE',
+      `${this.name} uses self.sendAfter(), whose message is lost if the process moves or stops before. Use self.alarm({ in: ms }) for what must happen`,
+    );
+  }
+
+  // ---- Moves ----
+
+  /** Returns those of the shards that the arbiter must not free yet, because of keys without a row. */
+  prepareRelease(shards: ReadonlySet<number>): Iterable<number> {
+    return this.#sweep?.unsaved?.prepareRelease(this.name, shards) ?? [];
+  }
+
+  /** Returns those of the shards that contain a key whose state would be lost by a move. */
+  async stuckIn(shards: ReadonlySet<number>): Promise<ReadonlySet<number>> {
+    if (shards.size === 0) return shards;
+    const keys = await this.#unsendable.among(this.keys.live(shards), this.storage !== undefined);
+    return new Set(keys.map((key) => this.shardOf(key)));
+  }
+}

@@ -1,0 +1,558 @@
+/**
+ * The entities of one node. It agrees with other hosts on the owners of all shards, starts and moves
+ * processes, and finds the process for each message. `../index.ts` tells the protocol.
+ *
+ * The constructor lists the parts, and each needs only those before it. Requests of other nodes (`#service`)
+ * and timers (`#tick`) become events of the machines (`core.ts`, `driver.ts`), and `#perform` gives each of
+ * their actions to the part that carries it out.
+ */
+
+import { actor } from '../../../core/actor/actor.ts';
+import { messageOf } from '../../../core/errors.ts';
+import type { TimerHandle, UpkeepWorker } from '../../../core/platform/clock.ts';
+import { type AnyActor, asService, entranceName } from '../../../core/process/index.ts';
+import type { Pid } from '../../../core/term/identifiers.ts';
+import { holderOf } from '../../storage/backends/copies/keeper.ts';
+import { abilitiesOf, isCopies } from '../../storage/contract/abilities.ts';
+import { type Envelope, ONLY_IF_STORED } from '../../storage/formats/envelope.ts';
+import { DeathWatch } from '../key/deaths/watch.ts';
+import type { Definition } from '../key/definition.ts';
+import { EntityView, tooFew } from '../operations/entity-view.ts';
+import type { Wait } from '../operations/host.ts';
+import { KeyView } from '../operations/key-view/index.ts';
+import { Search } from '../operations/search/index.ts';
+import { StorageUses } from '../operations/states/users.ts';
+import { TaskView } from '../operations/task-view.ts';
+import { Inbox } from '../outbox/inbox.ts';
+import { BEAT_MS } from '../placement/failure-detector.ts';
+import type { HostMachine } from '../placement/host-machine.ts';
+import type { PeerState } from '../placement/peer-states.ts';
+import type { TableData } from '../placement/reports.ts';
+import { type EntitiesOptions, HostCore } from './core.ts';
+import { Departure } from './departure.ts';
+import type { Action, Transfer } from './driver.ts';
+import { FieldCheck } from './field-check.ts';
+import { type EntityLinks, HostedEntity } from './hosted-entity.ts';
+import { Messenger } from './messenger.ts';
+import { OldWork } from './old-work.ts';
+import { checkingArguments, ENTITIES } from './protocol.ts';
+import { forwarderOf } from './routing/call-forwarder.ts';
+import { Deadlocks } from './routing/deadlocks.ts';
+import { Router } from './routing/router.ts';
+import { Siblings } from './siblings.ts';
+import type { MarkOperation } from './storage-marks.ts';
+import type { StorageMeter } from './storage-meter.ts';
+import { Storages } from './storages.ts';
+import { Transfers } from './transfers.ts';
+import { waitsOf } from './waits.ts';
+
+const ASK_MS = 20;
+const DISCOVERY_CHECK_MS = 50;
+
+export class Entities {
+  readonly router: Router;
+  readonly view: EntityView;
+  readonly search: Search;
+  readonly tasks: TaskView;
+  readonly keys: KeyView;
+  readonly departure: Departure;
+  readonly oldWork: OldWork;
+  readonly siblings: Siblings;
+  readonly #core: HostCore;
+  readonly #messenger: Messenger;
+  readonly #deadlocks: Deadlocks;
+  readonly #storages: Storages;
+  readonly #uses: StorageUses;
+  readonly #transfers: Transfers;
+  readonly #links: EntityLinks;
+  #endConsulting: (() => void) | undefined;
+  #isStopped = false;
+  #timer: TimerHandle | undefined;
+  #asking: TimerHandle | undefined;
+  #settling: TimerHandle | undefined;
+
+  constructor(options: EntitiesOptions) {
+    // The machines, and their messages to other hosts.
+    const core = new HostCore(options, (action) => this.#perform(action));
+    const { system, codec, sendQueue, peers } = core;
+    this.#core = core;
+    this.#messenger = new Messenger(core);
+    this.siblings = new Siblings(core);
+
+    // Calls.
+    this.router = new Router(core, () => this.#askSoon());
+    this.#deadlocks = new Deadlocks(core);
+
+    // Storage.
+    this.oldWork = new OldWork(core);
+    this.#storages = new Storages(core, this.oldWork, (machine, event) =>
+      core.perform(core.decide((driver, around) => driver.arbitrate(machine, event, around))),
+    );
+    this.#uses = new StorageUses(system);
+
+    // Queries, and answers for the tools.
+    this.view = new EntityView(core);
+    this.search = new Search(core, this.view);
+    this.tasks = new TaskView(core, this.search);
+    this.keys = new KeyView(core, this.search);
+
+    // Moves, and the graceful shutdown.
+    this.#transfers = new Transfers(core, this.router, this.search.scan);
+    this.departure = new Departure(core, this.router, this.search.scan);
+
+    // The entities.
+    const mark = holderOf(system.node, system.creation);
+    this.#links = {
+      system,
+      codec,
+      sendQueue,
+      peers,
+      storages: this.#storages,
+      budget: core.budget,
+      moves: core.moves,
+      inboxes: core.inboxes,
+      router: this.router,
+      search: this.search,
+      uses: this.#uses,
+      storageHold: core.storageHold,
+      departure: this.departure,
+      fail: options.fail,
+      sendEnded: (to, id) => core.sendEnded(to, id),
+      steps: {
+        clock: system.clock,
+        hasOtherHosts: () => peers.hostNodes().length > 0,
+        isAnyKeyAwaited: () => [...core.hosted.values()].some(({ isAnyKeyAwaited }) => isAnyKeyAwaited),
+        report: () => core.step({ type: 'report' }),
+      },
+      deathWatch: new DeathWatch(
+        system,
+        options.endings,
+        mark,
+        () => peers.hosts(),
+        () => core.isEnding,
+      ),
+    };
+    for (const definition of options.definitions) core.add(new HostedEntity(definition, this.#links));
+    for (const leases of this.#storages.leases.values()) {
+      leases.connect(options.port(), options.cookies);
+      if (leases.openInbox === undefined) continue;
+      const stored = core.hosted.values().filter((hosted) => hosted.leases === leases);
+      const backlogs = new Map(stored.map(({ name, backlog }) => [name, backlog]));
+      core.inboxes.push(new Inbox(core, leases.openInbox, this.#links.deathWatch, backlogs));
+    }
+  }
+
+  get meter(): StorageMeter {
+    return this.#storages.meter;
+  }
+
+  get budget(): HostCore['budget'] {
+    return this.#core.budget;
+  }
+
+  hosted(name: string): HostedEntity | undefined {
+    return this.#core.hosted.get(name);
+  }
+
+  /**
+   * Whether a new entity can do without a restart: a node becomes a host only at its start, and only then
+   * names its entities to an arbiter, or begins to vote in a quorum. Hosts also compare their storages only
+   * when they meet.
+   */
+  #mayAdd({ options: { storage, members = 1 } }: Definition): boolean {
+    if (!this.#core.machine.isHost || abilitiesOf(storage).arbiter !== undefined || members > 1) return false;
+    return storage === undefined || isCopies(storage) || this.#core.storageCheck.hosts().length === 0;
+  }
+
+  /** @throws OptionsError if the code of a hot reload renames a field of stored keys */
+  async checkEdit(next: Definition): Promise<void> {
+    const hosted = this.hosted(next.name);
+    if (hosted !== undefined) await hosted.fields.checkEdit(next, hosted.definition);
+    else if (this.#mayAdd(next)) await new FieldCheck(next, this.#links).checkEdit(next);
+  }
+
+  /** Hosts one more entity. Returns false if that needs a restart. */
+  add(definition: Definition): boolean {
+    if (!this.#mayAdd(definition)) return false;
+    this.#core.system.spawn(forwarderOf(definition, this.router), [], {
+      name: entranceName(definition.name),
+    });
+    const hosted = new HostedEntity(definition, this.#links);
+    this.#core.add(hosted);
+    this.#uses.add(hosted);
+    this.siblings.add([hosted]);
+    this.#core.step({ type: 'report' });
+    return true;
+  }
+
+  get waits(): Wait[] {
+    return waitsOf(this.#core, this.oldWork);
+  }
+
+  /** Why this node gets no keys now. */
+  get problems(): string[] {
+    const ofLeases = Array.from(this.#storages.leases.values(), ({ problem }) => problem);
+    return [...ofLeases, this.#core.storageHold.problem].flatMap((problem) => problem ?? []);
+  }
+
+  /** Resolves when each storage on disk has had its first check. */
+  firstStorageCheck(): Promise<unknown> {
+    return this.#storages.firstCheck();
+  }
+
+  /** Why storages on disk cannot be used. */
+  get unusableStorages(): string[] {
+    return this.#storages.unusable;
+  }
+
+  services(): { readonly name: string; readonly actor: AnyActor; readonly args: readonly [] }[] {
+    const forwarders = [...this.#core.hosted.values()].map(({ name, definition }) => ({
+      name: entranceName(name),
+      actor: forwarderOf(definition, this.router),
+      args: [] as const,
+    }));
+    return [{ name: ENTITIES, actor: asService(this.#service()), args: [] }, ...forwarders];
+  }
+
+  #service(): AnyActor {
+    const core = this.#core;
+    const { hosted, routes, moves, copies } = core;
+    return actor(ENTITIES, (self) => {
+      core.system.lookup(self.pid)!.extra.replicates = true;
+      return checkingArguments({
+        ...this.view.methods(self),
+        ...this.#messenger.methods(self),
+        declare: (node: string, state: PeerState, port?: number) => {
+          core.step({ type: 'declared', node, state, port });
+          core.storageHold.judge();
+        },
+        reportNow: (invitation?: 'share') => {
+          if (invitation === 'share') this.siblings.share();
+          core.step({ type: 'report' });
+        },
+        take: (transfer: Transfer) => this.#transfers.take(transfer),
+        state: (
+          from: string,
+          entity: string,
+          key: string,
+          envelope: Envelope | undefined,
+          onlyIfStored = false,
+          isRepeated = false,
+        ) => {
+          moves.arrived(entity, from);
+          hosted
+            .get(entity)
+            ?.handoff.arrived(from, key, onlyIfStored ? ONLY_IF_STORED : envelope, isRepeated);
+        },
+        willSend: (to: string, entity: string, keys: readonly string[]) =>
+          keys.map((key) => hosted.get(entity)?.keys.machines.get(key)?.sends(to) ?? 'none'),
+        waits: (path: readonly string[], to: string) => this.#deadlocks.follow(path, to),
+        deadlock: (path: readonly string[]) => this.#deadlocks.found(path),
+        mark: (operation: MarkOperation, entity: string, id: string, host: string) => {
+          // Heartbeats must not wait for the storage.
+          const reply = self.deferReply();
+          core.storageCheck.mark(operation, entity, id, host).then(reply.reply, reply.fail);
+          return reply;
+        },
+        followStamps: (follower: Pid) => core.stamps.addFollower(follower),
+        stamped: (host: string, entities: readonly string[], stamp: string) => {
+          if (!core.storageCheck.doubts(host)) core.stamps.learn(host, entities, stamp);
+        },
+        peek: (entity: string, key: string, parts: boolean | 'whole') => {
+          const reply = self.deferReply();
+          this.search.scan.peek(entity, key, parts).then(reply.reply, reply.fail);
+          return reply;
+        },
+        wallMs: () => core.system.clock.wallMs(),
+        whereis: (entity: string, key: string) => hosted.get(entity)?.processOf(key)?.pid,
+        left: (node: string, table: TableData) => {
+          core.step({ type: 'left', node, hasShards: !routes.replace(node, table) });
+          return true;
+        },
+        copies: (method: never, args: readonly unknown[]) => copies.answer(method, args),
+      });
+    });
+  }
+
+  // ---- The actions of the machines ----
+
+  #perform(action: Action): void {
+    const core = this.#core;
+    const { system, options, hosted, routes, moves, peers } = core;
+    const { clock, logger } = system;
+    switch (action.type) {
+      case 'key':
+        hosted.get(action.entity)!.perform(action.key, action.action);
+        break;
+      case 'states lost':
+        hosted.get(action.entity)!.handoff.reportLost(action.from, action.keys);
+        break;
+      case 'beat':
+        this.#messenger.beat(action.beat, action.to);
+        break;
+      case 'declare':
+        for (const node of action.to)
+          peers.cast(node, 'declare', [system.node, action.state, options.port()]);
+        break;
+      case 'report now':
+        for (const node of action.to) peers.cast(node, 'reportNow', []);
+        break;
+      case 'probe': {
+        const { node, creation, port, mayBeForeign } = action;
+        void options.isGone(node, port).then((hasEnded) => {
+          if (hasEnded || !mayBeForeign) core.step({ type: 'probed', node, creation, hasEnded });
+        });
+        break;
+      }
+      case 'renew connection':
+        options.renewConnection(action.node);
+        break;
+      case 'close connection':
+        options.closeConnection(action.node);
+        break;
+      case 'send report':
+        void this.#messenger.report(action);
+        break;
+      case 'answer':
+        this.#messenger.answer(action.id, action.reply);
+        break;
+      case 'settle':
+        clock.clearTimeout(this.#settling);
+        this.#settling = clock.setTimeout(() => core.step({ type: 'report all' }), action.afterMs);
+        break;
+      case 'got': {
+        const { entity, shards } = action;
+        // A singleton always runs. The search for alarms tells which other keys restart.
+        const keys = hosted.get(entity)!.definition.isSingleton ? [''] : [];
+        // Shards that have had no owner have not moved.
+        for (const [lostNode, lost] of Map.groupBy(shards, (one) => routes.lastOwnerOf(entity, one)))
+          if (lostNode && lostNode !== system.node)
+            moves.took(entity, { from: undefined, lostNode }, lost, keys);
+        hosted.get(entity)!.took(shards);
+        break;
+      }
+      case 'renew':
+        hosted.get(action.entity)!.leases!.renew(action.renewal);
+        break;
+      case 'wake':
+        hosted.get(action.entity)!.leases!.wake();
+        break;
+      case 'claimed':
+        hosted.get(action.entity)!.claimed(action.shards);
+        break;
+      case 'run ends':
+        hosted.get(action.entity)!.runEnds();
+        break;
+      case 'stop processes':
+        hosted.get(action.entity)!.alarms.times.clear();
+        break;
+      case 'too few': {
+        const { entity } = action;
+        const { members = 0 } = hosted.get(entity)!.definition.options;
+        const line = `${entity} does not run here: ${tooFew(members)}. A host that has restarted may count only after 11 s`;
+        logger.report('QUORUM_MISSING', line, { per: entity });
+        break;
+      }
+      case 'order moves':
+        void this.#transfers.give(action.orders).then((hasMoved) => {
+          this.departure.checkLeft();
+          core.step({ type: 'moves over', hasMoved });
+        });
+        break;
+      case 'check end':
+        this.departure.checkLeft();
+        break;
+      case 'table':
+        routes.load(action.table);
+        break;
+      case 'drop owner':
+        routes.drop(action.node);
+        break;
+      case 'retry messages':
+        this.router.ownersChanged();
+        break;
+      case 'coordinator':
+        logger.info('process', `${action.name} now decides on which nodes entities run`);
+        break;
+      case 'give':
+      case 'taken':
+      case 'lease':
+      case 'evicted':
+      case 'check states':
+        // `Transfers` and the driver use these actions.
+        break;
+      default:
+        action satisfies never;
+    }
+  }
+
+  // ---- Time ----
+
+  /** Resolves when the earlier hosts of this node's storage are connected, as far as that is possible. */
+  async start(): Promise<void> {
+    for (const hosted of this.#core.hosted.values()) this.#uses.add(hosted);
+    this.#endConsulting = this.#core.system.clock.upkeep?.consult(this.#worker());
+    for (const leases of this.#storages.leases.values()) leases.start();
+    this.siblings.add(this.#core.hosted.values());
+    const hosted = [...this.#core.hosted.values()];
+    const checked = this.#storages.checkStart((storage) =>
+      hosted.flatMap(({ name, definition }) => (definition.options.storage === storage ? name : [])),
+    );
+    const checks = [checked, ...hosted.map(({ fields }) => fields.start())].filter(
+      (one) => one !== undefined,
+    );
+    if (checks.length > 0) await Promise.all(checks);
+    if (this.siblings.hasUnjoined) await this.siblings.connected();
+    if (this.#core.machine.isHost) this.#open();
+  }
+
+  /** Waits until discovery has had time to find other nodes. */
+  #open(): void {
+    if (this.#isStopped) return;
+    const { clock } = this.#core.system;
+    if (!this.#core.options.hasDiscovery || this.#core.options.isSettled()) {
+      this.#core.step({ type: 'open' });
+      this.#tick();
+      return;
+    }
+    this.#core.step({ type: 'awake' });
+    // After the program was busy, timers come first. The answers that have arrived meanwhile are read before
+    // an immediate.
+    this.#timer = clock.setTimeout(() => clock.setImmediate(() => this.#open()), DISCOVERY_CHECK_MS);
+  }
+
+  #askSoon(): void {
+    this.siblings.warnOfTwin();
+    const { isHost, isOpen } = this.#core.machine;
+    if (this.#isStopped || this.#asking !== undefined || (isHost && !isOpen)) return;
+    this.#asking = this.#core.system.clock.setTimeout(() => {
+      this.#asking = undefined;
+      if (this.#timer === undefined) this.#tick();
+      else this.#core.step({ type: 'report' });
+    }, ASK_MS);
+  }
+
+  #tick(): void {
+    const core = this.#core;
+    const { clock } = core.system;
+    const { isHost } = core.machine;
+    core.marks.tick(core.upkeep.nowMs());
+    core.storageHold.tick(core.upkeep.nowMs());
+    if (this.#isStopped) return;
+    core.step({ type: 'tick' });
+    if (isHost) {
+      const nowMs = clock.nowMs();
+      for (const hosted of core.hosted.values()) hosted.tick(nowMs);
+      this.#storages.check();
+      core.budget.tick(nowMs);
+      this.search.indexer.tick(nowMs);
+      this.#uses.tick(nowMs);
+      this.oldWork.tick(nowMs);
+      this.siblings.tick(nowMs);
+      core.moves.tick(nowMs);
+      this.#deadlocks.search();
+      core.copies.tick();
+      core.stamps.renew();
+    }
+    this.router.retry();
+    if (this.router.holds) core.routes.doubt(core.upkeep.nowMs());
+    core.step({ type: 'report' });
+    clock.clearTimeout(this.#timer);
+    // A node that hosts no entities asks for the owners of keys only while messages wait for an owner.
+    this.#timer =
+      isHost || this.router.holds ? core.upkeep.setTimeout(() => this.#tick(), BEAT_MS) : undefined;
+  }
+
+  /** Tells a simulation for how long it may leave out `#tick`. */
+  #worker(): UpkeepWorker {
+    const { system, machine, hosted, moves, inboxes } = this.#core;
+    const isBusy = (): boolean =>
+      this.router.holds ||
+      moves.isMoving ||
+      this.#core.storageHold.isAnyHeldBack ||
+      inboxes.some(({ isIdle }) => !isIdle) ||
+      this.#deadlocks.isAnyWaiting ||
+      (machine.isLeaving && [...hosted.values()].some(({ holdings }) => holdings.owned.size > 0));
+    return {
+      dropIdleTimers: () => system.calls.pending.dropIdleTimers(),
+      idleMs: () =>
+        isBusy() ? 0 : Math.min(this.oldWork.idleMs(), ...Array.from(hosted.values(), (one) => one.idleMs())),
+      lookAhead: async (limitMs) => {
+        const sends = inboxes.map(({ table }) => table.idleMs().catch(() => 0));
+        return Math.min(...(await Promise.all([this.#storages.lookAhead(limitMs), ...sends])));
+      },
+    };
+  }
+
+  /** What this node declares in a handshake. */
+  get role(): HostMachine['role'] {
+    return this.#core.machine.role;
+  }
+
+  nodeUp(node: string, creation: number, state: PeerState): void {
+    this.#uses.met(node);
+    this.#core.routes.forgetLeaving(node);
+    this.#core.step({ type: 'nodeup', node, creation, state });
+    this.#core.storageCheck.nodeUp(node, creation);
+  }
+
+  /** Called when an Erlang or Elixir node has connected. */
+  beamNodeUp(node: string): void {
+    this.view.connectedMs.set(node, this.#core.system.clock.nowMs());
+  }
+
+  nodeDown(node: string): void {
+    this.router.nodeDown(node);
+    this.#messenger.forget(node);
+    this.#core.routes.forgetLeaving(node);
+    this.#core.step({ type: 'nodedown', node });
+    this.#core.stamps.nodeDown(node);
+    this.#core.storageCheck.nodeDown(node);
+    this.view.connectedMs.delete(node);
+  }
+
+  // ---- The end ----
+
+  stop(): void {
+    this.#isStopped = true;
+    this.#endConsulting?.();
+    this.#core.step({ type: 'stop' });
+    this.#core.peers.stop();
+    this.router.stop();
+    for (const timer of [this.#timer, this.#asking, this.#settling])
+      this.#core.system.clock.clearTimeout(timer);
+  }
+
+  /** Called when the last process has ended. */
+  async close(): Promise<void> {
+    this.#uses.end();
+    this.#core.stamps.close();
+    this.#core.budget.pause();
+    this.#links.deathWatch.stop();
+    const inboxes = this.#core.inboxes.map((inbox) => inbox.close());
+    await Promise.all([
+      this.#storages.endSweeps(),
+      this.search.indexer.close(),
+      this.oldWork.close(),
+      this.#core.marks.close(),
+      ...Array.from(this.#core.hosted.values(), ({ fields }) => fields.close()),
+      ...inboxes,
+    ]);
+    const close = async ({ name, storage }: HostedEntity): Promise<void> => {
+      try {
+        await storage?.close?.();
+      } catch (error) {
+        const line = `cannot close the storage of ${name}: ${messageOf(error)}`;
+        this.#core.system.logger.report('STORAGE_CLOSE_FAILED', line);
+      }
+    };
+    const leases = Array.from(this.#storages.leases.values(), (one) => one.close());
+    await Promise.all([...leases, ...[...this.#core.hosted.values()].map(close)]);
+    this.#storages.endChecks();
+    this.siblings.close();
+  }
+
+  running(entity: string): string[] {
+    return this.#core.hosted.get(entity)?.running() ?? [];
+  }
+}

@@ -1,0 +1,154 @@
+/**
+ * One attempt to deliver a send of the outbox, or a `call()` of a task. Both are calls with an idempotency
+ * key (`id`), whose receipt the receiver holds for the sender (`../durable/held-receipts.ts`). A host of
+ * 0.3.0 keeps it only for a limited time. So a message that such a host may have got says since when
+ * (`sinceMs`), and the receiver refuses it if it may have forgotten it.
+ *
+ * This file also makes the objects whose methods create such messages (`methodsAt`).
+ */
+
+import { show, wrongOption } from '../../../core/checks.ts';
+import {
+  addressOf,
+  type Caller,
+  checkMethod,
+  type Durable,
+  describeDestination,
+  EntityAddress,
+  Once,
+  OWN_METHOD,
+  type ProcessSystem,
+} from '../../../core/process/index.ts';
+import type { Holder, StoredSend } from '../../storage/formats/stored-sends.ts';
+import { storable } from '../state/shadow.ts';
+
+/** The timeout of one attempt, which is longer than a failover. */
+export const DELIVERY_MS = 20_000;
+
+export interface Message {
+  /** The address of the receiver, such as `order/42`. */
+  readonly to: string;
+  readonly method: string;
+  readonly args: readonly unknown[];
+}
+
+/** The options of one attempt. `Durable` adds `sinceMs`, and for a `call()` the `parent` step that waits. */
+export interface Delivery extends Omit<Durable, 'held'> {
+  /** The sender for which the receiver holds the receipt. */
+  readonly heldFor?: Holder | undefined;
+  /** The idempotency key. */
+  readonly id: string;
+  /** In milliseconds. @default DELIVERY_MS */
+  readonly timeout?: number;
+  /**
+   * How long the call may wait for its answer, if that is longer than `timeout`. The router still repeats it
+   * only within `timeout`, so a call whose write keeps failing does not restart its receiver for so long.
+   */
+  readonly waitMs?: number;
+  readonly signal?: AbortSignal;
+}
+
+/**
+ * Returns a caller for deliveries: the pid of `system.outside`, which is the caller for code outside of
+ * processes, with a list of pending calls of its own. `system.outside` itself will not do, because a graceful
+ * shutdown waits for its calls. Nor will the sender's process, which would deadlock when it sends to itself.
+ */
+export const callerOn = (system: ProcessSystem): Caller => ({
+  pid: system.outside.pid,
+  pendingCalls: undefined,
+});
+
+export type Attempted = Pick<StoredSend, 'sinceMs' | 'isHeld'>;
+
+/**
+ * Returns what a sender stores before an attempt of a message, or undefined if that is stored already. One
+ * attempt that may reach a host of 0.3.0 is enough to end the hold.
+ */
+export function beforeAttempt(
+  { clock, router }: ProcessSystem,
+  { sinceMs, isHeld }: Attempted,
+): Attempted | undefined {
+  if (sinceMs === undefined)
+    return { sinceMs: clock.wallMs(), ...(router!.holdsReceipts && { isHeld: true }) };
+  return isHeld && !router!.holdsReceipts ? { sinceMs } : undefined;
+}
+
+/** Returns the id under which the receiver knows the message with this idempotency key. */
+export const receiptIdOf = (id: string): string => Once.idOf('durable', id);
+
+/** Makes one attempt, and resolves with the receiver's answer. */
+export function deliver(
+  system: ProcessSystem,
+  caller: Caller,
+  message: Message,
+  delivery: Delivery,
+): Promise<unknown> {
+  // Only a simulation has a listener, and only a `call()` has a parent.
+  const listener = delivery.parent === undefined ? system.calls.pending.listener : undefined;
+  const delay = listener?.delays?.({ ...message, id: delivery.id }, system.node);
+  return delay === undefined
+    ? callReceiver(system, caller, message, delivery)
+    : delay.then(() => callReceiver(system, caller, message, delivery));
+}
+
+function callReceiver(
+  system: ProcessSystem,
+  caller: Caller,
+  { to, method, args }: Message,
+  { id, timeout = DELIVERY_MS, waitMs = timeout, signal, heldFor, ...durable }: Delivery,
+): Promise<unknown> {
+  // The receiver remembers an explicit key for its `idempotencyTtl`.
+  const isExplicit = true;
+  // A `Once` is the idempotency key of a call. The prefix 'durable' keeps our keys apart from the user's.
+  const once = Once.of('durable', id, isExplicit, timeout, system.clock.nowMs());
+  once.durable = heldFor ? { ...durable, held: { holder: heldFor, atMs: system.clock.wallMs() } } : durable;
+  return system.ask(caller, addressOf(to), method, args, {
+    once,
+    timeout: waitMs,
+    ...(signal && { signal }),
+  });
+}
+
+/** Returns the `traceparent` line of the active span, for storage. It leaves out baggage and other lines. */
+export function traceOf({ tracing }: ProcessSystem): string | undefined {
+  const span = tracing?.active();
+  return span && tracing!.toText(span).split('\n', 1)[0];
+}
+
+/**
+ * Returns the stored form of an entity's address, such as `order/42`.
+ * @param option - the name of the option or argument, for the error
+ * @param what - the kind of address that the error asks for
+ * @throws OptionsError
+ */
+export function addressIn(option: string, address: unknown, what: string): string {
+  if (address instanceof EntityAddress) return describeDestination(address);
+  const got =
+    typeof address === 'function' ? `the function ${address.name}. Call it with a key` : show(address);
+  throw wrongOption(option, `the address of ${what}`, got);
+}
+
+/** Names that send no message: those for which libraries probe any object, and Beamish's own methods. */
+const isNoMethod = (name: string): boolean =>
+  name in Object.prototype || ['toJSON', 'asymmetricMatch'].includes(name) || name.startsWith(OWN_METHOD);
+
+/**
+ * Returns an object whose methods make messages to an entity.
+ * @param send - gets each message, with a copy of the arguments. Its result is that of the method
+ * @param awaited - the object's `then`, which is called if code awaits the object itself
+ * @throws OptionsError if `to` is no address of an entity. The methods throw an `EncodeError`
+ */
+export function methodsAt(to: unknown, send: (message: Message) => unknown, awaited?: () => void): object {
+  const address = addressIn('to', to, "an entity with state, as in Account('ada')");
+  return new Proxy(
+    {},
+    {
+      get: (target, method) => {
+        if (method === 'then') return awaited;
+        if (typeof method !== 'string' || isNoMethod(method)) return Reflect.get(target, method);
+        return (...args: unknown[]) =>
+          send({ to: address, method: checkMethod(method), args: storable(args, 'arguments') });
+      },
+    },
+  );
+}

@@ -1,0 +1,633 @@
+/**
+ * Decides what one host does, so that each key has one process in the cluster. `../index.ts` tells the whole
+ * protocol.
+ *
+ * It does no I/O and reads no clock: `step` takes an event and returns actions, and `../host/index.ts`
+ * carries them out. All of its state is in plain fields, so that a test can copy it, and try every order of
+ * events (`spec/durable/entity/search.deep.spec.ts`).
+ */
+import { strict as assert } from 'node:assert';
+import { Backlogs } from './backlogs.ts';
+import { Coordinator, SETTLE_MS } from './coordinator.ts';
+import {
+  BEAT_MS,
+  type Beat,
+  FailureDetector,
+  HEARD_MS,
+  LEASE_MS,
+  LOST_MS,
+  type View,
+} from './failure-detector.ts';
+import { Hold } from './hold.ts';
+import { type Holdings, isBarred } from './holdings.ts';
+import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
+import { beginMoves, endMove } from './moves.ts';
+import { PeerStates } from './peer-states.ts';
+import type { Reply, Report } from './reports.ts';
+import { Voter } from './voter.ts';
+
+/** How long a node waits for the answer of another one. */
+export const ANSWER_MS = 2_000;
+/** Two parts of a cluster that meet have agreed on all shards after this time. */
+const MEETING_MS = LEASE_MS;
+/** Each host has reported again within this time. */
+const REPORTED_MS = 2 * BEAT_MS;
+/** How long a new host waits for addresses without any sign of life. */
+const CONNECT_MS = 2_000;
+/** How often a host asks whether the programs of lost nodes have ended. */
+const PROBE_MS = 10_000;
+/**
+ * A report that was passed on more often than this is dropped, because the nodes do not agree on the
+ * coordinator.
+ */
+const MAX_HOPS = 8;
+
+type Phase =
+  /** Only follows the coordinator. A node without entities stays in this phase. */
+  | 'watching'
+  | 'running'
+  /** Gives all shards to other hosts. */
+  | 'leaving'
+  | 'stopped';
+
+type Reporting =
+  | 'idle'
+  | 'asked'
+  /** Something has changed since the report was sent. */
+  | 'must repeat'
+  /** As `must repeat`, but the moves that the answer has ordered are still under way. */
+  | 'repeats after moves';
+
+export class HostMachine {
+  readonly detector: FailureDetector;
+  readonly peers = new PeerStates();
+  /** Until then, this host may run processes. */
+  leaseMs = Number.NEGATIVE_INFINITY;
+  /** Entities that no other host can take over. */
+  stay: readonly string[] = [];
+  /**
+   * Whether this host has got a table since its start, and since its last pause if it had other hosts then. A
+   * new coordinator sends its first table only when it expects no further host.
+   */
+  hasJoined = false;
+  /** See `Report.isStandby`. */
+  isStandby = false;
+  private readonly node: string;
+  private readonly creation: number;
+  private readonly weight: number;
+  private readonly port: () => number | undefined;
+  private readonly entities: ReadonlyMap<string, Holdings>;
+  private readonly voter: Voter;
+  private readonly hold: Hold;
+  private readonly backlogs: Backlogs;
+  private phase: Phase = 'watching';
+  private reporting: Reporting = 'idle';
+  private asked: { readonly report: Report; readonly atMs: number } | undefined;
+  private reports = 0;
+  private coordinator: Coordinator | undefined;
+  private coordinatorName: string | undefined;
+  private partSize = 1;
+  /** The part of the cluster to which this host belongs, with its start on our clock. */
+  private part: { readonly id: string; readonly startMs: number } | undefined;
+  /** Since when this host can hear other nodes: its start, or the end of its last pause. */
+  private listensSince: { readonly atMs: number; readonly isAfterPause: boolean };
+  private awakeMs: number;
+  private declaredMs = Number.NEGATIVE_INFINITY;
+  /** When this host last heard another one for the first time, or again after a silence. */
+  private metMs = Number.NEGATIVE_INFINITY;
+  /** When this host has begun to leave. */
+  private leavesMs = Number.NEGATIVE_INFINITY;
+  private probedMs = Number.NEGATIVE_INFINITY;
+  /** When this host last checked the states after a split. */
+  private checkedMs = Number.NEGATIVE_INFINITY;
+  private actions: HostAction[] = [];
+
+  constructor(options: {
+    readonly node: string;
+    readonly creation: number;
+    readonly weight: number;
+    readonly entities: ReadonlyMap<string, Holdings>;
+    readonly nowMs: number;
+    port(): number | undefined;
+  }) {
+    const { node, creation, weight, entities, nowMs, port } = options;
+    this.node = node;
+    this.creation = creation;
+    this.weight = weight;
+    this.port = port;
+    this.entities = entities;
+    this.voter = new Voter(entities, nowMs);
+    this.hold = new Hold(entities);
+    this.backlogs = new Backlogs(node);
+    this.awakeMs = nowMs;
+    this.listensSince = { atMs: nowMs, isAfterPause: false };
+    this.detector = new FailureDetector(node, creation, port);
+  }
+
+  get isHost(): boolean {
+    return this.entities.size > 0;
+  }
+
+  get isOpen(): boolean {
+    return this.phase !== 'watching';
+  }
+
+  /** Whether this host takes no new shards, because it will stop. */
+  get isLeaving(): boolean {
+    return this.phase === 'leaving' || this.phase === 'stopped';
+  }
+
+  get isCoordinator(): boolean {
+    return this.coordinator !== undefined;
+  }
+
+  /** What this node declares in a handshake. */
+  get role(): 'no host' | 'host' | 'leaving' {
+    if (!this.isHost) return 'no host';
+    return this.phase === 'stopped' ? 'leaving' : 'host';
+  }
+
+  /** Whether calls to a host must wait, because they would not arrive, or be lost with its connection. */
+  isCutOff(node: string, nowMs: number): boolean {
+    return this.detector.isSilent(node, nowMs) || this.peers.isCutOff(node, nowMs);
+  }
+
+  /** For `other-hosts.ts`. */
+  reach(node: string, creation: number, nowMs: number): 'heard' | 'silent' | 'ended' {
+    // A host that is still proving its storage is not on the other side of a split.
+    const isThere = this.backlogs.has(node, nowMs, creation) || this.peers.isStarting(node, creation, nowMs);
+    return isThere ? 'heard' : this.detector.reach(node, creation, nowMs);
+  }
+
+  step(event: HostEvent, around: Around): readonly HostAction[] {
+    this.actions = [];
+    this.handle(event, around);
+    return this.actions;
+  }
+
+  private handle(event: HostEvent, around: Around): void {
+    const { nowMs } = around;
+    switch (event.type) {
+      case 'awake':
+        this.wake(around);
+        if (nowMs - this.declaredMs < BEAT_MS) break;
+        this.declaredMs = nowMs;
+        this.declareState(around.peers());
+        break;
+      case 'open':
+        assert(this.phase === 'watching', 'a host opens once, and not after it has begun to leave or stop');
+        this.phase = 'running';
+        this.peers.awaitAll(nowMs);
+        this.listensSince = { ...this.listensSince, atMs: nowMs };
+        this.part = { id: `${this.node} ${this.creation}`, startMs: nowMs };
+        break;
+      case 'tick':
+        this.tick(around);
+        break;
+      case 'nodeup':
+        this.peers.connected(event.node, event.creation, event.state, nowMs);
+        if (this.isOpen) this.beat([event.node], nowMs);
+        if (this.isHost) this.declareState([event.node]);
+        break;
+      case 'nodedown':
+        this.lost(event.node, this.wake(around));
+        break;
+      case 'probed':
+        this.probed(event.node, event.creation, event.hasEnded, around);
+        break;
+      case 'beat':
+        this.heard(event.beat, around);
+        break;
+      case 'uncounted':
+        this.peers.declared(event.node, event.isRefused ? 'caller' : 'starting', event.port, nowMs);
+        if (!this.isHost) this.declareState([event.node]);
+        break;
+      case 'held back':
+        this.hold.holdAll();
+        break;
+      case 'suspended':
+        for (const entity of event.entities) {
+          this.hold.suspend(entity);
+          this.do({ type: 'stop processes', entity });
+        }
+        if (this.isOpen) this.report(around);
+        break;
+      case 'released':
+        this.hold.release(event.except);
+        this.resume(undefined, around);
+        if (this.isOpen) this.report(around);
+        break;
+      case 'declared':
+        this.peers.declared(event.node, event.state, event.port, nowMs);
+        if (event.state === 'no host') this.report(around);
+        break;
+      case 'report':
+        this.report(around);
+        break;
+      case 'report all':
+        this.reportAll(around);
+        break;
+      case 'reported': {
+        const { report, hops, id } = event;
+        const reply = this.serve(report, hops, id, around);
+        if (reply !== 'passed on') this.do({ type: 'answer', id, reply });
+        break;
+      }
+      case 'replied':
+        this.replied(event.reply, around);
+        break;
+      case 'move':
+        for (const group of beginMoves(this.entities, event.orders)) this.do({ type: 'give', group });
+        break;
+      case 'moved':
+        endMove(this.entities, event.group, event.taken);
+        break;
+      case 'moves over':
+        if (event.hasMoved || this.reporting === 'repeats after moves') this.report(around);
+        break;
+      case 'take':
+        this.take(event.group, event.heardMs, nowMs);
+        break;
+      case 'left':
+        this.peers.left(event.node);
+        this.backlogs.left(event.node);
+        if (!event.hasShards)
+          this.voter.hasEnded(event.node, this.detector.lastBeat(event.node)?.creation, nowMs);
+        this.forget(event.node, nowMs);
+        if (this.isOpen) this.beat(around.peers(), nowMs);
+        this.do({ type: 'retry messages' });
+        this.report(around);
+        break;
+      case 'barred':
+        this.entities.get(event.entity)!.standing = 'barred';
+        this.do({ type: 'stop processes', entity: event.entity });
+        break;
+      case 'admitted':
+        this.entities.get(event.entity)!.standing = undefined;
+        if (this.isOpen) this.report(around);
+        break;
+      case 'leave':
+        assert(this.phase !== 'stopped', 'a host that has stopped does not begin to leave');
+        this.phase = 'leaving';
+        this.leavesMs = nowMs;
+        this.report(around);
+        break;
+      case 'stop':
+        this.phase = 'stopped';
+        this.declareState(around.peers().filter((node) => this.isHost || this.detector.knows(node)));
+        break;
+      default:
+        event satisfies never;
+    }
+  }
+
+  private do(action: HostAction): void {
+    this.actions.push(action);
+  }
+
+  // ---- Heartbeats ----
+
+  private tick(around: Around): void {
+    const nowMs = this.wake(around);
+    this.detector.expire(nowMs);
+    this.peers.expire(nowMs);
+    this.backlogs.tick((node) => around.traffic?.(node), nowMs);
+    if (this.isHost) this.beat(around.peers(), nowMs);
+    for (const node of this.peers.stalled(nowMs))
+      if (!this.backlogs.has(node, nowMs)) this.do({ type: 'renew connection', node });
+    if (!this.isHost) return;
+    for (const [entity, { leaseMs, claims }] of this.entities) {
+      if (claims !== undefined) continue;
+      // The coordinator has extended the lease of this node, but not the lease of the entity. That ends
+      // before the next tick.
+      const isRefused = leaseMs < this.leaseMs && nowMs < this.leaseMs;
+      if (isRefused && nowMs + BEAT_MS >= leaseMs) this.do({ type: 'stop processes', entity });
+    }
+    if (nowMs - this.probedMs >= PROBE_MS) {
+      this.probedMs = nowMs;
+      for (const { from: node, creation, port } of this.detector.lostBeats())
+        if (port !== undefined) this.do({ type: 'probe', node, creation, port });
+    }
+    // Most keys with two processes are noticed after a split. But a host that has saved a key may have ended
+    // before the split was over.
+    const { reunitedMs } = this.detector;
+    if (reunitedMs <= this.checkedMs || nowMs - reunitedMs < LEASE_MS) return;
+    this.checkedMs = nowMs;
+    this.do({ type: 'check states' });
+  }
+
+  /**
+   * After a pause of this program, it forgets what it has heard, because other hosts may have taken over its
+   * keys. It awaits the connected hosts as after its start, and any other host counts as lost.
+   */
+  private wake({ nowMs, missing }: Around): number {
+    if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
+      if (this.detector.heardLately().length > 0) this.hasJoined = false;
+      const hasLost =
+        this.detector.heardLately().some((node) => !this.peers.has(node)) ||
+        missing().some(({ isAlive }) => isAlive);
+      this.detector.clear(nowMs, hasLost);
+      this.peers.awaitAll(nowMs);
+      this.listensSince = { atMs: nowMs, isAfterPause: true };
+      this.coordinator = undefined;
+    }
+    this.awakeMs = nowMs;
+    return nowMs;
+  }
+
+  private beat(to: readonly string[], nowMs: number): void {
+    // A heartbeat makes the sender a candidate for coordinator.
+    assert(this.isOpen, 'a host sends no heartbeat before it opens');
+    this.do({ type: 'beat', to, beat: { ...this.detector.beat(nowMs), ...this.backlogs.toBeat(nowMs) } });
+  }
+
+  /** Tells its state, if that is not what a heartbeat or the handshake of a node without entities says. */
+  private declareState(to: readonly string[]): void {
+    const isStopped = this.phase === 'stopped';
+    if (this.isHost) {
+      if (isStopped || !this.isOpen)
+        this.do({ type: 'declare', to, state: isStopped ? 'leaving' : 'starting' });
+    } else if (this.port() !== undefined)
+      this.do({ type: 'declare', to, state: isStopped ? 'no host' : 'caller' });
+  }
+
+  private heard(beat: Beat, around: Around): void {
+    // If this program was paused, a heartbeat may arrive before the tick that notices the pause.
+    const nowMs = this.wake(around);
+    const isNew = !this.detector.hears(beat.from);
+    const wasCutOff = this.isCutOff(beat.from, nowMs);
+    const hasAnswered = this.peers.heard(beat, this.detector.receive(beat, nowMs), nowMs);
+    this.backlogs.heard(beat, around.traffic?.(beat.from), nowMs);
+    if (wasCutOff) this.do({ type: 'retry messages' });
+    if (!this.isHost) this.declareState([beat.from]);
+    if (!this.isOpen) return;
+    if (isNew) {
+      this.metMs = nowMs;
+      // The answer tells the other node at once that its heartbeat has arrived.
+      this.beat([beat.from], nowMs);
+    }
+    if (isNew || hasAnswered) this.report(around);
+  }
+
+  /** The connection is lost. The program may still run. */
+  private lost(node: string, nowMs: number): void {
+    const address = this.peers.disconnected(node, nowMs) ?? this.detector.lastBeat(node);
+    this.detector.disconnected(node);
+    this.backlogs.disconnected(node);
+    if (this.phase === 'stopped' || address?.port === undefined) return;
+    this.do({ type: 'probe', node, creation: address.creation, port: address.port });
+  }
+
+  private probed(node: string, creation: number, hasEnded: boolean, around: Around): void {
+    const isConnected = hasEnded && this.peers.ended(node, creation);
+    if (hasEnded) this.voter.hasEnded(node, creation, around.nowMs);
+    // The node may have started again meanwhile.
+    const isSame = (this.detector.lastBeat(node)?.creation ?? creation) === creation;
+    if (this.phase !== 'stopped' && isSame) {
+      if (hasEnded) this.ended(node, around);
+      // Sending the heartbeat connects the nodes again.
+      else if (this.isOpen) this.beat([node], around.nowMs);
+    }
+    if (isConnected) this.do({ type: 'close connection', node });
+  }
+
+  private ended(node: string, around: Around): void {
+    // Other hosts can take over its keys at once.
+    this.forget(node, around.nowMs);
+    this.do({ type: 'drop owner', node });
+    // If the ended node was the coordinator, all hosts must learn at once which node coordinates now.
+    if (this.isOpen) this.beat(around.peers(), around.nowMs);
+    this.reportAll(around);
+  }
+
+  private forget(node: string, nowMs: number): void {
+    this.detector.forget(node, nowMs);
+    this.backlogs.forget(node);
+    this.coordinator?.forget(node, nowMs);
+  }
+
+  // ---- Reports ----
+
+  private view({ nowMs }: Around): View | undefined {
+    const view = this.detector.view(nowMs, this.isOpen);
+    const name = view?.coordinator;
+    if (name !== undefined && name !== this.coordinatorName) {
+      this.coordinatorName = name;
+      this.do({ type: 'coordinator', name });
+    }
+    if (name !== this.node) this.coordinator = undefined;
+    else if (this.coordinator === undefined) {
+      this.coordinator = new Coordinator(`${this.node} ${this.creation} ${nowMs} ${this.reports}`, nowMs);
+      this.do({ type: 'settle', afterMs: SETTLE_MS });
+    }
+    return view;
+  }
+
+  /** Reports because something has changed. The coordinator also asks all other hosts to report. */
+  private reportAll(around: Around): void {
+    this.report(around);
+    if (this.coordinator !== undefined) this.do({ type: 'report now', to: this.detector.mutual() });
+  }
+
+  private report(around: Around): void {
+    if (this.phase === 'stopped') return;
+    this.stopLapsed(around.nowMs);
+    if (this.reporting === 'asked' || this.reporting === 'must repeat') {
+      this.reporting = 'must repeat';
+      return;
+    }
+    this.reporting = 'asked';
+    const { nowMs } = around;
+    this.reports += 1;
+    const { coordinator = '', coordinatorMs = 0 } = this.view(around) ?? {};
+    const vote = this.voter.vote(coordinator, nowMs);
+    const report: Report = {
+      host: this.node,
+      creation: this.creation,
+      coordinator,
+      coordinatorMs,
+      ...(vote && { vote }),
+      number: this.reports,
+      weight: this.weight,
+      isLeaving: this.isLeaving,
+      ...(this.isStandby && { isStandby: true }),
+      isExpired: nowMs >= this.leaseMs && [...this.entities.values()].some(({ owned }) => owned.size > 0),
+      partSize: this.partSize,
+      part: this.part && { id: this.part.id, ageMs: nowMs - this.part.startMs },
+      neighbours: this.detector.mutual(),
+      entities: Object.fromEntries(
+        [...this.entities].map(([name, holdings]) => [name, holdings.report(around.steps?.(name))]),
+      ),
+      table: this.hasJoined ? around.table() : '',
+    };
+    this.asked = { report, atMs: nowMs };
+    const reply = this.serve(report, 0, undefined, around);
+    if (reply !== 'passed on') this.replied(reply, around);
+  }
+
+  private stopLapsed(nowMs: number): void {
+    for (const entity of this.voter.lapse(nowMs)) this.do({ type: 'stop processes', entity });
+  }
+
+  /** Answers a report if this node is the coordinator. Otherwise it passes the report on. */
+  private serve(
+    report: Report,
+    hops: number,
+    id: number | undefined,
+    around: Around,
+  ): Reply | undefined | 'passed on' {
+    const nowMs = this.wake(around);
+    const view = this.view(around);
+    if (view === undefined || hops > MAX_HOPS) return undefined;
+    const { coordinator } = this;
+    if (coordinator === undefined) {
+      this.do({ type: 'send report', to: view.via, report, hops: hops + 1, id });
+      return 'passed on';
+    }
+    assert(this.isOpen, 'a host does not coordinate before it opens');
+    assert(view.coordinator === this.node, 'a host that follows another coordinator answers no report');
+    if (report.coordinator !== this.node || this.isStale(report.coordinatorMs, nowMs)) return undefined;
+    const { isSettled } = coordinator;
+    const reply = coordinator.renew(report, {
+      nowMs,
+      heard: this.detector.mutual(),
+      backlogged: this.backlogs.recent(nowMs),
+      inheritable: (entity) => this.backlogs.inheritable(entity),
+      lostAtMs: this.detector.lostAtMs,
+      mayGrow:
+        this.peers.isAnyAwaited(nowMs) ||
+        (this.hold.phase !== 'free' && !this.isLeaving) ||
+        this.expectsConnections(around),
+    });
+    if (coordinator.isSettled !== isSettled) this.reportAll(around);
+    const due = coordinator.due(nowMs);
+    if (due.length > 0) this.do({ type: 'report now', to: due.filter((name) => this.detector.hears(name)) });
+    if (due.includes(this.node) || (this.hold.phase === 'resuming' && report.host !== this.node))
+      this.report(around);
+    return reply;
+  }
+
+  /** A node declares its state only when it has connected. Until then, it may be a host. */
+  private expectsConnections({ nowMs, missing, hasDiscovery }: Around): boolean {
+    const { atMs, isAfterPause } = this.listensSince;
+    // Discovery has found nothing during the pause, so it gets as much time as at the start.
+    if (isAfterPause && hasDiscovery && nowMs - atMs < CONNECT_MS) return true;
+    return missing().some(
+      ({ name, isAlive, isConnecting }) =>
+        (!this.detector.knows(name) && nowMs - atMs < (isAlive ? LOST_MS : CONNECT_MS)) ||
+        // In a rolling restart, the only host that can take the keys may have just started.
+        (isConnecting && nowMs - this.leavesMs < LOST_MS),
+    );
+  }
+
+  /**
+   * `heardMs` is the time of our last heartbeat that the sender of a message had received. If it is long ago,
+   * the message is too old to use.
+   */
+  private isStale(heardMs: number, nowMs: number): boolean {
+    return nowMs - heardMs > HEARD_MS + ANSWER_MS;
+  }
+
+  private replied(reply: Reply | undefined, around: Around): void {
+    assert(
+      this.asked !== undefined && (this.reporting === 'asked' || this.reporting === 'must repeat'),
+      'each report of a host gets one reply',
+    );
+    const { report, atMs } = this.asked;
+    assert(report.number === this.reports, 'a host has one report in flight at a time');
+    this.reporting = this.reporting === 'must repeat' ? 'repeats after moves' : 'idle';
+    if (this.phase === 'stopped') return;
+    const isInTime = reply !== undefined && around.nowMs < atMs + LEASE_MS;
+    if (isInTime) this.apply(reply, report, atMs, around.nowMs);
+    if (isInTime) this.resume(reply, around);
+    if (isInTime && reply.give.length > 0) {
+      this.do({ type: 'order moves', orders: reply.give });
+      return;
+    }
+    if (isInTime) this.do({ type: 'check end' });
+    if (this.reporting === 'repeats after moves') this.report(around);
+  }
+
+  private resume(reply: Reply | undefined, { nowMs }: Around): void {
+    if (this.hold.phase !== 'resuming') return;
+    const heard = this.detector.mutual();
+    const others = new Set([...heard, ...this.peers.awaitedTakers(nowMs)]).size;
+    // A host that only the neighbours know may run the shards of this one too.
+    const isComplete = this.coordinator?.isComplete({ heard, nowMs }) !== false;
+    // Shards that were moving between the others are missing from their first reports, and look undisputed.
+    const mayLoseMore = this.hold.keepsRest && nowMs - this.metMs < REPORTED_MS;
+    if (!this.hold.resume(isComplete && !mayLoseMore ? reply : undefined, others)) return;
+    for (const entity of this.entities.keys()) this.do({ type: 'lease', entity, wasOver: false });
+    // The coordinator must learn that this host takes shards again.
+    if (reply !== undefined) this.reporting = 'repeats after moves';
+  }
+
+  private apply(reply: Reply, report: Report, askedMs: number, nowMs: number): void {
+    assert(this.phase !== 'stopped', 'a host that has stopped takes no lease and no shard');
+    assert(nowMs < askedMs + LEASE_MS, 'a reply is not applied after the end of the lease that it gives');
+    this.stopLapsed(nowMs);
+    this.voter.answered(report.coordinator, reply, nowMs);
+    const all = [...this.entities.values()];
+    // After a pause, other hosts may have taken over some keys. Our processes of those keys must end before
+    // our other processes go on.
+    const mustWait = all.some(
+      ({ leaseMs, giving, claims }) => nowMs >= leaseMs && giving.size > 0 && claims === undefined,
+    );
+    if (reply.isAnswer && !mustWait) this.leaseMs = askedMs + LEASE_MS;
+    // When two parts meet, some hosts report later than others. Until all have reported, each host speaks for
+    // its former part, so that one part keeps all shards.
+    if (nowMs - this.metMs >= MEETING_MS) {
+      this.partSize = reply.partSize;
+      if (reply.part !== undefined) this.part = { id: reply.part.id, startMs: askedMs - reply.part.ageMs };
+    }
+    this.stay = reply.stay;
+    for (const [entity, holdings] of this.entities) {
+      const reported = report.entities[entity];
+      // The entity was added since the report.
+      if (reported === undefined) continue;
+      assert(
+        holdings.given.length >= reported.given.length,
+        'a host remembers an ended move until a report of it is answered',
+      );
+      holdings.given = holdings.given.slice(reported.given.length);
+      // The host may have been barred since its report. With an arbiter, its claims would fail anyway.
+      const isKeptOut = holdings.isHeldBack || (holdings.claims === undefined && isBarred(holdings.standing));
+      const shards = isKeptOut ? [] : (reply.take[entity] ?? []);
+      for (const shard of shards) holdings.owned.add(shard);
+      this.do({ type: 'got', entity, shards });
+      const leaseMs = reply.leases[entity];
+      if (leaseMs !== undefined && !mustWait && holdings.claims === undefined) {
+        const wasOver = holdings.leaseMs <= nowMs;
+        holdings.leaseMs = Math.max(holdings.leaseMs, askedMs + leaseMs);
+        this.do({ type: 'lease', entity, wasOver });
+      }
+      if (reply.evicted?.includes(entity)) this.do({ type: 'evicted', entity });
+      if (this.voter.lacksQuorum(entity, reply, askedMs)) this.do({ type: 'too few', entity });
+    }
+    if (reply.table !== undefined) {
+      // The report may be from before a pause.
+      this.hasJoined ||= askedMs >= this.listensSince.atMs;
+      this.backlogs.table(reply.table);
+      this.do({ type: 'table', table: reply.table });
+    }
+    this.do({ type: 'retry messages' });
+  }
+
+  // ---- Moves ----
+
+  private take({ entity, shards, isConflict }: Omit<Group, 'to'>, heardMs: number, nowMs: number): void {
+    const holdings = this.entities.get(entity);
+    // In a conflict, a host that leaves keeps its own processes, and then gives them to another host.
+    const isAble = this.phase !== 'leaving' && !isBarred(holdings?.standing) && !holdings?.isHeldBack;
+    const accepts = this.phase !== 'stopped' && (isConflict || isAble);
+    if (holdings === undefined || !accepts || this.isStale(heardMs, nowMs)) {
+      this.do({ type: 'taken', shards: [] });
+      return;
+    }
+    // After the coordinator noticed the conflict, this host may have given the shard to a third host. Then
+    // that host must take it.
+    const taken = isConflict ? shards.filter((shard) => holdings.owned.has(shard)) : shards;
+    for (const shard of taken) holdings.owned.add(shard);
+    this.do({ type: 'taken', shards: taken });
+  }
+}

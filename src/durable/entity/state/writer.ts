@@ -1,0 +1,232 @@
+/**
+ * One key with `state` in its storage. One write is in flight, and the next one carries all commit points
+ * that were made meanwhile. After a write has failed, it writes nothing more.
+ */
+
+import type { TimerHandle } from '../../../core/platform/clock.ts';
+import { indexOf } from '../../storage/contract/abilities.ts';
+import type { RowPage, RowRange } from '../../storage/contract/rows.ts';
+import type { AppendingStorage, FindReceipt } from '../../storage/formats/appended.ts';
+import { type Envelope, ONLY_IF_STORED, open, pack, wakeMsOf } from '../../storage/formats/envelope.ts';
+import { withFailures } from '../key/failure-places.ts';
+import { fieldsOf } from '../key/indexed-fields.ts';
+import type { Life, StateOwner } from '../key/life.ts';
+import { type Peeks, peeksOf } from '../key/peeks.ts';
+import { type Rules, survivor } from '../key/survivor.ts';
+import type { Gate } from './gate.ts';
+
+export interface Written {
+  /** Returns the last commit point, or undefined if nothing is left to store. */
+  take(isWhole: boolean): Envelope | undefined;
+  /** Returns a promise if the write of the last `take` must wait for reads. */
+  earlierReads(): Promise<unknown> | undefined;
+  written(envelope: Envelope | undefined): void;
+  /** Brings the weight of the key up to date. */
+  weigh(): void;
+  /** All is written, and the key may stay idle for long. */
+  rest(): void;
+  failed(error: unknown): void;
+}
+
+/** How long a change of `requestSoon` waits for another write. The tools lag behind by this time. */
+const SOON_MS = 900;
+
+export class Writer {
+  /** Undefined if the storage needs whole values. */
+  findReceipt: FindReceipt | undefined;
+  /** Whether the storage keeps rows apart from the value. */
+  keepsApart = false;
+  /** Whether the storage has a value for the key. */
+  isStored = false;
+  readonly #life: Life;
+  readonly #owner: StateOwner;
+  readonly #storage: AppendingStorage;
+  readonly #shard: number;
+  readonly #gate: Gate;
+  readonly #source: Written;
+  readonly #peeks: Peeks | undefined;
+  #token: unknown;
+  #isWriting = false;
+  /** Whether the callers that were answered last have not called again at once, as if over a network. */
+  #hasFarCallers = false;
+  /** The last commit point of a write that has ended, until the gate learns of it. Otherwise 0. */
+  #unreleased = 0;
+  /** Runs while the storage lacks a change of `requestSoon`. */
+  #soon: TimerHandle | undefined;
+
+  constructor(life: Life, owner: StateOwner, gate: Gate, source: Written) {
+    this.#life = life;
+    this.#owner = owner;
+    this.#storage = owner.storage!;
+    this.#shard = owner.shardOf(life.key);
+    this.#gate = gate;
+    this.#source = source;
+    this.#peeks = peeksOf(owner);
+  }
+
+  /** Each call makes the earlier token invalid. */
+  async open(isWhole: boolean): Promise<Envelope | undefined> {
+    const { key, fullKey, process } = this.#life;
+    const peek = this.#peeks?.ended(key);
+    if (peek !== undefined) await peek;
+    const toAppend = !isWhole && this.#owner.appends;
+    const opened = await (toAppend ? this.#storage.open(fullKey, true) : this.#storage.open(fullKey));
+    this.#token = opened.token;
+    this.findReceipt = toAppend ? opened.findReceipt : undefined;
+    this.keepsApart = toAppend && opened.keepsApart === true;
+    const stored = open(opened.state);
+    this.isStored = stored !== undefined;
+    this.#peeks?.opened(process, stored, this.#life.definition.options.version ?? 1);
+    return stored;
+  }
+
+  /** Returns what the storage has, after it has got what it lacks of the states of earlier processes. */
+  async load(states: readonly Envelope[], rules: Rules): Promise<Envelope | undefined> {
+    const isStored = (state: Envelope): boolean => state.isStored === true && !this.#owner.copiesStates;
+    if (states.every((state) => state === ONLY_IF_STORED || isStored(state))) return await this.open(false);
+    const stored = await this.open(true);
+    const chosen = survivor(states, rules, { state: stored, isCopy: this.#owner.copiesStates });
+    if (chosen !== stored && chosen !== ONLY_IF_STORED) {
+      await this.#save(chosen!, false);
+      this.#landed(chosen);
+    }
+    return await this.open(false);
+  }
+
+  readRows(range: RowRange): Promise<RowPage> {
+    return this.#storage.readRows!(this.#life.fullKey, this.#token, range);
+  }
+
+  async remove(): Promise<void> {
+    await this.#storage.remove(this.#life.fullKey, this.#token);
+    this.isStored = false;
+    this.#peeks?.written(this.#life.process, undefined);
+  }
+
+  #save(envelope: Envelope, appends: boolean): Promise<void> {
+    const { key, fullKey } = this.#life;
+    const { definition } = this.#life;
+    const { index, storage, version = 1 } = definition.options;
+    // An older state comes from another host. Its `upgrade` may fail, which must not lose it.
+    const isIndexed = index !== undefined && envelope.version === version && indexOf(storage) !== undefined;
+    if (index !== undefined)
+      fieldsOf(definition).checkOrdered(this.#life.process.system.logger, key, envelope.state);
+    const queued = envelope.lists?.tasks?.find(({ awaitsSlot }) => awaitsSlot);
+    const ofFields = isIndexed ? fieldsOf(definition).entryOf(key, envelope) : undefined;
+    const entry = indexOf(storage) && withFailures(definition.name, key, envelope, ofFields);
+    const details = {
+      shard: this.#shard,
+      alarm: wakeMsOf(envelope),
+      ...(appends && { appends }),
+      ...(appends && queued && { queueLength: this.#owner.slotsOf(queued.name).queueLength }),
+      ...(entry && { entry }),
+    };
+    return this.#storage.save(fullKey, pack(envelope), this.#token, details);
+  }
+
+  /** Called after a commit point that has changed something. The handlers of this turn share the write. */
+  request(): void {
+    if (this.#isWriting) return;
+    this.#isWriting = true;
+    this.#life.process.system.clock.setImmediate(() => void this.#write());
+  }
+
+  /** Called after a commit point whose change may wait for the next write. */
+  requestSoon(): void {
+    this.#soon ??= this.#life.process.system.clock.setTimeout(() => this.flushSoon(), SOON_MS);
+  }
+
+  /** Writes a change of `requestSoon` now, if there is one. */
+  flushSoon(): void {
+    if (this.#soon === undefined) return;
+    this.forgetSoon();
+    this.#gate.addCommit();
+    this.request();
+  }
+
+  forgetSoon(): void {
+    if (this.#soon !== undefined) this.#life.process.system.clock.clearTimeout(this.#soon);
+    this.#soon = undefined;
+  }
+
+  /** A simulation lists each write, also if the process or its node has ended meanwhile. */
+  #landed(envelope: Envelope | undefined): void {
+    const { process } = this.#life;
+    process.system.calls.pending.listener?.saved(process, envelope?.state);
+  }
+
+  /** Only in a simulation. */
+  #crashesAt(side: 'before' | 'after', envelope: Envelope | undefined): boolean {
+    const { process, fullKey: key } = this.#life;
+    const { listener } = process.system.calls.pending;
+    return listener?.crashesAt({ key, side, tasks: envelope?.lists?.tasks ?? [] }, process) === true;
+  }
+
+  get #hasFailed(): boolean {
+    return this.#gate.phase === 'failed';
+  }
+
+  async #write(): Promise<void> {
+    const gate = this.#gate;
+    if (this.#hasFailed) return;
+    const { committed } = gate;
+    const appends = this.findReceipt !== undefined;
+    let envelope: Envelope | undefined;
+    this.forgetSoon();
+    try {
+      envelope = this.#source.take(!appends);
+      const reads = this.#source.earlierReads();
+      if (reads !== undefined) await reads;
+      if (this.#hasFailed || this.#crashesAt('before', envelope)) return;
+      const write = envelope === undefined ? this.remove() : this.#save(envelope, appends);
+      if (!gate.hasWritten) {
+        this.#source.weigh();
+        this.#owner.starts.writes(this.#life.definition.name, write, this.#life.weight);
+      }
+      await write;
+      this.#landed(envelope);
+      if (this.#crashesAt('after', envelope)) return;
+    } catch (error) {
+      this.#release();
+      if (!this.#hasFailed) this.#source.failed(error);
+      return;
+    }
+    this.#release();
+    if (this.#hasFailed) return;
+    this.isStored = envelope !== undefined;
+    this.#isWriting = false;
+    this.#peeks?.written(this.#life.process, envelope);
+    this.#source.written(envelope);
+    if (gate.committed > committed && this.#owner.leases !== undefined) return this.#overlap(committed);
+    if (gate.committed > committed) this.request();
+    gate.written(committed);
+    if (!this.#isWriting) this.#source.rest();
+  }
+
+  /**
+   * Begins the next write to a database server. Callers that call again as soon as they have their answers
+   * should share it. For others it goes first, so that the server works while this node sends the answers.
+   */
+  #overlap(committed: number): void {
+    const { clock } = this.#life.process.system;
+    const goesFirst = this.#hasFarCallers;
+    let before = 0;
+    this.#unreleased = committed;
+    this.#isWriting = true;
+    if (goesFirst) void this.#write();
+    clock.setImmediate(() => {
+      before = this.#gate.committed;
+      this.#release();
+    });
+    clock.setImmediate(() => {
+      this.#hasFarCallers = this.#gate.committed === before;
+      if (!goesFirst) void this.#write();
+    });
+  }
+
+  #release(): void {
+    const committed = this.#unreleased;
+    this.#unreleased = 0;
+    if (committed > 0 && !this.#hasFailed) this.#gate.written(committed);
+  }
+}

@@ -1,0 +1,119 @@
+/**
+ * Finds the steps and waits that a *body*, the user's function of a task, has never awaited. A forgotten
+ * `await` would silently lose a step's error, or skip a `sleep`. Here a *wait* is a `sleep`, an `until` or a
+ * `scope`. A *helper* is an async function that the body has called. A `Problem` makes the run *stuck*: it
+ * then waits for an operator or for new code.
+ */
+import { messageOf, ReplyError, StepFailedError } from '../../../../core/errors.ts';
+import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
+import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
+import type { TaskOwner } from '../owner.ts';
+import type { Problem } from '../run/results.ts';
+import type { Run } from '../run/run.ts';
+import { isCancellation } from '../scopes/cancellation.ts';
+import type { WaitPromise } from './pending.ts';
+
+/**
+ * Returns the error with which a run fails if its body throws this value. Returns undefined for other errors,
+ * which make the run stuck. If all steps of a `Promise.any` fail, their cancellation or first error counts.
+ */
+export function endingErrorOf(thrown: unknown): Error | undefined {
+  if (thrown instanceof ReplyError || isCancellation(thrown) || thrown instanceof StepFailedError)
+    return thrown;
+  if (!(thrown instanceof AggregateError && Array.isArray(thrown.errors))) return undefined;
+  const all = thrown.errors.map(endingErrorOf);
+  return all.includes(undefined) ? undefined : (all.find(isCancellation) ?? all[0]);
+}
+
+interface Watched {
+  readonly step: StepRecord;
+  readonly promise: WaitPromise;
+}
+
+interface Failed extends Watched {
+  readonly error: unknown;
+}
+
+export class UnawaitedSteps {
+  /** The steps that failed while nothing awaited them. The body may still await them later. */
+  readonly #failed: Failed[] = [];
+  /** The first error of an async helper that nothing awaited. Nothing shows whether the body did so later. */
+  #helperError: unknown;
+  /** One more than the highest index of the steps that the body has begun. */
+  #begun = 0;
+  /** The last error that the body has awaited, with `#begun` at that error, and at the error before. */
+  #seen: { readonly error: unknown; readonly begun: number; readonly begunBefore: number } | undefined;
+  /** The waits, which the body may await at any time before its end. */
+  readonly #waits: Watched[] = [];
+
+  /** The waits that the body has not awaited. */
+  get waits(): StepRecord[] {
+    return this.#waits.filter(({ promise }) => !promise.isHandled).map(({ step }) => step);
+  }
+
+  visited({ index }: StepRecord): void {
+    this.#begun = Math.max(this.#begun, index + 1);
+  }
+
+  addWait(step: StepRecord, promise: WaitPromise): void {
+    // A loop with a million sleeps must not keep them all.
+    while (this.#waits.at(-1)?.promise.isHandled) this.#waits.pop();
+    this.#waits.push({ step, promise });
+  }
+
+  /** Called when the body gets an error, which may rightly make it skip an `await`. */
+  excuseWaits(): void {
+    this.#waits.length = 0;
+  }
+
+  stepFailed(step: StepRecord, promise: WaitPromise, error: unknown): void {
+    if (promise.isHandled && error !== this.#seen?.error) this.#see(error);
+    if (isCancellation(error)) return;
+    if (!promise.isHandled) this.#failed.push({ step, promise, error });
+    // The body may begin more steps before the microtask in which it gets the error.
+    promise.onLateAwait = () => queueMicrotask(() => this.#see(error));
+  }
+
+  #see(error: unknown): void {
+    const last = this.#seen;
+    const begunBefore = error === last?.error ? last?.begunBefore : last?.begun;
+    this.#seen = { error, begun: this.#begun, begunBefore: begunBefore ?? 0 };
+  }
+
+  helperFailed(error: unknown): void {
+    if (!isCancellation(endingErrorOf(error))) this.#helperError ??= error;
+  }
+
+  /** For a body that has returned. Returns a problem if it has surely missed an error, and logs a doubt. */
+  reportMissed({ parts, system }: TaskOwner, run: Run): Problem | undefined {
+    const { head } = run;
+    const missed = this.#failed.filter(({ promise }) => !promise.isHandled);
+    const refused = missed.find((one) => this.#needsAwait(run, one));
+    const reported = refused ?? missed[0];
+    const step = reported?.step;
+    const error = reported?.error ?? this.#helperError;
+    if (error === undefined) return undefined;
+    const text =
+      step === undefined
+        ? 'an async function of the body has failed before anything awaited it, as in forEach(async …). If nothing awaits it later, its error is lost'
+        : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
+    if (refused !== undefined) return { text, step: labelOf(refused.step), cause: error };
+    const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
+    system.logger.report('STEP_ERROR_NOT_AWAITED', line, {
+      key: parts.fullKey,
+      task: head.name,
+      step: step && labelOf(step),
+    });
+    return undefined;
+  }
+
+  /** A body that has caught an error rightly skips the `await` of the steps that it had begun by then. */
+  #needsAwait({ head, cancelPhase }: Run, { step, error }: Failed): boolean {
+    const seen = this.#seen;
+    if (head.rules === undefined) return step.kind === 'call' && seen === undefined;
+    // A cancelled run must end.
+    if (cancelPhase === 'thrown') return false;
+    // The function of a scope has not caught the error that the scope throws.
+    return seen === undefined || step.index >= (error === seen.error ? seen.begunBefore : seen.begun);
+  }
+}

@@ -1,0 +1,125 @@
+/**
+ * Runs the functions of `update()` for one *body*, the user's function of a task, and checks that the body
+ * changes the state nowhere else. The body runs only in a *turn*, a handler of its entity. Each update is a
+ * part of that handler, and begins at a *savepoint*, to which a `ReplyError` undoes it.
+ */
+import { types } from 'node:util';
+import { ReplyError } from '../../../../core/errors.ts';
+import { isPromise } from '../../../../core/platform/listeners.ts';
+import { countCausedIds } from '../../state/ids.ts';
+import type { Savepoint } from '../../state/transaction.ts';
+import type { TaskOwner } from '../owner.ts';
+import { type Result, refused, returned } from '../run/results.ts';
+import { UpdateCopies } from './update-copies.ts';
+
+const CHANGED_ORIGINAL =
+  'the body changes an object through a reference that it has kept, but the state has a copy of it. Write update(name, (state) => …), or store the object again before the next await';
+
+const CHANGED_STATE =
+  'the body changes the state through a reference that it has kept, and would do so again after a restart. Write update(name, (state) => …)';
+
+const asynchronous = (): Error =>
+  new TypeError('its function must be synchronous. Await a step first, and then update with its result');
+
+/** Makes the run stuck when the turn ends, which undoes that turn. Only the first call counts. */
+type Fail = (text: string, step?: string, cause?: unknown) => void;
+
+export class Updates {
+  /** The label of the update whose function is on the stack. */
+  running: string | undefined;
+  readonly #owner: TaskOwner;
+  /** Undefined until the first update. */
+  #copies: UpdateCopies | undefined;
+  readonly #fail: Fail;
+  #cancellation: Error | undefined;
+  /** The entity's data after the last update, or else at the start of the turn. Undefined between turns. */
+  #savepoint: Savepoint | undefined;
+
+  constructor(owner: TaskOwner, fail: Fail) {
+    this.#owner = owner;
+    this.#fail = fail;
+  }
+
+  /** Whether code of the body may run now. */
+  get isInTurn(): boolean {
+    return this.#savepoint !== undefined;
+  }
+
+  /** Call this before code of the body runs. A second call in one turn does nothing. */
+  beginTurn(): void {
+    this.#savepoint ??= this.#owner.parts.transaction.savepoint();
+  }
+
+  endTurn(): void {
+    // A turn that has run no code of the body has no savepoint.
+    if (this.#savepoint === undefined) return;
+    this.#checkStateUntouched();
+    if (this.#copies?.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
+    this.#savepoint = undefined;
+  }
+
+  close(): void {
+    this.#copies?.close();
+    this.#savepoint = undefined;
+  }
+
+  #checkStateUntouched(): void {
+    if (this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow)) this.#fail(CHANGED_STATE);
+  }
+
+  /** Call this only in a turn. */
+  run(label: string, change: (state: object) => unknown): Result {
+    this.#checkStateUntouched();
+    this.#copies ??= new UpdateCopies(this.#owner.parts.transaction.originals);
+    this.#copies.beforeUpdate();
+    this.running = label;
+    try {
+      const result = this.#changeState(change);
+      this.#savepoint = this.#owner.parts.transaction.savepoint(this.#savepoint);
+      return result;
+    } catch (error) {
+      this.#fail(`the update "${label}" has thrown`, label, error);
+      // The run is stuck, and its turn is undone, so this result is never stored.
+      return { outcome: 'skipped' };
+    } finally {
+      this.running = undefined;
+    }
+  }
+
+  /** Returns the error. If the running update throws it, that update is undone, and ends as `cancelled`. */
+  cancel(error: Error): Error {
+    this.#cancellation = error;
+    return error;
+  }
+
+  /** Counts the messages, runs and alarms of this turn. Each stored one has an id from its update. */
+  #countSent(): number {
+    const { gate, handlers } = this.#owner.parts;
+    return gate.held + countCausedIds(handlers.running!);
+  }
+
+  /** A `ReplyError` or the error of `cancel` undoes the update, and is its result. Other errors pass. */
+  #changeState(change: (state: object) => unknown): Result {
+    const { transaction, handlers } = this.#owner.parts;
+    const sentBefore = this.#countSent();
+    try {
+      if (types.isAsyncFunction(change)) throw asynchronous();
+      const value = handlers.inside(() => change(transaction.value));
+      if (isPromise(value)) {
+        value.then(undefined, () => {});
+        throw asynchronous();
+      }
+      // `returned` and `refused` copy their argument. That must come first, because it may be a part of the
+      // state, which `detach` and `undo` change. `detach` replaces the body's objects in the state by copies.
+      const result = returned(value);
+      transaction.value = this.#copies!.detach(transaction.value, this.#savepoint!.shadow);
+      return this.#countSent() === sentBefore ? result : { ...result, hasSent: true };
+    } catch (error) {
+      const isCancelled = this.#cancellation !== undefined && error === this.#cancellation;
+      if (!isCancelled && !(error instanceof ReplyError)) throw error;
+      const result: Result = isCancelled ? { outcome: 'cancelled' } : refused(error as ReplyError);
+      this.#savepoint!.undo();
+      return result;
+    }
+  }
+}

@@ -1,0 +1,400 @@
+/** What users see of tasks. `index.ts` tells how they run. */
+import type { EntityAddress, TaskRun } from '../../../core/process/index.ts';
+import type { Calls } from './methods.ts';
+
+/**
+ * Makes the compiler refuse a function whose result `T` is always a promise. It accepts all others, also
+ * those that return a type parameter, `any`, `unknown` or a union.
+ */
+export type Synchronous<T, Hint = 'Await first, and then pass a function that returns no promise'> = {
+  readonly [Key in KeysIfPromise<T>]: Hint;
+};
+
+/**
+ * The keys that `Synchronous<T>` demands of a function. For a promise they are `any`, which makes an index
+ * signature that no function satisfies. For other types there are none. The first test lets `any` and `never`
+ * pass, which would count as promises.
+ *
+ * A plain conditional type for the parameter would refuse each caller whose `T` is a type parameter. As keys,
+ * TypeScript takes such an undecided condition for its branches other than `any`, so it demands nothing.
+ */
+type KeysIfPromise<T> = [T] extends [null | undefined]
+  ? never
+  : [T] extends [PromiseLike<unknown>]
+    ? // biome-ignore lint/suspicious/noExplicitAny: with `string`, generic callers would not compile
+      any
+    : never;
+
+/** The retry policy and the timeout of a step. */
+export interface RetryOptions {
+  /** How often a failed attempt is repeated. @default 10 */
+  readonly retries?: number | undefined;
+  /** The milliseconds before the first retry. They double with each further one. @default 1_000 */
+  readonly backoff?: number | undefined;
+  /** The most milliseconds between two attempts. @default 60_000, or `backoff` if that is longer */
+  readonly maxBackoff?: number | undefined;
+  /** After this many milliseconds, an attempt has failed, and its `signal` is aborted. @default Infinity */
+  readonly timeout?: number | undefined;
+  /**
+   * What follows the last failed attempt: the task is `'stuck'`, or the step `'throw'`s a `StepFailedError`,
+   * which the body may catch. A result that the storage backend refuses and a crash loop always make the task
+   * stuck.
+   * @default 'stuck'
+   */
+  readonly onExhausted?: 'stuck' | 'throw' | undefined;
+}
+
+/** The options of `self.task()`. Those of retries are the defaults of its steps. */
+export interface TaskOptions extends RetryOptions {
+  /**
+   * What `start()` and `run()` do while a run has not ended:
+   *
+   * - `'skip'`: `start()` returns false, and `run()` throws a `ReplyError` with the code `TaskBusy`.
+   * - `'queue'`: the runs begin in order. A process holds the waiting ones in memory. With 10,000 of them,
+   *   the next start throws a `LimitError`.
+   * - `'replace'`: the run is cancelled, and the new one begins when it has ended. A run that still waits for
+   *   that counts as cancelled too.
+   *
+   * The default is like `'skip'`, but a `start()` with other arguments than those of the open run throws
+   * `TaskBusy` too, except in the setup and in a cron alarm.
+   */
+  readonly overlap?: 'skip' | 'queue' | 'replace' | undefined;
+  /** How many ended runs stay for `runs()` and the tools, from 0 to 1,000. @default 10 */
+  readonly keep?: number | undefined;
+  /**
+   * Whether the history keeps the arguments of a failed run, so that the tools can show them and `rerun` it.
+   * With the option `context`, it also keeps the run's context, which no tool shows. Both stay until `keep`
+   * later runs have ended, or until `self.remove()`. `keep` must not be 0. @default false
+   */
+  readonly keepInput?: boolean | undefined;
+  /**
+   * How many functions of `step()` this task may run at a time on each node, over all keys of the entity.
+   * Further steps wait in the order of their arrival, and keys take turns. The wait uses no attempt, no
+   * `timeout` and no process. This option is cheaper than a limiter: it sends no messages, and only a step
+   * that has waited costs one more write.
+   *
+   * A function holds its slot until it ends, even after its timeout. Calls, sleeps and pauses between retries
+   * hold none. Nor does a step that waits for a limiter: with its permit, that step takes the next slot.
+   * @default no limit
+   */
+  readonly perNode?: number | undefined;
+  /**
+   * Whether a run keeps the context in which `start()` was called. Its steps, updates and calls then have it
+   * on every node. Otherwise they have no context, so middleware may refuse their calls. A deploy that
+   * changes this affects only new runs.
+   *
+   * The context is stored unencrypted until the run ends (but see `keepInput`), and the tools do not show it.
+   * @default false
+   */
+  readonly context?: boolean | undefined;
+}
+
+declare const LIMITS: unique symbol;
+
+/** One key of a `limiter()`, such as `Model('acme')`. */
+export interface LimiterKey {
+  /** Never set. The compiler tells limiters from other entities by it. */
+  readonly [LIMITS]: true;
+}
+
+/** The options of a step. */
+export interface StepOptions extends RetryOptions {
+  /**
+   * Each attempt first waits for a permit of this key of a `limiter()`, and holds it until its function ends.
+   * The wait uses no attempt, no `timeout` and no process.
+   */
+  readonly limiter?: LimiterKey | undefined;
+}
+
+/** For a step that a deploy has added. */
+export interface AddedOptions {
+  /**
+   * What a run does that has already passed this place: `'skip'` the step, whose result is then undefined, or
+   * `'run'` it now. Without it, such a run is stuck. A skipped `until` returns false.
+   *
+   * While an old run waits at an added step, its parallel branches pause too, so add steps outside of them
+   * where you can. A cancellation skips added steps that have not begun, and so does a scope that has already
+   * thrown. After a rollback that removes the step, runs that skipped it continue, and runs that ran it
+   * become stuck.
+   */
+  readonly oldRuns?: 'skip' | 'run' | undefined;
+}
+
+/** The options of a scope. A scope that has begun keeps them, even if a deploy changes them. */
+export interface ScopeOptions {
+  /**
+   * After this many milliseconds, the scope cancels what is open inside. In a shield, the time begins anew
+   * when a restart, a move or a queue has delayed a step. In other scopes it keeps running.
+   * @default Infinity
+   */
+  readonly timeout?: number | undefined;
+  /**
+   * Whether the scope is safe from `cancel()` and from the scopes around it, which then wait for its end. Use
+   * this for cleanup. After the shield has ended, the next wait outside of it throws the cancellation.
+   * After the error of a step, or the body's own `ReplyError`, a shield first waits for the other steps and
+   * calls of the run. @default false
+   */
+  readonly shield?: boolean | undefined;
+}
+
+/** What the function of a step gets. */
+export interface StepContext {
+  /** Counts from 1. An attempt that a crash or a deploy has interrupted is repeated with the same number. */
+  readonly attempt: number;
+  /**
+   * Is aborted by `cancel()`, at the `timeout`, and when the step's scope or run ends. A drain or a rebalance
+   * waits for the step. When the drain time is over, and in a `stop()` without a drain, the step gets one
+   * more second before the abort. If a cancelled step was interrupted, it is repeated with a signal that is
+   * already aborted.
+   */
+  readonly signal: AbortSignal;
+  /**
+   * The same in each attempt, and another for each step and run. A rerun keeps it if the step's outcome is
+   * unknown. It has under 50 ASCII characters.
+   */
+  readonly idempotencyKey: string;
+}
+
+/**
+ * What the body of a task gets. Each call is recorded under its name, and a repeated name is numbered. A new
+ * process runs the body again, and gets the recorded results.
+ */
+export interface TaskContext<State> {
+  /**
+   * Runs a function with side effects at least once, when all earlier changes are durable. It runs
+   * concurrently with the handlers, and may read `self.state`. To report progress, it calls
+   * `await self.commit(() => …)`; such changes stay if the attempt fails.
+   *
+   * Only plain data is stored as its result. An instance of a class is not plain data, and neither is an
+   * object that contains one, such as a `Decimal`. The result objects of `pg`, Kysely, Drizzle and `fetch`
+   * can be such instances. Of such a result, the own fields that are plain data are stored, such as `rows`,
+   * but of those that begin with `_` only `_id`. The step is done, and any other use of the result makes the
+   * run stuck.
+   *
+   * A `Response` with a status of 400 or more is a failed attempt, even inside an array. If the storage
+   * backend refuses a result twice in a row, for example for its size, the attempt has failed.
+   *
+   * @throws ReplyError if the function throws one, with its `name`, `code` and `data`, but never its
+   *   subclass. Other errors are retried, and reach the body only through `onExhausted`
+   * @throws TaskCancelledError after `cancel()`
+   */
+  step<T>(
+    name: string,
+    run: (context: StepContext) => T | PromiseLike<T>,
+    options?: StepOptions & { readonly oldRuns?: 'run' | undefined },
+  ): Promise<T>;
+  /** The result is undefined in a run that skips the step. */
+  step<T>(
+    name: string,
+    run: (context: StepContext) => T | PromiseLike<T>,
+    options: StepOptions & AddedOptions,
+  ): Promise<T | undefined>;
+  /**
+   * Returns the methods of an entity with `state`. The call of one is a step, which commits once there. If
+   * the method returns `task.run()`, that run is a *child*: the step ends with its outcome, and needs no
+   * process meanwhile.
+   *
+   * ```js
+   * const notes = await Promise.all(topics.map((topic) => call('research', Researcher(topic)).research()));
+   * ```
+   *
+   * `cancel()` cancels the children, and waits for their ends. `self.remove()` cancels them too. The end of
+   * the body cancels the children that have lost a race. A child that catches its cancellation and returns
+   * still counts as cancelled for the parent that has cancelled it. If the child throws another `ReplyError`
+   * instead, the parent gets that error. A child that finishes without getting the cancellation gives its
+   * result.
+   *
+   * A child that is stuck keeps its parent waiting. A parent checks that its children still exist after an
+   * hour, and then at least daily. The parent is stuck if a child is gone, or cannot deliver its result. A
+   * call is stuck if its run would be queued behind one that waits for it, or if its method has called
+   * `self.save()` and then thrown, even a `ReplyError`. A run does not end before it knows whether its calls
+   * have committed.
+   *
+   * A call that gives up with `onExhausted: 'throw'` first asks its receiver. If the call has committed after
+   * all, it returns the result. So an `instanceof StepFailedError` means that the method has not committed,
+   * or that its child is cancelled. The error of a child is a `ReplyError`, and its method has committed.
+   *
+   * A run makes up to 1,000 calls at a time, fewer while messages wait for its key, and further ones wait.
+   * A child that has started does not count.
+   * A replay that calls another key than the recorded one is stuck.
+   *
+   * When the body ends, the run waits for the children that it has never awaited, and is stuck if one of them
+   * fails and the body catches nothing. A child that has given up throws the code `StepFailedError`.
+   *
+   * If the children are keys of the task's own entity, give the body a return type, as in
+   * `async ({ call }): Promise<number> => …`.
+   *
+   * A deploy can turn a step into a call of the same name, or the reverse. A run in which it has begun but
+   * not ended becomes stuck.
+   *
+   * `beamish tasks` and the dashboard show which child a parent waits for.
+   *
+   * @param options - `timeout` limits one attempt to reach the method, 20 s by default, and never a child.
+   *   While the receiver is busy with other calls, the attempt goes on waiting, unless the call has its own
+   *   `timeout` and `onExhausted: 'throw'`
+   * @throws ReplyError if the method or the child throws one. For a child that was cancelled or removed, its
+   *   code is `TaskCancelledError`. Other failures are retried, also refusals by `aroundCall`
+   * @throws TaskCancelledError after `cancel()`
+   */
+  call<T>(
+    name: string,
+    to: EntityAddress<T>,
+    options?: RetryOptions & { readonly oldRuns?: 'run' | undefined },
+  ): Calls<T>;
+  /** The result is undefined in a run that skips the call. */
+  call<T>(name: string, to: EntityAddress<T>, options: RetryOptions & AddedOptions): Calls<T, undefined>;
+  /**
+   * Runs a synchronous function once, as a handler, and returns a copy of its result. The body reads and
+   * changes the entity only here. Use it for the time and for random numbers, too. The function may also push
+   * to feeds, cast, set alarms, start other tasks, or call `self.remove()`.
+   *
+   * If the function puts objects of the body into the state, the state gets copies.
+   *
+   * @throws ReplyError if the function throws one. Its changes are undone
+   */
+  update<T>(
+    name: string,
+    change: ((state: State) => T) & Synchronous<T>,
+    options?: { readonly oldRuns?: 'run' | undefined },
+  ): T;
+  /** The result is undefined in a run that skips the update. */
+  update<T>(
+    name: string,
+    change: ((state: State) => T) & Synchronous<T>,
+    options: AddedOptions,
+  ): T | undefined;
+  /**
+   * Waits for this many milliseconds. It needs no process meanwhile. A negative time counts as 0, and a
+   * timestamp makes the run stuck. To wait until a fixed time, store what is left:
+   * `await sleep('end', update('left', (state) => state.endsAt - Date.now()))`.
+   *
+   * @throws TaskCancelledError after `cancel()`
+   */
+  sleep(name: string, ms: number, options?: AddedOptions): Promise<void>;
+  /**
+   * Waits until a condition on the state holds, and needs no process meanwhile. The condition is checked at
+   * once and at each commit point. Resolves with false after `timeout` milliseconds, and in a run that skips
+   * it.
+   *
+   * @throws TaskCancelledError after `cancel()`
+   */
+  until<T>(
+    name: string,
+    condition: ((state: State) => T) & Synchronous<T>,
+    options?: AddedOptions & { readonly timeout?: number | undefined },
+  ): Promise<boolean>;
+  /**
+   * Runs a part of the body, and returns its result. Each step, call, wait and scope that begins in the async
+   * context of `run` belongs to the scope. When `run` returns, throws or times out, the scope cancels what is
+   * still open inside, and awaits that. After a return, steps that were never awaited finish first.
+   *
+   * ```js
+   * await scope('book', () => Promise.all([step('room', bookRoom), step('car', bookCar)]), { timeout: HOUR });
+   * ```
+   *
+   * A scope throws its timeout or a cancellation from outside even if `run` has swallowed it, unless `run`
+   * then throws a `ReplyError` or a `StepFailedError`. If no wait was cancelled, the scope returns its
+   * result, however late. Any unexpected error that leaves `run` makes the task stuck, and cancels nothing.
+   *
+   * A cancelled step that succeeds anyway counts as done, and so does a cancelled `call()` that the receiver
+   * has committed. A cancelled step that waits for a retry, a limiter or a slot of `perNode` makes no further
+   * attempt, unless a crash or a deploy has interrupted its last attempt. Such a step runs once more, with an
+   * aborted `signal`, and the scope waits for that, even at a paused limiter. If the body ends while scopes
+   * are open, the run cancels all steps outside of shields, and waits for them.
+   *
+   * The result is not stored, and need not be plain data. Step names get no prefix, and a scope may have the
+   * name of a step.
+   *
+   * @throws ReplyError with the code `ScopeTimeout`, and the name in `data.scope`
+   * @throws TaskCancelledError after `cancel()`, or if a scope around this one is cancelled
+   */
+  scope<T>(name: string, run: () => T | PromiseLike<T>, options?: ScopeOptions): Promise<T>;
+}
+
+/** A run that has ended. Times are milliseconds since 1970. */
+export interface PastRun {
+  /** The idempotency keys of its steps begin with it, except those that a rerun has kept. */
+  readonly id: string;
+  /** An uncaught cancellation is a failure. */
+  readonly status: 'done' | 'failed';
+  /** When it began, which may be after a time in the queue. */
+  readonly startedAt: number;
+  /** When its body returned or threw. */
+  readonly endedAt: number;
+  /** Why it has failed. */
+  readonly error: string | undefined;
+  /** The last 50, in the order in which they began. Updates, waits and scopes have no attempts. */
+  readonly steps: readonly {
+    readonly name: string;
+    readonly startedAt: number;
+    readonly endedAt: number;
+    readonly attempts: number;
+  }[];
+}
+
+/** A task of one key, from `self.task()`. Its changes belong to the commit point of the running handler. */
+export interface Task<Args extends readonly unknown[] = [], Result = unknown> {
+  /**
+   * Begins or queues a run, as the option `overlap` says. Returns false if it skips the run. To let the new
+   * run wait instead, use `overlap: 'queue'`.
+   *
+   * A cancelled run cannot start its successor: `start()` returns false in its own code, and in all messages
+   * and runs that it causes within its key. Those runs can start the task again once a later run of it has
+   * ended without being cancelled. An alarm or another key can always start the task.
+   *
+   * @throws ReplyError with the code `TaskBusy` if the task has no `overlap`, and its open run has other
+   *   arguments. Where no caller waits, it is an ordinary error: a stored message or an alarm is retried, and
+   *   an `update` makes its run stuck
+   * @throws EncodeError if an argument is not plain data
+   */
+  start(...args: Args): boolean;
+  /**
+   * As `start()`, for a method whose caller wants the result. The method must return this value, which is not
+   * a promise. An `aroundCall` must return the value, too. The key answers other calls meanwhile.
+   *
+   * ```js
+   * return { write: (topics) => write.run(topics) };
+   * ```
+   *
+   * The caller gets the result of the body, or its `ReplyError`. A cancellation is a `ReplyError` with the
+   * code `TaskCancelledError`. If the task becomes stuck, the call fails with an `ExitError`, and the run
+   * stays.
+   *
+   * Once the run has started, the wait outlasts moves and crashes, and never runs the method again. A caller
+   * that leaves cancels nothing. A repetition with the same `idempotencyKey` waits for the same run, and the
+   * key ages from its end. Without a key, the result stays for ten minutes.
+   *
+   * @throws TypeError outside of a method. A change after an `await` of this value fails the method too
+   */
+  run(...args: Args): TaskRun<Result>;
+  /**
+   * Resolves with the last ended runs, the oldest first: see the option `keep`. They have no arguments or
+   * results.
+   */
+  runs(): Promise<PastRun[]>;
+  /**
+   * Aborts the `signal` of the running steps, and lets them and all shields end. Then the waits of the body
+   * throw a `TaskCancelledError`. The open scopes stay cancelled, and later steps outside of them run.
+   * Returns false if there is no run, or it was cancelled before. Queued runs go on, but one that waits to
+   * replace it does not.
+   *
+   * An uncaught cancellation ends the run as `'failed'`. If the last step succeeds and no wait is left to
+   * throw, the run is `'done'`. A `sleep` that the body awaits together with that step, as in `Promise.all`,
+   * still throws.
+   *
+   * Outside of scopes, the cancellation throws only once. So a `catch` must rethrow the error, or test for
+   * the code `TaskCancelledError` and return. `Promise.any` wraps the error in an `AggregateError`.
+   */
+  cancel(): boolean;
+  /**
+   * - `idle`: it was never started.
+   * - `running`: a step runs, or is about to.
+   * - `waiting`: for a time, a condition, a retry, a limiter, or a slot of `perNode`.
+   * - `stuck`: it resumes after `beamish tasks retry`, or with new code.
+   * - `done`: the body has returned.
+   * - `failed`: the body has thrown a `ReplyError`, a `TaskCancelledError` or a `StepFailedError`.
+   */
+  readonly status: 'idle' | 'running' | 'waiting' | 'stuck' | 'done' | 'failed';
+  /** Why it is stuck, or has failed. */
+  readonly error: string | undefined;
+}

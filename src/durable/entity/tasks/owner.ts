@@ -1,0 +1,76 @@
+/**
+ * What the parts of a *run*, one execution of a task, need from above: from their *key* (one instance of an
+ * entity), from the tasks of that key, and from their task.
+ */
+import type { ProcessSystem, TaskEvent } from '../../../core/process/index.ts';
+import { labelOf } from '../../storage/formats/stored-tasks.ts';
+import type { LostWrites } from '../key/alarm-starts.ts';
+import type { DeathCounts } from '../key/deaths/counts.ts';
+import type { DeathWatch } from '../key/deaths/watch.ts';
+import type { Work } from '../key/deaths/work.ts';
+import type { KeyWithSteps, TaskSlots } from '../key/steps.ts';
+import type { Permit } from '../limiters/index.ts';
+import type { SendingParts } from '../outbox/index.ts';
+import type { Callers } from './children/callers.ts';
+import type { TaskCode } from './definition.ts';
+import type { FailedWrites } from './failed-writes.ts';
+import type { RowReads } from './rows/row-reads.ts';
+import type { Problem, Result } from './run/results.ts';
+import type { Run } from './run/run.ts';
+
+/** One key with `state`. `../durable/durable-key.ts` implements this. */
+export interface TaskParts extends SendingParts {
+  /** Made at the first read. */
+  readonly callers: Callers;
+  /** Unlike `callers`, a read of this field makes nothing. */
+  readonly usedCallers: Callers | undefined;
+}
+
+/** What all tasks of one key share. `tasks.ts` implements this. */
+export interface TaskOwner extends KeyWithSteps {
+  readonly parts: TaskParts;
+  readonly system: ProcessSystem;
+  /** The name of the entity. */
+  readonly entity: string;
+  /** The crash counts of the key's steps, and the node's watch for crash loops. See `../key/deaths/`. */
+  readonly deaths: DeathCounts;
+  readonly deathWatch: DeathWatch;
+  readonly failedWrites: FailedWrites;
+  /** The permits that steps have dropped, until the limiter has answered their release. */
+  readonly droppedPermits: Set<Permit>;
+  /** Asks for a turn: a handler in which a task's body gets its results and goes on. */
+  readonly wake: () => void;
+  /** Lets the open runs that a cancelled run of this task has caused start the task again. */
+  allowStartsOf(task: string): void;
+  /** Whether the host lets steps begin now. If not, it calls `wake` later. */
+  mayBeginSteps(): boolean;
+  /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
+  whenDurable(begin: () => void): void;
+}
+
+/** The task of a run. `task.ts` implements this. */
+export interface RunningTask {
+  readonly name: string;
+  readonly code: TaskCode | undefined;
+  /** Undefined unless the code has the option `perNode`. */
+  readonly slots: TaskSlots | undefined;
+  /**
+   * The failed writes that have ended earlier processes of this key. `steps` is how many steps the run had
+   * when this process loaded it. Only those can have caused the failures.
+   */
+  readonly lostWrites: (LostWrites & { readonly steps: number }) | undefined;
+  endStep(index: number, result: Result, reads?: RowReads): void;
+  /** Stops the run until an operator or new code resumes it. `crashingWork` names a step in a crash loop. */
+  markStuck(problem: Problem, crashingWork?: Work): void;
+  /** Tells a simulation what has happened. */
+  tell(type: TaskEvent['type'], step?: string, error?: string): void;
+  /** Counts an event for the metrics. */
+  count(counter: `entity.${string}`): void;
+}
+
+/** Names a step for the crash counts. */
+export const workOf = ({ head, steps }: Run, index: number): Work => ({
+  task: head.name,
+  index,
+  step: labelOf(steps[index]!),
+});

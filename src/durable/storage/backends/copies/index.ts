@@ -1,0 +1,99 @@
+/**
+ * The storage `copies()`, as the user creates it. The object itself holds no states. Each node has a *keeper*
+ * (`keeper.ts`), which holds that node's copies and talks to the other keepers. A node that uses the storage
+ * passes its keeper to `onNode`, and gets a storage of its own. `copy.ts` compares copies, `removals.ts`
+ * keeps removed keys from coming back, and `reader.ts` serves the tools.
+ */
+import { checkInteger } from '../../../../core/checks.ts';
+import { OptionsError } from '../../../../core/errors.ts';
+import { withAbilities } from '../../contract/abilities.ts';
+import type { AppendingStorage } from '../../formats/appended.ts';
+import type { Storage } from '../../index.ts';
+import type { CopyKeeper } from './keeper.ts';
+import { COPIES_ARE_READ_ONLY, copiesReader } from './reader.ts';
+
+/** The keeper of one node, and the storage that works through it. */
+interface OnNode {
+  readonly keeper: CopyKeeper;
+  readonly storage: AppendingStorage;
+}
+
+/**
+ * Keeps each saved state in the memory of several nodes: the node that runs the key, and other nodes that
+ * host entities. It needs no disk and no server. `save` resolves when `count` nodes have the state, or all
+ * nodes if fewer are connected.
+ *
+ * ```ts
+ * import { copies, entity, startNode } from 'beamish';
+ *
+ * const Cart = entity('cart', { state: { items: [] as string[] } }, (self) => ({
+ *   add: (item: string) => self.state.items.push(item),
+ * }));
+ *
+ * const node = await startNode({ entities: [Cart], storage: copies(2) });
+ * console.log(await node.client(Cart('ada')).add('tea')); // 1
+ * await node.stop();
+ * ```
+ *
+ * A saved state survives as long as one of its nodes does. When a node is lost, stops or joins, the other
+ * nodes restore the number of copies. That takes about a second, and longer for many keys. So `copies(2)`
+ * survives the loss of one node, and after that time the loss of a second node. The states are gone when all
+ * nodes stop. A key with its feeds and idempotency keys must fit into one message.
+ *
+ * During a network partition, each side has and lists only the states that its nodes keep, also without a
+ * quorum. Frozen hosts count as the other side. When both sides have saved the same key, `merge` gets both
+ * states. Without `merge`, the state of the process that started last is kept. After its start or a pause, a
+ * host lists keys only when it expects no further host, which can take 15 seconds if one is cut off. If
+ * `entityKeys()` or `entityStates()` has waited 50 seconds, it fails with a `CallTimeoutError`. A host that
+ * was alone before its pause lists at once, without the keys of a new host that is not connected yet.
+ *
+ * A host that returns from a partition or a pause deletes its copies of the keys that were removed meanwhile.
+ * It can bring such a key back if it still runs the key's process, if it was away for over an hour, or if all
+ * nodes that saw the removal have stopped.
+ *
+ * You can call the methods of the storage itself, such as `keys`, while a node that hosts the entity runs in
+ * this OS process.
+ *
+ * @param count - the number of nodes that have each state. @default 2
+ * @throws OptionsError if `count` is not an integer from 1 to 100
+ */
+export function copies(count = 2): Storage {
+  checkInteger('count', count, 1, 100);
+  // The nodes of this OS process that use the storage, in the order of their start. They are kept by name, so
+  // that a restart replaces a simulated node that has crashed without closing its storage.
+  const nodes = new Map<string, OnNode>();
+  // Direct calls of the storage go through the node that started last.
+  const newestNode = async (): Promise<OnNode> => {
+    const last = [...nodes.values()].at(-1);
+    if (last !== undefined) return last;
+    throw new OptionsError(
+      'storage',
+      'copies() keeps states on nodes: first start a node that hosts the entity in this OS process',
+    );
+  };
+  const storage: AppendingStorage = {
+    open: async (...args) => (await newestNode()).storage.open(...args),
+    save: async (...args) => (await newestNode()).storage.save(...args),
+    remove: async (...args) => (await newestNode()).storage.remove(...args),
+    due: async (...args) => (await newestNode()).storage.due(...args),
+    keys: async (name) => (await newestNode()).storage.keys(name),
+  };
+  const reader = copiesReader((...request) => newestNode().then(({ keeper }) => keeper.askHosts(...request)));
+  return withAbilities(storage, {
+    onNode: (keeper, merge) => {
+      const own = keeper.storage(count, merge);
+      // `set` alone would leave a restarted node at its old position, and it must be the last.
+      nodes.delete(keeper.node);
+      nodes.set(keeper.node, { keeper, storage: own });
+      const close = async (): Promise<void> => {
+        // A restart with the same name may have replaced this entry.
+        if (nodes.get(keeper.node)?.keeper === keeper) nodes.delete(keeper.node);
+        keeper.stop();
+      };
+      return { ...own, close };
+    },
+    // A save may pass only what is new in the feeds and idempotency keys of a key.
+    appends: true,
+    inspection: { reader: () => reader, whyReadOnly: COPIES_ARE_READ_ONLY },
+  });
+}

@@ -1,0 +1,189 @@
+/**
+ * `beamish/postgres`: PostgreSQL as the storage backend, the arbiter of ownership, and the way in which nodes
+ * find each other.
+ *
+ * The first statement checks the version of the schema, and creates or migrates it if need be (`prepare.ts`).
+ * `states.ts` turns each `open` and `save` into a request, and `batcher.ts` sends the requests of many keys
+ * as one call of a function in `functions/`. A host only reads a new key (`functions/open-owned.ts`).
+ * `writes.ts` has a shortcut for a lone write, and `steady-head.ts` keeps a large state from being written
+ * again. `inline.ts` keeps a few events and receipts in the row of their key. `database.ts` gives each
+ * statement its time limit. `hosts.ts` renews the lease of a node on a connection of its own, and `health.ts`
+ * knows whether the pool works too. `terms.ts` and `order.ts` query the indexes of `tables.ts`, and
+ * `sweep.ts` deletes what has expired. `inbox.ts` has the sends that programs commit with SQL, and `locks.ts`
+ * the rows of locks.
+ *
+ * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
+ * Prepared statements are used only as long as the sessions keep them (`statement.ts`).
+ */
+
+import type { Strategy } from '../../../../core/discovery/index.ts';
+import type { EntityAddress } from '../../../../core/process/index.ts';
+import { withAbilities } from '../../contract/abilities.ts';
+import type { Owner } from '../../contract/new-keys.ts';
+import type { AppendingStorage } from '../../formats/appended.ts';
+import type { Storage } from '../../index.ts';
+import { backupCommands } from './backup-commands.ts';
+import { Database } from './database.ts';
+import { Health } from './health.ts';
+import { Hosts } from './hosts.ts';
+import { keyWithSend } from './inbox.ts';
+import { inspectionIn } from './inspect.ts';
+import { Locks } from './locks.ts';
+import type { PostgresOptions, PostgresPool } from './options.ts';
+import { perProcess } from './per-process.ts';
+import { searchIn } from './search.ts';
+import { type SendQueries, sendQueries } from './send.ts';
+import { States } from './states.ts';
+import { sweeperIn } from './sweep.ts';
+
+export type { PostgresOptions, PostgresPool } from './options.ts';
+export type { SendQueries, SendQuery } from './send.ts';
+
+/** What `postgres()` returns. */
+export interface PostgresStorage extends Storage {
+  /**
+   * Returns a strategy with which the nodes that use this schema find each other. Each node renews its row
+   * once a second, even if it hosts no entities.
+   *
+   * Each renewal stamps the row with the server's start time, the database and the table, and no node joins a
+   * row with another stamp. So nodes on a copy of the database form their own cluster, whatever their cookie
+   * is. That includes a copy from `CREATE DATABASE … TEMPLATE`.
+   */
+  discovery(): Strategy;
+  /**
+   * Returns the methods of an entity with `state`, to send it a message as a part of your own transaction. A
+   * method returns a statement, which you run with any driver. Nothing is sent until that statement commits.
+   *
+   * ```js
+   * await client.query('BEGIN');
+   * await client.query('INSERT INTO orders (id, total) VALUES ($1, $2)', [id, total]);
+   * await client.query(db.send(Order(id)).start(total));
+   * await client.query('COMMIT');
+   * ```
+   *
+   * The statement calls
+   * `beamish.send(entity, key, method, args jsonb DEFAULT '[]', context jsonb DEFAULT '{}')`, with the values
+   * of `withContext()` as its context. That function needs the schema, but no running node. The key of a
+   * singleton is `''`. `args` must be a `jsonb` array of at most 8 MB, and `context` a `jsonb` object.
+   * Anything else fails your transaction. The function keeps `lastval()` and `currval()`. If `lastval()` is
+   * undefined, or the calling role may not read its sequence, it is 0 afterwards.
+   *
+   * `db.send()` takes any plain data as arguments. A `jsonb` that you build yourself has sorted its fields.
+   *
+   * The receiver commits the send once, as it does a send of `self.outbox()`, and nobody gets the result. The
+   * send passes through `aroundCall`. If the method returns `task.run()`, the send is done when the run has
+   * started. A send commits once, however long it waits. If its entity is in another storage, an outage of
+   * more than `idempotencyTtl` in the middle of a delivery makes it stuck.
+   *
+   * Sends to one key keep their order, unless their transactions overlap. A send that the receiver refuses is
+   * stuck, and holds back the later sends to that key: `beamish tasks` shows it as the task `inbox:sql`. A
+   * send to an unknown entity or method appears there at once, and is retried ten times.
+   *
+   * Nodes notice new sends when they renew their leases, so they need no `LISTEN`, and an idle node makes no
+   * additional query. A node attempts at most 1,000 sends or 16 MB for each entity at a time, and one send
+   * for each key.
+   *
+   * @throws OptionsError if `to` is no entity. The methods throw an `EncodeError` for an argument that is not
+   *   plain data, and for U+0000 or half of a surrogate pair in the key or the context
+   */
+  send<T>(to: EntityAddress<T>): SendQueries<T>;
+}
+
+/**
+ * Keeps states in PostgreSQL 14 or later. The database also decides which node runs a key, so no key runs
+ * twice in a network partition. This backend needs the package `pg`.
+ *
+ * ```js
+ * import { startNode } from 'beamish';
+ * import { postgres } from 'beamish/postgres';
+ *
+ * const db = postgres(process.env.DATABASE_URL);
+ * const node = await startNode({ entities: [Account], storage: db, discovery: db.discovery() });
+ * ```
+ *
+ * It connects at the first use, and creates its schema if that is missing. A node that finds the schema
+ * current only reads its version, and blocks nobody. `npx beamish schema` prints the SQL.
+ *
+ * The database records the owner of each shard, and grants leases of 2 seconds by default. A node starts
+ * handlers only in its own shards, and only while it has a lease. A frozen node that wakes up after the
+ * failover of its keys ends their processes without saving. Neither the nodes' time of day nor the database's
+ * clock matters for leases.
+ *
+ * Nodes never use a read-only replica. Saves commit with `synchronous_commit` on, even if the default is
+ * `off`, `local` or `remote_write`.
+ *
+ * Loads and saves use prepared statements, whose names begin with `beamish_`. If a pooler or `DISCARD ALL`
+ * loses one, PostgreSQL reports `prepared statement … does not exist`. No call fails: the node sends the
+ * statement again, and prepares no more statements until its next start.
+ *
+ * The column `state` of the table `states` has a `jsonb` copy of each state of up to 8 MB. In it, a `Date`, a
+ * `bigint` and an atom are strings, a `Set` and a tuple are arrays, a `Map` is an object or an array of
+ * pairs, and bytes are Base64. Nodes load the exact values from another column, so the table refuses an
+ * `UPDATE` of `state`. After a `DELETE` or `TRUNCATE`, the other rows of the deleted keys are swept.
+ *
+ * A node checks that it can load and save at its start, after a failure, and after 11 seconds without
+ * traffic. The check finds an expired password, a server without free connections, and read-only sessions. It
+ * writes no row, so it does not find a full disk.
+ *
+ * For short-lived passwords, pass a `Pool` whose `password` is a function. Each new connection calls it, also
+ * that of the lease:
+ *
+ * ```js
+ * // With connectionString, pg ignores the function.
+ * const login = { host, user, database, ssl, password: readCachedPassword };
+ * const db = postgres(new Pool({ ...login, connectionTimeoutMillis: 5000 }));
+ * ```
+ *
+ * A backup also lists the nodes of its time. After a restore, new nodes treat them as killed, and delete
+ * their rows. A dump from before an upgrade of Beamish is migrated again.
+ *
+ * In a simulation, give it the URL of a `pglite()`, such as `postgres://postgres@db.sim/app`.
+ *
+ * @param database - a URL with one host, or a `Pool` of `pg`. `pg` reads `sslmode` and `sslrootcert` in the
+ *   URL, and variables such as `PGPASSWORD`. Unlike `psql`, `pg` 8 checks the certificate and the host name
+ *   even with `sslmode=require`. `node.stop()` does not end a pool that you pass. While your own queries fill
+ *   that pool, or leave its clients in a transaction, Beamish opens up to three more connections with the
+ *   pool's settings
+ * @throws OptionsError if the URL is missing or malformed, if it has a parameter that would be ignored, or if
+ *   an option is wrong
+ */
+export function postgres(
+  database: string | PostgresPool | undefined,
+  options?: PostgresOptions,
+): PostgresStorage {
+  return storageIn(new Database(database, options), database);
+}
+
+function storageIn(database: Database, source: unknown): PostgresStorage {
+  const health = perProcess(() => new Health(database));
+  const states = perProcess(() => new States(database, health()));
+  const hosts = new Hosts(database, health);
+  const storage: AppendingStorage & PostgresStorage = {
+    place: database.place,
+    open: (key: string, toAppend?: boolean, owner?: Owner) => states().open(key, toAppend, owner),
+    save: (key, state, token, details) => states().save(key, state, token, details),
+    remove: (key, token) => states().remove(key, token),
+    readRows: (key, token, range) => states().readRows(key, token, range),
+    ...searchIn(database),
+    discovery: () => hosts.discovery(),
+    send: (to) => sendQueries(database.schema, to) as never,
+    close: async () => {
+      await states().idle();
+      await database.close();
+    },
+  };
+  return withAbilities(storage, {
+    // Simulated nodes may use a simulated server.
+    realName: database.isSimulated ? undefined : 'postgres()',
+    takeWarning: () => database.takeWarning(),
+    arbiter: hosts.arbiter,
+    locks: () => new Locks(database),
+    keyWithSend: (entities) => keyWithSend(database, entities),
+    appends: true,
+    inspection: {
+      ...inspectionIn(database, states),
+      backupCommands: (path) => backupCommands(source, database.schemaName, path),
+    },
+    sweeper: sweeperIn(database, states),
+  });
+}

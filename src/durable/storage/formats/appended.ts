@@ -1,0 +1,203 @@
+/**
+ * The stored value of a key that has *lists*: feeds, idempotency keys, tasks, tables or cron schedules.
+ *
+ * Any storage can keep it as one value. The built-in storages also *append*: each write replaces the head,
+ * and adds only the new events and receipts. They look receipts up by id, so no process loads them.
+ */
+
+import type { Owner } from '../contract/new-keys.ts';
+import { allRowsOf, type RowPage, type RowRange, type StoredRow, type TableHead } from '../contract/rows.ts';
+import { EARLIER_ABSENT_MARKS, EARLIER_MARKS } from '../earlier/index.ts';
+import type { Opened, SaveDetails, Storage } from '../index.ts';
+import type { Holder, KeptEntry } from './stored-sends.ts';
+import type { StoredTask } from './stored-tasks.ts';
+import { classOf, type IndexEntry, isDue, type Term, taskTerm } from './term-index.ts';
+
+/** Marks a stored value that contains more than the state. A value without this mark is the state itself. */
+export const MARK = 'beamish.envelope';
+/** The format of each write. Raise it for each change that the release before must not read. */
+export const FORMAT = 8;
+/** The mark of a key that does not exist. */
+export const ABSENT = `absent ${FORMAT}` as const;
+export const ABSENT_MARKS = [ABSENT, ...EARLIER_ABSENT_MARKS] as const;
+const MARKS = [FORMAT, ...EARLIER_MARKS, ...ABSENT_MARKS] as const;
+
+/** The id of a process that has pushed events, and the number of its first event. */
+export type Writer = readonly [id: string, from: number];
+
+export interface FeedHead {
+  readonly name: string;
+  /** Events with a lower number are no longer kept. */
+  readonly first: number;
+  /** Of the event before the first one. */
+  readonly writer?: Writer;
+  /** The option `keep`, if it is above the default. A paged feed has it only if its weight paged it. */
+  readonly keep?: number;
+  /**
+   * For a paged feed, whose events before `first` are rows: the number of the first one, and its latest
+   * writers.
+   */
+  readonly paged?: { readonly first: number; readonly writers: readonly Writer[] };
+}
+
+/** `feed` is a position in `feeds`. Only the first event of each writer names it. */
+export type StoredEvent = readonly [feed: number, number: number, event: unknown, writer?: string];
+
+/** Records that the call with an idempotency key has committed. */
+export interface Receipt {
+  readonly id: string;
+  /** When it may be forgotten, in milliseconds since 1970. */
+  readonly untilMs: number;
+  /**
+   * From then on, it only refuses the repeats of a browser, and a new call may use its key. @default untilMs
+   */
+  readonly expiresMs?: number;
+  /** A hash of the method and its arguments, for a key of the user. No other key can be reused. */
+  readonly call: string;
+  /** `begun`: the call has committed, but its answer is not known. */
+  readonly outcome: 'begun' | 'answer' | 'error';
+  /** The answer, or the `ReplyParts` of a `ReplyError`. */
+  readonly value?: unknown;
+}
+
+/**
+ * An entry of the kept list `HELD`. It stays for as long as its sender may repeat the message. Each write of
+ * the key encodes it again, so it has no field names.
+ */
+export type HeldReceipt = readonly [
+  id: string,
+  sender: Holder['sender'],
+  sinceMs: number,
+  keepMs: number,
+  call: Receipt['call'],
+  outcome: Receipt['outcome'],
+  place: Omit<Holder, 'sender'> | undefined,
+  value: Receipt['value'],
+];
+
+export interface Head {
+  /** The first field. An absent key has receipts or an outbox. */
+  readonly [MARK]: (typeof MARKS)[number];
+  /** Always huge. Code that lacks the mark takes this for the state's version, and refuses the key. */
+  readonly version: number;
+  readonly stateVersion: number;
+  readonly state: unknown;
+  readonly feeds: readonly FeedHead[];
+  readonly tasks?: readonly StoredTask[];
+  readonly tables?: readonly TableHead[];
+  readonly kept?: readonly KeptEntry[];
+  /** Set if it holds receipts: when it must ask their senders. */
+  readonly asksMs?: number;
+  /** When the last receipt expires, or 0. */
+  readonly receiptsUntilMs: number;
+  /** The time of the write. Storages delete the receipts that have expired by then. */
+  readonly savedMs: number;
+  /** Only for the storage's sweep (`sweeper.ts`). Readers ignore it. */
+  readonly isFinished?: true;
+}
+
+export interface Appended extends Head {
+  /** The events of each feed are in order. */
+  readonly events: readonly StoredEvent[];
+  /** Of two with the same id, the later one counts. */
+  readonly receipts: readonly Receipt[];
+  /** Missing if there are no tables, or if the storage keeps their rows apart and has not read them. */
+  readonly rows?: readonly StoredRow[];
+}
+
+export function isAppended(value: unknown): value is Appended {
+  const mark = (value as Partial<Head> | null | undefined)?.[MARK];
+  return mark !== undefined && MARKS.includes(mark);
+}
+
+export const isAbsent = (value: unknown): boolean => isAppended(value) && typeof value[MARK] === 'string';
+
+export function headOf({ events: _events, receipts: _receipts, rows: _rows, ...head }: Appended): Head {
+  return head;
+}
+
+/**
+ * Divides a value for a database. A whole value keeps its rows in its head, so that a wrapper of the storage,
+ * which has no sweep, leaves none behind.
+ */
+export function partsOf(
+  value: unknown,
+  appends: boolean | undefined,
+): { readonly head: unknown; readonly tables: readonly TableHead[]; readonly rows: readonly StoredRow[] } {
+  if (!isAppended(value)) return { head: value, tables: [], rows: [] };
+  const { tables = [], rows } = value;
+  if (appends || rows === undefined) return { head: headOf(value), tables, rows: rows ?? [] };
+  return { head: { ...headOf(value), rows }, tables: [], rows: [] };
+}
+
+/** Returns the tables of a value whose rows a database keeps apart. */
+export const tablesApart = (value: unknown): readonly TableHead[] =>
+  (isAppended(value) && value.rows === undefined && value.tables) || [];
+
+/** Adds the rows that are kept apart, for an `open` that wants the whole value. */
+export async function withAllRows(
+  value: unknown,
+  read: (range: RowRange) => Promise<RowPage>,
+): Promise<unknown> {
+  const tables = tablesApart(value);
+  const rows: StoredRow[] = [];
+  for (const { id } of tables)
+    for await (const page of allRowsOf(id, read)) for (const row of page) rows.push([id, row.key, row.value]);
+  return tables.length === 0 ? value : { ...(value as Appended), rows };
+}
+
+/** The idempotency keys of the calls that wait behind the one that is looked up. */
+export interface Lookahead {
+  /** Called at most once. The later it is called, the more calls have arrived. */
+  ids(): readonly string[];
+  /** Tells what the storage has for one of them. It may leave any out. */
+  found(id: string, receipt: Receipt | undefined): void;
+}
+
+/** A storage that needs a round trip uses `ahead`, before it answers. The others ignore it. */
+export type FindReceipt = (
+  id: string,
+  ahead?: Lookahead,
+) => Receipt | undefined | Promise<Receipt | undefined>;
+
+export interface OpenedToAppend extends Opened {
+  /** If it is given, `state` has no receipts, and saves with this token may append. */
+  readonly findReceipt?: FindReceipt | undefined;
+  /** Whether the rows of saves that append are kept apart, for `readRows`. */
+  readonly keepsApart?: boolean | undefined;
+}
+
+export interface AppendDetails extends SaveDetails {
+  /** Whether the value has only the events, receipts and rows that the storage lacks. */
+  readonly appends?: boolean;
+  /** Only for a key with indexed fields or a failed task, in a storage that has an index. */
+  readonly entry?: IndexEntry;
+  /** If a run waits for a slot: how many keys of this host wait for one of that task. */
+  readonly queueLength?: number | undefined;
+}
+
+export interface AppendingStorage extends Storage {
+  /** @param owner - only a host gives it, and only to an arbiter with a sweeper */
+  open(key: string, toAppend?: boolean, owner?: Owner): Promise<OpenedToAppend>;
+  save(key: string, state: unknown, token: unknown, details: AppendDetails): Promise<void>;
+  /** Only after `keepsApart`. @throws FencedError if the token is invalid @throws DamagedError */
+  readRows?(key: string, token: unknown, range: RowRange): Promise<RowPage>;
+}
+
+/**
+ * Returns all terms of a row. Those of tasks need no code of the entity, so each write has them.
+ * @param countsDue - whether the row itself counts its due runs, which then get no terms
+ */
+export function termsOf(
+  entity: string,
+  stored: unknown,
+  entry: IndexEntry | undefined,
+  countsDue = false,
+): readonly Term[] {
+  const terms = entry?.terms ?? [];
+  if (!isAppended(stored) || stored.tasks === undefined || isAbsent(stored)) return terms;
+  const all = terms.slice();
+  for (const task of stored.tasks)
+    if (task.status !== 'done' && !(countsDue && isDue(task))) all.push(taskTerm(entity, classOf(task)));
+  return all;
+}

@@ -1,0 +1,164 @@
+/**
+ * What is stored for a key: its state with a version, its alarms, and its lists. `pack` gives it the smallest
+ * of three shapes: the bare state, a small envelope with the mark 1, or the shape of `appended.ts`.
+ */
+
+import { STAGED } from '../contract/rows.ts';
+import { ABSENT, type Appended, FORMAT, isAbsent, isAppended, MARK } from './appended.ts';
+import { alarmsIn, firstAlarm, type SavedAlarms } from './stored-alarms.ts';
+import { earliest } from './stored-tasks.ts';
+
+export interface Envelope extends SavedAlarms {
+  readonly state: unknown;
+  readonly version: number;
+  /**
+   * Whether another process had already replaced the process of this state. The other process may have saved
+   * a newer state.
+   */
+  readonly isFenced?: boolean;
+  /**
+   * Whether the storage has accepted this state. Then it still has this state, or a newer one that another
+   * process made from it.
+   */
+  readonly isStored?: boolean;
+  readonly deaths?: StoredDeaths;
+  /** The fields of the option `state` that a handler has deleted, so that they get no default. */
+  readonly deleted?: readonly string[];
+  readonly lists?: Lists;
+}
+
+/** The marks of each piece of work, in the head of a key. */
+export type StoredDeaths = readonly (readonly [id: string, marks: readonly string[]])[];
+
+/** The feeds, receipts, tasks and tables of an entity with `state`. */
+export interface Lists extends Omit<Appended, typeof MARK | 'version' | 'stateVersion' | 'state'> {
+  /** Whether the key does not exist, and has only receipts or an outbox. */
+  readonly isAbsent?: boolean;
+}
+
+/**
+ * Takes the place of the state of a key that was removed, or may have been. The process that gets it runs the
+ * user's code only if the storage has a state.
+ */
+export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, version: 1, alarms: {} });
+
+/**
+ * When the key needs a process. A key that does not exist is started when its last receipt has expired, and
+ * then removed.
+ */
+export function dueMsOf(envelope: Envelope): number | undefined {
+  const { isAbsent, receiptsUntilMs, tasks, asksMs } = envelope.lists ?? {};
+  if (isStaged(envelope)) return undefined;
+  if (isAbsent && tasks === undefined) return asksMs ?? receiptsUntilMs;
+  let dueMs = earliest(firstAlarm(envelope), asksMs);
+  for (const { wakeMs } of tasks ?? []) dueMs = earliest(dueMs, wakeMs);
+  return dueMs;
+}
+
+/**
+ * The `alarm` for the storage. A stuck task is overdue there, so that each new host starts it once: its code
+ * may have the fix.
+ */
+export function wakeMsOf(envelope: Envelope): number | undefined {
+  const stuck = envelope.lists?.tasks?.find(({ status }) => status === 'stuck');
+  return earliest(dueMsOf(envelope), stuck?.stoppedMs);
+}
+
+/** For a value with schedules, which the small envelope does not hold. */
+const NO_LISTS: Lists = { feeds: [], events: [], receipts: [], receiptsUntilMs: 0, savedMs: 0 };
+
+/** Returns this field alone. */
+export const deathsIn = ({
+  deaths,
+}: {
+  readonly deaths?: StoredDeaths | undefined;
+}): Pick<Envelope, 'deaths'> => (deaths ? { deaths } : {});
+
+/** Returns this field alone. */
+export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope, 'deleted'> =>
+  deleted?.length ? { deleted } : {};
+
+/** `null` gets a mark too, because storages may return `null` for a key without a state. */
+export function pack(envelope: Envelope): unknown {
+  const { state, version, alarms, moreAlarms, schedules, lists = schedules && NO_LISTS } = envelope;
+  const more = (moreAlarms ?? schedules ?? envelope.alarmIds ?? envelope.deaths ?? envelope.deleted) && {
+    ...alarmsIn(envelope),
+    ...deathsIn(envelope),
+    ...deletedIn(envelope),
+  };
+  if (lists !== undefined) {
+    // Each write comes here. A computed name or a spread would make V8 add each field by a slow path.
+    const value: { -readonly [Name in keyof Appended]: Appended[Name] } & SavedAlarms = {
+      'beamish.envelope': lists.isAbsent ? ABSENT : FORMAT,
+      version: Number.MAX_SAFE_INTEGER,
+      stateVersion: version,
+      state,
+      alarms,
+      receipts: lists.receipts,
+      receiptsUntilMs: lists.receiptsUntilMs,
+      savedMs: lists.savedMs,
+      feeds: lists.feeds,
+      events: lists.events,
+    };
+    if (lists.tasks) value.tasks = lists.tasks;
+    if (lists.kept) value.kept = lists.kept;
+    if (lists.asksMs) value.asksMs = lists.asksMs;
+    if (lists.tables) value.tables = lists.tables;
+    if (lists.rows) value.rows = lists.rows;
+    if (lists.isFinished) value.isFinished = true;
+    return more ? Object.assign(value, more) : value;
+  }
+  const isBare =
+    state !== null && !hasMark(state) && version === 1 && Object.keys(alarms).length === 0 && !more;
+  return isBare ? state : { [MARK]: 1, state, version, alarms, ...more };
+}
+
+const hasMark = (value: unknown): boolean => typeof value === 'object' && Object.hasOwn(value!, MARK);
+
+export function open(stored: unknown): Envelope | undefined {
+  if (stored === undefined || stored === null) return undefined;
+  if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
+  if (!isAppended(stored)) return stored as Envelope;
+  const {
+    state,
+    stateVersion,
+    feeds,
+    events,
+    receipts,
+    receiptsUntilMs,
+    savedMs,
+    tasks,
+    tables,
+    rows,
+    kept,
+    asksMs,
+  } = stored as Appended & SavedAlarms;
+  const lists = {
+    feeds,
+    events,
+    receipts,
+    receiptsUntilMs,
+    savedMs,
+    isAbsent: isAbsent(stored),
+    ...(tasks && { tasks }),
+    ...(tables && { tables }),
+    ...(rows && { rows }),
+    ...(kept && { kept }),
+    ...(asksMs && { asksMs }),
+  };
+  const head = stored as Appended & Envelope;
+  return { state, version: stateVersion, ...alarmsIn(head), ...deathsIn(head), ...deletedIn(head), lists };
+}
+
+/** Returns the mark of a value that `open` has left as it is, because a newer release has written it. */
+export function unknownFormatOf(envelope: Envelope): unknown {
+  const format = (envelope as { readonly [MARK]?: unknown })[MARK];
+  return format === 1 ? undefined : format;
+}
+
+export const exists = (envelope: Envelope | undefined): envelope is Envelope =>
+  envelope !== undefined && !envelope.lists?.isAbsent;
+
+/** Whether a copy of the key has not ended. The tools take it for a key without a value. */
+export const isStaged = (envelope: Envelope | undefined): boolean =>
+  envelope?.lists?.tables?.some(({ name }) => name.startsWith(STAGED)) === true;
