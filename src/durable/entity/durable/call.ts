@@ -248,13 +248,13 @@ export class Call implements MethodCall {
 
   /** Senders that wait read this time, to tell a busy key from a hung one. */
   #noteProgress(): void {
-    this.#owner.answeredMs = this.#owner.parts.life.process.system.clock.nowMs();
+    this.#owner.answeredMs = this.#owner.parts.life.clock.nowMs();
   }
 
   /** For the metrics: from now on, the answer waits only for the storage. */
   #noteGateReached(): void {
     if (this.#caller instanceof PendingCall)
-      this.#caller.timing?.enter('storage', this.#owner.parts.life.process.system.clock.nowMs());
+      this.#caller.timing?.enter('storage', this.#owner.parts.life.clock.nowMs());
   }
 
   /** A method must return exactly the run that it has started. Only a repetition's run has no `task`. */
@@ -329,7 +329,7 @@ export class Call implements MethodCall {
     if ((this.#caller?.settled && isAbort(error)) || gate.phase === 'failed') return;
     const code = error instanceof ReplyError ? 'REPLY_ERROR_WITHOUT_CALLER' : 'HANDLER_ROLLED_BACK';
     const line = `a handler of ${life.fullKey} has failed, and its changes are undone: ${describeThrown(error)}`;
-    life.process.system.logger.report(code, line, { key: life.fullKey, thrown: error });
+    life.report(code, line, { thrown: error });
   }
 
   /**

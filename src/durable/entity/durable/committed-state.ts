@@ -82,7 +82,7 @@ export class CommittedState implements KeyState {
     const stored = await key.store.writer.load(states, {
       key: key.fullKey,
       options: this.life.definition.options,
-      report: (text) => this.life.process.system.logger.report('MERGE_FAILED', text, { key: key.fullKey }),
+      report: (text) => this.life.report('MERGE_FAILED', text),
     });
     if (isStaged(stored))
       throw new InterruptedCopyError(

@@ -118,7 +118,7 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   }
 
   get nowMs(): number {
-    return this.life.process.system.clock.wallMs();
+    return this.life.clock.wallMs();
   }
 
   /** As of the last commit point. False for a removed key, and for a new one that nothing has changed. */

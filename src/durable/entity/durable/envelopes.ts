@@ -62,7 +62,7 @@ export function openState(key: StoredParts, loaded: Envelope | undefined): void 
   // `upgrade` and `merge` may have used one object twice, or one of the program.
   const state = withDefaults(copyOf(saved), options, deleted);
   if (before !== undefined)
-    strictChecksOf(key.life.process.system)?.afterUpgrade(key.life, { before, after: { ...saved } });
+    strictChecksOf(key.life.system)?.afterUpgrade(key.life, { before, after: { ...saved } });
   key.transaction.open(state, isOld);
 }
 

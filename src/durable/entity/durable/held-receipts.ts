@@ -93,7 +93,7 @@ export class HeldReceipts implements WorkingPart {
   ) {
     this.#parts = parts;
     this.#list = list;
-    this.#caller = callerOn(parts.life.process.system);
+    this.#caller = callerOn(parts.life.system);
     // A question starts its key. If each start asked at once, two keys could keep starting each other.
     const soonMs = parts.nowMs + FIRST_PAUSE_MS;
     for (const [number, held] of list.entries)
@@ -167,7 +167,7 @@ export class HeldReceipts implements WorkingPart {
   }
 
   restartTimer(): void {
-    const { clock } = this.#parts.life.process.system;
+    const { clock } = this.#parts.life;
     clock.clearTimeout(this.#timer);
     if (this.wakeMs === undefined || this.#isClosed) return;
     this.#timer = clock.setTimeout(() => this.#askDue(), Math.max(0, this.wakeMs - this.#parts.nowMs));
@@ -235,7 +235,7 @@ export class HeldReceipts implements WorkingPart {
     const { life, owner, fullKey } = this.#parts;
     if (address === INBOX_TASK) return owner.sqlSendsAmong(life.key, questions);
     const options = { timeout: DELIVERY_MS };
-    return life.process.system.ask(
+    return life.system.ask(
       this.#caller,
       addressOf(address),
       MAY_REPEAT,
@@ -291,12 +291,12 @@ export class HeldReceipts implements WorkingPart {
   }
 
   #flushLater(): void {
-    this.#writeTimer ??= this.#parts.life.process.system.clock.setTimeout(() => this.flush(), RIDE_MS);
+    this.#writeTimer ??= this.#parts.life.clock.setTimeout(() => this.flush(), RIDE_MS);
   }
 
   /** Asks for a write, unless another write has taken the last answers along. */
   flush(): void {
-    this.#parts.life.process.system.clock.clearTimeout(this.#writeTimer);
+    this.#parts.life.clock.clearTimeout(this.#writeTimer);
     this.#writeTimer = undefined;
     if (this.#needsWrite) this.#parts.writeSoon();
   }

@@ -185,7 +185,7 @@ export class KeyStore implements Written, RowsOwner {
 
   /** The process starts anew from the storage, which may or may not have its last write. */
   restart(error: unknown): void {
-    const { logger } = this.life.process.system;
+    const { logger } = this.life.system;
     const key = this.#key.fullKey;
     // Fencing is routine, and is logged only if it shows a conflict over a file of the storage.
     if (!(error instanceof FencedError))

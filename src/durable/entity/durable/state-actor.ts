@@ -261,7 +261,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       if (once.durable?.held && life.definition.options.merge)
         once.durable = { ...once.durable, held: undefined };
       // `keyed` makes the call's receipts. Only a `Call` that runs the method gets it.
-      const keyed = new Keyed(once, hash, life.process.system.clock, life.definition.options.idempotencyTtl);
+      const keyed = new Keyed(once, hash, life.clock, life.definition.options.idempotencyTtl);
       // An earlier attempt may have committed, and its receipt may have expired since.
       if (keyed.mayBeForgotten(receipt)) {
         const reason = keyed.durable?.held ? TOO_LATE : IDEMPOTENCY_FORGOTTEN;

@@ -6,9 +6,12 @@
  */
 
 import { EncodeError, FencedError, messageOf } from '../../../core/errors.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
 import { isPromise } from '../../../core/platform/listeners.ts';
+import type { About } from '../../../core/platform/logger.ts';
 import { atMost } from '../../../core/platform/wait.ts';
-import type { Progress, StorageTime } from '../../../core/process/index.ts';
+import type { WarningCode } from '../../../core/platform/warnings/index.ts';
+import type { ProcessSystem, Progress, StorageTime } from '../../../core/process/index.ts';
 import {
   asStorageWait,
   type Behaviour,
@@ -161,6 +164,18 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
     return this.process.label;
   }
 
+  get system(): ProcessSystem {
+    return this.process.system;
+  }
+
+  get clock(): Clock {
+    return this.system.clock;
+  }
+
+  report(code: WarningCode, text: string, about?: Omit<About, 'key'>): boolean {
+    return this.system.logger.report(code, text, { ...about, key: this.fullKey });
+  }
+
   /** False while the process waits for its state. */
   get hasBegun(): boolean {
     return this.state.actor !== undefined;
@@ -207,7 +222,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
 
   defers(call: object): void {
     this.#deferred ??= new WeakMap();
-    this.#deferred.set(call, this.process.system.clock.nowMs());
+    this.#deferred.set(call, this.clock.nowMs());
   }
 
   /** Whether a caller waits for a deferred reply. Other answers at the output gate do not count. */
@@ -254,7 +269,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
 
   /** Called after a wait for a lease, a state or the storage, which the waiting calls have shared. */
   resumes(): void {
-    this.resumedMs = this.process.system.clock.nowMs();
+    this.resumedMs = this.clock.nowMs();
   }
 
   get methods(): readonly string[] | undefined {
@@ -276,7 +291,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   async #load(): Promise<void> {
-    if (this.#owner.copiesStates && !canSendKey(this.process.system, this.key))
+    if (this.#owner.copiesStates && !canSendKey(this.system, this.key))
       throw new EncodeError(
         'copies() cannot send a key with half of a surrogate pair to a node that reads only UTF-8; use toWellFormed() of it',
         'key',
@@ -362,7 +377,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
 
   #awaitSlice(): void {
     const { starts } = this.#owner;
-    this.process.system.scheduler.background.add(this.entity, () =>
+    this.system.scheduler.background.add(this.entity, () =>
       starts.isFlooded ? starts.afterFlood(() => this.#awaitSlice()) : this.#runInSlice(),
     );
   }
@@ -381,7 +396,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   handle(message: unknown): unknown {
-    const nowMs = this.process.system.clock.nowMs();
+    const nowMs = this.clock.nowMs();
     this.usedMs = nowMs;
     const { state } = this;
     const settling = state.settle?.();
@@ -413,7 +428,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   }
 
   beginsHandler(): boolean {
-    this.usedMs = this.process.system.clock.nowMs();
+    this.usedMs = this.clock.nowMs();
     this.#used();
     return this.usedMs < this.#owner.leaseMs;
   }
@@ -647,7 +662,7 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
   #warnOfLostAlarms(): void {
     if (this.#owner.storage !== undefined || !this.state.hasAlarms) return;
     const line = `the process of ${this.fullKey} has ended, and its alarms are lost. To keep them, give the entity a storage backend`;
-    this.process.system.logger.report('ALARMS_LOST', line, { key: this.fullKey });
+    this.report('ALARMS_LOST', line);
   }
 
   #takeMessages(): unknown[] {
@@ -687,6 +702,6 @@ export class KeyProcess implements Behaviour, WaitingKey, Resident {
 
   /** The host calls this when the next process of the key can start. */
   end(why: Leave): void {
-    this.process.system.end(this.process, tuple(SHUTDOWN, why), undefined);
+    this.system.end(this.process, tuple(SHUTDOWN, why), undefined);
   }
 }

@@ -48,7 +48,7 @@ export interface FeedOwner {
 }
 
 export function feedOwnerOf(life: Life, { storage }: StateOwner): FeedOwner {
-  const { random, clock } = life.process.system;
+  const { random, clock } = life.system;
   const makeId = (): string => random.u32().toString(36) + random.u32().toString(36);
   return { address: life.fullKey, hasStorage: storage !== undefined, clock, life, makeId };
 }

@@ -52,7 +52,7 @@ export class KeyAlarms {
   }
 
   get #system(): ProcessSystem {
-    return this.#life.process.system;
+    return this.#life.system;
   }
 
   /** For the head of the key. Undefined if no alarm was ever set in this process. */

@@ -1,6 +1,9 @@
 /** What the state of a key needs from the host and from its process. `../host/` provides it. */
 
-import type { Follower, Process } from '../../../core/process/index.ts';
+import type { Clock } from '../../../core/platform/clock.ts';
+import type { About } from '../../../core/platform/logger.ts';
+import type { WarningCode } from '../../../core/platform/warnings/index.ts';
+import type { Follower, Process, ProcessSystem } from '../../../core/process/index.ts';
 import type { AppendingStorage } from '../../storage/formats/appended.ts';
 import type { Question } from '../../storage/formats/stored-sends.ts';
 import type { AlarmStarts } from './alarm-starts.ts';
@@ -70,6 +73,9 @@ export interface Life {
   readonly key: string;
   readonly fullKey: string;
   readonly process: Process;
+  /** The processes of the node. */
+  readonly system: ProcessSystem;
+  readonly clock: Clock;
   readonly hasBegun: boolean;
   readonly order: Leave | undefined;
   /** False if it has an order, unless it still waits for its deferred replies. */
@@ -77,6 +83,8 @@ export interface Life {
   /** Whether a caller waits for a deferred reply, or reads a stream that a move would end. */
   readonly holdsShard: boolean;
   readonly waits: Waits;
+  /** Logs a warning about this key. Returns false if the rate of its code has dropped the line. */
+  report(code: WarningCode, text: string, about?: Omit<About, 'key'>): boolean;
   /** Notes a call whose reply the user's code has deferred. */
   defers(call: object): void;
   /** Tells how much heap the key takes, as an estimate. */

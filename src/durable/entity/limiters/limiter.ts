@@ -143,8 +143,8 @@ class Limiter {
     this.#key = parts.key;
     this.#address = parts.fullKey;
     this.#outbox = parts.outbox;
-    this.#logger = parts.life.process.system.logger;
-    this.#clock = parts.life.process.system.clock;
+    this.#logger = parts.life.system.logger;
+    this.#clock = parts.life.clock;
     this.#nowMs = () => parts.nowMs;
     this.#queue = self.table('queue');
     this.#places = self.table('places');

@@ -45,7 +45,7 @@ function logIfNoLimiter(
 ): void {
   // The request was withdrawn, so no step waits.
   if (isOptional) return;
-  const { router, logger } = life.process.system;
+  const { router, logger } = life.system;
   const address = addressOf(to);
   const [{ entity }, { task, label }] = [address, args[0] as Holder];
   const log = (code: WarningCode, why: string): unknown =>

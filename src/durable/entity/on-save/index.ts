@@ -185,7 +185,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       after: (delayMs, run) => {
         let isCancelled = false;
         const due = new Due(() => (isCancelled ? undefined : run()), true);
-        this.#delays ??= new Delays(this.life.process.system.clock);
+        this.#delays ??= new Delays(this.life.clock);
         const cancel = this.#delays.start(delayMs, () => this.life.process.post(due));
         return () => {
           isCancelled = true;
@@ -286,11 +286,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       // An idle process tries it again and again. If the node has stopped meanwhile, the log already names
       // this key.
       if (problem !== this.#lastProblem && this.life.process.alive)
-        this.life.process.system.logger.report(
-          'STATE_NOT_SAVED',
-          `the state of ${this.life.fullKey} was not saved: ${problem}`,
-          { key: this.life.fullKey },
-        );
+        this.life.report('STATE_NOT_SAVED', `the state of ${this.life.fullKey} was not saved: ${problem}`);
       this.#lastProblem = problem;
       if (why === 'idle') return undefined;
       // The arbiter may have given the key to another host since, whose saves must hold.
@@ -311,7 +307,7 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
 
   /** Returns why the state cannot be sent to another node. Undefined if it can. */
   whyUnsendable(codec: StateCodec): string | undefined {
-    if (!canSendKey(this.life.process.system, this.life.key))
+    if (!canSendKey(this.life.system, this.life.key))
       return 'the key has half of a surrogate pair, and a node reads only UTF-8';
     if (this.#read === undefined) return undefined;
     return whyUnsendable(codec, this.#read);
@@ -442,13 +438,11 @@ export class SavedState implements KeyState, SelfOwner, AlarmRunner, DeathStore,
       if (this.#feeds?.release(envelope) === false) {
         const { name } = this.life.definition;
         const line = `${name} has saved a state without its feed, so readers get no events. Let self.onSave() return feed.state() too`;
-        this.life.process.system.logger.report('FEED_NOT_SAVED', line, { key: this.life.fullKey });
+        this.life.report('FEED_NOT_SAVED', line);
       }
     } catch (error) {
       if (error instanceof FencedError && error.file !== undefined)
-        this.life.process.system.logger.report('STORAGE_FILE_CONFLICT', error.message, {
-          key: this.life.fullKey,
-        });
+        this.life.report('STORAGE_FILE_CONFLICT', error.message);
       throw error;
     }
   }

@@ -17,7 +17,7 @@ const MANY_FAILURES = 2 * DEFAULT_POLICY.retries;
 /** @param message - as it is stored after the failure */
 export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend, thrown: unknown): void {
   const { to, method, failures = 0, error, stuck } = message;
-  const { logger, telemetry, calls } = life.process.system;
+  const { logger, telemetry, calls } = life.system;
   const entity = life.definition.name;
   if (stuck !== undefined) {
     const line = `the send of ${method} from ${fullKey} to ${to} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${error}`;

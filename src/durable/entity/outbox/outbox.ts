@@ -168,7 +168,7 @@ export class Outbox implements WorkingPart {
 
   constructor(parts: Sender, list: KeptList<StoredSend>, rules: SystemMessages) {
     this.#parts = parts;
-    this.#system = parts.life.process.system;
+    this.#system = parts.life.system;
     this.#rules = rules;
     this.#list = list;
     // The lanes call back once for each message, as soon as it waits for no other one. That may be in `add`.

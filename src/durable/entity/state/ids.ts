@@ -52,7 +52,7 @@ export function newId(
   args: readonly unknown[],
 ): Buffer {
   key.transaction.grows(RECORD_BYTES + weightOf(args));
-  return causedId(key, what, args) ?? Buffer.from(key.life.process.system.random.bytes(ID_BYTES));
+  return causedId(key, what, args) ?? Buffer.from(key.life.system.random.bytes(ID_BYTES));
 }
 
 /** For how many different things the handler has asked for an id from a cause. */

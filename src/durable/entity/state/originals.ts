@@ -44,8 +44,8 @@ export class Originals {
 
   constructor(life: Life) {
     this.#life = life;
-    this.#recent = recentOf.get(life.process.system) ?? new Map();
-    recentOf.set(life.process.system, this.#recent);
+    this.#recent = recentOf.get(life.system) ?? new Map();
+    recentOf.set(life.system, this.#recent);
   }
 
   watch(pair: Pair): void {

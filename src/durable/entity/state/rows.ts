@@ -184,7 +184,7 @@ export class Rows implements Part {
 
   #pause(): Promise<void> {
     this.#readCount = 0;
-    return new Promise((resolve) => this.#owner.life.process.system.clock.setImmediate(resolve));
+    return new Promise((resolve) => this.#owner.life.clock.setImmediate(resolve));
   }
 
   // ---- Commit points ----

@@ -100,7 +100,7 @@ export class Transaction {
   constructor(gate: Gate, owner: TransactionOwner) {
     this.#gate = gate;
     this.#owner = owner;
-    this.originals = owner.life.process.system.isStrict ? new Originals(owner.life) : undefined;
+    this.originals = owner.life.system.isStrict ? new Originals(owner.life) : undefined;
   }
 
   /** Within a rank, later parts commit first, so they may use earlier ones there, as tasks use feeds. */

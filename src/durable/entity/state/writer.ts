@@ -109,8 +109,7 @@ export class Writer {
     const { index, storage, version = 1 } = definition.options;
     // An older state comes from another host. Its `upgrade` may fail, which must not lose it.
     const isIndexed = index !== undefined && envelope.version === version && indexOf(storage) !== undefined;
-    if (index !== undefined)
-      fieldsOf(definition).checkOrdered(this.#life.process.system.logger, key, envelope.state);
+    if (index !== undefined) fieldsOf(definition).checkOrdered(this.#life.system.logger, key, envelope.state);
     const queued = envelope.lists?.tasks?.find(({ awaitsSlot }) => awaitsSlot);
     const ofFields = isIndexed ? fieldsOf(definition).entryOf(key, envelope) : undefined;
     const entry = indexOf(storage) && withFailures(definition.name, key, envelope, ofFields);
@@ -128,12 +127,12 @@ export class Writer {
   request(): void {
     if (this.#isWriting) return;
     this.#isWriting = true;
-    this.#life.process.system.clock.setImmediate(() => void this.#write());
+    this.#life.clock.setImmediate(() => void this.#write());
   }
 
   /** Called after a commit point whose change may wait for the next write. */
   requestSoon(): void {
-    this.#soon ??= this.#life.process.system.clock.setTimeout(() => this.flushSoon(), SOON_MS);
+    this.#soon ??= this.#life.clock.setTimeout(() => this.flushSoon(), SOON_MS);
   }
 
   /** Writes a change of `requestSoon` now, if there is one. */
@@ -145,7 +144,7 @@ export class Writer {
   }
 
   forgetSoon(): void {
-    if (this.#soon !== undefined) this.#life.process.system.clock.clearTimeout(this.#soon);
+    if (this.#soon !== undefined) this.#life.clock.clearTimeout(this.#soon);
     this.#soon = undefined;
   }
 
@@ -208,7 +207,7 @@ export class Writer {
    * should share it. For others it goes first, so that the server works while this node sends the answers.
    */
   #overlap(committed: number): void {
-    const { clock } = this.#life.process.system;
+    const { clock } = this.#life;
     const goesFirst = this.#hasFarCallers;
     let before = 0;
     this.#unreleased = committed;

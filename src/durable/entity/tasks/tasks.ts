@@ -82,7 +82,7 @@ export class Tasks implements TaskOwner, WorkingPart {
   constructor(parts: TaskParts, lists?: Lists) {
     const { life, owner } = parts;
     this.parts = parts;
-    this.system = life.process.system;
+    this.system = life.system;
     this.entity = owner.definition.name;
     this.shard = owner.shardOf(life.key);
     this.deathWatch = owner.deathWatch;

@@ -95,7 +95,7 @@ export class Access implements HandlerWatcher {
     const { life, transaction, handlers } = this.owner;
     if (this.refuses('uses self.state')) return transaction.committedState();
     if (this.isHandler) {
-      strictChecksOf(life.process.system)?.usesState(life.process);
+      strictChecksOf(life.system)?.usesState(life.process);
       this.#stateUse = 'got';
       transaction.isUntouched = false;
       this.#readOnly?.outdate();

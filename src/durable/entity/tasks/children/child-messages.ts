@@ -64,7 +64,7 @@ async function onAskChild(parts: Parts, callId: string, parent: Parent): Promise
 
 /** Whether this key would refuse a call from that time, because its receipt may have expired. */
 function isTooOld({ life }: Parts, sinceMs: number): boolean {
-  const { clock } = life.process.system;
+  const { clock } = life;
   const isExplicit = true;
   const once = Once.of('durable', '', isExplicit, DELIVERY_MS, clock.nowMs());
   once.durable = { sinceMs };
@@ -230,7 +230,7 @@ function problemOf(run: Run, step: StepRecord, loss: Loss): Problem {
 
 function logUnreachable({ life, fullKey }: KeyParts, { to }: StoredSend, error: unknown): void {
   const line = `a task of ${fullKey} waits for a child in ${to}, which it cannot reach. Check that a node hosts that key and can start it: ${textOf(error)}`;
-  life.process.system.logger.report('CHILD_UNREACHABLE', line, { key: fullKey });
+  life.report('CHILD_UNREACHABLE', line);
 }
 
 /** Warns if a step waits for a receiver that does not answer its cancellation. */
