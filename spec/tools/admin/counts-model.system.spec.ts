@@ -21,8 +21,8 @@ const DAY = 86_400_000;
 const RECOVERY_MS = 40_000;
 /** The other nodes need this much longer to notice a crash that closes no connection. */
 const SILENCE_MS = 60_000;
-/** A node keeps a count that was this slow for 20 s. */
-const SLOW_COUNT_MS = 2_000;
+/** A node keeps a count that was this slow for two minutes, which outlasts a recovery. */
+const SLOW_COUNT_MS = 12_000;
 /** A change takes effect, the server asks for counts every 3 s, and it sends a snapshot every second. */
 const SHOWN_MS = 6_000;
 const SEEDS = seedsFor(40);
@@ -182,7 +182,7 @@ async function countsEqualModel(seed: number): Promise<void> {
       if (down) return await start(down).then(() => cluster.advance(RECOVERY_MS));
       // The survivors keep their slow counts, which lack the keys that they take over.
       isSlow = true;
-      await cluster.advance(SHOWN_MS);
+      await cluster.advance(SHOWN_MS + SLOW_COUNT_MS);
       isSlow = false;
       const name = pick(NAMES.filter((one) => one !== server.name));
       const silently = pick([true, false, false]);

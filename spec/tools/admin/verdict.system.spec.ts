@@ -62,7 +62,7 @@ describe('the verdict of the dashboard', needs('Chromium'), () => {
       await page.getByRole('navigation').getByRole('link', { name }).click();
       await expect
         .poll(() => first.allInnerTexts())
-        .toEqual([expect.stringMatching(/^depot@127.0.0.1 is lost, and \d more problems?\./)]);
+        .toEqual([expect.stringMatching(/^depot@127.0.0.1 is lost, among other problems\./)]);
     }
     expect(await paleTexts(page)).toEqual([]);
     await first.getByRole('link', { name: 'Open the Overview' }).click();

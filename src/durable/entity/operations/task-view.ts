@@ -34,7 +34,7 @@ import { hasAttempts, phaseOf } from '../tasks/steps/step-machine.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { Host } from './host.ts';
 import { InboxView } from './inbox-view.ts';
-import type { LatestFailures, Search } from './search/index.ts';
+import type { Counted, LatestFailures, Search } from './search/index.ts';
 import { countEvents, eventsOf, feedIn, latestSteps, type Value } from './stored-value.ts';
 import { type ScopeRow, type ScopeState, sumCounts, type TaskCounts, type TaskRow } from './work.ts';
 
@@ -114,7 +114,7 @@ export class TaskView {
   readonly #hosted: Host['hosted'];
   readonly #search: Search;
   readonly #counting = new Map<string, Promise<void>>();
-  readonly #counts = new Map<string, TaskCounts>();
+  readonly #counts = new Map<string, Counted>();
 
   constructor(host: Host, search: Search) {
     this.inbox = new InboxView(host);
@@ -266,9 +266,10 @@ export class TaskView {
       const stuck = [...alarms.stuckAlarms.values(), ...alarms.stuckSends.values()].flat().length;
       return stuck === 0 ? [] : { entity, stuck };
     });
-    const indexed = Array.from(this.#counts.values(), (counts) => {
-      const ageMs = Math.round(this.#search.countAgeMs(counts.entity));
-      return ageMs > FRESH_MS ? { ...counts, ageMs } : counts;
+    const nowMs = this.#clock.nowMs();
+    const indexed = Array.from(this.#counts, ([entity, { counts, countedMs = nowMs }]) => {
+      const ageMs = Math.round(nowMs - countedMs);
+      return { entity, ...counts, ...(ageMs > FRESH_MS && { ageMs }) };
     });
     return sumCounts([...indexed, ...unindexed, ...this.inbox.counts]);
   }
@@ -279,7 +280,7 @@ export class TaskView {
       this.#search
         .taskCounts(entity)
         .then(
-          (counts) => void this.#counts.set(entity, { entity, ...counts }),
+          (counted) => void this.#counts.set(entity, counted),
           () => void this.#counts.delete(entity),
         )
         .finally(() => this.#counting.delete(entity));

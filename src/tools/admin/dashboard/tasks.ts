@@ -152,8 +152,8 @@ export function taskActions(
   };
 }
 
-/** Adds up what the nodes have counted, and leaves out entities without tasks. */
+/** Adds up what the nodes have counted, and leaves out entities whose fresh counts are all zero. */
 export const sumTasks = (counts: readonly TaskCounts[]): TaskCounts[] =>
   sumCounts(counts)
-    .filter(({ entity: _, ageMs: _age, ...sum }) => Object.values(sum).some(Boolean))
+    .filter(({ entity: _, ...sum }) => Object.values(sum).some(Boolean))
     .sort((one, other) => (one.entity < other.entity ? -1 : 1));

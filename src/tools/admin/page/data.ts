@@ -41,6 +41,9 @@ const NO_ANSWER = 'The server of this page does not answer.';
 /** An answer with the status of an error. Its `cause` is the status, if the server itself has answered. */
 class ErrorAnswer extends Error {}
 
+/** The server has refused the token, so a retry would fail too. */
+const isRefusal = (error: unknown): boolean => error instanceof ErrorAnswer && error.cause === 403;
+
 /** Other errors come from `fetch`, or from a body that is not the server's, such as a login page. */
 const errorText = (error: unknown): string => (error instanceof ErrorAnswer ? error.message : NO_ANSWER);
 
@@ -50,6 +53,8 @@ async function read(address: string, signal: AbortSignal): Promise<Response> {
   const { ok, status, headers } = response;
   if (ok) return response;
   if (headers.has(OWN_ERROR)) throw new ErrorAnswer(await response.text(), { cause: status });
+  if (status === 401 || status === 403)
+    throw new ErrorAnswer(`A proxy has refused the request (status ${status}).`);
   throw new ErrorAnswer(
     `The server of this page ${status === 504 ? 'has not answered in time' : 'cannot be reached'} (status ${status}).`,
   );
@@ -132,7 +137,7 @@ export function useLive(): Live {
           }
         },
         (error) => {
-          const isRefused = error instanceof ErrorAnswer && error.cause === 403;
+          const isRefused = isRefusal(error);
           setLive((old) => ({ ...old, isConnected: false, isRefused }));
           if (!isRefused) timer = setTimeout(follow, RETRY_MS);
         },
@@ -278,7 +283,7 @@ export function useMessages({ node, pid }: { readonly node: string; readonly pid
         },
         (error) => {
           end(errorText(error));
-          timer = setTimeout(follow, RETRY_MS);
+          if (!isRefusal(error)) timer = setTimeout(follow, RETRY_MS);
         },
       );
     };

@@ -3,7 +3,7 @@ import type { Problem, Snapshot } from '../dashboard/messages.ts';
 import { useFlag } from './address.ts';
 import { ProcessLink } from './key-link.tsx';
 import type { Ask } from './missing.tsx';
-import { clockText, dateText, plural } from './text.ts';
+import { clockText, dateText } from './text.ts';
 
 export function FirstProblem({ problems }: Pick<Snapshot, 'problems'>) {
   const [first, ...others] = problems.flatMap((problem) => problem.more ?? problem);
@@ -11,7 +11,7 @@ export function FirstProblem({ problems }: Pick<Snapshot, 'problems'>) {
   return (
     <aside class="card first-problem" aria-label="First problem">
       <b>{first.title}</b>
-      {others.length > 0 && `, and ${plural(others.length, 'more problem')}`}.{' '}
+      {others.length > 0 && ', among other problems'}.{' '}
       <a class="link" href="#overview">
         Open the Overview
       </a>

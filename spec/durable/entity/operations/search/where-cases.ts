@@ -187,7 +187,7 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
       runJob(node, 'd', 'one', 'running'),
       node.call(Chore(), 'start'),
     ]);
-    expect(await search.taskCounts('job')).toEqual({ running: 1, waiting: 3, stuck: 1 });
+    expect((await search.taskCounts('job')).counts).toEqual({ running: 1, waiting: 3, stuck: 1 });
     expect(await keysWith('waiting', 'stuck')).toEqual(['a', 'b']);
     expect(await keysWith('failed', 'running')).toEqual(['c', 'd']);
     expect(

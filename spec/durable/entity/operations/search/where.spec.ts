@@ -124,7 +124,13 @@ describe('in a cluster', () => {
       expect(await cluster.run(client.entityKeys(Order, WAITING))).toEqual(KEYS);
       expect(counts.setups).toBe(setups);
       const [ofA, ofB] = await cluster.run(
-        Promise.all([a, b].map((node) => searchOf(node).taskCounts('job'))),
+        Promise.all(
+          [a, b].map((node) =>
+            searchOf(node)
+              .taskCounts('job')
+              .then(({ counts }) => counts),
+          ),
+        ),
       );
       expect([ofA!.waiting + ofB!.waiting, ofA!.waiting > 0, ofB!.waiting > 0]).toEqual([40, true, true]);
     },

@@ -57,7 +57,7 @@ describe('a search in sqlite()', () => {
     const node = await startWith(sqlite(file), orderWith({}));
     await setAll(node, { a: WAITING.where });
     expect(await node.entityKeys(Order, { limit: 1 })).toEqual(['a']);
-    expect(await searchOf(node).taskCounts('order')).toEqual({ running: 0, waiting: 0, stuck: 0 });
+    expect((await searchOf(node).taskCounts('order')).counts).toEqual({ running: 0, waiting: 0, stuck: 0 });
     const names = connect(file).prepare("SELECT name FROM sqlite_master WHERE name NOT LIKE 'sqlite%'").all();
     expect(names.map(({ name }) => name)).toEqual(['entities', 'entities_alarms']);
   });

@@ -99,7 +99,7 @@ describe('due runs in postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const listed = async (status: Status) =>
       (await node.tasks(Job, { status, limit: 999 })).map(({ key }) => key);
     expect([await listed('running'), await listed('waiting')]).toEqual([keys.slice(0, 2), keys.slice(2)]);
-    expect(await searchOf(node).taskCounts('job')).toEqual({
+    expect((await searchOf(node).taskCounts('job')).counts).toEqual({
       running: 2,
       waiting: keys.length - 2,
       stuck: 0,

@@ -52,6 +52,12 @@ export interface LatestFailures<Task> {
   readonly rerunnable: number;
 }
 
+export interface Counted {
+  readonly counts: Counts;
+  /** When the count began. Undefined for an entity that has no tasks. */
+  readonly countedMs?: number | undefined;
+}
+
 /** The field of `Counts` for each class that is counted. Sends that are under way are not. */
 const FIELDS: { readonly [Class in TaskClass]?: keyof Counts } = {
   running: 'running',
@@ -233,9 +239,9 @@ export class Search {
   }
 
   /** Counts the tasks in the shards of this node. A slow count is kept for a while. */
-  async taskCounts(entity: string): Promise<Counts> {
+  async taskCounts(entity: string): Promise<Counted> {
     const counts: Counts = { running: 0, waiting: 0, stuck: 0 };
-    if (this.#definitionOf(entity).options.state === undefined) return counts;
+    if (this.#definitionOf(entity).options.state === undefined) return { counts };
     const { clock } = this.#host.system;
     const counting = this.#countings.get(entity) ?? {};
     this.#countings.set(entity, counting);
@@ -257,17 +263,12 @@ export class Search {
     }
     const { running } = counting;
     if (kept && running) await atMost(clock, RENEWAL_MS, running);
+    // The renewal may have replaced or dropped the kept count. If none is kept, a count has just run.
     for (const { status, shard, count } of counting.kept?.tallies ?? (await running!)) {
       const field = FIELDS[status];
       if (field !== undefined && count > 0 && owned.has(shard)) counts[field] = (counts[field] ?? 0) + count;
     }
-    return counts;
-  }
-
-  /** Returns how long ago the last successful count of `taskCounts` began, or 0 if there was none. */
-  countAgeMs(entity: string): number {
-    const nowMs = this.#host.system.clock.nowMs();
-    return nowMs - (this.#countings.get(entity)?.countedMs ?? nowMs);
+    return { counts, countedMs: counting.countedMs };
   }
 
   /** Returns the last run of each task of a key, with only the steps that are in its head. */

@@ -209,7 +209,7 @@ export class OpenSteps {
     // A new step must not look interrupted in the queue. An older one may have run before it had a limiter.
     if (usesLimiter) this.attempts.held.postponeIfNew(step);
     const mayBegin = !usesLimiter || this.attempts.usePermits().admit(step, limiter);
-    // `admit` may have replaced the step's record, so `step` is out of date from here on.
+    // `postponeIfNew` and `admit` may have replaced the step's record, so `step` is out of date from here on.
     if (mayBegin) this.attempts.prepareOrQueue(step.index, plan);
     else this.#agenda.keep(this.#run.steps[step.index]!);
   }
