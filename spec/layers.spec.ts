@@ -29,7 +29,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['durable/entity/outbox'],
   ['durable/entity/limiters'],
   ['durable/entity/tasks'],
-  ['durable/entity/durable'],
+  ['durable/entity/stateful'],
   ['durable/entity/on-save'],
   ['durable/entity/operations'],
   ['durable/entity/host'],

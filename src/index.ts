@@ -176,7 +176,6 @@ export {
   text,
   tuple,
 } from './core/term/index.ts';
-export type { StateSelf } from './durable/entity/durable/state-self.ts';
 export { entity, entityAt, singleton } from './durable/entity/entity.ts';
 export type {
   AnyEntity,
@@ -201,6 +200,7 @@ export type { EntityMove } from './durable/entity/operations/host.ts';
 export type { CopyOptions, CopyReport } from './durable/entity/operations/states/copy.ts';
 export { type States, type StoredState, states } from './durable/entity/operations/states/index.ts';
 export type { ListOptions, Table } from './durable/entity/state/table.ts';
+export type { StateSelf } from './durable/entity/stateful/state-self.ts';
 export type {
   AddedOptions,
   PastRun,

@@ -2,7 +2,7 @@
 import type { RUN_RULES } from '../run-rules.ts';
 import type { Mutant } from './list.ts';
 
-const ACTOR = 'durable/entity/durable/state-actor.ts';
+const ACTOR = 'durable/entity/stateful/state-actor.ts';
 const API = 'durable/entity/tasks/task-api.ts';
 const ATTEMPTS = 'durable/entity/tasks/steps/attempts.ts';
 const CALLERS = 'durable/entity/tasks/children/callers.ts';
@@ -40,7 +40,7 @@ const inBank = (bug: string, file: string, find: string, replace: string, likely
 export const RUN_MUTANTS: readonly Mutant[] = [
   inBank(
     'the bank holds no receipt',
-    'durable/entity/durable/durable-key.ts',
+    'durable/entity/stateful/durable-key.ts',
     'this.#useHeld().add(plain, heldFor);',
     '',
     1,
@@ -61,7 +61,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   inBank(
     'a receipt is never released',
-    'durable/entity/durable/own-methods.ts',
+    'durable/entity/stateful/own-methods.ts',
     'questions.filter(isOpen)',
     'questions',
     1,
@@ -82,7 +82,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a method may keep its run to itself',
-    'durable/entity/durable/call.ts',
+    'durable/entity/stateful/call.ts',
     'if (this.#run !== undefined || result instanceof StartedRun) this.#checkRun(result);',
     '',
     'a method that does not return its run fails, and starts nothing',
@@ -252,7 +252,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a removed key does not deliver its outbox',
-    'durable/entity/durable/committed-state.ts',
+    'durable/entity/stateful/committed-state.ts',
     'if (isAsked || key.working.length > 0) return true;',
     'if (isAsked) return true;',
     1,
@@ -406,7 +406,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a receipt expires while its sender is away',
-    'durable/entity/durable/durable-key.ts',
+    'durable/entity/stateful/durable-key.ts',
     'this.#useHeld().add(plain, heldFor);',
     '',
     'a send and a call commit once, however long their sender is away',

@@ -25,7 +25,6 @@ import {
 import { copyOf } from '../../core/term/copy.ts';
 import { abilitiesOf, checkStorage } from '../storage/contract/abilities.ts';
 import type { Storage } from '../storage/index.ts';
-import type { StateSelf } from './durable/state-self.ts';
 import {
   type AnyEntity,
   DEFINITION,
@@ -42,6 +41,7 @@ import type { EntitySelf } from './key/self.ts';
 import { here } from './key/warnings.ts';
 import { audit } from './state/audit.ts';
 import { capture, copyFrom } from './state/shadow.ts';
+import type { StateSelf } from './stateful/state-self.ts';
 
 type HandlersOf<Made> = Awaited<Made> extends object ? Awaited<Made> : object;
 

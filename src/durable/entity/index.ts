@@ -127,7 +127,7 @@
  * - `outbox/`: messages that are stored with a commit point, and their retry policy.
  * - `limiters/`: the entity of `limiter()`, and the permits that it grants.
  * - `tasks/`: durable workflows: runs, steps, children and their callers.
- * - `durable/`: puts these four together for one key, and has its actor and its `self`.
+ * - `stateful/`: puts these four together for one key, and has its actor and its `self`.
  * - `on-save/`: the other kind of state, which `self.onSave()` or a statechart provides.
  * - `operations/`: stored states, queries, and answers for the tools. They see a host through the interface
  *   in `host.ts`.

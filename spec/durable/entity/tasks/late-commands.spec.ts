@@ -1,7 +1,7 @@
 /** Commands that name the run or send that the dashboard has shown, or that come as their key ends. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { CommittedState } from '../../../../src/durable/entity/durable/index.ts';
 import type { Timeline } from '../../../../src/durable/entity/operations/cluster-tasks.ts';
+import { CommittedState } from '../../../../src/durable/entity/stateful/index.ts';
 import { type AnyEntity, entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';

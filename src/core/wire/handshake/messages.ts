@@ -52,7 +52,7 @@ export const Capability = {
   DISMISSES: 1_024,
   /** In MessagePack, the node reads strings with half of a surrogate pair. */
   HALVES: 2_048,
-  /** The keys of the node hold receipts: see `entity/durable/held-receipts.ts`. */
+  /** The keys of the node hold receipts: see `entity/stateful/held-receipts.ts`. */
   RECEIPTS: 4_096,
 } as const;
 

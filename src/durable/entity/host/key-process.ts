@@ -30,7 +30,6 @@ import {
 } from '../../../core/process/index.ts';
 import { Tuple, tuple } from '../../../core/term/tuple.ts';
 import type { Envelope } from '../../storage/formats/envelope.ts';
-import { CommittedState } from '../durable/index.ts';
 import { advanceOwn, mayWait } from '../key/background-messages.ts';
 import type { Definition } from '../key/definition.ts';
 import { type KeyEvent, type KeyMachine, LEAVES, type Leave } from '../key/key-machine.ts';
@@ -43,6 +42,7 @@ import { OwnWaits, PATIENCE_MS, type WaitingKey } from '../key/own-waits.ts';
 import type { Lane } from '../key/pacer.ts';
 import { NewerStateError } from '../key/upgrade.ts';
 import { SavedState } from '../on-save/index.ts';
+import { CommittedState } from '../stateful/index.ts';
 import type { KeyBudget, Resident } from './key-budget.ts';
 import type { LongHandlers } from './long-handlers.ts';
 import { type PauseSources, whyPaused } from './pauses.ts';

@@ -1,5 +1,5 @@
 /**
- * The state of one key, as its process sees it. There are two kinds: `../durable/` for the option `state`,
+ * The state of one key, as its process sees it. There are two kinds: `../stateful/` for the option `state`,
  * and `../on-save/` for `self.onSave()` and statecharts. The process (`../host/key-process.ts`) calls the
  * members in about the order in which they stand here. A kind leaves out the optional ones that it does not
  * need.

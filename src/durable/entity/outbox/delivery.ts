@@ -1,6 +1,6 @@
 /**
  * One attempt to deliver a send of the outbox, or a `call()` of a task. Both are calls with an idempotency
- * key (`id`), whose receipt the receiver holds for the sender (`../durable/held-receipts.ts`). A host of
+ * key (`id`), whose receipt the receiver holds for the sender (`../stateful/held-receipts.ts`). A host of
  * 0.3.0 keeps it only for a limited time. So a message that such a host may have got says since when
  * (`sinceMs`), and the receiver refuses it if it may have forgotten it.
  *

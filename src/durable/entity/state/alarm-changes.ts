@@ -14,7 +14,7 @@ interface Change {
   apply(): void;
 }
 
-/** `../durable/durable-key.ts` implements this. */
+/** `../stateful/durable-key.ts` implements this. */
 interface AlarmsKey {
   readonly alarms: KeyAlarms;
   readonly keepsAlarmsApart: boolean;

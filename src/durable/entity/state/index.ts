@@ -26,7 +26,7 @@
  *
  * This folder knows nothing of the outbox or of tasks. They take part in commit points through `Part`
  * (`transaction.ts`) and `WorkingPart` (`working-part.ts`), and use the key through `KeyParts`.
- * `../durable/` puts all of them together.
+ * `../stateful/` puts all of them together.
  */
 export type { KeyParts } from './parts.ts';
 export type { Part } from './transaction.ts';

@@ -37,7 +37,7 @@ export interface Part {
   committed?(gate: Gate): void;
 }
 
-/** `../durable/weight-limit.ts` implements this. */
+/** `../stateful/weight-limit.ts` implements this. */
 export interface Scale {
   /** The limit of the key's weight. */
   readonly maxWeight: number;

@@ -18,7 +18,7 @@ import type { RowReads } from './rows/row-reads.ts';
 import type { Problem, Result } from './run/results.ts';
 import type { Run } from './run/run.ts';
 
-/** One key with `state`. `../durable/durable-key.ts` implements this. */
+/** One key with `state`. `../stateful/durable-key.ts` implements this. */
 export interface TaskParts extends SendingParts {
   /** Made at the first read. */
   readonly callers: Callers;

@@ -42,7 +42,7 @@ type Input = Pick<QueuedRun, 'args' | 'trace' | 'context' | 'cancelledTasks'>;
 
 const IDLE: Status = { status: 'idle', error: undefined };
 
-/** The key. `../durable/durable-key.ts` implements this. */
+/** The key. `../stateful/durable-key.ts` implements this. */
 export interface DeclaringKey extends TaskParts {
   /** What the setup has declared. */
   taskCodes: readonly TaskCode[];

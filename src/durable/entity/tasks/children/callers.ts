@@ -105,7 +105,7 @@ Object.defineProperty(StartedRun.prototype, 'constructor', {
   },
 });
 
-/** The handler of a call, a cast or a message. `../../durable/call.ts` implements this. */
+/** The handler of a call, a cast or a message. `../../stateful/call.ts` implements this. */
 export interface MethodCall extends Handler {
   readonly kind: 'call';
   /** Whether anybody gets the answer. False for a cast, a message, or a send of an outbox. */
