@@ -1,7 +1,7 @@
 /** The part of `list.ts` that removes each rule of drains and rebalances in turn. */
 import type { Mutant } from './list.ts';
 
-const STEPS = 'durable/entity/host/steps.ts';
+const STEPS = 'durable/entity/host/moves/steps.ts';
 
 const mutant = (bug: string, file: string, find: string, replace: string): Mutant => ({
   bug,
@@ -27,7 +27,7 @@ export const DEPLOY_MUTANTS: readonly Mutant[] = [
   ),
   {
     bug: 'a shard is released before its new keys have rows',
-    file: 'durable/entity/host/unsaved-keys.ts',
+    file: 'durable/entity/host/storage/unsaved-keys.ts',
     find: 'return staying;',
     replace: 'return new Set();',
     caughtBy: 'plannedMovesKeepNewKeys',

@@ -296,7 +296,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a process of an entity handles calls after the lease of its host has ended',
-    file: 'durable/entity/host/key-process.ts',
+    file: 'durable/entity/host/keys/key-process.ts',
     find: 'if (nowMs >= this.#owner.leaseMs)',
     replace: 'if (nowMs < 0)',
     caughtBy: 'frozenEntitiesWait',

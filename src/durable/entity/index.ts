@@ -19,11 +19,13 @@
  * only when each connected host has answered its heartbeat, and waits for that for up to 11 s. Then it orders
  * the others to give the new host its share.
  *
- * Heartbeats count only from hosts that have proven that they share the storages (`host/storage-check.ts`).
- * A starting host takes no keys until then (`host/storage-hold.ts`).
+ * Heartbeats count only from hosts that have proven that they share the storages
+ * (`host/sharing/storage-check.ts`). A starting host takes no keys until then
+ * (`host/sharing/storage-hold.ts`).
  *
- * Hosts of one folder or SQLite database also find each other through that storage (`host/siblings.ts`). A
- * newcomer takes no shards until it hears each earlier host there, and gets a share only if it asks for one.
+ * Hosts of one folder or SQLite database also find each other through that storage
+ * (`host/sharing/siblings.ts`). A newcomer takes no shards until it hears each earlier host there, and gets a
+ * share only if it asks for one.
  *
  * **A shard moves.** The owner asks the new host to take the shard. Calls to its keys wait meanwhile, except
  * to keys whose process still runs. When the new host has accepted, each process finishes its running method,
@@ -31,8 +33,8 @@
  * moves all its shards in this way, and then stops. It need not wait for the shards of lost hosts. If there
  * is no other host, it first waits until each connected host has answered.
  *
- * A shard stays while one of its keys runs a step (`host/steps.ts`) or has an open stream, in a drain until
- * the limit. Feeds do not count, because their readers go on at the new host.
+ * A shard stays while one of its keys runs a step (`host/moves/steps.ts`) or has an open stream, in a drain
+ * until the limit. Feeds do not count, because their readers go on at the new host.
  *
  * **A host crashes.** The other nodes lose their connections to it. If its port refuses connections, its
  * program has ended, and its shards are free at once. Otherwise it may still run, and its shards are free
@@ -74,7 +76,7 @@
  *
  * **A shard moves.** The giver releases it as soon as all its processes have their orders, and asks the
  * others to claim again. The new owner's processes await the last saves as always. A running key that has no
- * row gets one before the release (`host/unsaved-keys.ts`).
+ * row gets one before the release (`host/storage/unsaved-keys.ts`).
  *
  * **A host crashes or is frozen.** The others watch its number stand still for 11 s, or for 2.2 s if its port
  * refuses. Then they delete its row if it still has that number, which frees its shards. If it wakes up, its

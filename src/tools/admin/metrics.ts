@@ -2,7 +2,7 @@
 import { monitorEventLoopDelay } from 'node:perf_hooks';
 import type { Connection } from '../../core/cluster/connection.ts';
 import { plainText } from '../../core/plain-text.ts';
-import { OPERATIONS, type Operation } from '../../durable/entity/host/storage-meter.ts';
+import { OPERATIONS, type Operation } from '../../durable/entity/host/storage/storage-meter.ts';
 import { type LimiterLoad, limiterLoads } from '../../durable/entity/limiters/limiter.ts';
 import type { TaskCounts } from '../../durable/entity/operations/task-view.ts';
 import type { EntityNumbers } from '../../index.ts';

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest';
-import { AlarmSearch } from '../../../../src/durable/entity/host/alarm-search.ts';
+import { AlarmSearch } from '../../../../src/durable/entity/host/storage/alarm-search.ts';
 import { AlarmStarts } from '../../../../src/durable/entity/key/alarm-starts.ts';
 import { Pacer } from '../../../../src/durable/entity/key/pacer.ts';
 import {

@@ -1,4 +1,4 @@
-/** The process of the one key in `world.ts`. It does at once what `host/key-process.ts` does with promises. */
+/** The process of the one key in `world.ts`. It does at once what `host/keys/key-process.ts` does with promises. */
 
 import type { KeyEvent, KeyMachine } from '../../../../src/durable/entity/key/key-machine.ts';
 import { survivor } from '../../../../src/durable/entity/key/survivor.ts';

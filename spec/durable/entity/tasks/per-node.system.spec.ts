@@ -1,7 +1,7 @@
 /** The task option `perNode`, and the pause of a limiter. */
 import { describe, expect, it, vi } from 'vitest';
 import { HostedEntity } from '../../../../src/durable/entity/host/hosted-entity.ts';
-import { Slots } from '../../../../src/durable/entity/host/slots.ts';
+import { Slots } from '../../../../src/durable/entity/host/keys/slots.ts';
 import { beginMoves, endMove } from '../../../../src/durable/entity/placement/moves.ts';
 import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';

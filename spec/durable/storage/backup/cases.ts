@@ -3,7 +3,7 @@ import { spawnSync } from 'node:child_process';
 import fs from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { Siblings } from '../../../../src/durable/entity/host/siblings.ts';
+import { Siblings } from '../../../../src/durable/entity/host/sharing/siblings.ts';
 import { statesIn } from '../../../../src/durable/entity/operations/states/index.ts';
 import { entity, files, local, memory, sqlite, states } from '../../../../src/index.ts';
 import { Nodes } from '../../../support/nodes.ts';

@@ -1,6 +1,6 @@
 /** A table of sends that fails or hangs. `postgres/sends.system.spec.ts` has a real server. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import { KeyBudget } from '../../../../src/durable/entity/host/key-budget.ts';
+import { KeyBudget } from '../../../../src/durable/entity/host/keys/key-budget.ts';
 import { DeathWatch } from '../../../../src/durable/entity/key/deaths/watch.ts';
 import { Inbox } from '../../../../src/durable/entity/outbox/inbox.ts';
 import { SendsTable } from '../../../../src/durable/storage/backends/postgres/inbox.ts';

@@ -22,15 +22,15 @@ import type { Around, HostEvent, MissingHost } from '../placement/host-events.ts
 import { HostMachine } from '../placement/host-machine.ts';
 import { type Action, Driver } from './driver.ts';
 import type { HostedEntity } from './hosted-entity.ts';
-import { budgetOf, type KeyBudget } from './key-budget.ts';
-import { Moves } from './moves.ts';
+import { budgetOf, type KeyBudget } from './keys/key-budget.ts';
+import { Moves } from './moves/moves.ts';
+import { SendQueue } from './moves/send-queue.ts';
 import { Peers } from './peers.ts';
 import { Routes } from './routing/routes.ts';
-import { SendQueue } from './send-queue.ts';
-import { StorageCheck } from './storage-check.ts';
-import { StorageHold } from './storage-hold.ts';
-import { StorageMarks } from './storage-marks.ts';
-import { StorageStamps } from './storage-stamps.ts';
+import { StorageCheck } from './sharing/storage-check.ts';
+import { StorageHold } from './sharing/storage-hold.ts';
+import { StorageMarks } from './sharing/storage-marks.ts';
+import { StorageStamps } from './sharing/storage-stamps.ts';
 
 export interface EntitiesOptions {
   readonly system: ProcessSystem;

@@ -9,7 +9,7 @@
 
 import { type Beat, LEASE_MS } from '../placement/failure-detector.ts';
 import type { Reply, Report } from '../placement/reports.ts';
-import type { StorageNews } from './storage-news.ts';
+import type { StorageNews } from './sharing/storage-news.ts';
 
 export type WholeBeat = Beat & {
   readonly outline?: number | undefined;

@@ -28,26 +28,26 @@ import { receiptIdOf } from '../outbox/delivery.ts';
 import type { Inbox } from '../outbox/inbox.ts';
 import { Backlog } from '../outbox/inbox-backlog.ts';
 import { Holdings } from '../placement/holdings.ts';
-import type { AlarmSearch } from './alarm-search.ts';
-import { CodeSwap } from './code-swap.ts';
-import { FieldCheck, type FieldLinks } from './field-check.ts';
-import { Holds } from './holds.ts';
-import { IdleStops } from './idle-stops.ts';
-import type { KeyBudget } from './key-budget.ts';
-import { type KeyHost, KeyProcess } from './key-process.ts';
-import type { Leases } from './leases.ts';
-import { LongHandlers } from './long-handlers.ts';
-import type { Moves } from './moves.ts';
-import { whyNoLease } from './pauses.ts';
-import { Slots } from './slots.ts';
-import type { Need, StartQueue } from './start-queue.ts';
-import { type HandoffLinks, StateHandoff } from './state-handoff.ts';
-import { HostedSteps, type StepLinks } from './steps.ts';
-import { logNextWarning } from './storage-health.ts';
-import type { StorageMeter } from './storage-meter.ts';
-import type { Storages } from './storages.ts';
-import type { Sweep } from './sweep.ts';
-import { Unsendable } from './unsendable.ts';
+import { CodeSwap } from './keys/code-swap.ts';
+import { IdleStops } from './keys/idle-stops.ts';
+import type { KeyBudget } from './keys/key-budget.ts';
+import { type KeyHost, KeyProcess } from './keys/key-process.ts';
+import { LongHandlers } from './keys/long-handlers.ts';
+import { whyNoLease } from './keys/pauses.ts';
+import { Slots } from './keys/slots.ts';
+import type { Need, StartQueue } from './keys/start-queue.ts';
+import { Holds } from './moves/holds.ts';
+import type { Moves } from './moves/moves.ts';
+import { type HandoffLinks, StateHandoff } from './moves/state-handoff.ts';
+import { HostedSteps, type StepLinks } from './moves/steps.ts';
+import { Unsendable } from './moves/unsendable.ts';
+import type { AlarmSearch } from './storage/alarm-search.ts';
+import { FieldCheck, type FieldLinks } from './storage/field-check.ts';
+import type { Leases } from './storage/leases.ts';
+import { logNextWarning } from './storage/storage-health.ts';
+import type { StorageMeter } from './storage/storage-meter.ts';
+import type { Storages } from './storage/storages.ts';
+import type { Sweep } from './storage/sweep.ts';
 
 /** If the wall clock moves by more than this against the clock for durations, it has jumped. */
 const JUMP_MS = 500;
@@ -96,7 +96,7 @@ export class HostedEntity implements KeyHost {
   readonly #swap: CodeSwap;
   isOutOfTime = false;
   hasRunKey = false;
-  /** Whether the storage needs a new stamp (`storage-stamps.ts`). */
+  /** Whether the storage needs a new stamp (`sharing/storage-stamps.ts`). */
   isUnstamped = true;
   /** Set while this host takes no keys, because it is not listed, or has not joined an earlier host. */
   whyUnjoined: string | undefined;

@@ -29,7 +29,7 @@ import { DECLARED } from '../placement/peer-states.ts';
 import type { Give, Part, Reply, Report, Roster, TableData, TermAnswer, Vote } from '../placement/reports.ts';
 import type { ShortReply, ShortReport, WholeBeat } from './delta-encoding.ts';
 import type { Transfer } from './driver.ts';
-import { type Kept, type StorageNews, VERDICTS } from './storage-news.ts';
+import { type Kept, type StorageNews, VERDICTS } from './sharing/storage-news.ts';
 
 /**
  * The name of the process that exchanges heartbeats, reports and shards (groups of keys) with other nodes.
@@ -202,7 +202,7 @@ const METHODS = {
   pulse: method([string, number, number, optional(number), number, number, number]),
   hasOutline: method([string, number]),
   reportAgain: method([shortReport], (answer) => (answer === false ? undefined : shortReply(answer))),
-  // The argument ends a standby (`siblings.ts`).
+  // The argument ends a standby (`sharing/siblings.ts`).
   reportNow: method([optional(oneOf('share'))]),
   take: method([transfer], fields({ shards, running: strings })),
   state: method([string, string, string, optional(envelope), optional(boolean), optional(boolean)]),

@@ -1,8 +1,8 @@
 /**
  * The state of one key, as its process sees it. There are two kinds: `../stateful/` for the option `state`,
- * and `../on-save/` for `self.onSave()` and statecharts. The process (`../host/key-process.ts`) calls the
- * members in about the order in which they stand here. A kind leaves out the optional ones that it does not
- * need.
+ * and `../on-save/` for `self.onSave()` and statecharts. The process (`../host/keys/key-process.ts`) calls
+ * the members in about the order in which they stand here. A kind leaves out the optional ones that it does
+ * not need.
  */
 import type { FencedError } from '../../../core/errors.ts';
 import type { Behaviour, Progress } from '../../../core/process/index.ts';

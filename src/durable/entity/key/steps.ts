@@ -1,4 +1,6 @@
-/** What the tasks of a key and their host tell each other about steps. `../host/steps.ts` has the story. */
+/**
+ * What the tasks of a key and their host tell each other about steps. `../host/moves/steps.ts` has the story.
+ */
 import type { Leave } from './key-machine.ts';
 
 /**
@@ -40,7 +42,8 @@ export interface Slot {
 }
 
 /**
- * The slots of one task on this host, and the queue of the keys that wait for one. See `../host/slots.ts`.
+ * The slots of one task on this host, and the queue of the keys that wait for one. See
+ * `../host/keys/slots.ts`.
  */
 export interface TaskSlots {
   limit: number;

@@ -1,6 +1,6 @@
 /**
  * Sets `Holdings.isHeldBack` for the entities of one host, while it may have the wrong storage.
- * `../host/storage-hold.ts` decides when.
+ * `../host/sharing/storage-hold.ts` decides when.
  */
 import type { Holdings } from './holdings.ts';
 import type { Reply } from './reports.ts';

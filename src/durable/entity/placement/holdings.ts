@@ -31,7 +31,7 @@ export interface Seat {
   firstLeaseMs: number;
 }
 
-/** What running steps mean for the moves of a host (`../host/steps.ts`). */
+/** What running steps mean for the moves of a host (`../host/moves/steps.ts`). */
 export interface StepsReport {
   /** The shards for which the host would refuse an order. */
   readonly busy?: readonly number[] | undefined;

@@ -38,7 +38,7 @@ export interface Around {
   /** The version of the table of owners that this node has. */
   table(): string;
   steps?(entity: string): StepsReport;
-  /** Returns those of the shards whose new keys still need them (`../host/unsaved-keys.ts`). */
+  /** Returns those of the shards whose new keys still need them (`../host/storage/unsaved-keys.ts`). */
   prepareRelease?(entity: string, shards: ReadonlySet<number>): Iterable<number>;
 }
 

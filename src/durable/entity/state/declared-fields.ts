@@ -1,6 +1,7 @@
 /**
  * Decides whether a deploy renames a top-level field of the option `state`, so that stored keys would read
- * the default of the new name. `../host/field-check.ts` asks, and reads the storage for these decisions.
+ * the default of the new name. `../host/storage/field-check.ts` asks, and reads the storage for these
+ * decisions.
  *
  * The *record* of an entity lists each set of fields that a host has accepted, oldest first. Such a set
  * always passes again, so a rollback does. A new set is compared with the *recent* sets: the one that a host

@@ -1,6 +1,6 @@
 /**
  * Puts one key with the option `state` together: the commit points of `../state/`, the outbox, limiters and
- * tasks. The key's process (`../host/key-process.ts`) is the only caller.
+ * tasks. The key's process (`../host/keys/key-process.ts`) is the only caller.
  *
  * A *key* is one instance of an entity. It runs one *handler* at a time, such as a method or an alarm. The
  * end of a handler is a *commit point*, whose changes are stored together. The *output gate* holds answers

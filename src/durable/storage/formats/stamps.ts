@@ -1,4 +1,7 @@
-/** How a storage keeps the stamps by which callers recognise it (`../../entity/host/storage-stamps.ts`). */
+/**
+ * How a storage keeps the stamps by which callers recognise it
+ * (`../../entity/host/sharing/storage-stamps.ts`).
+ */
 
 import { FencedError } from '../../../core/errors.ts';
 import { placeMarkOf } from '../contract/shards.ts';

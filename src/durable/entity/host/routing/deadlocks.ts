@@ -10,7 +10,7 @@ import { deadlockReason } from '../../../../core/process/reasons.ts';
 import { fullKey } from '../../../storage/contract/shards.ts';
 import { Origin } from '../../key/origins.ts';
 import type { HostCore } from '../core.ts';
-import { KeyProcess } from '../key-process.ts';
+import { KeyProcess } from '../keys/key-process.ts';
 
 /** In a longer circle of entities that wait for each other, the calls end with their timeouts. */
 const MAX_PATH = 16;

@@ -28,7 +28,7 @@ export class KeyQueue {
    * message `SENDS_AGAIN`.
    */
   refusedBy: Set<string> = NONE;
-  /** Set while the key is in the start queue of this node (`../start-queue.ts`). */
+  /** Set while the key is in the start queue of this node (`../keys/start-queue.ts`). */
   awaitsStart = false;
 
   constructor(to: EntityAddress) {

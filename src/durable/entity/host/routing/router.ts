@@ -55,7 +55,7 @@ import { noHost } from '../../operations/entity-view.ts';
 import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
-import { isLeaveReason } from '../key-process.ts';
+import { isLeaveReason } from '../keys/key-process.ts';
 import { keyHeldBy } from './deadlocks.ts';
 import { Followers } from './followers.ts';
 import { type Held, KeyQueue } from './key-queue.ts';

@@ -2,7 +2,7 @@
  * The steps of one run that are due, and may not begin yet. `open-steps.ts` asks `holds` before each
  * *attempt*, which is one call of a step's function or one delivery of a `call()`. There are two reasons:
  *
- * - The host has *paused* the key's steps, because the key is about to move (`../../host/steps.ts`).
+ * - The host has *paused* the key's steps, because the key is about to move (`../../host/moves/steps.ts`).
  * - The run's *window* of calls is full. Without it, a parent with 100,000 children would start all their
  *   keys at once. A call holds its place only during an attempt, and not while its child runs.
  *

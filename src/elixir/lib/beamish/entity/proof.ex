@@ -1,7 +1,7 @@
 defmodule Beamish.Entity.Proof do
   @moduledoc false
   # Tests whether a host keeps an entity in the storage of the hosts that this node already calls. The hosts do the work, as for
-  # a Beamish node without entities (`src/durable/entity/host/storage-check.ts`). The evidence is one of these:
+  # a Beamish node without entities (`src/durable/entity/host/sharing/storage-check.ts`). The evidence is one of these:
   #
   #   * `{:mark, witnesses}` - the first of these hosts that can do so writes a new mark, and the host must find it
   #   * `{:stamp, stamp}` - no witness is left, so the host must find the last stamp that one of them has sent

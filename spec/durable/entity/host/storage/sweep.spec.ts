@@ -1,0 +1,120 @@
+/** How hosts drive the sweep. `spec/durable/storage/sweep-cases.ts` has what each backend deletes. */
+
+import { expect, it, onTestFinished, vi } from 'vitest';
+import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
+import type { Appended } from '../../../../../src/durable/storage/formats/appended.ts';
+import { copies, entity, hosts, memory, type Storage } from '../../../../../src/index.ts';
+import { SimCluster } from '../../../../../src/testing/index.ts';
+import { wholeValue } from '../../../storage/whole-value.ts';
+
+const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
+const [MINUTE, DAY] = [60_000, 86_400_000];
+const KEYS = ['1', '2', '3', '4', '5', '6'];
+
+function simulate() {
+  const cluster = new SimCluster({ seed: 1, record: false });
+  onTestFinished(() => cluster.dispose());
+  const [starts, warnings] = [[] as string[], [] as string[]];
+  const Order = entity('order', { state: { count: 0 }, idleTimeout: MINUTE }, (self, key) => {
+    starts.push(key);
+    return { add: () => ++self.state.count, read: () => self.state.count };
+  });
+  const note = (...line: unknown[]) => void warnings.push(line.map((part) => JSON.stringify(part)).join());
+  const log = { debug: () => {}, info: () => {}, warn: note, error: note };
+  const start = (name: string, storage: Storage, names: string[] = [A]) =>
+    cluster.start(name, { entities: [Order], storage, discovery: hosts(names), log });
+  const pay = (key: string) =>
+    cluster.run(cluster.node(A).client(Order(key), { idempotencyKey: 'once' }).add());
+  const replies = async (storage: Storage) => {
+    const reader = abilitiesOf(storage).inspection!.reader();
+    const values = await cluster.run(Promise.all(KEYS.map((key) => wholeValue(reader, `order/${key}`))));
+    return values.flatMap((value) => (value as Appended).receipts).length;
+  };
+  return { cluster, Order, starts, warnings, start, pay, replies };
+}
+
+it.each([memory, copies])(
+  'hosts delete expired replies of %o, start no key, and let time be skipped',
+  async (make) => {
+    const { cluster, starts, start, pay, replies } = simulate();
+    const storage = make();
+    for (const name of [A, B]) await start(name, storage, [A, B]);
+    await cluster.advance(10_000);
+    for (const key of KEYS) await pay(key);
+    await cluster.advance(DAY - MINUTE);
+    expect(await replies(storage)).toBe(KEYS.length);
+    await cluster.advance(5 * MINUTE);
+    expect(await replies(storage)).toBe(0);
+    expect(starts).toEqual(KEYS);
+    expect(cluster.clock.fired).toBeLessThan(10_000);
+  },
+);
+
+it('a host whose clock is days ahead deletes no reply', async () => {
+  const { cluster, start, pay, replies } = simulate();
+  const storage = memory();
+  for (const name of [A, B]) await start(name, storage, [A, B]);
+  await cluster.advance(10_000);
+  for (const key of KEYS) await pay(key);
+  cluster.clockSkew(B, 2 * DAY);
+  await cluster.advance(2 * MINUTE);
+  expect(await replies(storage)).toBe(KEYS.length);
+});
+
+it('the idle stop of a key that was only read releases its token', async () => {
+  const { cluster, Order, start } = simulate();
+  const storage = memory();
+  const release = vi.spyOn(abilitiesOf(storage).sweeper!, 'release');
+  const node = await start(A, storage);
+  await cluster.run(Promise.all([node.call(Order('read'), 'read'), node.call(Order('written'), 'add')]));
+  await cluster.advance(MINUTE / 2);
+  expect(release).not.toHaveBeenCalled();
+  await cluster.advance(MINUTE);
+  expect(release.mock.calls).toEqual([[[['order/read', expect.anything()]]]]);
+});
+
+it('a sweep that fails is logged once, and tried again', async () => {
+  const { cluster, warnings, start } = simulate();
+  const storage = memory();
+  const passes = vi.spyOn(abilitiesOf(storage).sweeper!, 'sweep').mockImplementation(() => {
+    throw new Error('the disk is gone');
+  });
+  await start(A, storage);
+  await cluster.advance(70_000);
+  expect(passes).toHaveBeenCalledTimes(2);
+  expect(warnings).toEqual([
+    expect.stringContaining('cannot delete the expired data of order: the disk is gone'),
+  ]);
+});
+
+it('a sweep that hangs is not begun again, and keeps no node from stopping', async () => {
+  const { cluster, start } = simulate();
+  const storage = memory();
+  const passes = vi.spyOn(abilitiesOf(storage).sweeper!, 'sweep').mockImplementation(async function* () {
+    yield await new Promise<void>(() => {});
+  });
+  const node = await start(A, storage);
+  await cluster.advance(3 * MINUTE);
+  await cluster.run(node.stop());
+  expect(passes).toHaveBeenCalledOnce();
+});
+
+it('a stop that has too many files to rewrite leaves the rest, and writes nothing afterwards', async () => {
+  const { cluster, Order, start } = simulate();
+  const storage = memory();
+  let released = 0;
+  const release = async (blanks: readonly unknown[]) => {
+    await new Promise<void>((resolve) => clock.setTimeout(resolve, blanks.length * 30));
+    released += blanks.length;
+  };
+  Object.assign(abilitiesOf(storage).sweeper!, { usesTokens: true, release });
+  const node = await start(A, storage);
+  const { clock } = cluster;
+  await cluster.run(Promise.all(Array.from({ length: 400 }, (_, at) => node.client(Order(`${at}`)).add())));
+  await cluster.run(node.stop());
+  const atStop = released;
+  await cluster.advance(MINUTE);
+  expect(atStop).toBeGreaterThan(0);
+  expect(atStop).toBeLessThan(400);
+  expect(released).toBe(atStop);
+});
