@@ -347,6 +347,17 @@ describe('the layers of src', () => {
     for (const { path, imports } of sources) if (FOR_PLACEMENT.includes(path)) expect(imports).toEqual([]);
   });
 
+  it('storage imports nothing of entities', () => {
+    const wrong = sources
+      .filter(({ path }) => path.startsWith('durable/storage/'))
+      .flatMap(({ path, imports }) =>
+        imports
+          .filter((one) => !/^(?:core|durable\/storage)\//.test(one))
+          .map((one) => `${path} imports ${one}`),
+      );
+    expect(wrong).toEqual([]);
+  });
+
   it('imports name existing files with their extension', () => {
     const wrong: string[] = [];
     for (const { path, code } of sources) {

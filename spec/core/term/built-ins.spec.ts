@@ -2,8 +2,9 @@ import { runInNewContext, runInThisContext } from 'node:vm';
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { copyOf } from '../../../src/core/term/copy.ts';
 import { encodeTerm } from '../../../src/core/term/index.ts';
-import { capture, isSame, restore, storable } from '../../../src/durable/entity/state/shadow.ts';
+import { capture, isSame, restore } from '../../../src/durable/entity/state/shadow.ts';
 import { StateCodec } from '../../../src/durable/storage/formats/state-codec.ts';
+import { storable } from '../../../src/durable/storage/formats/storable.ts';
 
 const codec = new StateCodec();
 

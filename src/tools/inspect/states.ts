@@ -11,10 +11,10 @@ import { askStored } from './hosts.ts';
 import { Inspector } from './index.ts';
 
 export { keyCountsIn, keysIn, statesIn } from '../../durable/entity/operations/states/index.ts';
-export { fromJson } from '../../durable/entity/operations/states/json.ts';
 export { documentOf } from '../../durable/entity/operations/states/shown.ts';
 export { abilitiesOf, checkStorage } from '../../durable/storage/contract/abilities.ts';
 export { entityOf } from '../../durable/storage/contract/reader.ts';
+export { fromJson } from '../../durable/storage/formats/tagged-json.ts';
 
 /** A temporary node that is connected to `peer`. */
 interface Asker {

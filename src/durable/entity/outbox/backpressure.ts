@@ -21,7 +21,8 @@ import {
   type ProcessSystem,
   type Progress,
 } from '../../../core/process/index.ts';
-import { DELIVERY_MS, type Delivery, deliver, type Message, receiptIdOf } from './delivery.ts';
+import type { Message } from '../../storage/formats/messages.ts';
+import { DELIVERY_MS, type Delivery, deliver, receiptIdOf } from './delivery.ts';
 
 /** A key that has answered no call for this long counts as hung. */
 const HUNG_MS = 120_000;

@@ -3,34 +3,20 @@
  * key (`id`), whose receipt the receiver holds for the sender (`../stateful/held-receipts.ts`). A host of
  * 0.3.0 keeps it only for a limited time. So a message that such a host may have got says since when
  * (`sinceMs`), and the receiver refuses it if it may have forgotten it.
- *
- * This file also makes the objects whose methods create such messages (`methodsAt`).
  */
 
-import { show, wrongOption } from '../../../core/checks.ts';
 import {
   addressOf,
   type Caller,
-  checkMethod,
   type Durable,
-  describeDestination,
-  EntityAddress,
   Once,
-  OWN_METHOD,
   type ProcessSystem,
 } from '../../../core/process/index.ts';
+import type { Message } from '../../storage/formats/messages.ts';
 import type { Holder, StoredSend } from '../../storage/formats/stored-sends.ts';
-import { storable } from '../state/shadow.ts';
 
 /** The timeout of one attempt, which is longer than a failover. */
 export const DELIVERY_MS = 20_000;
-
-export interface Message {
-  /** The address of the receiver, such as `order/42`. */
-  readonly to: string;
-  readonly method: string;
-  readonly args: readonly unknown[];
-}
 
 /** The options of one attempt. `Durable` adds `sinceMs`, and for a `call()` the `parent` step that waits. */
 export interface Delivery extends Omit<Durable, 'held'> {
@@ -113,42 +99,4 @@ function callReceiver(
 export function traceOf({ tracing }: ProcessSystem): string | undefined {
   const span = tracing?.active();
   return span && tracing!.toText(span).split('\n', 1)[0];
-}
-
-/**
- * Returns the stored form of an entity's address, such as `order/42`.
- * @param option - the name of the option or argument, for the error
- * @param what - the kind of address that the error asks for
- * @throws OptionsError
- */
-export function addressIn(option: string, address: unknown, what: string): string {
-  if (address instanceof EntityAddress) return describeDestination(address);
-  const got =
-    typeof address === 'function' ? `the function ${address.name}. Call it with a key` : show(address);
-  throw wrongOption(option, `the address of ${what}`, got);
-}
-
-/** Names that send no message: those for which libraries probe any object, and Beamish's own methods. */
-const isNoMethod = (name: string): boolean =>
-  name in Object.prototype || ['toJSON', 'asymmetricMatch'].includes(name) || name.startsWith(OWN_METHOD);
-
-/**
- * Returns an object whose methods make messages to an entity.
- * @param send - gets each message, with a copy of the arguments. Its result is that of the method
- * @param awaited - the object's `then`, which is called if code awaits the object itself
- * @throws OptionsError if `to` is no address of an entity. The methods throw an `EncodeError`
- */
-export function methodsAt(to: unknown, send: (message: Message) => unknown, awaited?: () => void): object {
-  const address = addressIn('to', to, "an entity with state, as in Account('ada')");
-  return new Proxy(
-    {},
-    {
-      get: (target, method) => {
-        if (method === 'then') return awaited;
-        if (typeof method !== 'string' || isNoMethod(method)) return Reflect.get(target, method);
-        return (...args: unknown[]) =>
-          send({ to: address, method: checkMethod(method), args: storable(args, 'arguments') });
-      },
-    },
-  );
 }

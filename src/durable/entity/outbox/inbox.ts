@@ -38,11 +38,12 @@ import {
   type SendPlace,
   type TakenSend,
 } from '../../storage/contract/inbox.ts';
+import type { Message } from '../../storage/formats/messages.ts';
 import type { StoredSend } from '../../storage/formats/stored-sends.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
 import { whyStuck } from '../key/deaths/work.ts';
 import { isOfLoad, waitInLine } from './backpressure.ts';
-import { callerOn, deliver, type Message, receiptIdOf } from './delivery.ts';
+import { callerOn, deliver, receiptIdOf } from './delivery.ts';
 import type { Backlog } from './inbox-backlog.ts';
 import { InboxHeap } from './inbox-heap.ts';
 import { InboxTrials, workOf } from './inbox-trials.ts';

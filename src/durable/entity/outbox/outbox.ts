@@ -30,6 +30,7 @@ import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { queueMicrotask } from '../../../core/platform/microtasks.ts';
 import { atMost } from '../../../core/platform/wait.ts';
 import { addressOf, type Caller, type ProcessSystem } from '../../../core/process/index.ts';
+import { type Message, methodsAt } from '../../storage/formats/messages.ts';
 import type { StoredSend } from '../../storage/formats/stored-sends.ts';
 import { earliest, type StoredTask } from '../../storage/formats/stored-tasks.ts';
 import { isRetry, type TaskCommand } from '../key/key-state.ts';
@@ -45,8 +46,6 @@ import {
   DELIVERY_MS,
   type Delivery,
   deliver,
-  type Message,
-  methodsAt,
   receiptIdOf,
   traceOf,
 } from './delivery.ts';

@@ -5,7 +5,8 @@
 import { isPlain } from '../../../core/checks.ts';
 import { EncodeError, isError } from '../../../core/errors.ts';
 import { isOfSubclass } from '../../../core/term/copy.ts';
-import { canChange, capture, objectsIn, type Shadow, stepTo } from './shadow.ts';
+import { canChange, stepTo } from '../../storage/formats/storable.ts';
+import { capture, objectsIn, type Shadow } from './shadow.ts';
 
 const NO_SHADOWS: readonly Shadow[] = [];
 

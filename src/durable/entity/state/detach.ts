@@ -1,6 +1,8 @@
 /** Replaces objects of a state by copies, so that the state shares nothing with the code that made them. */
+
+import { canChange } from '../../storage/formats/storable.ts';
 import type { Originals } from './originals.ts';
-import { canChange, capture, copyFrom, restore, type Shadow } from './shadow.ts';
+import { capture, copyFrom, restore, type Shadow } from './shadow.ts';
 
 /**
  * Puts the copies into the state, and returns its new shadow. The other objects keep their identity.

@@ -21,6 +21,7 @@ import { copyAgain } from '../../../core/term/copy.ts';
 import { DamagedError } from '../../storage/contract/reader.ts';
 import type { FeedHead, StoredEvent, Writer } from '../../storage/formats/appended.ts';
 import { decodeKey, encodePart } from '../../storage/formats/key-order.ts';
+import { storable } from '../../storage/formats/storable.ts';
 import { isTaskFeed } from '../../storage/formats/stored-tasks.ts';
 import { DEFAULT_KEEP, EventFeed, type FeedOwner, KEEP_ALL, keepIn, type ReadOptions } from '../key/feed.ts';
 import type { FeedEntry, FeedOptions, FeedState } from '../key/feed-interface.ts';
@@ -30,7 +31,6 @@ import { type PagedFeed, PagingReader, readPaged } from './feed-pages.ts';
 import type { Gate } from './gate.ts';
 import type { Row } from './row-pages.ts';
 import { RESERVED, type Rows } from './rows.ts';
-import { storable } from './shadow.ts';
 import type { Part } from './transaction.ts';
 import { weightOf } from './weight.ts';
 

@@ -27,10 +27,11 @@ import {
 } from '../../../core/process/index.ts';
 import { copyAgain } from '../../../core/term/copy.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
+import { storable } from '../../storage/formats/storable.ts';
 import type { RunStatus } from '../../storage/formats/stored-tasks.ts';
 import type { Life } from '../key/life.ts';
 import type { Gate } from './gate.ts';
-import { capture, copyFrom, isSame, type Shadow, storable } from './shadow.ts';
+import { capture, copyFrom, isSame, type Shadow } from './shadow.ts';
 
 /** With more views, a pause follows each change that they get, so that they leave time for the handlers. */
 const MAX_UNPACED_VIEWS = 50;

@@ -16,8 +16,8 @@ import { kindOf } from '../../../core/term/copy.ts';
 import { earlierCallBytes } from '../../storage/earlier/call-hash.ts';
 import type { FindReceipt, Lookahead, Receipt } from '../../storage/formats/appended.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
+import { storable } from '../../storage/formats/storable.ts';
 import type { Holder, Parent, StoredCaller } from '../../storage/formats/stored-sends.ts';
-import { storable } from './shadow.ts';
 
 const codec = new StateCodec();
 

@@ -10,13 +10,24 @@
  *   each handler.
  * - `restore` writes the recorded values back into the same objects, so references to them stay valid.
  */
-import { isPlain } from '../../../core/checks.ts';
-import { EncodeError, isError } from '../../../core/errors.ts';
-import { flawOf, hasNames } from '../../../core/term/arrays.ts';
-import { AtomMap, setOwn } from '../../../core/term/atom-map.ts';
-import { type Bytes, bytesIn, bytesLike, type Kind, kindOf } from '../../../core/term/copy.ts';
-import { BitString, ImproperList, MAX_TERM_DEPTH, Tuple } from '../../../core/term/index.ts';
-import { StateCodec } from '../../storage/formats/state-codec.ts';
+import { hasNames } from '../../../core/term/arrays.ts';
+import { setOwn } from '../../../core/term/atom-map.ts';
+import { type Bytes, bytesIn, type Kind, kindOf } from '../../../core/term/copy.ts';
+import {
+  canChange,
+  checkedValuesOf,
+  checkPrimitive,
+  copyOfLeaf,
+  encodingOf,
+  explain,
+  FAULT,
+  fill,
+  isLeaf,
+  isObject,
+  MAX_DEPTH,
+  NO_KEYS,
+  nameIn,
+} from '../../storage/formats/storable.ts';
 
 export interface Shadow {
   readonly object: object;
@@ -44,24 +55,8 @@ export const VALUE_WEIGHT = 32;
 /** New shadows up to this weight are no danger to the heap. */
 const HARMLESS_WEIGHT = 100_000;
 
-/** The stored value puts a few levels around a state. */
-const MAX_DEPTH = MAX_TERM_DEPTH - 8;
 /** V8 keeps a record with more fields as a hash table, whose names `for…in` sorts and looks up twice. */
 const MANY_FIELDS = 128;
-const NO_KEYS: readonly string[] = [];
-const codec = new StateCodec();
-
-const isObject = (value: unknown): value is object => typeof value === 'object' && value !== null;
-
-/** Atoms, pids and the like cannot change. */
-export const canChange = (term: object): boolean =>
-  term instanceof Tuple ||
-  term instanceof AtomMap ||
-  term instanceof ImproperList ||
-  term instanceof BitString ||
-  isError(term) ||
-  isPlain(term);
-
 /** @param ifUnreadable - the answer if an object is unreadable, as after a transfer to a worker */
 export function isSame(shadow: Shadow, ifUnreadable = false): boolean {
   try {
@@ -122,9 +117,6 @@ function holdsSameFields(
 
 const isIndex = (key: string): boolean => /^(0|[1-9]\d{0,8})$/.test(key);
 
-/** Finds the property that `map[key] = value` adds in place of an entry. */
-const nameIn = (map: object): string | undefined => Object.keys(map)[0];
-
 function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]): boolean {
   let at = 0;
   if (kind === 'map') {
@@ -137,56 +129,6 @@ function holdsSameOther(object: object, kind: Kind, values: readonly unknown[]):
   else if (kind === 'bytes') return (values[0] as Buffer).equals(bytesIn(object as Bytes));
   else return !canChange(object) || encodingOf(object)?.equals(values[0] as Buffer) === true;
   return at === values.length;
-}
-
-function encodingOf(value: unknown): Buffer | undefined {
-  try {
-    return codec.encode(value);
-  } catch {
-    return undefined;
-  }
-}
-
-function valuesOf(object: object, kind: Kind): unknown[] {
-  switch (kind) {
-    case 'record':
-      return Object.values(object);
-    case 'array':
-    case 'set':
-      return [...(object as Iterable<unknown>)];
-    case 'map':
-      return [...(object as Map<unknown, unknown>)].flat();
-    case 'date':
-      return [(object as Date).getTime()];
-    case 'bytes':
-      return [Buffer.from(bytesIn(object as Bytes))];
-    case 'other':
-      return [encodingOf(object)];
-  }
-}
-
-const isLeaf = (kind: Kind): boolean => kind === 'date' || kind === 'bytes' || kind === 'other';
-
-/** Thrown by the fast code, which knows no paths. `explain` then finds the fault again. */
-const FAULT = Symbol('fault');
-
-/** Returns about the length of the encoding. */
-function checkPrimitive(value: unknown): number {
-  if (typeof value === 'string') return value.length + 1;
-  if (typeof value !== 'function' && typeof value !== 'symbol') return 3;
-  throw FAULT;
-}
-
-/** As `valuesOf`, for an object that the storage could give back as it is, apart from the values in it. */
-function checkedValuesOf(object: object, kind: Kind): unknown[] {
-  const values = valuesOf(object, kind);
-  if (kind === 'array') {
-    if (hasNames(object as unknown[])) throw FAULT;
-    for (let at = values.indexOf(undefined); at >= 0; at = values.indexOf(undefined, at + 1))
-      if (!(at in object)) throw FAULT;
-  } else if (kind === 'map' ? nameIn(object) !== undefined : kind === 'other' && values[0] === undefined)
-    throw FAULT;
-  return values;
 }
 
 /** Returns the names of a record's fields. Records of one shape share that array, which saves a third. */
@@ -308,78 +250,6 @@ export function capture(
   }
 }
 
-/** Returns a copy. @throws EncodeError if the value cannot be stored */
-export function storable<T>(value: T, path: string): T {
-  try {
-    return checkedCopy(value, []) as T;
-  } catch (error) {
-    if (error === FAULT) explain(value, path);
-    throw error;
-  }
-}
-
-/**
- * Keeps no shadow, which would take several times the heap of the value.
- * @param around - the objects that contain it. `MAX_DEPTH` copies of a cycle could fill the heap
- */
-function checkedCopy(object: unknown, around: object[]): unknown {
-  if (!isObject(object)) {
-    checkPrimitive(object);
-    return object;
-  }
-  if (around.length > MAX_DEPTH || around.includes(object)) throw FAULT;
-  const kind = kindOf(object);
-  const prototype: object | null = Object.getPrototypeOf(object);
-  const keys = kind === 'record' ? Object.keys(object) : NO_KEYS;
-  const values = checkedValuesOf(object, kind);
-  around.push(object);
-  if (!isLeaf(kind))
-    for (let at = 0; at < values.length; at += 1) values[at] = checkedCopy(values[at], around);
-  around.pop();
-  return copyFrom({ object, kind, prototype, keys, values, inner: undefined, bytes: 0, weight: 0 });
-}
-
-/** Throws the error for the first fault. @param seen - undefined if an object may be in two places */
-function explain(value: unknown, path: string, seen?: Map<object, string>, around: object[] = []): void {
-  const refuse = (what: string, advice: string): never => {
-    throw new EncodeError(`${what} cannot be stored. ${advice}`, path);
-  };
-  if (typeof value === 'function' || typeof value === 'symbol') refuse(`a ${typeof value}`, 'Use plain data');
-  if (!isObject(value)) return;
-  if (around.length > MAX_DEPTH || (seen === undefined && around.includes(value)))
-    throw new EncodeError('a value contains itself, or is nested too deeply', path.slice(0, 80));
-  const kind = kindOf(value);
-  if (kind === 'other') {
-    const advice = Array.isArray(value) ? 'Use [...array] for its elements' : 'Use plain data';
-    if (encodingOf(value) === undefined)
-      refuse(`an instance of ${value.constructor?.name ?? 'a class'}`, advice);
-    return;
-  }
-  const other = seen?.get(value);
-  if (other !== undefined)
-    throw new EncodeError(
-      `${other} and ${path} are the same object, and a restart would make two of it. Copy it with structuredClone(), or store an id`,
-      path,
-    );
-  seen?.set(value, path);
-  if (isLeaf(kind)) return;
-  const flaw = kind === 'array' ? flawOf(value as unknown[]) : undefined;
-  if (flaw !== undefined) refuse(...flaw);
-  const keys = Object.keys(value);
-  if (kind === 'map' && keys.length > 0)
-    refuse(`a Map with the property ${JSON.stringify(keys[0]!.slice(0, 80))}`, 'Use map.set(key, value)');
-  around.push(value);
-  for (const [at, one] of valuesOf(value, kind).entries())
-    explain(one, path + stepTo(kind, at, keys[at]), seen, around);
-  around.pop();
-}
-
-export function stepTo(kind: Kind, at: number, key = ''): string {
-  if (kind === 'record') return /^[a-z_$][\w$]*$/i.test(key) ? `.${key}` : `[${JSON.stringify(key)}]`;
-  if (kind === 'map') return `.${at % 2 === 0 ? 'key' : 'value'}(${at >> 1})`;
-  return kind === 'set' ? `.member(${at})` : `[${at}]`;
-}
-
 /** Returns the object of a shadow, and all objects in that. */
 export function objectsIn({ object, inner }: Shadow, found = new Set<object>()): Set<object> {
   found.add(object);
@@ -418,24 +288,12 @@ export function copyFrom(shadow: Shadow): unknown {
     }
     return record;
   }
-  if (kind === 'other') return canChange(object) ? codec.decode(values[0] as Buffer) : object;
-  if (kind === 'bytes') return bytesLike(object as Bytes, bytesIn(values[0] as Buffer));
-  if (kind === 'date') return new Date(values[0] as number);
+  if (isLeaf(kind)) return copyOfLeaf(object, kind, values[0]);
   const copies = values.slice();
   if (inner !== undefined)
     for (let at = 0; at < inner.length; at += 1)
       if (inner[at] !== undefined) copies[at] = copyFrom(inner[at]!);
-  return kind === 'array' ? copies : fill(kind === 'map' ? new Map() : new Set(), shadow, copies);
-}
-
-/** @param empty - a record, an array, a map or a set */
-function fill(empty: object, { kind, keys }: Shadow, values: readonly unknown[]): object {
-  for (let at = 0; at < values.length; at += 1)
-    if (kind === 'record') setOwn(empty, keys[at]!, values[at]);
-    else if (kind === 'array') (empty as unknown[]).push(values[at]);
-    else if (kind === 'set') (empty as Set<unknown>).add(values[at]);
-    else (empty as Map<unknown, unknown>).set(values[at], values[++at]);
-  return empty;
+  return kind === 'array' ? copies : fill(kind === 'map' ? new Map() : new Set(), kind, keys, copies);
 }
 
 /**
@@ -450,7 +308,7 @@ export function restore(shadow: Shadow): unknown {
     if (kind === 'other') return copyFrom(shadow);
     if (kind === 'date') (object as Date).setTime(values[0] as number);
     else if (kind === 'bytes') bytesIn(object as Bytes).set(values[0] as Buffer);
-    else fill(emptied(shadow), shadow, values);
+    else fill(emptied(shadow), kind, shadow.keys, values);
     if (holdsSame({ ...shadow, values })) return object;
   } catch {
     // The copy takes its place.

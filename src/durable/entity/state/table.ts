@@ -21,12 +21,12 @@ import {
   type TableKey,
   withPrefix,
 } from '../../storage/formats/key-order.ts';
+import { storable } from '../../storage/formats/storable.ts';
 import { isBelowByNull, NULL_CURE } from '../key/null-bounds.ts';
 import { here, warn } from '../key/warnings.ts';
 import type { Access } from './access/index.ts';
 import type { Listing, Row } from './row-pages.ts';
 import { RESERVED, type Rows } from './rows.ts';
-import { storable } from './shadow.ts';
 
 /** An array may be shorter than the keys. It then comes before all keys that begin with it. */
 type Bound<Key> = Key extends readonly KeyPart[] ? Readonly<Partial<Key>> : Key;

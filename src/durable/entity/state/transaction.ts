@@ -5,13 +5,14 @@
  */
 import { strict as assert } from 'node:assert';
 import type { Receipt } from '../../storage/formats/appended.ts';
+import { canChange } from '../../storage/formats/storable.ts';
 import type { Life } from '../key/life.ts';
 import { audit } from './audit.ts';
 import { detached } from './detach.ts';
 import type { Gate } from './gate.ts';
 import { Originals } from './originals.ts';
 import { refuseDiscarded, type SinceRemoval } from './removal.ts';
-import { canChange, capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shadow.ts';
+import { capture, copyFrom, isEqual, isSame, restore, type Shadow } from './shadow.ts';
 import { leastWeightOf, SPARE_BYTES, weightOfState } from './weight.ts';
 
 /** What a key stores beside its state, such as its feeds, rows, alarms or tasks. */

@@ -11,6 +11,7 @@ import { checkFunction, isPlain, show, wrongOption } from '../../../core/checks.
 import { OptionsError } from '../../../core/errors.ts';
 import type { EntityAddress, Process } from '../../../core/process/index.ts';
 import type { TableKey } from '../../storage/formats/key-order.ts';
+import type { Sends } from '../../storage/formats/messages.ts';
 import { EntitySelf, type SelfOwner } from '../key/self.ts';
 import {
   AS_LIMITER,
@@ -21,7 +22,6 @@ import {
 } from '../limiters/limiter.ts';
 import type { Table } from '../state/table.ts';
 import type { Synchronous, Task, TaskContext, TaskOptions } from '../tasks/interface.ts';
-import type { Sends } from '../tasks/methods.ts';
 
 /** One key in one process. `durable-key.ts` implements this. */
 export interface SelfParts extends LimiterParts, SelfOwner {

@@ -8,7 +8,7 @@ import {
   checkOptions,
   wrongOption,
 } from '../../../core/checks.ts';
-import type { Message } from '../outbox/delivery.ts';
+import type { Message } from '../../storage/formats/messages.ts';
 import { DEFAULT_POLICY, type RetryPolicy } from '../outbox/retry.ts';
 import type { RetryOptions, StepContext, TaskContext, TaskOptions } from './interface.ts';
 

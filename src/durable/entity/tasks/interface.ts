@@ -1,6 +1,6 @@
 /** What users see of tasks. `index.ts` tells how they run. */
 import type { EntityAddress, TaskRun } from '../../../core/process/index.ts';
-import type { Calls } from './methods.ts';
+import type { Calls } from '../../storage/formats/messages.ts';
 
 /**
  * Makes the compiler refuse a function whose result `T` is always a promise. It accepts all others, also

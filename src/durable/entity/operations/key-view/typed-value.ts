@@ -1,6 +1,6 @@
 import { show, wrongOption } from '../../../../core/checks.ts';
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
-import { dateIn, fromJson } from '../states/json.ts';
+import { dateIn, fromJson } from '../../../storage/formats/tagged-json.ts';
 
 /** A day alone is as likely a string. */
 const TIME = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d[\d:.+\- Z]*$/;

@@ -9,9 +9,9 @@
 import { isDeepStrictEqual } from 'node:util';
 import { allRowsOf, STAGED, type TableHead } from '../../../storage/contract/rows.ts';
 import type { Envelope, Lists } from '../../../storage/formats/envelope.ts';
+import { toJson } from '../../../storage/formats/tagged-json.ts';
 import { weightOf } from '../../state/weight.ts';
 import { type ListPage, listPagesOf, type Value } from '../stored-value.ts';
-import { toJson } from './json.ts';
 import { hasSameHead, normalized, sumOf } from './values.ts';
 
 /** `table` is a position in `tables`, because a copy may have other ids. */

@@ -2,9 +2,9 @@
 import { type Envelope, exists } from '../../../storage/formats/envelope.ts';
 import { ALARMS, entriesOf, fromKept } from '../../../storage/formats/stored-alarms.ts';
 import { isTaskFeed } from '../../../storage/formats/stored-tasks.ts';
+import { toJson } from '../../../storage/formats/tagged-json.ts';
 import { RESERVED } from '../../state/rows.ts';
 import { countEvents, keptEntries, keptListsIn, type Value } from '../stored-value.ts';
-import { toJson } from './json.ts';
 
 /** What a storage backend holds for one key. */
 export interface StoredState {

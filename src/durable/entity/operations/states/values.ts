@@ -16,7 +16,7 @@ import {
 } from '../../../storage/formats/envelope.ts';
 import { alarmsIn } from '../../../storage/formats/stored-alarms.ts';
 import { isTaskFeed, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
-import { toJson } from './json.ts';
+import { toJson } from '../../../storage/formats/tagged-json.ts';
 
 /**
  * Returns the same envelope for a value from each storage. They differ in the order of events and receipts,

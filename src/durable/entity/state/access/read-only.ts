@@ -6,7 +6,8 @@
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
 import { setOwn } from '../../../../core/term/atom-map.ts';
 import { type Bytes, type Kind, kindOf } from '../../../../core/term/copy.ts';
-import { canChange, copyFrom, type Shadow } from '../shadow.ts';
+import { canChange } from '../../../storage/formats/storable.ts';
+import { copyFrom, type Shadow } from '../shadow.ts';
 import {
   BytesView,
   collectionView,

@@ -36,6 +36,7 @@ import { inContext } from '../../../../core/platform/call-context.ts';
 import type { RejectionOwner } from '../../../../core/platform/index.ts';
 import { type ReplyParts, replyFrom } from '../../../../core/process/index.ts';
 import { copyAgain } from '../../../../core/term/copy.ts';
+import { addressIn, methodsAt } from '../../../storage/formats/messages.ts';
 import {
   isUnstored,
   labelOf,
@@ -45,7 +46,7 @@ import {
 } from '../../../storage/formats/stored-tasks.ts';
 import { currentOrigin } from '../../key/origins.ts';
 import { type BodyChecks, strictChecksOf } from '../../key/strict-hooks.ts';
-import { addressIn, DELIVERY_MS, methodsAt } from '../../outbox/delivery.ts';
+import { DELIVERY_MS } from '../../outbox/delivery.ts';
 import { TaskBodyScope } from '../../state/scopes.ts';
 import { hasOtherReceiver, otherReceiver } from '../children/children.ts';
 import { type Plan, RETRY_OPTIONS, retryOf, type TaskCode } from '../definition.ts';

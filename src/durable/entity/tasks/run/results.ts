@@ -5,8 +5,8 @@
 import { messageOf, type ReplyError } from '../../../../core/errors.ts';
 import type { WarningCode } from '../../../../core/platform/logger.ts';
 import { partsOfReply } from '../../../../core/process/index.ts';
+import { storable } from '../../../storage/formats/storable.ts';
 import { labelOf, type StepEnd, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
-import { storable } from '../../state/shadow.ts';
 import { RECORD_BYTES, weightOf } from '../../state/weight.ts';
 
 /** What the body gets for a step. A `ReplyError` is a result too, and is not retried. */

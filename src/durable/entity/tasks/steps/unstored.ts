@@ -13,6 +13,7 @@ import { inspect, types } from 'node:util';
 import { isPlain, show } from '../../../../core/checks.ts';
 import { BeamishError, LimitError, messageOf } from '../../../../core/errors.ts';
 import { copyAgain } from '../../../../core/term/copy.ts';
+import { storable } from '../../../storage/formats/storable.ts';
 import {
   isUnstored,
   labelOf,
@@ -20,7 +21,6 @@ import {
   type Unstored,
 } from '../../../storage/formats/stored-tasks.ts';
 import { short } from '../../outbox/retry.ts';
-import { storable } from '../../state/shadow.ts';
 import { RECORD_BYTES } from '../../state/weight.ts';
 import { checkRoom, type Result, type Room, weighed } from '../run/results.ts';
 

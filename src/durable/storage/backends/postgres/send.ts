@@ -5,9 +5,9 @@ import { activeContext } from '../../../../core/platform/call-context.ts';
 import { addressOf } from '../../../../core/process/index.ts';
 import { parseGuarded } from '../../../../core/term/guarded-json.ts';
 import type { HeapGuard } from '../../../../core/term/heap-guard.ts';
-import { fromJson, toJson } from '../../../entity/operations/states/json.ts';
-import { methodsAt } from '../../../entity/outbox/delivery.ts';
-import type { Sends } from '../../../entity/tasks/methods.ts';
+import type { Sends } from '../../formats/messages.ts';
+import { methodsAt } from '../../formats/messages.ts';
+import { fromJson, toJson } from '../../formats/tagged-json.ts';
 import { MAX_ARGS, TAGGED, VERBATIM } from './functions/sends.ts';
 
 /** A statement and its parameters, as `query()` of `pg` takes them. */

@@ -1,9 +1,9 @@
 import * as fc from 'fast-check';
 import { expect, it } from 'vitest';
-import { plainText } from '../../../../../src/core/plain-text.ts';
-import { fromJson, toJson } from '../../../../../src/durable/entity/operations/states/json.ts';
-import { StateCodec } from '../../../../../src/durable/storage/formats/state-codec.ts';
-import { atom, atoms, float, ImproperList, tuple } from '../../../../../src/index.ts';
+import { plainText } from '../../../../src/core/plain-text.ts';
+import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
+import { fromJson, toJson } from '../../../../src/durable/storage/formats/tagged-json.ts';
+import { atom, atoms, float, ImproperList, tuple } from '../../../../src/index.ts';
 
 const codec = new StateCodec();
 

@@ -2,10 +2,10 @@
  * Writes states as JSON that people can edit, and reads them back without changing a value. What JSON lacks
  * is an object with one field, whose name begins with `$`: `{ "$date": "2026-12-24T00:00:00.000Z" }`.
  */
-import { isPlain, show } from '../../../../core/checks.ts';
-import { messageOf } from '../../../../core/errors.ts';
-import { Atom, AtomMap, atom, atoms, Tuple } from '../../../../core/term/index.ts';
-import { StateCodec } from '../../../storage/formats/state-codec.ts';
+import { isPlain, show } from '../../../core/checks.ts';
+import { messageOf } from '../../../core/errors.ts';
+import { Atom, AtomMap, atom, atoms, Tuple } from '../../../core/term/index.ts';
+import { StateCodec } from './state-codec.ts';
 
 const codec = new StateCodec();
 
