@@ -88,7 +88,8 @@ const refused = (change: Promise<void>): Promise<void> =>
 export function storageCases(make: () => Storage | Promise<Storage>, runs = 20): StorageCase[] {
   const cases: Record<string, () => Promise<void>> = {
     'a storage returns the state that was saved last': async () => {
-      const [one, other] = [await make(), await make()];
+      const one = await make();
+      const other = await make();
       const key = `${newName()}/1`;
       const { state, token } = await one.open(key);
       assert.equal(state, undefined);
@@ -98,7 +99,8 @@ export function storageCases(make: () => Storage | Promise<Storage>, runs = 20):
     },
 
     'a storage keeps the values that JSON lacks': async () => {
-      const [one, other] = [await make(), await make()];
+      const one = await make();
+      const other = await make();
       const key = `${newName()}/1`;
       await one.save(key, BEYOND_JSON, (await one.open(key)).token, DETAILS);
       const { state } = await other.open(key);
@@ -119,7 +121,8 @@ export function storageCases(make: () => Storage | Promise<Storage>, runs = 20):
     },
 
     'a storage refuses a token after the key was opened again, even if nothing was saved': async () => {
-      const [one, other] = [await make(), await make()];
+      const one = await make();
+      const other = await make();
       const key = `${newName()}/1`;
       const first = await one.open(key);
       const second = await other.open(key);
@@ -133,7 +136,8 @@ export function storageCases(make: () => Storage | Promise<Storage>, runs = 20):
     },
 
     'a storage removes a state, and then refuses all earlier tokens': async () => {
-      const [one, other] = [await make(), await make()];
+      const one = await make();
+      const other = await make();
       const name = newName();
       const old = await one.open(`${name}/1`);
       const { token } = await one.open(`${name}/1`);
@@ -333,7 +337,8 @@ async function checkSteps(programs: readonly Storage[], steps: readonly Step[]):
   const states = new Map<string, { readonly value: number; readonly alarm: number | undefined }>();
   for (const [value, step] of steps.entries()) {
     if (step.what === 'open') {
-      const [key, storage] = [`${name}/${step.key}`, programs[step.program]!];
+      const key = `${name}/${step.key}`;
+      const storage = programs[step.program]!;
       const { state, token } = await storage.open(key);
       assert.equal(state, states.get(key)?.value);
       opens.unshift({ key, token, storage });

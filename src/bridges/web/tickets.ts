@@ -37,7 +37,8 @@ export class Tickets {
     const position = TICKET.exec(ticket)?.[1];
     if (position === undefined) return undefined;
     const isSignedWith = (cookie: string): boolean => {
-      const [given, right] = [Buffer.from(ticket), Buffer.from(this.issue(subject, position, cookie))];
+      const given = Buffer.from(ticket);
+      const right = Buffer.from(this.issue(subject, position, cookie));
       return given.length === right.length && timingSafeEqual(given, right);
     };
     return this.#cookies.own.some(isSignedWith) ? position : undefined;

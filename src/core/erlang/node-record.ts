@@ -59,7 +59,8 @@ export class NodeRecord {
   #add(delayMs: number): void {
     const { host, clock, processes, connections } = this.#options;
     const atMs = clock.nowMs();
-    let [bytes, peers] = [0, 0];
+    let bytes = 0;
+    let peers = 0;
     for (const connection of connections()) {
       const { writtenBytes, readBytes } = connection.stats;
       bytes += writtenBytes + readBytes - (this.#bytes.get(connection) ?? 0);

@@ -338,7 +338,8 @@ export class PoolWorker implements StandInWorker {
     const process = this.#processes.get(number);
     if (process === undefined) return;
     this.#processes.delete(number);
-    const [why, cause] = [unpack(reason), error && unpack(error)];
+    const why = unpack(reason);
+    const cause = error && unpack(error);
     this.#o.system.end(process, why, cause);
     if (process === this.actor)
       this.#actorEnded(cause ?? exitError(why, process.describe(), describeReason(why)));

@@ -396,7 +396,9 @@ export class Calls {
       this.#system.router?.isOfHandler(origin) ?? (caller instanceof Process && caller.state === BUSY);
     pending.detach(call, options?.timeout !== undefined || isInHandler);
     call.target = addressOf(handle.elements[2] as string);
-    [call.awaitsRun, call.mayHaveRun, call.once] = [true, true, undefined];
+    call.awaitsRun = true;
+    call.mayHaveRun = true;
+    call.once = undefined;
     try {
       const stop = awaitRun(this.#system, handle, {
         method,

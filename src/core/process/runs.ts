@@ -42,7 +42,8 @@ export interface RunWaiter {
 
 /** Returns the function that ends the wait, and not the run. @throws ExitError while the node stops */
 export function awaitRun(system: ProcessSystem, handle: Tuple, waiter: RunWaiter): () => void {
-  const [target, args] = [handle.elements[2] as string, [ticketIn(handle)]];
+  const target = handle.elements[2] as string;
+  const args = [ticketIn(handle)];
   const caller: Caller = { pid: system.outside.pid, pendingCalls: undefined };
   const ask = (): Promise<unknown> => system.ask(caller, addressOf(target), AWAIT_RUN, args, PASSES_RUNS);
   const what = waiter.method === undefined ? 'request' : `call of ${waiter.method}`;

@@ -37,7 +37,8 @@ export function parseGuarded(text: string, guard: HeapGuard): unknown {
     return text[at];
   };
   const read = (depth: number): unknown => {
-    const [letter, start] = [next(), at];
+    const letter = next();
+    const start = at;
     guard.at(start);
     if (depth > MAX_TERM_DEPTH) throw new SyntaxError('a value is nested too deeply');
     if (letter === '[') {

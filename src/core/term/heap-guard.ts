@@ -13,13 +13,15 @@ export const GUARDED_BYTES = 4 * BYTES_PER_CHECK;
 /** The heap of one element of an array, beside its value. */
 const SLOT_BYTES = 8;
 /** An array with a length between these two is allocated at once. V8 makes a longer one a slow dictionary. */
-const [LONG_LIST, LONGEST_LIST] = [2 ** 20, 2 ** 25];
+const LONG_LIST = 2 ** 20;
+const LONGEST_LIST = 2 ** 25;
 /** A smaller object, `Set` or `Map` needs no check of its own. */
 const LARGE_TABLE = 2 ** 14;
 
 /** A string takes two bytes per UTF-16 unit, or one if all its characters are in Latin-1. */
 function heapOfText(utf8: Buffer): number {
-  let [units, width] = [0, 1];
+  let units = 0;
+  let width = 1;
   for (let at = 0; at < utf8.length; at++) {
     const byte = utf8[at]!;
     if ((byte & 0xc0) !== 0x80) units += byte >= 0xf0 ? 2 : 1;

@@ -49,7 +49,8 @@ const MAX_RANGE = 100_000;
 
 /** `[1, 2, 3]` for `1..3`. */
 function range({ first, last, step }: AtomMap): number[] | undefined {
-  const [from, by] = [Number(first), Number(step)];
+  const from = Number(first);
+  const by = Number(step);
   const length = Math.max(0, Math.floor((Number(last) - from) / by) + 1);
   return length <= MAX_RANGE ? Array.from({ length }, (_, index) => from + index * by) : undefined;
 }

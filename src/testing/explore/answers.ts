@@ -77,7 +77,8 @@ export class Answers {
   /** Returns true if it takes the answer, which then must not reach the step now. */
   takes(step: AskingStep, answer: Answer): boolean {
     const one = this.#named(step, answer.service);
-    const [point, hold] = [this.#point, this.#hold];
+    const point = this.#point;
+    const hold = this.#hold;
     if (hold !== undefined && point!.waitsMs !== undefined) {
       // The last attempt gets its answer, so that waiting for the cancellation makes no task stuck.
       const isRepeated = one.key === hold.of.key && one.step === hold.of.step && one.name === hold.of.name;

@@ -63,7 +63,8 @@ export class FailedRequest {
   }
 
   get description(): string {
-    const [point, { step, name }] = [this.#point, this.#target];
+    const point = this.#point;
+    const { step, name } = this.#target;
     const fails = `${name} in the step ${step.step} of ${step.fullKey} fails before its effect`;
     if (point.fault === 'lateRetry')
       return `${fails}, its retry is late, and the step ${point.slowStep} is slow`;

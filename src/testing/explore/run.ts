@@ -223,7 +223,9 @@ class Run {
   }
 
   async #play(): Promise<void> {
-    const [cluster, world, watch] = [this.#cluster, this.#world, this.#watch];
+    const cluster = this.#cluster;
+    const world = this.#world;
+    const watch = this.#watch;
     const { withinMs, recoverMs } = this.#script;
     await world.start(cluster);
     const injectFaults = this.#atWrite?.fault === 'randomFaults' ? undefined : this.#beginFaults();
@@ -263,7 +265,8 @@ class Run {
 
   /** Makes links and disks slow at once. Returns a function that injects the faults, and then ends all. */
   #beginFaults(): () => Promise<void> {
-    const [cluster, plan] = [this.#cluster, this.#plan];
+    const cluster = this.#cluster;
+    const plan = this.#plan;
     const all = [...this.#world.names, CLIENT];
     if (Object.keys(plan.link).length > 0) {
       cluster.link(all, all, plan.link);
@@ -308,7 +311,9 @@ class Run {
   }
 
   async #crashOrDeploy(fault: Point['fault'], write: Write): Promise<void> {
-    const [cluster, world, { outdated }] = [this.#cluster, this.#world, this.#watch];
+    const cluster = this.#cluster;
+    const world = this.#world;
+    const { outdated } = this.#watch;
     this.#tell('crash_point', describePoint(fault, write));
     if (fault === 'rollingDeploy' || fault === 'crashAndDeploy')
       for (const name of world.deployed) outdated.add(name);

@@ -142,7 +142,8 @@ export class Database {
   /** PGlite cannot pause in a statement. So work that sleeps runs to its end, and may have to be rewound. */
   record<T>(work: () => T): readonly [T, Rewind] {
     const snapshot = outside(() => this.#engine.save(this));
-    const [startMs, facts] = [this.host.wallMs(), this.#facts];
+    const startMs = this.host.wallMs();
+    const facts = this.#facts;
     const recorded: Buffer[] = [];
     const rewind: Rewind = (ms) => {
       const { host } = this;
@@ -177,7 +178,8 @@ export class Database {
     const answers = this.send(message('Q', sql));
     const error = answers.find((answer) => typeOf(answer) === 'E');
     if (error === undefined) return answers.filter((one) => typeOf(one) === 'D').map((one) => valuesOf(one));
-    const [code, position] = [fieldOf(error, 'C'), fieldOf(error, 'P')];
+    const code = fieldOf(error, 'C');
+    const position = fieldOf(error, 'P');
     throw Object.assign(new Error(fieldOf(error, 'M')), { code, position });
   }
 

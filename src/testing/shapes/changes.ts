@@ -60,7 +60,8 @@ function* breaksOfStep(old: StepShape, now: StepShape | undefined): Generator<st
   }
   if (old.times !== undefined && old.times !== now.times)
     yield `the uses of this name in one run have gone from ${old.times} to ${now.times}, and open runs match repeated names by number. Give each use a name of its own, such as that of its item`;
-  const [before, after] = [old.returns ?? {}, now.returns ?? {}];
+  const before = old.returns ?? {};
+  const after = now.returns ?? {};
   const changes = [...retyped(before, after), ...extraFields(after, before).map((path) => `${path} is new`)];
   if (changes.length > 0)
     yield `${changes.join('; ')}. Open runs replay the old result, so let the body handle both`;

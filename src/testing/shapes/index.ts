@@ -131,7 +131,8 @@ class SeenShapes {
   }
 
   #addStep(entity: string, task: string, step: StepRecord): void {
-    const [steps, name] = [this.#stepsOf(entity), `${task}: ${kindOf(step)} ${step.name}`];
+    const steps = this.#stepsOf(entity);
+    const name = `${task}: ${kindOf(step)} ${step.name}`;
     const { times = 0, returns = {} } = steps[name] ?? {};
     if (step.end?.outcome === 'value') {
       // For the body, a result that could not be stored is as good as none.

@@ -560,7 +560,8 @@ export class SimCluster {
 
   /** Breaks the connections between two nodes. Both get an error, as when a firewall resets connections. */
   reset(name: string, other: string): void {
-    const [one, two] = [this.faultTargets.add(name), this.faultTargets.add(other)];
+    const one = this.faultTargets.add(name);
+    const two = this.faultTargets.add(other);
     this.timeline.record('network', 'reset', `${one} | ${two}`);
     this.network.breakStreams(one, two);
   }
@@ -570,7 +571,8 @@ export class SimCluster {
    * and gets an error when it next sends something.
    */
   halfOpen(name: string, other: string): void {
-    const [one, two] = [this.faultTargets.add(name), this.faultTargets.add(other)];
+    const one = this.faultTargets.add(name);
+    const two = this.faultTargets.add(other);
     this.timeline.record(
       'network',
       'half_open',
@@ -581,7 +583,8 @@ export class SimCluster {
 
   /** Whether the network between two nodes is open in both directions: neither cut nor held. */
   canReach(name: string, other: string): boolean {
-    const [one, two] = [this.faultTargets.resolve(name), this.faultTargets.resolve(other)];
+    const one = this.faultTargets.resolve(name);
+    const two = this.faultTargets.resolve(other);
     return !this.network.isCut(one, two) && !this.network.isCut(two, one);
   }
 

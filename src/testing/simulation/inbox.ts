@@ -66,7 +66,8 @@ export class Inbox {
     const random = this.#random;
     if (random === undefined) return length;
     // Always the same number of draws, because the lengths of a TLS handshake differ between runs.
-    const [whether, where] = [random.fraction(), random.fraction()];
+    const whether = random.fraction();
+    const where = random.fraction();
     if (whether < this.#splitChance) return 1 + Math.floor(where * (length - 1));
     const borders = Math.floor((length - 1) / PACKET_BYTES);
     return borders > 0 && whether < PACKET_CHANCE ? (1 + Math.floor(where * borders)) * PACKET_BYTES : length;

@@ -59,7 +59,8 @@ export interface End {
 
 /** Joins the end of the caller and the end of the listener. Returns the pipe that leads to the caller. */
 export function joinEnds(network: SimNetwork, route: Route, near: End, far: End): Pipe {
-  const [caller, listener] = [near.at.process.name, far.at.process.name];
+  const caller = near.at.process.name;
+  const listener = far.at.process.name;
   const link = (from: string, to: string): Link | undefined =>
     route.isLocal ? undefined : network.link(from, to);
   const forth = new Pipe(network, link(caller, listener), () => route.isCut, near, far);

@@ -67,7 +67,8 @@ export class ProgramProcess implements GuestProcess {
     this.globals = globals;
     this.startedMs = host.startedMs;
     this.pid = FIRST_PID + host.machine.processes.length;
-    const [stdout, stderr] = [outputStream(1), outputStream(2)];
+    const stdout = outputStream(1);
+    const stderr = outputStream(2);
     this.properties = {
       pid: this.pid,
       argv,

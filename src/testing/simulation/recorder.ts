@@ -281,7 +281,8 @@ export class Recorder {
     const half = this.#moments.length >> 1;
     const older: Moment[] = [];
     for (let at = 0; at < half; at += 2) {
-      const [first, second] = [this.#moments[at]!, this.#moments[at + 1]!];
+      const first = this.#moments[at]!;
+      const second = this.#moments[at + 1]!;
       const joined: Record<string, Facts | null> = { ...first[1] };
       for (const [key, facts] of Object.entries(second[1]))
         joined[key] = facts && { ...joined[key], ...facts };

@@ -242,7 +242,8 @@ export class SocketEnd implements TcpSocket, End {
 
   /** Returns whether the machine of the peer answers. Its answer is a reset if the connection is gone. */
   #probe(): boolean {
-    const [here, there] = [this.at.process, this.#peer.at.process];
+    const here = this.at.process;
+    const there = this.#peer.at.process;
     if (this.#out.isCut || this.#network.isCut(there.name, here.name) || isSilent(this.#network, there))
       return false;
     if (!this.#peer.isOpen) this.#out.send('probe');

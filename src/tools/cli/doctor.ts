@@ -114,7 +114,8 @@ async function encryptionOf({ node, peer, timeoutMs }: Client): Promise<Encrypti
 }
 
 function databaseOf(input: Input, io: Io): DatabaseQuestion | undefined {
-  const [given, schema] = [input.text('database'), input.text('schema')];
+  const given = input.text('database');
+  const schema = input.text('schema');
   const isAsked = given !== undefined || schema !== undefined;
   if (input.on('no-database')) {
     if (isAsked) throw new UsageError('doctor: --no-database cannot be combined with --database or --schema');

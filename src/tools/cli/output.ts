@@ -30,7 +30,8 @@ const CHUNK_CHARACTERS = 65_536;
 export async function printMany(input: Input, io: Io, texts: Iterable<string>): Promise<void> {
   if (io.write === undefined) return print(input, io, [...texts], (all) => all.map(printable));
   const asJson = input.on('json');
-  let [chunk, comma] = [asJson ? '[' : '', ''];
+  let chunk = asJson ? '[' : '';
+  let comma = '';
   for (const text of texts) {
     chunk += asJson ? comma + JSON.stringify(text) : `${printable(text)}\n`;
     comma = ',';

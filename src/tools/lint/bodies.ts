@@ -85,7 +85,8 @@ export class Bodies {
       return clauses.flatMap(([kind, code]) => (code ? [{ kind, node, guarded: node.block, code }] : []));
     }
     if (!isCall(node)) return [];
-    const [kind, guarded] = [nameOf(node), receiverOf(node)];
+    const kind = nameOf(node);
+    const guarded = receiverOf(node);
     if (!guarded || (kind !== 'catch' && kind !== 'finally')) return [];
     return this.#values.functions(node.arguments[0]).map(({ body }) => ({ kind, node, guarded, code: body }));
   }

@@ -147,7 +147,8 @@ export class Caught {
     const test = unwrap(wrapped);
     if (test.type === 'UnaryExpression' && test.operator === '!') return not(this.#holds(test.argument));
     if (test.type === 'LogicalExpression') {
-      const [sides, decisive] = [[this.#holds(test.left), this.#holds(test.right)], test.operator !== '&&'];
+      const sides = [this.#holds(test.left), this.#holds(test.right)];
+      const decisive = test.operator !== '&&';
       if (sides.includes(decisive)) return decisive;
       return sides.includes(undefined) ? undefined : !decisive;
     }

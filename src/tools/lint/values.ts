@@ -138,7 +138,8 @@ export class Values {
   }
 
   #resultOf(call: Call): Value[] {
-    const [name, receiver] = [nameOf(call), receiverOf(call)];
+    const name = nameOf(call);
+    const receiver = receiverOf(call);
     if (name === 'require' && call.arguments[0]) return [moduleName(call.arguments[0])];
     if (receiver && /^(reverse|toReversed)$/.test(name)) return this.of(receiver).map(copied);
     if (receiver && /^(find|at|pop|shift)$/.test(name)) return this.items(receiver);
@@ -165,7 +166,8 @@ export class Values {
   }
 
   #pass(call: Call): void {
-    const [name, first] = [nameOf(call), call.arguments[0]];
+    const name = nameOf(call);
+    const first = call.arguments[0];
     for (const fn of this.functions(call.callee))
       for (const [index, parameter] of fn.params.entries())
         this.bind(parameter, this.of(call.arguments[index]));

@@ -34,7 +34,8 @@ export function findWrites(source: Source, values: Values): Write[] {
 function changedBy(values: Values, call: Call): Node | undefined {
   if (values.calls(call, 'Object.assign')) return call.arguments[0];
   if (values.functions(call.callee).length > 0) return undefined;
-  const [name, receiver] = [nameOf(call), receiverOf(call)];
+  const name = nameOf(call);
+  const receiver = receiverOf(call);
   if (values.makers(receiver, `${SELF}.feed`).length > 0) return undefined;
   if (/^(push|pop|shift|unshift|splice)$/.test(name)) return receiver;
   if (/^(sort|reverse|fill)$/.test(name) && isDropped(call)) return receiver;

@@ -26,7 +26,8 @@ type Claim = readonly [side: number, wasFrozen: boolean, hadGivenUp: boolean, ag
 
 /** Positive if `one` is the better claim. */
 export function compareClaims(one: Claim, other: Claim): number {
-  const [[side, wasFrozen, hadGivenUp, ageMs], [itsSide, itWasFrozen, itHadGivenUp, itsAgeMs]] = [one, other];
+  const [side, wasFrozen, hadGivenUp, ageMs] = one;
+  const [itsSide, itWasFrozen, itHadGivenUp, itsAgeMs] = other;
   const olderMs = Math.abs(ageMs - itsAgeMs) > SAME_AGE_MS ? ageMs - itsAgeMs : 0;
   return Number(itWasFrozen && hadGivenUp) - Number(wasFrozen && itHadGivenUp) || side - itsSide || olderMs;
 }

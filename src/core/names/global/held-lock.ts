@@ -223,7 +223,8 @@ export class HeldLock {
 
   #renewLater(): void {
     const { processes, net } = this.#o;
-    const [pauseMs, leftMs] = [this.#pauseMs, this.#leftMs()];
+    const pauseMs = this.#pauseMs;
+    const leftMs = this.#leftMs();
     const renew = (): void => {
       this.check();
       if (this.isReleased) return;

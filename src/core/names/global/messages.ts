@@ -173,13 +173,15 @@ export function readMessage(message: unknown, skipped: () => void): GlobalMessag
     }
     case 'resolved/6': {
       const [, list, known, , external, myTag] = args;
-      const [ops, members] = [readOps(list, skipped), readMembers(known)];
+      const ops = readOps(list, skipped);
+      const members = readMembers(known);
       if (ops === undefined || members === undefined || !isTag(myTag)) return undefined;
       return { type: 'resolved', node, ops, members, external: readExternal(external), myTag };
     }
     case 'new_nodes/5': {
       const [, list, external, added, extra] = args;
-      const [ops, members] = [readOps(list, skipped), readMembers(added)];
+      const ops = readOps(list, skipped);
+      const members = readMembers(added);
       if (ops === undefined || members === undefined) return undefined;
       return {
         type: 'new_nodes',

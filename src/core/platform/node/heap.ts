@@ -78,7 +78,8 @@ class V8Heap implements Heap {
     }
     const last = collections.findLast(({ gcType }) => gcType === 'MarkSweepCompact');
     if (last === undefined) return undefined;
-    let [liveBytes, gapBytes] = [0, 0];
+    let liveBytes = 0;
+    let gapBytes = 0;
     for (const { spaceName, spaceSize, spaceUsedSize } of last.afterGC.heapSpaceStatistics) {
       if (!isOld(spaceName)) continue;
       liveBytes += spaceUsedSize;

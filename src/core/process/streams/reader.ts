@@ -40,7 +40,8 @@ export function readerOf(
     endLimit = limitWait([system.drainSignal], () => abort(error));
   };
   let endLimit: (() => void) | undefined;
-  let [isAwaited, isDropped] = [false, false];
+  let isAwaited = false;
+  let isDropped = false;
   const inbox: Inbox = new Inbox({
     more: (count) => link.more(count),
     close: () => link.close(),

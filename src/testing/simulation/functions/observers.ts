@@ -122,7 +122,8 @@ const select = (guest: Guest, name: unknown, type: unknown): PerformanceEntry[] 
 
 const clear = (method: string, type: string): Replacement =>
   forProgram(performance, method, ({ guest, args: [name] }) => {
-    const [entries, cleared] = [entriesOf(guest), new Set(select(guest, name, type))];
+    const entries = entriesOf(guest);
+    const cleared = new Set(select(guest, name, type));
     for (const entry of entries.splice(0)) if (!cleared.has(entry)) entries.push(entry);
   });
 

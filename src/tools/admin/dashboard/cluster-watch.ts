@@ -317,7 +317,8 @@ export class ClusterWatch {
     const slowMs = slowFromMs(watches.flatMap(({ answerMs }) => answerMs ?? []));
     const nodes = watches.map((watch): NodeState => {
       const { name, summary, mailboxes, error } = watch;
-      const [answerMs, delayMs] = [rounded(watch.answerMs), rounded(watch.delayMs)];
+      const answerMs = rounded(watch.answerMs);
+      const delayMs = rounded(watch.delayMs);
       return {
         name,
         isErlang: inspector.isErlang(name),

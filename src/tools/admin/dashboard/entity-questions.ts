@@ -148,7 +148,9 @@ export class EntityQuestions {
         return typeof stored === 'string' ? stored : { ...stored, failingAlarms, atMs: clock.wallMs() };
       },
       entries: async (query): Promise<EntryPage> => {
-        const [name, from, after] = [text(query, 'name'), text(query, 'from'), text(query, 'after')];
+        const name = text(query, 'name');
+        const from = text(query, 'from');
+        const after = text(query, 'after');
         const kind = checkOneOf('kind', text(query, 'kind'), ['outbox', 'queue', 'table', 'feed']);
         const isCounted = text(query, 'count') === 'true';
         return await ask(text(query, 'key'), 'keyEntries', { kind, name, from, after, isCounted });

@@ -95,7 +95,8 @@ export function taskQuestions(tasks: () => Promise<ClusterTasks>, clock: Clock) 
     },
     'key-tasks': async (query: URLSearchParams): Promise<KeyTasks> => {
       const limit = checkInteger('limit', Number(query.get('limit')), 0, MAX_STEPS);
-      const [address, cluster] = [query.get('key') ?? '', await tasks()];
+      const address = query.get('key') ?? '';
+      const cluster = await tasks();
       const { entity } = addressOf(address);
       await cluster.findSends(entity);
       const canHave = cluster.entities.includes(entity);

@@ -194,7 +194,8 @@ function placesOf(
   marginX: number,
   marginY: number,
 ): ReadonlyMap<string, Place> {
-  const [middleX, middleY] = [width / 2, height / 2];
+  const middleX = width / 2;
+  const middleY = height / 2;
   if (names.length === 1) return new Map([[names[0]!, { x: middleX, y: middleY, towards: { x: 0, y: 1 } }]]);
   const first = names.length === 2 ? Math.PI : names.length === 4 ? -Math.PI * 0.75 : -Math.PI / 2;
   const radiusX = Math.min(middleX - marginX, names.length <= 6 ? 240 : 420);
@@ -227,7 +228,8 @@ function Line({
 }: LineProps & { readonly isFaint: boolean; readonly isBusy: boolean; readonly isThin: boolean }) {
   const { bytesPerSecond = 0, unsentBytes, condition } = link;
   const kind = unsentBytes > STUCK_BYTES ? 'stuck' : (condition?.kind ?? '');
-  const [a, b] = [places.get(link.from)!, places.get(link.to)!];
+  const a = places.get(link.from)!;
+  const b = places.get(link.to)!;
   const line = { x1: a.x, y1: a.y, x2: b.x, y2: b.y };
   const thickness = (1.5 + Math.min(6, Math.log10(1 + bytesPerSecond / 1_000) * 1.5)) / (isThin ? 2 : 1);
   return (
@@ -252,10 +254,12 @@ const LINE = 15;
 
 function LineText({ link, places }: LineProps) {
   const { encrypted, roundTripMs, bytesPerSecond, unsentBytes, condition } = link;
-  const [a, b] = [places.get(link.from)!, places.get(link.to)!];
+  const a = places.get(link.from)!;
+  const b = places.get(link.to)!;
   // Lines through the middle of the graph cross there, so their texts are nearer to one end.
   const share = places.size > 3 ? 0.36 : 0.5;
-  const [x, y] = [a.x + (b.x - a.x) * share, a.y + (b.y - a.y) * share];
+  const x = a.x + (b.x - a.x) * share;
+  const y = a.y + (b.y - a.y) * share;
   const lines =
     condition === undefined
       ? [

@@ -89,7 +89,8 @@ function missing(nodes: readonly NamedNode[], faults: readonly LinkFault[]): rea
     );
   return running.flatMap((a, index) =>
     running.slice(index + 1).flatMap((b) => {
-      const [aSees, bSees] = [a.peers.includes(b.name), b.peers.includes(a.name)];
+      const aSees = a.peers.includes(b.name);
+      const bSees = b.peers.includes(a.name);
       if ((aSees && bSees) || !isOpen(a.name, b.name)) return [];
       const title = `${a.name} and ${b.name} are not connected`;
       if (!aSees && !bSees) return [{ title, text: 'The network between them is open.' }];

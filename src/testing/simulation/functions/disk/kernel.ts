@@ -262,7 +262,8 @@ export class Kernel {
   }
 
   link(from: string, to: string, link: () => void): void {
-    const [source, path] = [onDisk(this.guest, from), onDisk(this.guest, to)];
+    const source = onDisk(this.guest, from);
+    const path = onDisk(this.guest, to);
     // A loss of power must not reach a real file through its second name.
     if (
       (source === undefined) !== (path === undefined) &&
@@ -296,7 +297,8 @@ export class Kernel {
   }
 
   rename(from: string, to: string, rename: () => void): void {
-    const [source, target] = [onDisk(this.guest, from), onDisk(this.guest, to)];
+    const source = onDisk(this.guest, from);
+    const target = onDisk(this.guest, to);
     if (source !== undefined && target !== undefined) this.#cache.rename(source, target, rename);
     else {
       const inode = this.inodeOf(from, false);

@@ -68,7 +68,8 @@ export function throughFunction(sql: string, name: string): string {
   return statementsOf(sql).reduceRight((text, statement) => {
     const tokens = fileOf(statement);
     if (tokens.length === 0) return text;
-    const [{ start }, { end }] = [tokens[0]!, tokens.at(-1)!];
+    const { start } = tokens[0]!;
+    const { end } = tokens.at(-1)!;
     const given = text.slice(start, end);
     const isAlone = tokens.length === 1 && statement[0]!.word === 'ATTACH';
     return `${text.slice(0, start)} ${name}(${isAlone ? asString(given) : given}) ${text.slice(end)}`;

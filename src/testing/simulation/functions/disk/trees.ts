@@ -77,7 +77,8 @@ function openDir({ guest, args: [given, second] }: Call, isSync = true): Dir {
  */
 function toCopy({ guest, args: [from, to, given] }: Call): [string, string, CopySyncOptions] {
   const options = (typeof given === 'object' ? given : {}) as CopySyncOptions;
-  const [source, target] = [absolute(guest, from as string), absolute(guest, to as string)];
+  const source = absolute(guest, from as string);
+  const target = absolute(guest, to as string);
   const shorten = (path: string, own: unknown): string =>
     absolute(guest, own) === own || own instanceof URL
       ? path

@@ -117,8 +117,11 @@ function watchFile(guest: Guest, args: readonly unknown[], listener: Listener): 
   let last = look();
   let before = last;
   const timer = setInterval(() => {
-    const [now, was, previous] = [look(), last, before];
-    [last, before] = [now, now ?? before];
+    const now = look();
+    const was = last;
+    const previous = before;
+    last = now;
+    before = now ?? before;
     if (version(now) !== version(was)) watcher.emit('change', now ?? missing, previous ?? missing);
   }, interval);
   const watcher = new FileWatcher(() => {

@@ -77,7 +77,8 @@ export function replaceJobs(): (() => void)[] {
       }),
     );
   const run: Simulated = ({ guest, self, real: runNative }) => {
-    const [job, work] = [self as Job, noted];
+    const job = self as Job;
+    const work = noted;
     noted = undefined;
     if (work === undefined && guest.process === undefined) return runNative();
     if (work === undefined)

@@ -121,7 +121,8 @@ const followers = new WeakMap<net.Server, (socket: net.Socket) => void>();
 /** The timer runs only while a request is on its way, so that an idle server does not slow time down. */
 function check(guest: Guest, server: net.Server, list: Connections, timer: RealTimer): void {
   const { clock } = guest.env;
-  const [startMs, everyMs] = [clock.nowMs(), timer._idleTimeout];
+  const startMs = clock.nowMs();
+  const everyMs = timer._idleTimeout;
   const set = takeOver(guest, timer);
   const requests = new WeakMap<Parser, { readonly order: number; readonly beganMs: number }>();
   let count = 0;
