@@ -110,6 +110,13 @@ export class LimitError extends BeamishError {
   }
 }
 
+/**
+ * @internal Why a handshake has failed, where code acts on that. `closed late`: the peer has closed the
+ * connection, perhaps because this node was slow.
+ */
+export type HandshakeReason =
+  'timeout' | 'closed' | 'closed late' | 'other cookie' | 'not allowed' | 'old release' | 'unbound';
+
 /** A handshake with another node failed, for example because the cookies differ. */
 export class HandshakeError extends BeamishError {
   readonly code = 'HandshakeError';
@@ -117,6 +124,8 @@ export class HandshakeError extends BeamishError {
   readonly stage: string;
   /** The name of the peer, or its address if the name is not known. */
   readonly peer: string;
+  /** @internal */
+  declare reason?: HandshakeReason;
 
   constructor(stage: string, peer: string, message: string, options?: { readonly cause?: unknown }) {
     super(`handshake with ${peer} failed at ${stage}: ${message}`, options);
@@ -128,6 +137,8 @@ export class HandshakeError extends BeamishError {
 /** A node or a port mapper cannot be reached, or the connection to it was lost. */
 export class ConnectionError extends BeamishError {
   readonly code = 'ConnectionError';
+  /** @internal Set if the peer has not accepted the connection in time. */
+  declare reason?: 'timeout';
 }
 
 /** Another process or node has this name. */

@@ -3,7 +3,6 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { Cookies } from '../../../src/core/cluster/cookies.ts';
 import { HandshakeError } from '../../../src/core/errors.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
-import { NO_ANSWER } from '../../../src/core/wire/handshake/handshake.ts';
 import { at } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { checkingNode } from '../../../src/tools/doctor/checking-node.ts';
@@ -85,7 +84,8 @@ describe('a cookie', () => {
   it('is not followed by the next one if the peer does not answer', () => {
     const cookies = new Cookies(['first', 'second']);
     cookies.offered('a@b');
-    expect(cookies.failed('a@b', new HandshakeError('recv_challenge_ack', 'a@b', NO_ANSWER))).toBe(false);
+    const late = Object.assign(new HandshakeError('recv_challenge_ack', 'a@b', ''), { reason: 'timeout' });
+    expect(cookies.failed('a@b', late)).toBe(false);
   });
 
   it('that setCookie has set is the one with which the dashboard checks other nodes', async () => {

@@ -32,14 +32,14 @@ describe('a node that is away', () => {
   it('differs from a node that refuses, and from a name that may be forged', () => {
     const failed = (code?: string) =>
       new ConnectionError('', { cause: Object.assign(new Error(), { code }) });
-    const atStatus = (text: string) => new HandshakeError('recv_status', 'a@x', text);
-    const closed = atStatus('the peer closed the connection');
-    for (const error of [failed('ECONNREFUSED'), failed('ENOTFOUND'), atStatus('no answer within 7000 ms')]) {
+    const atStatus = (reason) => Object.assign(new HandshakeError('recv_status', 'a@x', ''), { reason });
+    const closed = atStatus('closed');
+    for (const error of [failed('ECONNREFUSED'), failed('ENOTFOUND'), atStatus('timeout')]) {
       expect(isAway(error, undefined)).toBe(true);
       expect(isAway(error, { from: '10.0.0.1', wasAsked: true })).toBe(true);
       expect(isAway(error, { from: '10.0.0.1' })).toBe(false);
     }
-    for (const error of [failed(), failed('CERT_HAS_EXPIRED'), atStatus('(not_allowed)'), closed])
+    for (const error of [failed(), failed('CERT_HAS_EXPIRED'), atStatus('not allowed'), closed])
       expect(isAway(error, undefined)).toBe(false);
     expect(isAway(closed, { port: 1, certain: true })).toBe(true);
   });

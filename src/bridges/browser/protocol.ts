@@ -52,6 +52,8 @@ export interface Failure {
   readonly mayHaveRun?: boolean;
   /** Whether a node stops or was lost, so that a hook or a call with an idempotency key tries again. */
   readonly isPassing?: boolean;
+  /** Set if `limits.callsPerUser` has refused the call. */
+  readonly isTooMany?: true;
   /** When `limits.callsPerSecond` admits the next call. */
   readonly retryAfterMs?: number;
 }

@@ -83,10 +83,9 @@ export class Queue {
   }
 
   /** Returns whether the queue sends the call again, after it has failed in this way. */
-  takesBack(call: Queued, { code, message, retryAfterMs }: Failure): boolean {
+  takesBack(call: Queued, { isTooMany, retryAfterMs }: Failure): boolean {
     const sent = this.#sent.get(call);
-    if (!sent || !this.#wasOffline || code !== 'LimitError' || !message.includes('limits.callsPer'))
-      return false;
+    if (!sent || !this.#wasOffline || (!isTooMany && retryAfterMs === undefined)) return false;
     this.#next = Math.min(this.#next, sent.at);
     if (sent.round === this.#round) {
       this.#round += 1;

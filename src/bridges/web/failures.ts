@@ -68,6 +68,7 @@ export const tooManyCalls = (what: string, count: number): Failure => ({
   code: 'LimitError',
   message: `the call of ${what} was refused: this user has ${count} calls that wait already (limits.callsPerUser). Retry when one has ended`,
   mayHaveRun: false,
+  isTooMany: true,
 });
 
 /** Only its answer tells that a method returns a stream, so the method has run. */

@@ -18,7 +18,6 @@ import {
   type Streams,
   type TlsListenOptions,
 } from '../platform/streams.ts';
-import { COOKIES_DIFFER } from '../wire/handshake/handshake.ts';
 import type { AllowedNodes } from './allowed-nodes.ts';
 import { Connection, type ConnectionOwner } from './connection.ts';
 import type { ConnectionSettings } from './connection-settings.ts';
@@ -236,7 +235,7 @@ export class IncomingConnections {
     // reason, it logs that reason itself.
     if (reason === 'peer_closed') return;
     this.#limits.failed(connection.remoteHost, this.#options.settings.clock.nowMs());
-    if (error.message.endsWith(COOKIES_DIFFER)) this.#reportOtherCookie(error.peer);
+    if (error.reason === 'other cookie') this.#reportOtherCookie(error.peer);
     else {
       const message = error.message.replace(/^handshake with /, '');
       this.#options.logger.report('HANDSHAKE_FAILED', message, { per: error.stage });

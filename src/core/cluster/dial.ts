@@ -41,9 +41,11 @@ export async function dial(
     timeoutMs,
     late: () => {
       const hint = tls === undefined ? '' : ', which perhaps does not speak TLS (option tls)';
-      return new ConnectionError(
+      const error = new ConnectionError(
         `no connection to ${nodeName} within ${timeoutMs} ms: no answer from ${host}, port ${port}${hint}`,
       );
+      error.reason = 'timeout';
+      return error;
     },
   });
   const stream = await streams

@@ -1,7 +1,7 @@
 /** Tells from the error of an attempt to connect, or of a lookup, what is wrong. */
 import { BeamishError, ConnectionError, HandshakeError, hasCode, OptionsError } from '../errors.ts';
 import { OTHER_KEY } from '../platform/streams.ts';
-import { isOtherCookie, NO_ANSWER } from '../wire/handshake/handshake.ts';
+import { isOtherCookie } from '../wire/handshake/handshake.ts';
 import type { Whereabouts } from './strategy.ts';
 
 export const OTHER_COOKIE = 'other cookie';
@@ -31,10 +31,9 @@ export function isAway(problem: unknown, whereabouts: Whereabouts | undefined): 
   if (!(problem instanceof HandshakeError))
     return problem instanceof Error && NETWORK_CODE.test(String((problem as NodeJS.ErrnoException).code));
   if (problem.stage !== 'recv_status') return false;
+  const isClosed = problem.reason === 'closed' || problem.reason === 'closed late';
   // A tunnel accepts connections while the node behind it is down, and then closes them.
-  return (
-    problem.message.includes(NO_ANSWER) || (whereabouts?.certain === true && /closed/.test(problem.message))
-  );
+  return problem.reason === 'timeout' || (isClosed && whereabouts?.certain === true);
 }
 
 /** The codes of errors that last until somebody changes a setting. */

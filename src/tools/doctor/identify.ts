@@ -2,9 +2,8 @@ import { networkInterfaces } from 'node:os';
 import type { PeerAddress } from '../../core/cluster/peer-addresses.ts';
 import type { NameAndPort } from '../../core/epmd/messages.ts';
 import { messageOf } from '../../core/errors.ts';
-import { NO_ANSWER } from '../../core/wire/handshake/handshake.ts';
 import { isLoopback } from './machine.ts';
-import { actualName, explainHandshake, isRefused } from './peer.ts';
+import { actualName, explainHandshake, isRefused, isTimeout } from './peer.ts';
 
 /** The part of a `Node` that connects it to another one. */
 export interface Connector {
@@ -20,9 +19,6 @@ export interface Identity {
   /** Whether the handshake has timed out, so the node is busy or frozen, and its cookie is unknown. */
   readonly isSilent?: boolean;
 }
-
-/** With TLS, a frozen node is silent before the handshake of the nodes. `cluster/dial.ts` reports that. */
-const NO_TLS_ANSWER = 'no answer from';
 
 /**
  * Finds out the full name of a registered node. The port mapper knows only the part before the `@`, so we
@@ -43,8 +39,7 @@ export async function identify(
       const actual = actualName(error);
       if (actual !== undefined && actual !== fullName) return await connect(actual, at);
       const problem = explainHandshake(fullName, error) ?? messageOf(error);
-      const isSilent = [NO_ANSWER, NO_TLS_ANSWER].some((text) => problem.includes(text));
-      return { name: fullName, problem, ...(isSilent && { isSilent }) };
+      return { name: fullName, problem, ...(isTimeout(error) && { isSilent: true }) };
     }
   };
   for (const at of addressesOf(host)) {

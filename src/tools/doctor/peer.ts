@@ -4,7 +4,7 @@
  */
 import type { PeerAddress } from '../../core/cluster/peer-addresses.ts';
 import { causeCode } from '../../core/epmd/client.ts';
-import { HandshakeError, messageOf } from '../../core/errors.ts';
+import { ConnectionError, HandshakeError, messageOf } from '../../core/errors.ts';
 import { aliveOf, hostOf, isLongName } from '../../core/node-name.ts';
 import { otherCookie } from '../../core/platform/advice.ts';
 import type { Env } from '../../core/platform/index.ts';
@@ -294,21 +294,27 @@ async function explain(env: Env, question: PeerQuestion, at: PeerAddress, error:
 export function explainHandshake(peer: string, error: unknown, cookieIsNew = false): string | undefined {
   const handshake = chain(error).find((one) => one instanceof HandshakeError);
   if (handshake === undefined) return undefined;
-  const { message } = handshake;
+  const { message, reason } = handshake;
   if (isOtherCookie(handshake))
     return `${otherCookie(peer, cookieIsNew)} Commands do not read .env, so set BEAMISH_COOKIE in your shell if the node has it. Otherwise run commands in the folder of the project.`;
   if (isNotAllowed(error))
     return `${peer} does not allow connections from this node. Add this node to its option allow (in Erlang: net_kernel:allow/1).`;
-  if (message.includes('mandatory flags'))
+  if (reason === 'old release')
     return `${peer} runs a release of Erlang/OTP that is too old: ${message}. Update it to OTP 23 or later.`;
-  if (message.includes('authentication:'))
+  if (reason === 'unbound')
     return `${message}. Use TLS with certificates on both nodes, or authentication: 'cookie' on this one.`;
   return undefined;
 }
 
 /** Whether the peer has refused a node because of its name. */
 export const isNotAllowed = (error: unknown): boolean =>
-  chain(error).some((one) => one instanceof HandshakeError && one.message.includes('not_allowed'));
+  chain(error).some((one) => one instanceof HandshakeError && one.reason === 'not allowed');
+
+/** Whether the peer has not answered in time. With TLS, a frozen node is silent before the handshake. */
+export const isTimeout = (error: unknown): boolean =>
+  chain(error).some(
+    (one) => (one instanceof HandshakeError || one instanceof ConnectionError) && one.reason === 'timeout',
+  );
 
 /** A refused connection usually means that no program listens on the port. */
 export function isRefused(error: unknown): boolean {

@@ -7,8 +7,8 @@ import { DistFlag, type DistFlags, expandMandatory25, hasFlag, missingFlags } fr
 import {
   ARM,
   type Authentication,
-  COOKIES_DIFFER,
   closedMessage,
+  type FailureDetails,
   failure,
   type HandshakeAction,
   type HandshakeEvent,
@@ -116,12 +116,13 @@ export class Acceptor {
 
   step(event: AcceptorEvent): readonly AcceptorAction[] {
     if (this.#stage === 'done') return [];
-    if (event.type === 'timeout') return this.#fail(`no answer within ${event.afterMs} ms`);
+    if (event.type === 'timeout')
+      return this.#fail(`no answer within ${event.afterMs} ms`, { reason: 'timeout' });
     if (event.type === 'closed') return this.#closed(event.cause);
     try {
       return this.#next(event);
     } catch (error) {
-      if (error instanceof DecodeError) return this.#fail(error.message, error);
+      if (error instanceof DecodeError) return this.#fail(error.message, { cause: error });
       throw error;
     }
   }
@@ -218,7 +219,7 @@ export class Acceptor {
 
   #statusReply(body: Uint8Array): readonly AcceptorAction[] {
     if (!decodeStatusReply(body))
-      return this.#fail('the peer keeps its other connection to this node', undefined, 'alive');
+      return this.#fail('the peer keeps its other connection to this node', { status: 'alive' });
     this.#transcript.add(body);
     this.#replacesOld = true;
     return this.#accept(undefined);
@@ -269,7 +270,7 @@ export class Acceptor {
     this.#cookie = [this.#options.cookieFor(this.#peerName)]
       .flat()
       .find((cookie) => equalDigests(digest, proofsOf(cookie).initiator));
-    if (this.#cookie === undefined) return this.#fail(COOKIES_DIFFER);
+    if (this.#cookie === undefined) return this.#fail('the cookies differ', { reason: 'other cookie' });
     const ack: AcceptorAction = { type: 'send', body: encodeChallengeAck(proofsOf(this.#cookie).acceptor) };
     if (!mustEncrypt(this.#options.local.extension, this.#extension)) return [ack, this.#up()];
     this.#stage = 'start_tls';
@@ -299,19 +300,19 @@ export class Acceptor {
   }
 
   #refuse(status: 'nok' | 'not_allowed', message: string): readonly AcceptorAction[] {
-    return [{ type: 'send', body: encodeStatus({ status }) }, ...this.#fail(message, undefined, status)];
+    return [{ type: 'send', body: encodeStatus({ status }) }, ...this.#fail(message, { status })];
   }
 
   #closed(cause: unknown): readonly AcceptorAction[] {
     const guess = this.#stage === 'recv_challenge_reply' ? '; it may not allow this node' : '';
-    return this.#fail(closedMessage(cause, guess), cause);
+    return this.#fail(closedMessage(cause, guess), { cause, reason: 'closed' });
   }
 
-  #fail(message: string, cause?: unknown, status?: StatusWord): readonly AcceptorAction[] {
+  #fail(message: string, details: FailureDetails = {}): readonly AcceptorAction[] {
     const { address } = this.#options;
     const peer = this.#peerName === '' ? address : `${this.#peerName} (${address})`;
     const stage = this.#stage;
     this.#stage = 'done';
-    return [failure(stage, peer, message, cause, status)];
+    return [failure(stage, peer, message, details)];
   }
 }

@@ -17,7 +17,7 @@
  *
  * @see erl_dist_protocol, Distribution Handshake
  */
-import { HandshakeError, messageOf } from '../../errors.ts';
+import { HandshakeError, type HandshakeReason, messageOf } from '../../errors.ts';
 import { DistFlag, type DistFlags, hasFlag } from './flags.ts';
 import { Capability, type Extension, type HandshakeVersion, roleOf, type StatusWord } from './messages.ts';
 
@@ -132,28 +132,27 @@ export const can = (peer: PeerNode, capability: number): boolean =>
 export const UNBOUND =
   "the peer proves the cookie as Erlang nodes do, and an attacker could pass on such a proof from another connection; this node refuses it (option authentication: 'bound')";
 
-/** `cluster/accept.ts` recognises the error by this text. */
-export const COOKIES_DIFFER = 'the cookies differ';
-export const NO_ANSWER = 'no answer within';
-export const WAITED_TOO_LONG = 'it may have waited too long';
-
 /** Whether a connection that this node has opened has probably failed because of the cookie. */
 export function isOtherCookie(error: unknown): boolean {
   return (
     error instanceof HandshakeError &&
     error.stage === 'recv_challenge_ack' &&
-    ![NO_ANSWER, WAITED_TOO_LONG].some((text) => error.message.includes(text))
+    error.reason !== 'timeout' &&
+    error.reason !== 'closed late'
   );
 }
 
-export function failure(
-  stage: string,
-  peer: string,
-  message: string,
-  cause: unknown,
-  status: StatusWord | undefined,
-): CloseAction {
+export interface FailureDetails {
+  readonly cause?: unknown;
+  /** The status with which one of the nodes has refused the other. */
+  readonly status?: StatusWord;
+  readonly reason?: HandshakeReason | undefined;
+}
+
+export function failure(stage: string, peer: string, message: string, details: FailureDetails): CloseAction {
+  const { cause, status, reason } = details;
   const error = new HandshakeError(stage, peer, message, cause === undefined ? {} : { cause });
+  if (reason !== undefined) error.reason = reason;
   return { type: 'close', error, ...(status === undefined ? {} : { status }) };
 }
 

@@ -8,19 +8,17 @@ import {
   ARM,
   type Authentication,
   type CloseAction,
-  COOKIES_DIFFER,
   closedMessage,
+  type FailureDetails,
   failure,
   type HandshakeAction,
   type HandshakeEvent,
   type LocalNode,
   mustEncrypt,
-  NO_ANSWER,
   type PeerNode,
   peerNode,
   UNBOUND,
   type UpAction,
-  WAITED_TOO_LONG,
 } from './handshake.ts';
 import {
   decodeChallenge,
@@ -31,7 +29,6 @@ import {
   encodeName,
   encodeStatusReply,
   type HandshakeVersion,
-  type StatusWord,
 } from './messages.ts';
 
 export interface InitiatorOptions {
@@ -118,12 +115,13 @@ export class Initiator {
 
   step(event: InitiatorEvent): readonly InitiatorAction[] {
     if (this.#stage === 'done') return [];
-    if (event.type === 'timeout') return this.#fail(`${NO_ANSWER} ${event.afterMs} ms`);
+    if (event.type === 'timeout')
+      return this.#fail(`no answer within ${event.afterMs} ms`, { reason: 'timeout' });
     if (event.type === 'closed') return this.#closed(event);
     try {
       return this.#next(event);
     } catch (error) {
-      if (error instanceof DecodeError) return this.#fail(error.message, error);
+      if (error instanceof DecodeError) return this.#fail(error.message, { cause: error });
       throw error;
     }
   }
@@ -164,11 +162,10 @@ export class Initiator {
     const message = decodeStatus(body);
     this.#transcript.add(body);
     if (message.status === 'not_allowed')
-      return this.#fail(
-        'the peer does not accept the name or the certificate of this node (not_allowed)',
-        undefined,
-        'not_allowed',
-      );
+      return this.#fail('the peer does not accept the name or the certificate of this node (not_allowed)', {
+        status: 'not_allowed',
+        reason: 'not allowed',
+      });
     if (message.status === 'named') {
       const { name, creation } = message;
       if (!this.#dynamic) return this.#fail('the peer sent a name, and this node did not ask for one');
@@ -188,11 +185,9 @@ export class Initiator {
         this.#stage = 'recv_challenge';
         return [];
       case 'nok':
-        return this.#fail(
-          'the peer is connecting to this node itself, and keeps that connection (nok)',
-          undefined,
-          'nok',
-        );
+        return this.#fail('the peer is connecting to this node itself, and keeps that connection (nok)', {
+          status: 'nok',
+        });
       case 'alive':
         this.#stage = 'is_pending';
         return [{ type: 'ask', peer: this.#options.peer }];
@@ -204,7 +199,7 @@ export class Initiator {
   #statusReply(wanted: boolean): readonly InitiatorAction[] {
     const send = { type: 'send', body: encodeStatusReply(wanted) } as const;
     if (!wanted)
-      return [send, ...this.#fail('the nodes already have a connection, and keep it', undefined, 'alive')];
+      return [send, ...this.#fail('the nodes already have a connection, and keep it', { status: 'alive' })];
     this.#transcript.add(send.body);
     this.#stage = 'recv_challenge';
     return [ARM, send];
@@ -219,11 +214,15 @@ export class Initiator {
       return this.#fail(`the peer is ${JSON.stringify(message.name.slice(0, 300))}, not ${peer}`);
     const peerFlags = expandMandatory25(message.flags);
     const missing = missingFlags(peerFlags, message.version);
-    if (missing.length > 0) return this.#fail(`the peer lacks the mandatory flags ${missing.join(', ')}`);
+    if (missing.length > 0)
+      return this.#fail(`the peer lacks the mandatory flags ${missing.join(', ')}`, {
+        reason: 'old release',
+      });
     // Beamish nodes add an extension to their names. We ignore the peer's extension if this node has not sent
     // one.
     const extension = local.extension && this.#version === 6 ? message.extension : undefined;
-    if (extension === undefined && authentication === 'bound') return this.#fail(UNBOUND);
+    if (extension === undefined && authentication === 'bound')
+      return this.#fail(UNBOUND, { reason: 'unbound' });
     const localFlags = message.version === 5 ? local.flags & 0xffffffffn : local.flags;
     const flags = localFlags & peerFlags;
     this.#peer = peerNode(peer, message.creation, flags, message.version, {
@@ -270,7 +269,8 @@ export class Initiator {
   #challengeAck(body: Uint8Array): readonly InitiatorAction[] {
     const digest = decodeChallengeAck(body);
     assert(this.#expected !== undefined);
-    if (!equalDigests(digest, this.#expected)) return this.#fail(COOKIES_DIFFER);
+    if (!equalDigests(digest, this.#expected))
+      return this.#fail('the cookies differ', { reason: 'other cookie' });
     if (this.#tlsKey === undefined) return this.#up();
     this.#stage = 'start_tls';
     return [ARM, { type: 'encrypt', key: this.#tlsKey }];
@@ -306,14 +306,14 @@ export class Initiator {
 
   /** A node closes the connection if our proof is wrong, but also if it has waited too long for it. */
   #closed({ cause, isLate }: Extract<InitiatorEvent, { type: 'closed' }>): readonly InitiatorAction[] {
-    const reason = isLate ? WAITED_TOO_LONG : 'the cookies may differ';
-    const guess = this.#stage === 'recv_challenge_ack' ? `; ${reason}` : '';
-    return this.#fail(closedMessage(cause, guess), cause);
+    const why = isLate ? 'it may have waited too long' : 'the cookies may differ';
+    const guess = this.#stage === 'recv_challenge_ack' ? `; ${why}` : '';
+    return this.#fail(closedMessage(cause, guess), { cause, reason: isLate ? 'closed late' : 'closed' });
   }
 
-  #fail(message: string, cause?: unknown, status?: StatusWord): readonly [CloseAction] {
+  #fail(message: string, details: FailureDetails = {}): readonly [CloseAction] {
     const stage = this.#stage;
     this.#end();
-    return [failure(stage, this.#options.peer, message, cause, status)];
+    return [failure(stage, this.#options.peer, message, details)];
   }
 }
