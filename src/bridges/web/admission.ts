@@ -104,7 +104,7 @@ export async function admit(
     log.refused(
       'user',
       `authorize has returned a wrong user: ${withoutSecrets(messageOf(error), credentials)}`,
-      'AUTHORIZE_USER_INVALID',
+      'AUTHORIZE_FAILED',
     );
     return REFUSED;
   }

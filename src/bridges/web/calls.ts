@@ -238,7 +238,7 @@ export class Calls {
     const what = `${actor}.${method}`;
     const text = `${check} failed in a browser's call of ${what}: ${describeThrown(error)}`;
     this.#page.options.log.write({
-      code: 'BROWSER_CHECK_FAILED',
+      code: 'BROWSER_CALL_FAILED',
       topic: `failures of ${check} for ${actor}`,
       subject: what,
       text,

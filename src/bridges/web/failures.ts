@@ -112,8 +112,7 @@ export function failureOf(
     const [topic, text] = error.isFromHook
       ? [`failures of aroundCall for ${actor}`, `aroundCall failed in a browser's call of ${what}: ${why}`]
       : [`errors of ${actor}`, `a browser's call of ${what} failed: ${why}`];
-    const code = error.isFromHook ? 'BROWSER_AROUND_CALL_FAILED' : 'BROWSER_CALL_FAILED';
-    log.write({ code, topic, subject: what, text, key, thrown: error.cause });
+    log.write({ code: 'BROWSER_CALL_FAILED', topic, subject: what, text, key, thrown: error.cause });
     return failed('ExitError', SEE_LOG);
   }
   if (error instanceof ReplyError) {

@@ -63,10 +63,7 @@ export class PageLog {
     } else {
       period.dropped += 1;
       if (!period.isOverBudget)
-        this.#log(
-          code && 'BROWSER_LOG_LIMITED',
-          `there are too many ${topic}, so some are not logged for a minute`,
-        );
+        this.#log(code, `there are too many ${topic}, so some are not logged for a minute`);
       period.isOverBudget = true;
     }
   }

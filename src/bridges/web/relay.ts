@@ -38,7 +38,7 @@ export function frameOrSkip(system: ProcessSystem, what: string, message: ToPage
     return Frame.of(message);
   } catch (error) {
     const line = `browsers miss an item of ${what}, which cannot be sent to them: ${messageOf(error)}`;
-    system.logger.report('BROWSER_ITEM_NOT_SERIALIZABLE', line);
+    system.logger.report('MESSAGE_NOT_SERIALIZABLE', line, { per: 'browsers' });
     return undefined;
   }
 }

@@ -626,9 +626,9 @@ export class ActorBehaviour implements Behaviour {
     const { logger, telemetry } = process.system;
     telemetry.count('actor.unsendable_answer');
     logger.report(
-      'REPLY_NOT_SERIALIZABLE',
+      'MESSAGE_NOT_SERIALIZABLE',
       `${describePid(process.pid)} (${process.label}) returned an answer that cannot be encoded: ${error.message}`,
-      { key: process.fullKey },
+      { key: process.fullKey, per: `reply ${process.label.split('/', 1)[0]}` },
     );
     this.#refuse(caller, unsendableReason(error));
   }

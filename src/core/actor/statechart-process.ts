@@ -121,7 +121,8 @@ export class StatechartProcess {
     const { system, label, fullKey: key } = this.#parts.process;
     return fitted(this.#parts.logic, saved, {
       label,
-      warn: (code, per, message) => system.logger.report(code, `${label} ${message}`, { key, per }),
+      warn: (per, message) =>
+        system.logger.report('STATECHART_CHILD_LOST', `${label} ${message}`, { key, per }),
     });
   }
 

@@ -7,7 +7,6 @@
  */
 import type { AnyActorLogic, AnyStateMachine, AnyStateNode, StateValue } from 'xstate';
 import { show } from '../checks.ts';
-import type { WarningCode } from '../platform/logger.ts';
 import { type ActorPath, moveRefs, type Persisted } from './statechart-refs.ts';
 import type { StatechartState } from './statechart-state.ts';
 import { activeStates, innerStates, isInside, pathOfId, stateName } from './statechart-states.ts';
@@ -21,7 +20,7 @@ export interface RestoreOptions {
   /** The name of the process for errors: `order/7`. */
   readonly label: string;
   /** Reports what the restored machine lacks. The message continues a sentence that begins with `label`. */
-  readonly warn: (code: WarningCode, part: string, message: string) => void;
+  readonly warn: (part: string, message: string) => void;
 }
 
 /** An actor in the saved state. */
@@ -121,8 +120,7 @@ function fitHistory(
     const owner = find(states, historyId);
     if (owner?.type !== 'history') {
       place.warn(
-        'STATECHART_HISTORY_LOST',
-        historyId,
+        `history ${historyId}`,
         `has lost its history "${historyId}": the machine has no such history state any more`,
       );
       continue;
@@ -185,7 +183,7 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
       const why = isInline
         ? 'no state invokes it any more'
         : `the machine has no actor "${child.src}" any more. Add it to setup({ actors }) again`;
-      place.warn('STATECHART_CHILD_LOST', child.src, `has lost its child actor ${id}: ${why}`);
+      place.warn(`child ${child.src}`, `has lost its child actor ${id}: ${why}`);
       continue;
     }
     if (next !== undefined) {
@@ -199,8 +197,7 @@ function fitChildren(machine: AnyStateMachine, saved: Persisted, place: Place): 
   for (const { id, src, state } of status === 'active' ? free : [])
     if (!entries.some(([key]) => key === id))
       place.warn(
-        'STATECHART_INVOKE_NOT_RUNNING',
-        `${id} ${src}`,
+        `invoke ${id} ${src}`,
         `does not run the invoke "${id}" of the state ${stateName(state.path)}, because ${field(place, 'children')} has no such child. Send an event that enters the state again. Or, if the invoke had another id or position, restore that, or raise the entity's \`version\` and let \`upgrade\` give its child the key "${id}" and the src "${src}"`,
       );
   return Object.fromEntries(entries);

@@ -155,7 +155,7 @@ export class IncomingConnections {
         if (code === 'ECONNRESET') return;
         if (caller !== undefined) this.#limits.failed(caller.host, settings.clock.nowMs());
         if (code === OTHER_KEY) this.#reportOtherCookie(`the node at ${peer}`);
-        else logger.report('TLS_HANDSHAKE_FAILED', `${peer} failed at tls: ${error.message}`);
+        else logger.report('HANDSHAKE_FAILED', `${peer} failed at tls: ${error.message}`, { per: 'tls' });
       },
     };
   }
@@ -222,8 +222,9 @@ export class IncomingConnections {
     const mismatch = settings.tls?.mismatch(peerName, connection.tlsPeer);
     if (mismatch === undefined) return true;
     logger.report(
-      'TLS_NAME_MISMATCH',
+      'HANDSHAKE_FAILED',
       `${peerName} at ${connection.remoteAddress} is not allowed: ${mismatch}`,
+      { per: 'certificate' },
     );
     return false;
   }

@@ -371,7 +371,7 @@ export class Connections {
         const { connection, error, reason } = action;
         this.#up.delete(peer.name);
         if (error !== undefined && reason !== 'connection_closed')
-          logger.report('CONNECTION_FAILED', `lost ${peer.name} (${reason}): ${error.message}`);
+          logger.report('CONNECTION_LOST', `lost ${peer.name} (${reason}): ${error.message}`);
         else if (reason === 'connection_closed' && isLost(connection))
           logger.report(
             'CONNECTION_LOST',
@@ -471,7 +471,7 @@ export class Connections {
     this.#step(peer, { type: 'up', connection });
     if (old?.isUp === false && old.peer.creation !== connection.peer.creation && isLost(old))
       this.#options.logger.report(
-        'NODE_RESTARTED',
+        'CONNECTION_LOST',
         `lost ${peerName} (replaced): it has started again without stop()`,
       );
     // The other connection of the peer stays.

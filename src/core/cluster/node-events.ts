@@ -57,6 +57,6 @@ export class NodeEvents {
 
   #emit(event: 'nodeup' | 'nodedown', name: string, detail: unknown): void {
     const source = 'a nodeup or nodedown listener';
-    tellEach(this.#logger, 'NODE_LISTENER_FAILED', source, this.#listeners[event], name, detail as never);
+    tellEach(this.#logger, source, this.#listeners[event], name, detail as never);
   }
 }

@@ -292,9 +292,9 @@ export class Discovery {
     } catch (error) {
       this.#options.telemetry.count('discovery.list_failed');
       this.#options.logger.report(
-        'DISCOVERY_LIST_NODES_FAILED',
+        'DISCOVERY_STRATEGY_FAILED',
         `listNodes of topology ${topology} failed, using the node's own connections: ${messageOf(error)}`,
-        { per: topology },
+        { per: `listNodes ${topology}` },
       );
       return this.#options.connected(nodeName);
     }
@@ -363,9 +363,9 @@ export class Discovery {
       const reason = messageOf(error);
       emit('discovery.disconnect_failed', reason);
       logger.report(
-        'DISCOVERY_DISCONNECT_FAILED',
+        'DISCOVERY_STRATEGY_FAILED',
         `topology ${topology} cannot disconnect ${nodeName}: ${reason}`,
-        { per: topology },
+        { per: `disconnect ${topology}` },
       );
     }
   }

@@ -17,7 +17,6 @@ import {
 import { upkeepOf } from '../platform/clock.ts';
 import type { EventPoint } from '../platform/events.ts';
 import type { DatagramSocket, NetworkInterface, RemoteInfo } from '../platform/index.ts';
-import type { WarningCode } from '../platform/logger.ts';
 import { loadXState, withXState, type XState } from '../platform/xstate.ts';
 import { isBlank, tidyOptions } from '../settings.ts';
 import { type IgnoredCause, plainFormat } from '../wire/gossip/datagram.ts';
@@ -118,6 +117,8 @@ function lacksSecret(options: GossipOptions): boolean {
   return secrets.length === 0 ? 'secret' in options : secrets.some(isBlank);
 }
 
+type WrongName = 'duplicate' | 'own loopback' | 'peer loopback';
+
 const NO_SECRET =
   'gossip is not encrypted, because the secret in gossip({ secret }) is undefined or empty. Set it, or check the environment variable that should contain it';
 
@@ -127,7 +128,7 @@ const NOT_ENCRYPTED =
 
 /** If an interface exists but is not up yet, the node starts, and the driver waits for the interface. */
 function checkMachine(options: GossipOptions, { env: { host }, logger, self }: StrategyContext): void {
-  if (lacksSecret(options)) logger.report('GOSSIP_SECRET_EMPTY', NO_SECRET);
+  if (lacksSecret(options)) logger.report('GOSSIP_NOT_ENCRYPTED', NO_SECRET, { per: 'empty' });
   let interfaces: readonly NetworkInterface[];
   try {
     interfaces = host.interfaces();
@@ -143,7 +144,9 @@ function checkMachine(options: GossipOptions, { env: { host }, logger, self }: S
   } catch (error) {
     const name = missingInterface(error, options, interfaces);
     if (name === undefined || host.hasInterface?.(name) !== true) throw error;
-    logger.report('GOSSIP_INTERFACE_DOWN', `gossip waits: interface "${name}" is down or has no address yet`);
+    logger.report('GOSSIP_SOCKET_FAILED', `gossip waits: interface "${name}" is down or has no address yet`, {
+      per: `down ${name}`,
+    });
   }
 }
 
@@ -213,7 +216,7 @@ class GossipDriver {
    * Advice about wrong node names, by kind. It depends on the addresses of this machine, so it is logged only
    * after the next check of the interfaces has found no change.
    */
-  readonly #nameAdvice = new Map<WarningCode, string>();
+  readonly #nameAdvice = new Map<WrongName, string>();
   /** Whether the latest heartbeat came back. Its further copies are not reported to the state machine. */
   #hasEcho = false;
   #noEchoReported = false;
@@ -311,8 +314,8 @@ class GossipDriver {
     if (attempt !== this.#attempt) return;
     if (problem !== undefined) {
       telemetry.count('gossip.socket_failed');
-      logger.report('GOSSIP_OPEN_FAILED', `cannot open a gossip socket: ${messageOf(problem)}`, {
-        per: this.#context.topology,
+      logger.report('GOSSIP_SOCKET_FAILED', `cannot open a gossip socket: ${messageOf(problem)}`, {
+        per: `open ${this.#context.topology}`,
       });
     }
     // One socket is enough, for IPv4 or for IPv6.
@@ -406,8 +409,8 @@ class GossipDriver {
     telemetry.count('gossip.sent');
     socket.send(datagram, { host, port: this.#plan!.port }).catch((error: unknown) => {
       telemetry.count('gossip.send_failed');
-      logger.report('GOSSIP_SEND_FAILED', `cannot send a heartbeat to ${host}: ${messageOf(error)}`, {
-        per: host,
+      logger.report('GOSSIP_SOCKET_FAILED', `cannot send a heartbeat to ${host}: ${messageOf(error)}`, {
+        per: `send ${host}`,
       });
     });
   }
@@ -440,7 +443,7 @@ class GossipDriver {
         if (logger.debugs('discovery'))
           logger.debug('discovery', `received this node's own heartbeat from ${from.host}`);
         if (this.#isElsewhere(from))
-          this.#advise('NODE_NAME_DUPLICATE', `?@${withoutZone(from.host)}`, sameName(self.name, from.host));
+          this.#advise('duplicate', `?@${withoutZone(from.host)}`, sameName(self.name, from.host));
         if (this.#hasEcho) return;
         this.#hasEcho = true;
         this.#actor.send({ type: 'echo' });
@@ -450,14 +453,14 @@ class GossipDriver {
           logger.debug('discovery', `received a heartbeat of ${received.name} from ${from.host}`);
         if (isLoopback(hostOf(received.name)) && this.#isElsewhere(from)) {
           telemetry.count('gossip.ignored.loopback');
-          this.#advise('PEER_NAME_LOOPBACK', received.name, loopbackName(received.name, from.host));
+          this.#advise('peer loopback', received.name, loopbackName(received.name, from.host));
           return;
         }
         // The other node could not connect to this node, whose name has a loopback address.
         if (isLoopback(hostOf(self.name)) && this.#isElsewhere(from)) {
           telemetry.count('gossip.ignored.elsewhere');
           const advice = ownLoopbackName(self.name, received.name, from.host);
-          this.#advise('NODE_NAME_LOOPBACK', received.name, advice);
+          this.#advise('own loopback', received.name, advice);
           return;
         }
         this.#awaitAnswers();
@@ -477,8 +480,8 @@ class GossipDriver {
     if (lookup?.isAwaited()) env.clock.setTimeout(() => lookup.answered(), ANSWERS_MS);
   }
 
-  #advise(code: WarningCode, nodeName: string, advice: string): void {
-    this.#nameAdvice.set(code, advice);
+  #advise(kind: WrongName, nodeName: string, advice: string): void {
+    this.#nameAdvice.set(kind, advice);
     this.#context.ignored(nodeName, advice);
   }
 
@@ -491,7 +494,8 @@ class GossipDriver {
     if (interfaces === undefined) return;
     const { logger } = this.#context;
     if (textOf(interfaces) === this.#interfacesThen) {
-      for (const [code, advice] of this.#nameAdvice) logger.report(code, advice);
+      for (const [per, advice] of this.#nameAdvice)
+        logger.report(per === 'duplicate' ? 'NODE_NAME_DUPLICATE' : 'NODE_NAME_LOOPBACK', advice, { per });
       this.#nameAdvice.clear();
       return;
     }
@@ -508,8 +512,9 @@ class GossipDriver {
     } catch (error) {
       if (!this.#unlistedReported)
         logger.report(
-          'GOSSIP_INTERFACES_UNAVAILABLE',
+          'GOSSIP_SOCKET_FAILED',
           `gossip does not notice network changes now: ${messageOf(error)}`,
+          { per: 'interfaces' },
         );
       this.#unlistedReported = true;
       return undefined;

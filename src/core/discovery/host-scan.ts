@@ -271,6 +271,6 @@ class HostScan {
     const reason = `cannot get the nodes of ${host} from its port mapper: ${messageOf(error)}`;
     telemetry.count(`${this.#options.kind}.failed`);
     ignored(`?@${host}`, reason);
-    logger.report('DISCOVERY_HOST_UNREACHABLE', `topology ${topology}: ${reason}`, { per: topology });
+    logger.report('DISCOVERY_LOOKUP_FAILED', `topology ${topology}: ${reason}`, { per: topology });
   }
 }

@@ -6,7 +6,7 @@ import { hostOf } from '../node-name.ts';
 import { familyOf, isLoopback } from '../platform/address.ts';
 import { upkeepOf } from '../platform/clock.ts';
 import type { Env, Host, NetworkInterface, TimerHandle } from '../platform/index.ts';
-import type { Logger, WarningCode } from '../platform/logger.ts';
+import type { Logger } from '../platform/logger.ts';
 import type { Strategy } from './strategy.ts';
 
 const LOOPBACK = '127.0.0.1';
@@ -40,21 +40,17 @@ export async function ownHost(strategies: readonly Strategy[], host: Host): Prom
 export async function waitForAddress(
   strategies: readonly Strategy[],
   { host, clock }: Pick<Env, 'host' | 'clock'>,
-  warn: (text: string, code: WarningCode) => void,
+  warn: (text: string) => void,
 ): Promise<void> {
   const name = lateInterface(strategies, host);
   if (name === undefined) return;
-  warn(
-    `the node waits up to ${ADDRESS_WAIT_MS} ms until interface "${name}" has an address for its name`,
-    'NETWORK_ADDRESS_AWAITED',
-  );
+  warn(`the node waits up to ${ADDRESS_WAIT_MS} ms until interface "${name}" has an address for its name`);
   for (const endMs = clock.nowMs() + ADDRESS_WAIT_MS; clock.nowMs() < endMs;) {
     await new Promise<void>((resolve) => clock.setTimeout(resolve, ADDRESS_POLL_MS));
     if (lateInterface(strategies, host) === undefined) return;
   }
   warn(
     `interface "${name}" has no address, so other machines may not reach this node. Restart it when the network is up`,
-    'NETWORK_ADDRESS_MISSING',
   );
 }
 
@@ -91,7 +87,7 @@ export function watchOwnHost(
     if (outer === undefined) timer = clock.setTimeout(look, WATCH_MS);
     else
       logger.report(
-        'NODE_STARTED_BEFORE_NETWORK',
+        'NETWORK_ADDRESS_MISSING',
         `other machines cannot reach this node: it got the name ${nodeName} before "${outer.name}" got the address ${outer.address}. ` +
           'Restart it, and start it after the network in future (systemd: After=network-online.target)',
       );

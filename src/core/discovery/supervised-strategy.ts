@@ -10,8 +10,6 @@ const FIRST_BACKOFF_MS = 500;
 const LONGEST_BACKOFF_MS = 60_000;
 /** After a run of this length, the backoff starts from the first value again. */
 const STABLE_RUN_MS = 60_000;
-/** Pause between two log lines with the same reason. */
-const SAME_REASON_MS = 60_000;
 
 /**
  * If the strategy fails, it is stopped, and started again after a pause. Only an `OptionsError` of its first
@@ -26,7 +24,6 @@ export class SupervisedStrategy {
   #handle: StrategyHandle | undefined;
   #startedAtMs = 0;
   #failures = 0;
-  #logged: { readonly reason: string; readonly atMs: number } | undefined;
   #timer: TimerHandle | undefined;
   #stopped = false;
 
@@ -119,13 +116,11 @@ export class SupervisedStrategy {
   /** A new reason is logged at once: the backoff already limits how often the strategy can fail. */
   #log(reason: string): void {
     const { logger, topology } = this.#context;
-    const nowMs = this.#env.clock.nowMs();
-    if (this.#logged?.reason === reason && nowMs - this.#logged.atMs < SAME_REASON_MS) return;
-    this.#logged = { reason, atMs: nowMs };
     const times = this.#failures === 1 ? '' : ` ${this.#failures} times in a row`;
     logger.report(
       'DISCOVERY_STRATEGY_FAILED',
       `the strategy ${topology} (${this.#strategy.kind}) failed${times}, and will be restarted: ${reason}`,
+      { per: `${topology} ${reason}` },
     );
   }
 

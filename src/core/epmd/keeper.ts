@@ -18,7 +18,7 @@
  * seconds.
  */
 
-import { BeamishError, ConnectionError, messageOf, NameTakenError } from '../errors.ts';
+import { ConnectionError, messageOf, NameTakenError } from '../errors.ts';
 import { silentPortMapper } from '../platform/advice.ts';
 import type { Clock } from '../platform/clock.ts';
 import type { Telemetry } from '../platform/events.ts';
@@ -146,7 +146,9 @@ export class EpmdKeeper {
     const warning = clock.setTimeout(() => {
       const { port, host, logger } = this.#options;
       const advice = silentPortMapper(loopbackOf(host)[0]!, port, EPMD_TIMEOUT_MS);
-      logger.report('EPMD_NOT_ANSWERING', `this node still waits for its registration: ${advice}`);
+      logger.report('EPMD_REGISTRATION_FAILED', `this node still waits for its registration: ${advice}`, {
+        per: 'start',
+      });
     }, EPMD_TIMEOUT_MS);
     const registering = this.#register(this.#node, (error) => {
       clock.clearTimeout(warning);
@@ -230,7 +232,6 @@ export class EpmdKeeper {
         return registered;
       } catch (error) {
         signal.throwIfAborted();
-        if (!(error instanceof BeamishError)) throw error;
         if (error instanceof NameTakenError) pauseMs = NAME_TAKEN_RETRY_MS;
         const mayServe = mode === 'auto' && this.#server === undefined && clock.nowMs() >= serveAtMs;
         if (mayServe && causeCode(error) === 'ECONNREFUSED') {
@@ -297,12 +298,8 @@ export class EpmdKeeper {
           lostMs + (this.#options.isBesideErlang ? RESTART_MS : 0),
         );
         registration = registered.registration;
-      } catch (error) {
-        if (!signal.aborted)
-          logger.report(
-            'EPMD_REGISTRATION_LOST',
-            `this node is not registered any more, and other nodes cannot find it: ${messageOf(error)}`,
-          );
+      } catch {
+        // Only stop() ends the attempts.
         return;
       }
       this.#setRegistered(registration, creation);

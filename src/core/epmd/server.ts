@@ -116,8 +116,9 @@ class EpmdServer implements EmbeddedEpmd {
         if (this.#listeners.size === 0 && !isNoAddress(causeCode(error))) throw error;
         if (!isLoopback(address))
           logger.report(
-            'EPMD_LISTEN_FAILED',
+            'EPMD_REGISTRATION_FAILED',
             `other machines cannot reach the embedded port mapper: ${messageOf(error)}`,
+            { per: `listen ${address}` },
           );
       }
     }
@@ -223,7 +224,7 @@ class EpmdServer implements EmbeddedEpmd {
       successor = await start();
     } catch (error) {
       const message = `when this program ends, no other node finds the Erlang nodes of this machine. To prevent that, run "epmd -daemon" before this program. The port mapper cannot move to a program of its own: ${messageOf(error)}`;
-      if (this.#hasErlangNodes) logger.report('EPMD_DETACH_FAILED', message);
+      if (this.#hasErlangNodes) logger.report('EPMD_REGISTRATION_FAILED', message, { per: 'detach' });
       return;
     }
     try {
@@ -237,8 +238,9 @@ class EpmdServer implements EmbeddedEpmd {
       );
     } catch (error) {
       logger.report(
-        'EPMD_HANDOVER_FAILED',
+        'EPMD_REGISTRATION_FAILED',
         `the port mapper has ended, and all nodes register again: ${messageOf(error)}`,
+        { per: 'handover' },
       );
     }
     successor.release();
@@ -288,7 +290,7 @@ class EpmdServer implements EmbeddedEpmd {
     const { remoteHost, localHost } = stream;
     const unlisted = (error: unknown): void => {
       const message = `the embedded port mapper treats ${remoteHost} as another machine, which cannot register names here. The system does not list the addresses of this machine: ${messageOf(error)}`;
-      logger.report('EPMD_INTERFACES_UNAVAILABLE', message);
+      logger.report('EPMD_REGISTRATION_FAILED', message, { per: 'interfaces' });
     };
     const isLocal = remoteHost === localHost || isThisMachine(remoteHost, host, unlisted);
     this.#step({ type: 'opened', connection, port: stream.localPort, address: remoteHost, isLocal, state });

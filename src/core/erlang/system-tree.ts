@@ -108,9 +108,9 @@ export class SystemTree {
     const links = supervisor(LINK_SUPERVISOR, { strategy: 'simple_one_for_one' }, () => [
       child(asService(link), [], { restart: 'temporary', shutdown: 'brutal_kill' }),
     ]);
-    const epmd = this.#driverActor('epmd', 'EPMD_RESTART_FAILED', makeEpmd);
+    const epmd = this.#driverActor('epmd', 'EPMD_REGISTRATION_FAILED', makeEpmd);
     const discovery =
-      makeDiscovery && this.#driverActor('discovery', 'DISCOVERY_RESTART_FAILED', makeDiscovery);
+      makeDiscovery && this.#driverActor('discovery', 'DISCOVERY_STRATEGY_FAILED', makeDiscovery);
     const users = userSupervisor(options.processes);
     const children = [
       child(asService(epmd), [], { name: 'epmd' }),
@@ -261,7 +261,7 @@ export class SystemTree {
           } catch (error) {
             if (signal.aborted) return;
             const text = messageOf(error);
-            logger.report(restartFailed, `cannot restart, retrying: ${text}`);
+            logger.report(restartFailed, `cannot restart, retrying: ${text}`, { per: 'restart' });
           }
           await driver.stop();
           await delay(clock, RETRY_MS, signal).catch(() => {});

@@ -49,14 +49,8 @@ export function reportOtherCookie(
   isNew: boolean,
   isProblem: boolean,
 ): boolean {
-  const isIncoming = area === 'handshake';
-  if (isNew)
-    return logger.report(
-      isIncoming ? 'COOKIE_NOT_SHARED' : 'DISCOVERY_COOKIE_NOT_SHARED',
-      otherCookie(name, true),
-    );
-  return isProblem
-    ? logger.report(isIncoming ? 'COOKIE_MISMATCH' : 'DISCOVERY_COOKIE_MISMATCH', otherCookie(name))
+  return isNew || isProblem
+    ? logger.report('COOKIE_MISMATCH', otherCookie(name, isNew), { per: area })
     : logger.infoOncePerHour(area, FOREIGN_CLUSTER, otherCookie(name));
 }
 

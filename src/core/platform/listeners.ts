@@ -1,5 +1,5 @@
 import { stackOf } from '../errors.ts';
-import type { Logger, WarningCode } from './logger.ts';
+import type { Logger } from './logger.ts';
 
 export function isPromise(value: unknown): value is PromiseLike<unknown> {
   return (
@@ -14,13 +14,12 @@ export function isPromise(value: unknown): value is PromiseLike<unknown> {
  */
 export function tellEach<Args extends readonly unknown[]>(
   logger: Logger,
-  code: WarningCode,
   name: string,
   listeners: Iterable<(...args: Args) => unknown>,
   ...args: Args
 ): void {
   const failed = (error: unknown): void => {
-    logger.report(code, `${name} failed: ${stackOf(error)}`, { thrown: error });
+    logger.report('NODE_LISTENER_FAILED', `${name} failed: ${stackOf(error)}`, { thrown: error });
   };
   // A listener may add listeners to the list. These are called from the next event on.
   for (const listener of [...listeners])

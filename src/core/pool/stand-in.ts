@@ -184,7 +184,7 @@ export class StandIn implements Behaviour {
     else
       this.#around(method, args, context, send).result.catch((error) =>
         process.system.logger.report(
-          'POOL_CAST_REFUSED',
+          'ACTOR_ERROR_UNDELIVERED',
           `a cast to ${process.describe()} was refused: ${messageOf(error)}`,
         ),
       );

@@ -52,7 +52,7 @@ async function runResolver(
     return isAnswer ? value : NO_ANSWER;
   } catch (error) {
     const text = `${ours.node} cannot run the resolver of the global name ${showTerm(name)}`;
-    logger.report('GLOBAL_RESOLVER_UNREACHABLE', `${text}, so ${theirs} gets the name: ${messageOf(error)}`);
+    logger.report('GLOBAL_NAME_CONFLICT', `${text}, so ${theirs} gets the name: ${messageOf(error)}`);
     return NO_ANSWER;
   }
 }

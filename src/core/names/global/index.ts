@@ -560,7 +560,7 @@ export class GlobalRegistry implements api.GlobalRegistry, GlobalResolver {
     const listeners = this.#listeners[event] as ReadonlySet<(...args: unknown[]) => unknown>;
     const { logger, processes } = this.#o;
     const who = `a listener for ${event} global names`;
-    processes.startScope.run(() => tellEach(logger, 'GLOBAL_LISTENER_FAILED', who, listeners, ...args));
+    processes.startScope.run(() => tellEach(logger, who, listeners, ...args));
   }
 }
 

@@ -308,9 +308,8 @@ export class Scope implements api.Scope {
     telemetry.emit(`group.${change}`, () => ({ scope: this.name, group, pids }));
     const who = `a listener for ${change} in the scope ${this.name}`;
     processes.startScope.run(() => {
-      tellEach(logger, 'GROUP_LISTENER_FAILED', who, this.#listeners[change], group, pids);
-      if (this.#groupListeners.size > 0)
-        tellEach(logger, 'GROUP_LISTENER_FAILED', who, this.#groupListeners.get(group) ?? [], event);
+      tellEach(logger, who, this.#listeners[change], group, pids);
+      if (this.#groupListeners.size > 0) tellEach(logger, who, this.#groupListeners.get(group) ?? [], event);
     });
   }
 }

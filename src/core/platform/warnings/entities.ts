@@ -48,17 +48,6 @@ export const ENTITY_WARNINGS = {
   // ---- Calls and messages ----
 
   /**
-   * A message had to wait for its key, and then could not be serialized for the node that runs the key. The
-   * message is lost, and its sender gets no error. The line says why it cannot be sent. Send only plain data
-   * to entities.
-   */
-  ENTITY_MESSAGE_NOT_SERIALIZABLE: ['warn', 'process', 'always'],
-  /**
-   * A node has forwarded a call to a key, for example for an Erlang or Elixir caller, and cannot serialize
-   * the answer. The caller gets an error, although the method may have run. Let the method return plain data.
-   */
-  ENTITY_REPLY_NOT_SERIALIZABLE: ['error', 'process', 'always'],
-  /**
    * A cast to the registered name of an entity had more arguments than a method may get, and was dropped. Its
    * sender, usually an Erlang or Elixir process, gets no error. Pass the values in one list.
    */
@@ -104,12 +93,6 @@ export const ENTITY_WARNINGS = {
    * return plain data.
    */
   STATE_CANNOT_MOVE: ['warn', 'process', 'always'],
-  /**
-   * A key has moved to another node, but its state could not be serialized. The key starts there from what
-   * its storage has, or else as a new key. Keep only plain data in the state, or let `onSave()` return plain
-   * data.
-   */
-  STATE_LOST_NOT_SERIALIZABLE: ['error', 'process', 'always'],
   /**
    * The connection between two nodes broke while keys moved from one to the other. Their entity has no
    * storage, so these keys start again without their state. Give the entity a storage backend.

@@ -36,17 +36,11 @@ export const NODE_WARNINGS = {
    */
   APP_RESTART_NEEDED: ['warn', 'node', 'always'],
   /**
-   * Your function `authorize` has thrown, or has not answered in time. The server tells the browser to
-   * connect again later. Fix the error that the line shows. To refuse a user, return undefined and do not
-   * throw.
+   * Your function `authorize` has thrown or has not answered in time, so the browser must connect again
+   * later. Or it has returned a user that cannot be part of a call's context, so the browser is refused.
+   * Return a small, plain value, such as `{ id, role }`. To refuse a user, return undefined and do not throw.
    */
   AUTHORIZE_FAILED: ['warn', 'node', 'always'],
-  /**
-   * Your function `authorize` has returned a user that cannot be part of a call's context, so the server has
-   * refused the browser. Return a small, plain value, such as `{ id, role }`. The line says what is wrong
-   * with the value.
-   */
-  AUTHORIZE_USER_INVALID: ['warn', 'node', 'always'],
   /**
    * A browser's call had `undefined` or `NaN` in its arguments, or has returned `NaN`, and no schema checks
    * the arguments of that method. A browser can send any value, whatever the types say. In `serve()`, give
@@ -54,14 +48,9 @@ export const NODE_WARNINGS = {
    */
   BROWSER_ARGUMENTS_UNCHECKED: ['warn', 'node', 'always'],
   /**
-   * Your function `aroundCall` has failed during a browser's call. The browser gets an error without the
-   * details. Fix the error that the line shows, or throw a `ReplyError` to refuse a call on purpose.
-   */
-  BROWSER_AROUND_CALL_FAILED: ['warn', 'node', 'always'],
-  /**
-   * A browser's call has failed on the server, for example because the method has thrown or its node is gone.
-   * The browser gets an error without the details, which are in this line. Fix that cause. To tell the
-   * browser why a call fails, throw a `ReplyError`.
+   * A browser's call has failed on the server: the method, `aroundCall`, `allow` or a schema has thrown or
+   * timed out, or the method's node is gone. The browser gets an error without the details, which are in this
+   * line. Fix that cause. To tell the browser why a call fails, throw a `ReplyError`.
    */
   BROWSER_CALL_FAILED: ['warn', 'node', 'always'],
   /**
@@ -70,27 +59,10 @@ export const NODE_WARNINGS = {
    */
   BROWSER_CALL_WITHOUT_HOST: ['warn', 'node', 'always'],
   /**
-   * Your function `allow`, or the schema of an argument, has thrown an unexpected error during a browser's
-   * call, or has not answered in time. The call has not run, and the browser does not learn the error. Fix
-   * the error, or throw a `ReplyError` to refuse a call on purpose.
-   */
-  BROWSER_CHECK_FAILED: ['warn', 'node', 'always'],
-  /**
    * `disconnect()` got no confirmation from some nodes, so the user may still have open connections there.
    * Check that those nodes respond, and call `disconnect()` again.
    */
   BROWSER_DISCONNECT_INCOMPLETE: ['warn', 'node', 'minute'],
-  /**
-   * An item of a stream or feed has a value that cannot be sent to browsers, so they miss the item. Put only
-   * plain data into items; the line says what could not be encoded.
-   */
-  BROWSER_ITEM_NOT_SERIALIZABLE: ['warn', 'node', 'minute'],
-  /**
-   * Browsers have caused too many different warnings of one kind, so some of them are not logged for a
-   * minute. The server writes the same warning about browsers only once a minute, and each kind has its own
-   * budget. Fix the cause of the warnings before this line.
-   */
-  BROWSER_LOG_LIMITED: ['warn', 'node', 'always'],
   /**
    * A browser has called a method that `serve()` lists, but that the actor does not have. Correct the name in
    * `methods`. During a rolling deploy, the actor may also run on a node that does not have the method yet.
@@ -126,8 +98,9 @@ export const NODE_WARNINGS = {
    */
   MODULE_AMBIGUOUS: ['warn', 'node', 'always'],
   /**
-   * One of your listeners for `nodeup` or `nodedown` has thrown, or its promise was rejected. The node goes
-   * on, and still calls the other listeners. Fix the error that the line shows, or catch it in the listener.
+   * One of your listeners for nodes, global names or process groups has thrown, or its promise was rejected.
+   * The node goes on, and still calls the other listeners. Fix the error that the line shows, or catch it in
+   * the listener.
    */
   NODE_LISTENER_FAILED: ['error', 'node', 'always'],
   /**

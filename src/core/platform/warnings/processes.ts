@@ -50,24 +50,12 @@ export const PROCESS_WARNINGS = {
    */
   DRAIN_TIMEOUT: ['warn', 'process', 'always'],
   /**
-   * A pool of Node.js processes has dropped a request for which no caller waits. Either more requests were
-   * waiting than `:max_waiting` allows, or the pool cannot start any Node.js process. Send fewer requests or
-   * enlarge the pool, or fix why its processes do not start. The Elixir package writes this line to Elixir's
-   * `Logger`.
+   * The Elixir package has dropped a request for which no caller waits, and writes this line to Elixir's
+   * `Logger`. For a pool, more requests were waiting than `:max_waiting` allows, or no Node.js process can
+   * start. For `Beamish.Entity`, no connected node hosts the entity, or the address has a key too many or too
+   * few.
    */
   ELIXIR_CAST_DROPPED: ['error', 'process', 'always'],
-  /**
-   * `Beamish.Entity` has dropped a cast or a message, because its address has a key although the entity is a
-   * singleton, or lacks a key that the entity needs. Correct the address. The Elixir package writes this line
-   * to Elixir's `Logger`.
-   */
-  ELIXIR_MESSAGE_INVALID: ['warn', 'process', 'always'],
-  /**
-   * `Beamish.Entity` has dropped a cast or a message, because no connected node hosts the entity. Check the
-   * name of the entity, and that the Elixir node is connected to a Beamish node that hosts it. The Elixir
-   * package writes this line to Elixir's `Logger`.
-   */
-  ELIXIR_MESSAGE_WITHOUT_HOST: ['warn', 'process', 'always'],
   /**
    * A Node.js process in a pool of the Elixir package has ended unexpectedly, or could not start. The line
    * gives the reason, and what JavaScript has printed before it often has the cause. The Elixir package
@@ -107,14 +95,10 @@ export const PROCESS_WARNINGS = {
    */
   GLOBAL_JOIN_TIMEOUT: ['warn', 'registry', 'always'],
   /**
-   * One of your listeners for changes of global names has thrown, or its promise was rejected. The node goes
-   * on, and still calls the other listeners. Fix the error that the line shows, or catch it in the listener.
-   */
-  GLOBAL_LISTENER_FAILED: ['error', 'registry', 'always'],
-  /**
    * Two nodes have registered the same global name while they were not connected, for example during a
    * network partition. Now they have connected, and one of the two processes is killed. To decide such a
-   * conflict in another way, give `register()` the option `resolve`.
+   * conflict in another way, give `register()` the option `resolve`. If the node that should run that
+   * function does not respond, the other process gets the name.
    */
   GLOBAL_NAME_CONFLICT: ['warn', 'registry', 'always'],
   /**
@@ -128,17 +112,6 @@ export const PROCESS_WARNINGS = {
    * two pids without waiting for long.
    */
   GLOBAL_RESOLVER_FAILED: ['error', 'registry', 'always'],
-  /**
-   * Two processes had the same global name, and the node that should run the name's resolver could not do
-   * that. The other process gets the name. Check that the node in the line is connected and responds.
-   */
-  GLOBAL_RESOLVER_UNREACHABLE: ['warn', 'registry', 'always'],
-  /**
-   * One of your listeners for changes of a process group has thrown, or its promise was rejected. The node
-   * goes on, and still calls the other listeners. Fix the error that the line shows, or catch it in the
-   * listener.
-   */
-  GROUP_LISTENER_FAILED: ['error', 'registry', 'always'],
   /**
    * PostgreSQL has failed to take or renew a lock. The node tries again, and loses a held lock after two
    * thirds of `netTickTime`. Check the database.
@@ -168,12 +141,6 @@ export const PROCESS_WARNINGS = {
    */
   TOPIC_VALUES_DROPPED: ['warn', 'process', 'minute'],
   /**
-   * The function `aroundCall` has refused a cast to an actor in a worker pool, or has failed. A cast has no
-   * answer, so its sender gets no error. If the cast should run, change `aroundCall` or the context of the
-   * sender.
-   */
-  POOL_CAST_REFUSED: ['warn', 'process', 'always'],
-  /**
    * A worker of a pool has ended with an error, and the actors and calls that ran in it have ended with it.
    * Common causes are an uncaught exception and a full heap. Fix the error that the line shows.
    */
@@ -190,12 +157,6 @@ export const PROCESS_WARNINGS = {
    */
   RECEIVE_OUTSIDE_HANDLER: ['warn', 'process', 'hour'],
   /**
-   * A method has returned a value that cannot be sent to the node of its caller. The method has run, and the
-   * caller gets an error. Return plain data; the line says what could not be encoded. It may also say that
-   * the waiting replies exceed `limits.unsentBytes`.
-   */
-  REPLY_NOT_SERIALIZABLE: ['error', 'process', 'always'],
-  /**
    * Another node has asked this node to run a function without waiting for the result, as with `:erpc.cast`,
    * and that has failed. The sender gets no error. Check that this node offers the module and the function,
    * and check the arguments.
@@ -207,34 +168,16 @@ export const PROCESS_WARNINGS = {
    */
   SHUTDOWN_TIMEOUT: ['warn', 'process', 'always'],
   /**
-   * The saved state of a statechart has a child actor whose logic the machine no longer has. The statechart
-   * goes on without that child. If it still needs the child, add the logic to `setup({ actors })` again, or
-   * restore the `invoke`.
+   * The saved state of a statechart does not fit its machine, usually after a deploy. The statechart goes on
+   * without a child actor, an `invoke` or a history. If it needs that part, restore the logic, the id or the
+   * position that the part had. Or raise the entity's `version`, and let `upgrade` change the saved state.
    */
   STATECHART_CHILD_LOST: ['warn', 'process', 'minute'],
-  /**
-   * The saved state of a statechart has a history for a history state that the machine no longer has. The
-   * statechart goes on without that history. If you have renamed or moved the history state by mistake,
-   * restore it.
-   */
-  STATECHART_HISTORY_LOST: ['warn', 'process', 'minute'],
-  /**
-   * A restored statechart is in a state with an `invoke`, but its saved state has no child for that `invoke`,
-   * so the `invoke` does not run. This usually follows a deploy that has added the `invoke`: send an event
-   * that enters the state again. If the `invoke` had another id or position before, restore that. Or raise
-   * the entity's `version`, and let `upgrade` give the child the key and the `src` that the line names.
-   */
-  STATECHART_INVOKE_NOT_RUNNING: ['warn', 'process', 'minute'],
   /**
    * A function that you gave to `filter()` or `map()` of a stream has thrown. A browser misses that item, and
    * for any other reader the stream ends with an error. Fix the error that the line shows.
    */
   STREAM_CALLBACK_FAILED: ['warn', 'process', 'minute'],
-  /**
-   * An item of a stream cannot be sent to the node that serves its browsers, so those browsers miss the item.
-   * The stream goes on. Put only plain data into items; the line says what could not be encoded.
-   */
-  STREAM_ITEM_NOT_SERIALIZABLE: ['warn', 'process', 'minute'],
   /**
    * A supervisor has stopped, because its children failed more often than it allows, or because a child could
    * not start. Fix the failure of the child that the line names. Nothing starts a top-level supervisor again,

@@ -301,7 +301,7 @@ export class Producer implements OpenStream {
   #skip(item: unknown, error: Error, message: Tuple): void {
     const { system, label } = this.owner;
     const line = `browsers miss an item of ${label}, which cannot be sent to ${this.#reader!.node}: ${error.message}`;
-    system.logger.report('STREAM_ITEM_NOT_SERIALIZABLE', line, { key: this.owner.fullKey });
+    system.logger.report('MESSAGE_NOT_SERIALIZABLE', line, { key: this.owner.fullKey, per: 'item' });
     if (this.#items.takeBack === undefined) this.#send(message);
     else {
       this.#items.takeBack(item);

@@ -100,9 +100,10 @@ export class StateHandoff {
       if (state !== undefined && !onlyIfStored) {
         const why = whyUnsendable(codec, () => state.state) ?? error.message;
         system.logger.report(
-          'STATE_LOST_NOT_SERIALIZABLE',
+          'MESSAGE_NOT_SERIALIZABLE',
           `the state of ${fullKey(name, key)} is lost, because it cannot be sent to ${to}: ${why}`,
-          { key: fullKey(name, key) },
+          // Each key that loses data gets its own line.
+          { key: fullKey(name, key), per: `state ${key}` },
         );
       }
       // The other node waits for a state.

@@ -210,8 +210,9 @@ class CallForwarder implements Behaviour {
     } catch (error) {
       if (!isUnsendable(error)) throw error;
       logger.report(
-        'ENTITY_REPLY_NOT_SERIALIZABLE',
+        'MESSAGE_NOT_SERIALIZABLE',
         `${this.#definition.name} returned an answer that cannot be encoded: ${messageOf(error)}`,
+        { per: `forwarded reply ${this.#definition.name}` },
       );
       answers.refuseTerm(this.#process, caller, tag, unsendableReason(error));
     }

@@ -409,7 +409,7 @@ export class Router implements AddressRouter {
       if (!isUnsendable(error)) throw error;
       const key = fullKey(to.entity, to.key);
       const text = `a message to ${key} is lost, because it cannot be sent: ${error.message}`;
-      this.#system.logger.report('ENTITY_MESSAGE_NOT_SERIALIZABLE', text, { key });
+      this.#system.logger.report('MESSAGE_NOT_SERIALIZABLE', text, { key });
     }
   }
 
