@@ -278,10 +278,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'an entity answers before its state is saved',
-    file: 'durable/entity/on-save/index.ts',
-    find: '      await this.#write(envelope);\n      if (this.#leaving',
+    file: 'durable/entity/on-save/saved-key.ts',
+    find: '      await this.write(envelope);\n      if (this.forNextProcess',
     replace:
-      "      void this.#write(envelope).catch(() => this.life.leave('fenced'));\n      if (this.#leaving",
+      "      void this.write(envelope).catch(() => this.life.leave('fenced'));\n      if (this.forNextProcess",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
     seeds: 12,
   },
@@ -393,8 +393,8 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a cast does not wait at the output gate',
     file: 'durable/entity/stateful/gated-self.ts',
-    find: 'this.#message(to, () => this.#process.system.tell(',
-    replace: '(this.#process.system.tell(',
+    find: 'this.#message(to, () => this.#entity.life.system.tell(',
+    replace: '(this.#entity.life.system.tell(',
     caughtBy: 'onlyDurableStatesShow',
   },
   {
@@ -530,7 +530,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'a paged feed deletes its oldest kept event',
-    file: 'durable/entity/state/feeds.ts',
+    file: 'durable/entity/state/appended-feed.ts',
     find: 'Math.min(this.last - this.keep + 1,',
     replace: 'Math.min(this.last - this.keep + 2,',
     caughtBy: 'tablesAreSortedMaps',

@@ -131,7 +131,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a result without a key stays for one minute',
-    'durable/entity/state/receipts.ts',
+    'durable/entity/state/keyed-calls.ts',
     'RESULT_MS = 600_000',
     'RESULT_MS = 60_000',
     'a caller without a key gets a result that has come while it was away',

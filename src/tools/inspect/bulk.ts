@@ -6,7 +6,7 @@
 
 import { messageOf } from '../../core/errors.ts';
 import type { Clock } from '../../core/platform/clock.ts';
-import type { RerunOutcome } from '../../durable/entity/key/key-state.ts';
+import type { RerunOutcome } from '../../durable/entity/key/task-commands.ts';
 import { INBOX_TASK } from '../../durable/storage/contract/inbox.ts';
 import { OTHER_SENDS, taskOfSends } from '../../durable/storage/formats/stored-sends.ts';
 import type { Succeeded } from '../../durable/storage/formats/stored-tasks.ts';

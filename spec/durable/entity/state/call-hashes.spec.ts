@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest';
-import { earlierHashOfCall, hashOfCall } from '../../../../src/durable/entity/state/receipts.ts';
+import { earlierHashOfCall, hashOfCall } from '../../../../src/durable/entity/state/keyed-calls.ts';
 
 // Commit c50cede7 has made these hashes.
 it.each([

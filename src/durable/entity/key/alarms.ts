@@ -20,7 +20,7 @@ export const isSchedule = (at: AlarmTime | undefined): at is Schedule =>
  */
 const DELAYED = '~';
 
-export interface AlarmsOwner {
+interface AlarmsOwner {
   readonly clock: Clock;
   /** Runs `work` as a message of the process. */
   post(work: () => unknown): void;
@@ -277,61 +277,5 @@ export class Alarms {
   stop(): void {
     this.#clock.clearTimeout(this.#timer);
     this.#timer = undefined;
-  }
-}
-
-interface Delay {
-  readonly endMs: number;
-  /** In milliseconds since 1970. */
-  readonly wallEndMs: number;
-  readonly run: () => void;
-  timer: TimerHandle;
-}
-
-/** A delay ends early if the wall clock jumps forward, but never late if it jumps back. */
-export class Delays {
-  readonly #clock: Clock;
-  readonly #delays = new Set<Delay>();
-
-  constructor(clock: Clock) {
-    this.#clock = clock;
-  }
-
-  /** Returns a function that cancels the delay. */
-  start(delayMs: number, run: () => void): () => void {
-    const clock = this.#clock;
-    const delay: Delay = {
-      endMs: clock.nowMs() + delayMs,
-      wallEndMs: clock.wallMs() + delayMs,
-      run,
-      timer: undefined,
-    };
-    this.#delays.add(delay);
-    this.#startTimer(delay, delayMs);
-    return () => {
-      clock.clearTimeout(delay.timer);
-      this.#delays.delete(delay);
-    };
-  }
-
-  #startTimer(delay: Delay, leftMs: number): void {
-    delay.timer = this.#clock.setTimeout(() => {
-      this.#delays.delete(delay);
-      delay.run();
-    }, leftMs);
-  }
-
-  restart(): void {
-    const nowMs = this.#clock.nowMs();
-    const wallMs = this.#clock.wallMs();
-    for (const delay of this.#delays) {
-      this.#clock.clearTimeout(delay.timer);
-      this.#startTimer(delay, Math.max(0, Math.min(delay.endMs - nowMs, delay.wallEndMs - wallMs)));
-    }
-  }
-
-  stop(): void {
-    for (const { timer } of this.#delays) this.#clock.clearTimeout(timer);
-    this.#delays.clear();
   }
 }

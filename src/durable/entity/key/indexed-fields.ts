@@ -149,10 +149,8 @@ export class Fields {
   checkOrdered(logger: Logger, key: string, state: unknown, fields = this.#ordered, sample?: Sample): void {
     const { name } = this.#definition;
     for (const field of fields) {
-      const [value, byDefault] = [
-        (state as Where | undefined)?.[field] ?? null,
-        this.#defaults[field] ?? null,
-      ];
+      const value = (state as Where | undefined)?.[field] ?? null;
+      const byDefault = this.#defaults[field] ?? null;
       const usual = byDefault === null ? sample : { value: byDefault, source: 'whose default is' };
       let why: string | undefined;
       if (encodeValue(value) === undefined) why = `so queries sort it as null. Store ${ORDERED}`;
@@ -207,10 +205,8 @@ export class Fields {
    * with different indexes do not undo each other's work. The next write of the key drops these.
    */
   merged(own: IndexEntry, old: IndexEntry): IndexEntry {
-    const [[version, ...tags], [oldVersion, ...oldTags]] = [
-      own.signature.split(' '),
-      old.signature.split(' '),
-    ];
+    const [version, ...tags] = own.signature.split(' ');
+    const [oldVersion, ...oldTags] = old.signature.split(' ');
     const more = oldTags.filter((tag) => !tags.includes(tag));
     const signature = [own.signature, ...more].join(' ');
     const hasOtherDefault = more.some((tag) => own.signature.includes(` ${tag.split('=')[0]}`));

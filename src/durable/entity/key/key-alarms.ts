@@ -5,7 +5,7 @@
  * When an alarm is due, it becomes a message to the process. At that message, the kind of state runs
  * `callHandler` between `begin` and `done`, as one of its handlers, and stores the result.
  */
-import { describeReason, describeThrown, type ProcessSystem, reasonOf } from '../../../core/process/index.ts';
+import { describeReason, describeThrown, reasonOf } from '../../../core/process/index.ts';
 import type { Envelope } from '../../storage/formats/envelope.ts';
 import { entriesOf, type SavedAlarms } from '../../storage/formats/stored-alarms.ts';
 import { Alarms, type AlarmTime, isSchedule } from './alarms.ts';
@@ -18,7 +18,7 @@ import { warn } from './warnings.ts';
 const SLOW_ALARMS = 1_000;
 const ID_BYTES = 12;
 
-export type AlarmHandler = (name: string, details: { readonly attempt: number }) => unknown;
+type AlarmHandler = (name: string, details: { readonly attempt: number }) => unknown;
 
 /** What each kind of state does in its own way. */
 export interface AlarmRunner {
@@ -49,10 +49,6 @@ export class KeyAlarms {
     this.#owner = owner;
     this.#kind = kind;
     this.#deaths = deaths;
-  }
-
-  get #system(): ProcessSystem {
-    return this.#life.system;
   }
 
   /** For the head of the key. Undefined if no alarm was ever set in this process. */
@@ -106,7 +102,7 @@ export class KeyAlarms {
   onAlarm(handler: AlarmHandler): void {
     if (this.#onAlarm !== undefined && this.#onAlarm !== handler) {
       const line = `${this.#life.fullKey} has called self.onAlarm() again, which replaces the first handler. Set one handler for all alarms, and tell them apart by its argument, the name`;
-      this.#system.logger.report('ALARM_HANDLER_REPLACED', line, { key: this.#life.fullKey });
+      this.#life.report('ALARM_HANDLER_REPLACED', line);
     }
     this.#onAlarm = handler;
   }
@@ -130,7 +126,7 @@ export class KeyAlarms {
   /** In milliseconds since 1970. */
   get nextMs(): number | undefined {
     const leftMs = this.#alarms?.leftMs;
-    return leftMs === undefined ? undefined : this.#system.clock.wallMs() + leftMs;
+    return leftMs === undefined ? undefined : this.#life.clock.wallMs() + leftMs;
   }
 
   /** Called when the wall clock has jumped, for example because the machine has slept. */
@@ -159,7 +155,7 @@ export class KeyAlarms {
     }
     this.#alarmFailed(alarm, reason);
     if (storage !== undefined) this.#warnOfRepeat(alarm);
-    alarms.set(this.#life.key, this.#system.clock.wallMs());
+    alarms.set(this.#life.key, this.#life.clock.wallMs());
     return true;
   }
 
@@ -197,13 +193,13 @@ export class KeyAlarms {
 
   #makeAlarms(): Alarms {
     this.#alarms ??= new Alarms({
-      clock: this.#system.clock,
+      clock: this.#life.clock,
       post: (work) => this.#life.process.post(new Due(work, true)),
       ring: (name) => this.#ringOrWait(name),
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       newId: () =>
         this.#kind.needsAlarmIds
-          ? Buffer.from(this.#system.random.bytes(ID_BYTES)).toString('base64url')
+          ? Buffer.from(this.#life.system.random.bytes(ID_BYTES)).toString('base64url')
           : undefined,
       pauseMs: (name) =>
         this.#deaths.holds(name)
@@ -249,7 +245,7 @@ export class KeyAlarms {
     alarms.startSucceeded(this.#life.key);
     if (this.#onAlarm === undefined) {
       const line = `${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`;
-      this.#system.logger.report('ALARM_HANDLER_MISSING', line, { key: this.#life.fullKey });
+      this.#life.report('ALARM_HANDLER_MISSING', line);
     }
     const call = (): unknown =>
       this.#onAlarm?.(name, { attempt: alarms.failing.attempts(this.#life.key, name) + 1 });
@@ -259,7 +255,7 @@ export class KeyAlarms {
   /** For a handler that has failed, if the process goes on. */
   repeat(name: string, error: unknown): void {
     const line = `an alarm of ${this.#life.fullKey} failed: ${describeThrown(error)}`;
-    this.#system.logger.report('ALARM_FAILED', line, { key: this.#life.fullKey, thrown: error });
+    this.#life.report('ALARM_FAILED', line, { thrown: error });
     this.#alarmFailed(name, reasonOf(error));
     this.#warnOfRepeat(name);
     this.#alarms!.attempted = undefined;
@@ -270,13 +266,13 @@ export class KeyAlarms {
   #alarmFailed(name: string, reason: unknown): void {
     const { alarms, definition } = this.#owner;
     alarms.failing.add(this.#life.key, name, describeReason(reason));
-    this.#system.telemetry.count(`entity.alarm_failed.${definition.name}`);
+    this.#life.system.telemetry.count(`entity.alarm_failed.${definition.name}`);
   }
 
   #warnOfRepeat(name: string): void {
     const { alarms } = this.#owner;
     const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
-    this.#system.logger.report('ALARM_RETRIED', line, { key: this.#life.fullKey });
+    this.#life.report('ALARM_RETRIED', line);
   }
 
   /** Forgets the failures of the alarms that are no longer due. */

@@ -112,7 +112,7 @@ export interface Traits {
   readonly merges: boolean;
 }
 
-export interface KeyAround {
+interface KeyAround {
   readonly nowMs: number;
   readonly hasLease: boolean;
   /** Then no process can start. */

@@ -6,8 +6,9 @@
  * that code belongs to a handler, and another origin does not prove the opposite.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { asStorageWait, type PendingCall, type Process } from '../../../core/process/index.ts';
+import { asStorageWait, type PendingCall } from '../../../core/process/index.ts';
 import type { Pid } from '../../../core/term/identifiers.ts';
+import type { Life } from './life.ts';
 
 const origins = new AsyncLocalStorage<Origin>();
 
@@ -34,9 +35,5 @@ export class Origin {
 }
 
 /** For the time of calls. Steps, streams and timers use the storage beside the handler, and delay no call. */
-export const asHandlerWait = <T>(
-  process: Process,
-  handler: Origin | undefined,
-  promise: Promise<T>,
-): Promise<T> =>
-  process.system.meter !== undefined && handler?.isCurrent ? asStorageWait(process, promise) : promise;
+export const asHandlerWait = <T>(life: Life, handler: Origin | undefined, promise: Promise<T>): Promise<T> =>
+  life.system.meter !== undefined && handler?.isCurrent ? asStorageWait(life.process, promise) : promise;

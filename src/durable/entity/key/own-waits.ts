@@ -85,7 +85,7 @@ export class OwnWaits implements Waits {
   }
 
   forget(): void {
-    this.#key.process.system.clock.clearTimeout(this.#timer);
+    this.#key.clock.clearTimeout(this.#timer);
     this.#origin = this.#polled = this.#timer = undefined;
     this.#reads.clear();
   }
@@ -101,7 +101,7 @@ export class OwnWaits implements Waits {
   }
 
   get #nowMs(): number {
-    return this.#key.process.system.clock.nowMs();
+    return this.#key.clock.nowMs();
   }
 
   /** Until a wait fails. With `onSave`, any timer may push, so only a caller sets a limit. */
@@ -124,7 +124,7 @@ export class OwnWaits implements Waits {
     const leftMs = this.#leftMs;
     if (leftMs === Number.POSITIVE_INFINITY) return;
     const afterMs = leftMs > 0 ? Math.min(Math.ceil(leftMs), LOOK_MS) : LOOK_MS;
-    this.#timer = this.#key.process.system.clock.setTimeout(() => this.#look(), afterMs);
+    this.#timer = this.#key.clock.setTimeout(() => this.#look(), afterMs);
   }
 
   #look(): void {

@@ -21,7 +21,7 @@ export type Lane = (typeof LANES)[number];
 
 /** In each lane, work that has begun comes first, so that little of it is in memory at a time. */
 const RANKS = ['storage call', 'message', 'start'] as const;
-export type Rank = (typeof RANKS)[number];
+type Rank = (typeof RANKS)[number];
 
 export class Pacer {
   readonly #clock: Clock;

@@ -39,14 +39,12 @@ export interface SelfOwner extends Viewing {
 export class EntitySelf<State = unknown> extends ActorSelf {
   readonly #entity: SelfOwner;
   readonly #behaviour: ActorBehaviour;
-  readonly #process: Process;
 
   /** @internal */
   constructor(process: Process, behaviour: ActorBehaviour, entity: SelfOwner) {
     super(process, behaviour);
     this.#entity = entity;
     this.#behaviour = behaviour;
-    this.#process = process;
   }
 
   /** The key: `'42'` for `Room('42')`. Empty for a singleton. */
@@ -219,7 +217,7 @@ export class EntitySelf<State = unknown> extends ActorSelf {
   /** @internal */
   protected timeOf(at: Parameters<EntitySelf['alarm']>[0]): AlarmTime | undefined {
     if (at === undefined) return undefined;
-    const { clock } = this.#process.system;
+    const { clock } = this.#entity.life;
     if (typeof at === 'object' && at !== null && Object.hasOwn(at, 'cron'))
       return checkSchedule(at as Schedule, clock.wallMs());
     if (typeof at === 'object' && at !== null && Object.hasOwn(at, 'in')) {

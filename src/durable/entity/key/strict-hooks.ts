@@ -47,7 +47,7 @@ export interface CheckedBody extends Origin {
   readonly scopes: { readonly current: CheckedScope | undefined } | undefined;
 }
 
-export interface CheckedScope {
+interface CheckedScope {
   readonly record: StepRecord;
   readonly outer: CheckedScope | undefined;
   readonly hasTimedOut: boolean;

@@ -19,7 +19,7 @@ export function placeOf({ stack = '' }: Site): { readonly text: string; readonly
     return file.startsWith('node:') ? [] : [{ file, row, column }];
   });
   // The package is one file, and its source is one folder.
-  const ours = frames[0]?.file.replace(/entity[\\/]key[\\/]warnings\.ts$/, '') ?? '';
+  const ours = frames[0]?.file.replace(/durable[\\/]entity[\\/]key[\\/]warnings\.ts$/, '') ?? '';
   const user = frames.find(({ file }) => !file.startsWith(ours));
   const places = (user === undefined ? frames : [user]).map(
     ({ file, row, column }) => `${file}:${row}:${column}`,
@@ -46,14 +46,13 @@ export interface Warning extends Pick<About, 'task' | 'step' | 'per'> {
 
 /** Logs a warning. With a site, its rate applies to each line of code. Returns the text for an error. */
 export function warn(life: Life, warning: Warning): string {
-  const { process, fullKey } = life;
+  const { system, fullKey } = life;
   const { code, what, cure, rarerCures, site, isFault, task, step, per } = warning;
-  const { logger, calls } = process.system;
   const place = site && placeOf(site);
   const line = `${fullKey} ${what}${place === undefined ? '' : `, at ${place.text}`}. ${cure}`;
   const text = rarerCures === undefined ? line : `${line}. ${rarerCures}`;
-  strictChecksOf(process.system)?.beforeWarning(life, code, text, site !== undefined);
-  logger.report(code, line, { key: fullKey, task, step, per: place?.id ?? per });
-  if (isFault) calls.pending.listener?.strayed(text);
+  strictChecksOf(system)?.beforeWarning(life, code, text, site !== undefined);
+  life.report(code, line, { task, step, per: place?.id ?? per });
+  if (isFault) system.calls.pending.listener?.strayed(text);
   return text;
 }

@@ -107,7 +107,8 @@ export class Removal {
 
   /** Writes if the key exists, or if the handler that removed it asks. */
   async create(write: Write): Promise<void> {
-    const [owner, { handler, after, wasBeginning, origin }] = [this.#owner, this.#last!];
+    const owner = this.#owner;
+    const { handler, after, wasBeginning, origin } = this.#last!;
     const isRunning = handler !== undefined && handler === owner.handler;
     // After such a removal, the handler has the mark. So code of its origin without it is a timer or a
     // branch.

@@ -13,7 +13,7 @@ import { StateCodec } from '../../storage/formats/state-codec.ts';
 import { firstAlarm } from '../../storage/formats/stored-alarms.ts';
 import type { Storage } from '../../storage/index.ts';
 
-export interface StoredKeyOptions {
+interface StoredKeyOptions {
   readonly storage: Storage;
   readonly fullKey: string;
   readonly shard: number;

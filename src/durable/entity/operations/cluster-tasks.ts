@@ -13,7 +13,7 @@
 import { CallTimeoutError, messageOf, OptionsError } from '../../../core/errors.ts';
 import { addressOf } from '../../../core/process/index.ts';
 import { INBOX_TASK, type InboxCounts } from '../../storage/contract/inbox.ts';
-import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import type { LatestFailures } from './search/index.ts';

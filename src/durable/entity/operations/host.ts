@@ -5,9 +5,10 @@ import type { CopyKeeper } from '../../storage/backends/copies/keeper.ts';
 import type { InboxTable } from '../../storage/contract/inbox.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { AlarmStarts } from '../key/alarm-starts.ts';
-import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { KeyState } from '../key/key-state.ts';
 import type { NewerKeys } from '../key/newer-keys.ts';
 import type { PeekedEntity } from '../key/peeks.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import type { Holdings } from '../placement/holdings.ts';
 
 export interface Host {

@@ -12,7 +12,7 @@ import {
 } from '../../storage/contract/inbox.ts';
 import { byCodePoint } from '../../storage/formats/sorted-keys.ts';
 import type { StoredTask } from '../../storage/formats/stored-tasks.ts';
-import { isRetry, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
+import { isRetry, type TaskCommand, type TaskCommanded } from '../key/task-commands.ts';
 import { afterRetry, allows } from '../outbox/message-changes.ts';
 import { entryOfFailed } from '../outbox/summary.ts';
 import type { Host } from './host.ts';

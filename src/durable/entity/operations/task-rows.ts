@@ -1,7 +1,7 @@
 /** `node.tasks()`: the list of `cluster-tasks.ts` in pages of rows, whose methods send its commands. */
 import { checkBoolean, checkInteger, checkOneOf, checkOptions, checkText } from '../../../core/checks.ts';
 import { OptionsError, ReplyError } from '../../../core/errors.ts';
-import type { TaskCommand } from '../key/key-state.ts';
+import type { TaskCommand } from '../key/task-commands.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
 import { addressText, needsForceText, rerunText } from './task-text.ts';

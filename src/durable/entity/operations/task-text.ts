@@ -2,7 +2,7 @@
 
 import { MAX_COUNTED_SENDS } from '../../storage/contract/inbox.ts';
 import type { StepKind, Succeeded } from '../../storage/formats/stored-tasks.ts';
-import { isRetry, type RerunOutcome, type TaskCommand, type TaskCommanded } from '../key/key-state.ts';
+import { isRetry, type RerunOutcome, type TaskCommand, type TaskCommanded } from '../key/task-commands.ts';
 import type { StepRow } from './task-view.ts';
 import type { Commanded, Run, ScopeRow, ScopeState, Work } from './work.ts';
 

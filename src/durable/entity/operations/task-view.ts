@@ -28,7 +28,7 @@ import {
   type Unstored,
 } from '../../storage/formats/stored-tasks.ts';
 import { taskIn, taskOfAlarm, whyStuck } from '../key/deaths/work.ts';
-import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import { effectsOfEnded } from '../tasks/recovery/repeats.ts';
 import { hasAttempts, phaseOf } from '../tasks/steps/step-machine.ts';
 import { escaped, unescaped } from './escapes.ts';

@@ -9,7 +9,7 @@
 import { INBOX_TASK } from '../../storage/contract/inbox.ts';
 import { kindOfEntry } from '../../storage/formats/stored-sends.ts';
 import type { RunStatus, StepKind } from '../../storage/formats/stored-tasks.ts';
-import type { TaskCommanded } from '../key/key-state.ts';
+import type { TaskCommanded } from '../key/task-commands.ts';
 
 export type Work = Run | StuckAlarm | WaitingSends | OtherSends | HeldReceipts;
 

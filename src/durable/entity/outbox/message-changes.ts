@@ -12,7 +12,7 @@
 import { ReplyError } from '../../../core/errors.ts';
 import { unstoredNeedsForce } from '../../storage/earlier/index.ts';
 import type { StoredSend } from '../../storage/formats/stored-sends.ts';
-import type { TaskCommand } from '../key/key-state.ts';
+import type { TaskCommand } from '../key/task-commands.ts';
 import { idFrom } from '../state/ids.ts';
 import type { Attempted } from './delivery.ts';
 import { isSend } from './lanes.ts';

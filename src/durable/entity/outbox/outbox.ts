@@ -33,8 +33,8 @@ import { addressOf, type Caller, type ProcessSystem } from '../../../core/proces
 import { type Message, methodsAt } from '../../storage/formats/messages.ts';
 import type { StoredSend } from '../../storage/formats/stored-sends.ts';
 import { earliest, type StoredTask } from '../../storage/formats/stored-tasks.ts';
-import { isRetry, type TaskCommand } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
+import { isRetry, type TaskCommand } from '../key/task-commands.ts';
 import { newId } from '../state/ids.ts';
 import { GRACE_MS, type KeyParts, type WorkingPart } from '../state/index.ts';
 import type { KeptList } from '../state/kept-lists.ts';

@@ -13,7 +13,7 @@
 import { valueText } from '../../../core/term/value-text.ts';
 import { OTHER_SENDS, type StoredSend, taskOfSends } from '../../storage/formats/stored-sends.ts';
 import type { StoredTask } from '../../storage/formats/stored-tasks.ts';
-import { isRetry, type TaskCommand } from '../key/key-state.ts';
+import { isRetry, type TaskCommand } from '../key/task-commands.ts';
 import { isSend, type Lanes } from './lanes.ts';
 
 /** The summary has entries for at most this many failed messages. */

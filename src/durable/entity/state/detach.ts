@@ -32,7 +32,10 @@ export function detached(
     if (one === undefined || one === old) continue;
     const next = detached(one, old, needsCopy, originals);
     if (next === one) continue;
-    if (inner === shadow.inner) [inner, values] = [inner!.slice(), values.slice()];
+    if (inner === shadow.inner) {
+      inner = inner!.slice();
+      values = values.slice();
+    }
     (inner as Shadow[])[at] = next;
     (values as unknown[])[at] = next.object;
     if (isCopied || next.object === one.object) continue;

@@ -25,7 +25,7 @@ export interface Output {
  * - `emptying`: all commit points are durable, and outputs still wait, for the lease or for each other.
  * - `failed`: no commit point will become durable any more. Outputs are dropped. It never ends.
  */
-export type GatePhase = 'open' | 'writing' | 'emptying' | 'failed';
+type GatePhase = 'open' | 'writing' | 'emptying' | 'failed';
 
 export class Gate {
   #committed = 0;

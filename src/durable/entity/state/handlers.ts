@@ -6,8 +6,8 @@
 import { strict as assert } from 'node:assert';
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { isPromise } from '../../../core/platform/listeners.ts';
-import type { Process } from '../../../core/process/index.ts';
 import { asStorageWait, isOwnExit } from '../../../core/process/index.ts';
+import type { Life } from '../key/life.ts';
 import { Origin } from '../key/origins.ts';
 import { strictChecksOf } from '../key/strict-hooks.ts';
 import type { Gate } from './gate.ts';
@@ -19,7 +19,7 @@ import type { ReceiptMaker, Transaction } from './transaction.ts';
  * - `awaiting`: a handler has returned a promise. Its code and other code take turns.
  * - `closed`: the process ends, and nothing commits any more.
  */
-export type HandlersPhase = 'idle' | 'running' | 'awaiting' | 'closed';
+type HandlersPhase = 'idle' | 'running' | 'awaiting' | 'closed';
 
 /** What happens at the end of one run of a handler. */
 export interface Handler {
@@ -63,7 +63,7 @@ const MAX_OUTPUTS = 20_000;
 export const LONG_WAIT_MS = 5_000;
 
 export class Handlers {
-  readonly #process: Process;
+  readonly #life: Life;
   readonly #transaction: Transaction;
   readonly #gate: Gate;
   #phase: HandlersPhase = 'idle';
@@ -75,8 +75,8 @@ export class Handlers {
   /** Of the handler code that goes on in the phase `closed`. */
   #lastOrigin: Origin | undefined;
 
-  constructor(process: Process, transaction: Transaction, gate: Gate) {
-    this.#process = process;
+  constructor(life: Life, transaction: Transaction, gate: Gate) {
+    this.#life = life;
     this.#transaction = transaction;
     this.#gate = gate;
   }
@@ -132,7 +132,7 @@ export class Handlers {
     let result: unknown;
     const origin = this.#begin(handler);
     try {
-      if (handler.kind === 'call') strictChecksOf(this.#process.system)?.beforeHandler(this.#process);
+      if (handler.kind === 'call') strictChecksOf(this.#life.system)?.beforeHandler(this.#life.process);
       result = origin.run(work);
     } catch (error) {
       return this.#end(handler, false, error);
@@ -151,7 +151,7 @@ export class Handlers {
     this.#phase = 'running';
     this.#handler = handler;
     this.#transaction.isUntouched = handler.isBuiltIn === true;
-    this.#origin = new Origin(this.#process.pid);
+    this.#origin = new Origin(this.#life.process.pid);
     return this.#origin;
   }
 
@@ -171,7 +171,7 @@ export class Handlers {
       this.#watcher?.afterHandler();
     }
     return this.#gate.length > MAX_OUTPUTS
-      ? asStorageWait(this.#process, this.#gate.emptied()).then(() => result)
+      ? asStorageWait(this.#life.process, this.#gate.emptied()).then(() => result)
       : result;
   }
 
@@ -179,7 +179,7 @@ export class Handlers {
     let error = outcome;
     try {
       if (hasReturned && handler.kind === 'call')
-        strictChecksOf(this.#process.system)?.handlerReturned(this.#process);
+        strictChecksOf(this.#life.system)?.handlerReturned(this.#life.process);
       if (hasReturned) {
         this.#watcher?.beforeCommit();
         return handler.returned(outcome);
@@ -188,14 +188,14 @@ export class Handlers {
       error = thrown;
     }
     this.undo();
-    if (isOwnExit(this.#process, error)) throw error;
+    if (isOwnExit(this.#life.process, error)) throw error;
     return handler.thrown(error);
   }
 
   #leave(): void {
     if (this.#phase !== 'closed') this.#phase = 'idle';
     this.#handler = this.#origin = undefined;
-    for (const timer of this.#waits?.values() ?? []) this.#process.system.clock.clearTimeout(timer);
+    for (const timer of this.#waits?.values() ?? []) this.#life.clock.clearTimeout(timer);
     this.#waits = undefined;
   }
 
@@ -226,8 +226,7 @@ export class Handlers {
   ifItLasts(wait: string, warn: () => void): void {
     assert(this.#handler !== undefined, 'code waits only for a running handler');
     this.#waits ??= new Map();
-    if (!this.#waits.has(wait))
-      this.#waits.set(wait, this.#process.system.clock.setTimeout(warn, LONG_WAIT_MS));
+    if (!this.#waits.has(wait)) this.#waits.set(wait, this.#life.clock.setTimeout(warn, LONG_WAIT_MS));
   }
 
   // ---- The end of the process ----
@@ -241,7 +240,7 @@ export class Handlers {
 
   /** Runs `onStop` after `close`. It may use the key as a handler does, but nothing commits. */
   afterClose<T>(code: () => T): T {
-    this.#lastOrigin ??= new Origin(this.#process.pid);
+    this.#lastOrigin ??= new Origin(this.#life.process.pid);
     return this.#lastOrigin.run(code);
   }
 

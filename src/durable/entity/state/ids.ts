@@ -9,7 +9,7 @@
 import { hash } from 'node:crypto';
 import type { Life } from '../key/life.ts';
 import type { Handler, Handlers } from './handlers.ts';
-import { hashOfCall } from './receipts.ts';
+import { hashOfCall } from './keyed-calls.ts';
 import type { Transaction } from './transaction.ts';
 import { RECORD_BYTES, weightOf } from './weight.ts';
 

@@ -18,13 +18,7 @@ import { EncodeError, ReplyError } from '../../../core/errors.ts';
 import { isLatest, LATEST } from '../../../core/inbox.ts';
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { isPromise } from '../../../core/platform/listeners.ts';
-import {
-  describeThrown,
-  Follower,
-  type Process,
-  RESUMES,
-  type Resumable,
-} from '../../../core/process/index.ts';
+import { describeThrown, Follower, RESUMES, type Resumable } from '../../../core/process/index.ts';
 import { copyAgain } from '../../../core/term/copy.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
 import { storable } from '../../storage/formats/storable.ts';
@@ -52,7 +46,7 @@ const NEXT_VALUE = {
 };
 
 /** What views see of a commit point. */
-export interface Viewed {
+interface Viewed {
   readonly shadow: Shadow;
   readonly tasks:
     | ReadonlyMap<string, { readonly status: RunStatus | 'idle'; readonly error: string | undefined }>
@@ -123,7 +117,6 @@ type SharedRun = { readonly outcome: Outcome; readonly round: Round };
 
 /** The views of one process. */
 export class Views {
-  readonly address: string;
   /** The newest durable state. Undefined without views, and until it has passed the gate. */
   durable: Viewed | undefined;
   /** What `self.state` is while a `select` runs. */
@@ -131,7 +124,6 @@ export class Views {
   /** The tasks that belong to that state. */
   tasks: Viewed['tasks'];
   readonly life: Life;
-  readonly #process: Process;
   readonly #gate: Gate;
   readonly #committed: () => Viewed | undefined;
   /** The last one that has entered the gate. */
@@ -144,8 +136,6 @@ export class Views {
   /** @param committed - returns the last commit point, or undefined if that removes the key */
   constructor(life: Life, gate: Gate, committed: () => Viewed | undefined) {
     this.life = life;
-    this.#process = life.process;
-    this.address = life.fullKey;
     this.#gate = gate;
     this.#committed = committed;
   }
@@ -163,7 +153,7 @@ export class Views {
 
   delete(view: View): void {
     if (!this.#open.delete(view) || this.#open.size > 0) return;
-    this.#process.system.clock.clearTimeout(this.#pause);
+    this.life.clock.clearTimeout(this.#pause);
     this.#pause = this.#snapshot = this.durable = this.#passed = undefined;
   }
 
@@ -196,7 +186,7 @@ export class Views {
     const { durable } = this;
     for (const view of this.#open) view.wake();
     if (this.#open.size <= MAX_UNPACED_VIEWS) return;
-    const { clock } = this.#process.system;
+    const { clock } = this.life;
     const startMs = clock.nowMs();
     const resume = (): void => {
       this.#pause = undefined;
@@ -265,9 +255,9 @@ export class Views {
   /** After any other error than a `ReplyError`, a browser would repeat its call and meet the same state. */
   answerFor(error: unknown): ReplyError {
     if (error instanceof ReplyError) return error;
-    const what = `the function of self.latest() in ${this.address}`;
+    const what = `the function of self.latest() in ${this.life.fullKey}`;
     const line = `${what} ${error instanceof Misuse ? error.message : `has failed: ${describeThrown(error)}`}`;
-    this.#process.system.logger.report('LATEST_FUNCTION_FAILED', line, { key: this.address, thrown: error });
+    this.life.report('LATEST_FUNCTION_FAILED', line, { thrown: error });
     if (error instanceof Misuse) return new ReplyError(line);
     return new ReplyError(`${what} has failed: the log of the server says why`, { cause: error });
   }
@@ -285,7 +275,7 @@ class View extends Follower<unknown> implements Resumable {
 
   constructor(views: Views, select: Select) {
     super();
-    this[RESUMES] = views.address;
+    this[RESUMES] = views.life.fullKey;
     this.#views = views;
     this.#select = select;
   }

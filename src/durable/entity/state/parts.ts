@@ -7,7 +7,7 @@ import type { Access } from './access/index.ts';
 import type { AccessOwner } from './access/owner.ts';
 import type { Feeds } from './feeds.ts';
 import type { KeptLists } from './kept-lists.ts';
-import type { NewReceipt, Unanswered } from './receipts.ts';
+import type { NewReceipt, Unanswered } from './keyed-calls.ts';
 
 export interface KeyParts extends AccessOwner {
   readonly owner: StateOwner;

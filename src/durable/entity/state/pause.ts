@@ -9,14 +9,14 @@ const FIRST_PAUSE_MS = 20;
 const LONGEST_PAUSE_MS = 1_000;
 
 export async function pauseBeforeRepeats(life: Life): Promise<void> {
-  const { mailbox, extras, system } = life.process;
+  const { mailbox, extras } = life.process;
   const waiting = Array.from({ length: mailbox?.length ?? 0 }, (_, at) => mailbox!.at(at));
   let attempts = 0;
   for (const call of [...(extras?.unanswered ?? []), ...waiting])
     if (call instanceof PendingCall && call.once !== undefined)
       attempts = Math.max(attempts, ++call.once.failures);
-  if (attempts === 0 || system.stopping || life.order === 'shutdown') return;
+  if (attempts === 0 || life.system.stopping || life.order === 'shutdown') return;
   await new Promise<void>((resolve) =>
-    system.clock.setTimeout(resolve, backoffMs(attempts, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)),
+    life.clock.setTimeout(resolve, backoffMs(attempts, FIRST_PAUSE_MS, LONGEST_PAUSE_MS)),
   );
 }

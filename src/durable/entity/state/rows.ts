@@ -151,13 +151,13 @@ export class Rows implements Part {
   }
 
   #newTable(name: string): Table {
-    const { fullKey, process } = this.#owner.life;
+    const { fullKey, system } = this.#owner.life;
     if (!name.startsWith(RESERVED) && [...entriesIn(this.#live)].length >= MAX_TABLES)
       throw new OptionsError(
         'name',
         `${fullKey} has ${MAX_TABLES} tables, so it cannot get the table "${name}". Use one table with arrays as keys, and list({ prefix }), or clear() tables`,
       );
-    const id = Buffer.from(process.system.random.bytes(8)).toString('hex');
+    const id = Buffer.from(system.random.bytes(8)).toString('hex');
     return { id, stored: undefined, weight: 0, changes: undefined, version: 0 };
   }
 
@@ -213,13 +213,12 @@ export class Rows implements Part {
 
   commit(): boolean {
     if (!this.hasChanges) return false;
-    const { fullKey, process } = this.#owner.life;
+    const { life } = this.#owner;
     const bytes = this.#bytes;
     if (bytes.ofUser > LARGE_BYTES)
-      process.system.logger.report(
+      life.report(
         'TABLE_WRITE_LARGE',
-        `${fullKey} writes about ${(bytes.ofUser / 1e6).toFixed(1)} MB of rows at once. They stay in memory until then, and other writes wait. Change fewer rows in one call, or call await self.save() between batches`,
-        { key: fullKey },
+        `${life.fullKey} writes about ${(bytes.ofUser / 1e6).toFixed(1)} MB of rows at once. They stay in memory until then, and other writes wait. Change fewer rows in one call, or call await self.save() between batches`,
       );
     const hasChanged = this.#changesKey;
     this.#changesKey = false;
@@ -275,12 +274,10 @@ export class Rows implements Part {
   earlierReads(): Promise<unknown> | undefined {
     const earlier = [...this.#reads].filter(([, read]) => this.#wouldChange(read));
     if (earlier.length === 0) return undefined;
-    const { fullKey, process } = this.#owner.life;
-    const { clock, logger } = process.system;
-    const line = `the writes of ${fullKey} have waited a second for a read of its table "${earlier[0]![1].name}", which must not see them. In steps and generators, read in pages with list({ after, limit })`;
-    const warn = (): boolean => logger.report('TABLE_READ_BLOCKS_WRITES', line, { key: fullKey });
-    const timer = clock.setTimeout(warn, LONG_WAIT_MS);
-    return Promise.allSettled(earlier.map(([read]) => read)).then(() => clock.clearTimeout(timer));
+    const { life } = this.#owner;
+    const line = `the writes of ${life.fullKey} have waited a second for a read of its table "${earlier[0]![1].name}", which must not see them. In steps and generators, read in pages with list({ after, limit })`;
+    const timer = life.clock.setTimeout(() => life.report('TABLE_READ_BLOCKS_WRITES', line), LONG_WAIT_MS);
+    return Promise.allSettled(earlier.map(([read]) => read)).then(() => life.clock.clearTimeout(timer));
   }
 
   #wouldChange({ name, table, left: { from, to } }: Read): boolean {
@@ -335,7 +332,8 @@ function growthBy({ stored, changes }: Table, key: Ordered, change: Change): num
 
 /** For a table whose rows are in memory. */
 function applied(table: Table, changes: SortedMap<Change>): Table {
-  let [stored, { weight }] = [table.stored as SortedMap<unknown>, table];
+  let stored = table.stored as SortedMap<unknown>;
+  let { weight } = table;
   for (const { key, value: change } of entriesIn(changes)) {
     const [before] = entriesIn(stored, { from: key });
     if (before?.key === key) weight -= weightOfRow(key, before.value);

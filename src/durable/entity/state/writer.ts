@@ -104,8 +104,7 @@ export class Writer {
   }
 
   #save(envelope: Envelope, appends: boolean): Promise<void> {
-    const { key, fullKey } = this.#life;
-    const { definition } = this.#life;
+    const { key, fullKey, definition } = this.#life;
     const { index, storage, version = 1 } = definition.options;
     // An older state comes from another host. Its `upgrade` may fail, which must not lose it.
     const isIndexed = index !== undefined && envelope.version === version && indexOf(storage) !== undefined;
@@ -150,14 +149,13 @@ export class Writer {
 
   /** A simulation lists each write, also if the process or its node has ended meanwhile. */
   #landed(envelope: Envelope | undefined): void {
-    const { process } = this.#life;
-    process.system.calls.pending.listener?.saved(process, envelope?.state);
+    this.#life.system.calls.pending.listener?.saved(this.#life.process, envelope?.state);
   }
 
   /** Only in a simulation. */
   #crashesAt(side: 'before' | 'after', envelope: Envelope | undefined): boolean {
-    const { process, fullKey: key } = this.#life;
-    const { listener } = process.system.calls.pending;
+    const { process, system, fullKey: key } = this.#life;
+    const { listener } = system.calls.pending;
     return listener?.crashesAt({ key, side, tasks: envelope?.lists?.tasks ?? [] }, process) === true;
   }
 

@@ -46,7 +46,7 @@ import type { Parent, StoredCaller } from '../../storage/formats/stored-sends.ts
 import { warn } from '../key/warnings.ts';
 import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
-import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/receipts.ts';
+import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/keyed-calls.ts';
 import { capture, isEqual, type Shadow } from '../state/shadow.ts';
 import { type MethodCall, StartedRun } from '../tasks/children/callers.ts';
 import { STARTED } from '../tasks/children/children.ts';
@@ -226,7 +226,7 @@ export class Call implements MethodCall {
   /** @throws EncodeError if the caller could not get the answer, so that the method commits nothing */
   #copyAnswer(result: unknown): unknown {
     try {
-      return copyAnswer(this.#owner.parts.life.process, this.#caller, result);
+      return copyAnswer(this.#owner.parts.life, this.#caller, result);
     } catch (error) {
       if (error instanceof EncodeError) this.#unsendable = error;
       throw error;
@@ -445,7 +445,7 @@ export class Call implements MethodCall {
       from: deferred.from,
       reply: (given) =>
         orFail(() => {
-          const value = copyAnswer(parts.life.process, this.#caller, given);
+          const value = copyAnswer(parts.life, this.#caller, given);
           answer({ value }, () => deferred.reply(value));
         }),
       fail: (given) =>

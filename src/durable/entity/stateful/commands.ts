@@ -4,8 +4,8 @@
  * messages to one receiver. A command is not a call, so no client can send one.
  */
 import { Tuple } from '../../../core/term/tuple.ts';
-import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import type { Outbox } from '../outbox/index.ts';
 import { needsForce } from '../tasks/recovery/commands.ts';
 import type { HeldReceipts } from './held-receipts.ts';
@@ -80,10 +80,10 @@ export function rerunTask(parts: OwnParts, name: string, rerun: Rerun): Promise<
  * @param change - the handler. It returns a function that gives the answer after the write
  */
 function runCommand<T>(parts: OwnParts, change: () => () => T): Promise<T | undefined> {
-  const { process } = parts.life;
+  const { process, system } = parts.life;
   return new Promise((resolve, reject) => {
     let isSeen = false;
-    const stopListening = process.system.whenEnded(process, (reason) => {
+    const stopListening = system.whenEnded(process, (reason) => {
       const why = reason instanceof Tuple ? reason.at(1) : undefined;
       if (!isSeen && (why === 'removed' || why === 'idle')) resolve(undefined);
       else reject(parts.lostError());

@@ -27,10 +27,11 @@ import { type Envelope, isStaged, ONLY_IF_STORED } from '../../storage/formats/e
 import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import type { Leave } from '../key/key-machine.ts';
-import type { KeyState, Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/key-state.ts';
+import type { KeyState } from '../key/key-state.ts';
 import { type Life, mayHaveRival, type StateOwner } from '../key/life.ts';
 import type { Origin } from '../key/origins.ts';
 import { Due, isNoteToSelf, WAKE } from '../key/own-messages.ts';
+import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import { pauseBeforeRepeats } from '../state/pause.ts';
 import type { Tasks } from '../tasks/index.ts';
@@ -162,8 +163,8 @@ export class CommittedState implements KeyState {
     // A `Due` is a function that the key has posted to itself, for example from a timer.
     if (message instanceof Due) return message.run();
     // A call from another node arrives as a tuple, from which `toCall` takes its idempotency key.
-    const { process } = this.life;
-    return this.actor!.handle(process.system.answers.toCall(process, message));
+    const { process, system } = this.life;
+    return this.actor!.handle(system.answers.toCall(process, message));
   }
 
   get handler(): Origin | undefined {

@@ -35,13 +35,15 @@ import { strictChecksOf } from '../key/strict-hooks.ts';
 import { Outbox } from '../outbox/index.ts';
 import { Access } from '../state/access/index.ts';
 import { AlarmChanges } from '../state/alarm-changes.ts';
-import { Feeds, takeFeed } from '../state/feeds.ts';
+import { takeFeed } from '../state/feed-takeover.ts';
+import { Feeds } from '../state/feeds.ts';
 import { Gate } from '../state/gate.ts';
 import { Handlers } from '../state/handlers.ts';
 import type { WorkingPart } from '../state/index.ts';
 import { KeptLists } from '../state/kept-lists.ts';
+import type { NewReceipt, Unanswered } from '../state/keyed-calls.ts';
 import { Views } from '../state/latest.ts';
-import { type NewReceipt, Receipts, type Unanswered } from '../state/receipts.ts';
+import { Receipts } from '../state/receipts.ts';
 import { Rows } from '../state/rows.ts';
 import { type TableWatcher, tableIn } from '../state/table.ts';
 import { Transaction, type TransactionOwner } from '../state/transaction.ts';
@@ -104,7 +106,7 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
     this.gate = new Gate(owner.leases);
     this.transaction = new Transaction(this.gate, this);
     this.alarmChanges = this.transaction.add(new AlarmChanges(this));
-    this.handlers = new Handlers(life.process, this.transaction, this.gate);
+    this.handlers = new Handlers(life, this.transaction, this.gate);
     this.access = new Access(this);
     this.store = new KeyStore(this);
   }
@@ -238,9 +240,9 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   ring(name: string): unknown {
     const { alarms, alarmChanges, transaction, gate } = this;
     if (!alarms.begin(name)) return undefined;
-    const { process } = this.life;
+    const { process, system } = this.life;
     const callHandler = (): unknown => {
-      strictChecksOf(process.system)?.beforeHandler(process);
+      strictChecksOf(system)?.beforeHandler(process);
       return alarms.callHandler(name);
     };
     const cause = alarms.causeOf(name);

@@ -33,11 +33,38 @@ import {
 import { copyArgs, copyOf } from '../../../core/term/copy.ts';
 import { Ref } from '../../../core/term/identifiers.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
+import type { AS_LIMITER } from '../limiters/limiter.ts';
 import { type SelfParts, StateSelf } from './state-self.ts';
 
 const codec = new StateCodec();
 
-export class GatedSelf extends StateSelf {
+/** The class below overrides these, so that their output waits at the gate. Of `global`, only `send` does. */
+type GatedHere = Members<
+  | ('send' | 'cast' | 'publish' | 'exit' | 'sendAfter' | 'global')
+  | ('call' | 'client' | 'request' | 'spawnOn' | 'spawnMonitorOn')
+>;
+/** These change or show the key only through its `access`, its `gate` or its actor. */
+type GatedByKey = Members<
+  | ('state' | 'commit' | 'save' | 'remove' | 'alarm' | 'feed' | 'table' | 'latest')
+  | ('task' | 'outbox' | 'deferReply' | typeof AS_LIMITER)
+>;
+/** These only read, register a handler, or decide what this process receives. */
+type Harmless = Members<
+  | ('pid' | 'key' | 'node' | 'signal' | 'callSignal' | 'context' | 'whereis' | 'drained')
+  | ('entityKeys' | 'entityStates' | 'receive' | typeof Symbol.asyncIterator | 'trapExit' | 'monitorNodes')
+  | ('onMessage' | 'onDown' | 'onExit' | 'onStop' | 'onAlarm' | 'onGetState' | 'onReplaceState' | 'onSave')
+>;
+/** Others see these at once, and no undo takes them back. `docs/concepts/commits.md` must name each one. */
+type Bypassing = Members<
+  | ('spawn' | 'spawnMonitor' | 'link' | 'unlink' | 'monitor' | 'demonitor' | 'register' | 'unregister')
+  | ('groups' | 'groupLeader' | 'setGroupLeader' | 'io' | 'subscribe' | 'watch' | 'presence')
+>;
+type Members<Name extends keyof StateSelf> = Name;
+type Unclassified = Exclude<keyof GatedSelf, GatedHere | GatedByKey | Harmless | Bypassing>;
+type NoneOf<_Name extends never> = object;
+
+// If the compiler refuses this line, `self` has a new member. Add it to one of the four lists above.
+export class GatedSelf extends StateSelf implements NoneOf<Unclassified> {
   readonly #process: Process;
   readonly #entity: SelfParts;
 
@@ -49,10 +76,7 @@ export class GatedSelf extends StateSelf {
 
   /** Runs `replace` as a handler, so that its changes commit. */
   override onReplaceState(replace: (state: unknown) => void): void {
-    super.onReplaceState((state) => {
-      const { handlers } = this.#entity;
-      handlers.run(() => replace(state));
-    });
+    super.onReplaceState((state) => void this.#entity.handlers.run(() => replace(state)));
   }
 
   #checkAlive(): void {
@@ -66,7 +90,7 @@ export class GatedSelf extends StateSelf {
   #check(to: AnyDestination | Ref, content: unknown): void {
     this.#checkAlive();
     if (to instanceof Ref) return;
-    const { messages, sink } = this.#process.system;
+    const { messages, sink } = this.#entity.life.system;
     const target = messages.resolve(to);
     if (target === undefined || target instanceof Process) return;
     if ('node' in target && sink.check !== undefined) sink.check(target.node, content);
@@ -79,15 +103,14 @@ export class GatedSelf extends StateSelf {
    */
   #message(to: unknown, send: () => unknown): true {
     const scope = currentScope();
-    const { system, label } = this.#process;
+    const { life } = this.#entity;
     this.#entity.access.output({
       to,
       send: () => {
         try {
           scope.run(send);
         } catch (error) {
-          const line = `a message of ${label} is lost: ${messageOf(error)}`;
-          system.logger.report('COMMITTED_MESSAGE_LOST', line, { key: this.#entity.life.fullKey });
+          life.report('COMMITTED_MESSAGE_LOST', `a message of ${life.fullKey} is lost: ${messageOf(error)}`);
         }
       },
     });
@@ -113,7 +136,9 @@ export class GatedSelf extends StateSelf {
       };
       // The metrics count the running handler's wait at the gate as time of the storage.
       const delaysHandler = !gate.isOpen && this.#entity.handlers.origin?.isCurrent;
-      const endWait = delaysHandler ? this.#process.system.meter?.awaitsStorage(this.#process) : undefined;
+      const endWait = delaysHandler
+        ? this.#entity.life.system.meter?.awaitsStorage(this.#process)
+        : undefined;
       gate.pass({
         send: () => {
           endWait?.();
@@ -159,20 +184,20 @@ export class GatedSelf extends StateSelf {
     checkMethod(method);
     this.#check(to, args);
     const copies = copyArgs(args);
-    return this.#message(to, () => this.#process.system.tell(this.#process, to, method, copies));
+    return this.#message(to, () => this.#entity.life.system.tell(this.#process, to, method, copies));
   }
 
   override publish(topic: never, value: unknown): void {
     const name = nameOfTopic(topic);
     this.#checkAlive();
-    const copy = this.#process.system.topics.copyFor(name, value);
+    const copy = this.#entity.life.system.topics.copyFor(name, value);
     this.#message(undefined, () => super.publish(topic, copy));
   }
 
   override exit(...args: [unknown] | [unknown, unknown]): never {
     // `exit(reason)` ends this process, whose `terminate` waits at the gate. `exit(pid, reason)` is a signal.
     if (args.length === 1) return super.exit(args[0]);
-    const pid = this.#process.system.genuine(args[0] as never);
+    const pid = this.#entity.life.system.genuine(args[0] as never);
     const reason = copyOf(args[1]);
     this.#checkAlive();
     return void this.#message(pid, () => super.exit(pid, reason)) as never;
@@ -220,9 +245,8 @@ export class GatedSelf extends StateSelf {
     args: readonly unknown[],
     options: object | undefined,
   ): Promise<never> {
-    const process = this.#process;
     const copies = copyArgs(args);
-    return this.#call(to, () => process.system.ask(process, to, method, copies, options));
+    return this.#call(to, () => this.#entity.life.system.ask(this.#process, to, method, copies, options));
   }
 
   override request(to: AnyDestination, term: unknown, options?: object): Promise<unknown> {

@@ -17,14 +17,15 @@ import { INBOX_TASK } from '../../storage/contract/inbox.ts';
 import type { HeldReceipt, Receipt } from '../../storage/formats/appended.ts';
 import { type Holder, type Question, taskOfReceipts } from '../../storage/formats/stored-sends.ts';
 import { earliest, type StoredTask } from '../../storage/formats/stored-tasks.ts';
-import { isRetry, type TaskCommand } from '../key/key-state.ts';
 import { Due } from '../key/own-messages.ts';
+import { isRetry, type TaskCommand } from '../key/task-commands.ts';
 import { callerOn, DELIVERY_MS } from '../outbox/delivery.ts';
 import { textOf } from '../outbox/retry.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import type { KeyParts, WorkingPart } from '../state/index.ts';
 import type { KeptList } from '../state/kept-lists.ts';
-import { type Receipts, SKEW_MS } from '../state/receipts.ts';
+import { SKEW_MS } from '../state/keyed-calls.ts';
+import type { Receipts } from '../state/receipts.ts';
 
 /** To a sender: `(receiver, questions)`. It answers with the ids of the messages that it may still repeat. */
 export const MAY_REPEAT = `${OWN_METHOD}repeats`;
@@ -356,10 +357,10 @@ export class HeldReceipts implements WorkingPart {
   }
 
   close(): void {
-    const { system } = this.#parts.life.process;
+    const { clock, system } = this.#parts.life;
     this.#isClosed = true;
-    system.clock.clearTimeout(this.#timer);
-    system.clock.clearTimeout(this.#writeTimer);
+    clock.clearTimeout(this.#timer);
+    clock.clearTimeout(this.#writeTimer);
     // The next process asks those again whose answers this one will not get.
     if (this.#questions > 0) this.wakeMs = this.#parts.nowMs;
     if (this.#caller.pendingCalls !== undefined)

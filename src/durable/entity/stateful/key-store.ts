@@ -77,7 +77,7 @@ export class KeyStore implements Written, RowsOwner {
     try {
       if (this.#key.gate.phase !== 'failed') {
         const { origin } = this.#key.handlers;
-        const page = await asHandlerWait(this.life.process, origin, this.writer.readRows(range));
+        const page = await asHandlerWait(this.life, origin, this.writer.readRows(range));
         this.#key.scale.read(page);
         return page;
       }
@@ -185,16 +185,14 @@ export class KeyStore implements Written, RowsOwner {
 
   /** The process starts anew from the storage, which may or may not have its last write. */
   restart(error: unknown): void {
-    const { logger } = this.life.system;
-    const key = this.#key.fullKey;
+    const { life } = this;
     // Fencing is routine, and is logged only if it shows a conflict over a file of the storage.
     if (!(error instanceof FencedError))
-      logger.report(
+      life.report(
         'STATE_WRITE_FAILED',
-        `the storage of ${key} has failed, so its process restarts from the stored state: ${messageOf(error)}`,
-        { key },
+        `the storage of ${life.fullKey} has failed, so its process restarts from the stored state: ${messageOf(error)}`,
       );
-    else if (error.file !== undefined) logger.report('STORAGE_FILE_CONFLICT', error.message, { key });
+    else if (error.file !== undefined) life.report('STORAGE_FILE_CONFLICT', error.message);
     this.#key.gate.fail(storageFailedReason(error));
     // An `order` is the reason for which the process already leaves. After `idle`, it might still stay.
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');

@@ -39,7 +39,8 @@ import { copyArgs, copyOf, withCopiedData } from '../../../core/term/copy.ts';
 import { Tuple, tuple } from '../../../core/term/tuple.ts';
 import { DamagedError } from '../../storage/contract/reader.ts';
 import type { Receipt } from '../../storage/formats/appended.ts';
-import { earlierHashOfCall, hashOfCall, Keyed, type Receipts, Unanswered } from '../state/receipts.ts';
+import { earlierHashOfCall, hashOfCall, Keyed, Unanswered } from '../state/keyed-calls.ts';
+import type { Receipts } from '../state/receipts.ts';
 import { StepScope } from '../state/scopes.ts';
 import { HAS_RUN, StartedRun } from '../tasks/children/callers.ts';
 import { Call, type CallOwner, type CallParts } from './call.ts';
@@ -103,14 +104,14 @@ export class StateActor extends ActorBehaviour implements CallOwner {
 
   /** The calls with idempotency keys whose replies are deferred. Their repetitions wait there. */
   get unanswered(): Unanswered {
-    this.parts.unanswered ??= new Unanswered(this.#process);
+    this.parts.unanswered ??= new Unanswered(this.parts.life);
     return this.parts.unanswered;
   }
 
   /** Lets a sender that waits tell a busy key from a hung one. */
   get progress(): Progress {
     const sinceAnswerMs =
-      this.answeredMs === undefined ? undefined : this.#process.system.clock.nowMs() - this.answeredMs;
+      this.answeredMs === undefined ? undefined : this.parts.life.clock.nowMs() - this.answeredMs;
     return { sinceAnswerMs, deferred: this.parts.unanswered?.ids ?? [] };
   }
 
@@ -151,7 +152,10 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
       // Without middleware or a receipt, nothing needs to tell the method's outcome from the handler's.
-      return run(call, this.#process.system.aroundCall === undefined ? method : this.#observed(method, call));
+      return run(
+        call,
+        this.parts.life.system.aroundCall === undefined ? method : this.#observed(method, call),
+      );
     }
     return this.#withReceipt(caller, (receipt) =>
       run(...this.#prepareKeyed(caller, receipt, method, name, args)),
@@ -362,7 +366,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
         // The base class logs the error, unless it is only the result of the abort.
         if (controller.signal.aborted) return options.thrown(error);
         const line = `a stream of ${owner.label} has failed: ${describeThrown(error)}`;
-        owner.system.logger.report('ENTITY_STREAM_FAILED', line, { key: this.parts.fullKey, thrown: error });
+        this.parts.life.report('ENTITY_STREAM_FAILED', line, { thrown: error });
         return exitReasonOf(owner, error);
       },
       gate: { copy: copyOf, pass: (send, drop) => gate.pass({ send, drop }) },
@@ -391,7 +395,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       // If the last write has failed, the exit reason may show a change that is lost. So it is replaced.
       // There is no `exit` yet if the host has called this method, as for a move.
       if (!isDurable && this.#process.exit !== undefined)
-        this.#process.system.end(this.#process, tuple(SHUTDOWN, 'fenced'), undefined);
+        this.parts.life.system.end(this.#process, tuple(SHUTDOWN, 'fenced'), undefined);
     }
   }
 }

@@ -17,7 +17,8 @@ export function mistakeOf({ before, after }: Upgrade, defaults: Fields): string 
 /** Returns the nested paths that the stored state and the defaults have, and the result lacks. */
 function nestedLosses(before: Fields, after: Fields, defaults: Fields): string[] {
   return Object.entries(defaults).flatMap(([name, usual]) => {
-    const [old, now] = [before[name], after[name]];
+    const old = before[name];
+    const now = after[name];
     if (!isFields(usual) || !isFields(old) || !isFields(now)) return [];
     // A changed text may be the tag of a union, whose other variant has other fields.
     if (Object.keys(now).some((key) => typeof old[key] === 'string' && old[key] !== now[key])) return [];

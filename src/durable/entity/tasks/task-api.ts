@@ -21,7 +21,7 @@ import type { QueuedRun, StoredCaller } from '../../storage/formats/stored-sends
 import { currentOrigin } from '../key/origins.ts';
 import { traceOf } from '../outbox/delivery.ts';
 import { newId } from '../state/ids.ts';
-import { hashOfCall } from '../state/receipts.ts';
+import { hashOfCall } from '../state/keyed-calls.ts';
 import { SPARE_BYTES } from '../state/weight.ts';
 import type { TaskChanges } from './changes.ts';
 import { busyError, isCall, type MethodCall, type StartedRun } from './children/callers.ts';

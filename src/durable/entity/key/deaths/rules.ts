@@ -74,7 +74,7 @@ export type SuspectEvent<Work> =
   | { readonly type: 'gone'; readonly work: Work }
   | { readonly type: 'timer' };
 
-export type SuspectAction<Work> =
+type SuspectAction<Work> =
   /** For the log: these suspects have the next turn, and `waiting` others are still queued. */
   | { readonly type: 'announce'; readonly group: readonly Work[]; readonly waiting: number }
   /** This work may begin now. The group may be empty. */

@@ -17,7 +17,7 @@ import {
 } from '../../../storage/formats/key-order.ts';
 import { OUTBOX, type QueuedRun, queueOf, type StoredSend } from '../../../storage/formats/stored-sends.ts';
 import { isTaskFeed } from '../../../storage/formats/stored-tasks.ts';
-import { tableOfFeed } from '../../state/feeds.ts';
+import { tableOfFeed } from '../../state/appended-feed.ts';
 import { RESERVED } from '../../state/rows.ts';
 import { escaped, unescaped } from '../escapes.ts';
 import { countEvents, eventsOf, feedIn, type Value } from '../stored-value.ts';

@@ -124,10 +124,8 @@ export class Commits {
         commit.runInline();
       });
     } else {
-      const [site, what] = [
-        here(),
-        `has waited ${LONG_WAIT_MS / 1_000} s for a running handler, to commit, save or set an alarm`,
-      ];
+      const site = here();
+      const what = `has waited ${LONG_WAIT_MS / 1_000} s for a running handler, to commit, save or set an alarm`;
       handlers.ifItLasts('commit', () => warn(life, { code: 'COMMIT_BLOCKED', what, site, cure: DEADLOCK }));
     }
     return commit.promise as Promise<T>;
@@ -148,7 +146,7 @@ export class Commits {
   /** Runs the commits that wait, unless a handler runs. */
   #serve(): void {
     if (this.#isServing) return;
-    const { process } = this.#owner.life;
+    const { process, system } = this.#owner.life;
     this.#isServing = true;
     try {
       this.#serveAll();
@@ -156,7 +154,7 @@ export class Commits {
     } catch (error) {
       // The function has called `self.exit()`. `onStop` begins in `fail`, and may commit.
       this.#isServing = false;
-      process.system.fail(process, error);
+      system.fail(process, error);
     }
   }
 

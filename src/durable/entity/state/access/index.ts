@@ -14,7 +14,7 @@
  * because it may be that handler's own callback in a pool. The body of a task must not use `self` at all.
  */
 import type { AlarmTime } from '../../key/alarms.ts';
-import { currentOrigin, type Origin } from '../../key/origins.ts';
+import { asHandlerWait, currentOrigin, type Origin } from '../../key/origins.ts';
 import { strictChecksOf } from '../../key/strict-hooks.ts';
 import { here, warn } from '../../key/warnings.ts';
 import type { Output } from '../gate.ts';
@@ -22,7 +22,7 @@ import { type HandlerWatcher, LONG_WAIT_MS } from '../handlers.ts';
 import { causedId } from '../ids.ts';
 import { StepScope, TaskBodyScope } from '../scopes.ts';
 import { Commits } from './commits.ts';
-import { type AccessOwner, durable } from './owner.ts';
+import type { AccessOwner } from './owner.ts';
 import { ReadOnlyError, ReadOnlyViews } from './read-only.ts';
 
 const USE_UPDATE = 'Write update(name, (state) => …)';
@@ -216,7 +216,13 @@ export class Access implements HandlerWatcher {
     } catch (error) {
       return Promise.reject(error);
     }
-    return durable(this.owner);
+    const { life, handlers, gate } = this.owner;
+    const durable = asHandlerWait(life, handlers.origin, gate.emptied()).then((isWritten) => {
+      if (!isWritten) throw this.owner.lostError();
+    });
+    // Nobody needs to await a failed save, because the calls at the gate fail too.
+    durable.catch(() => {});
+    return durable;
   }
 
   /** Only `self.commit()` can commit a removal in the middle of a handler, whose caller must learn of it. */
@@ -280,7 +286,7 @@ export class Access implements HandlerWatcher {
    */
   beforeHandler(): void {
     const { life, transaction, handlers } = this.owner;
-    const { system } = life.process;
+    const { system } = life;
     const isSimulated = system.calls.pending.listener !== undefined;
     const looks = this.#stateUse === 'failed' || system.isStrict || isSimulated;
     this.#stateUse = 'none';

@@ -22,7 +22,7 @@ import { withLookups } from './lookups.ts';
 /** Code outside of handlers has tried a change. A step is not retried for this, as it would fail again. */
 export class ReadOnlyError extends TypeError {}
 
-export interface ViewsOwner {
+interface ViewsOwner {
   /** Whether a running handler may change the state at any time. */
   mayChange(): boolean;
   /** The advice for the running code. */

@@ -32,7 +32,7 @@ import { holderFor, type Parent, type StoredCaller } from '../../../storage/form
 import type { Unstored } from '../../../storage/formats/stored-tasks.ts';
 import type { SendingParts } from '../../outbox/index.ts';
 import type { Handler } from '../../state/handlers.ts';
-import { timesOf } from '../../state/receipts.ts';
+import { timesOf } from '../../state/keyed-calls.ts';
 
 /** The system message to a parent's key: `(task, runId, index, outcome, callId?)`. */
 export const CHILD_ENDED = `${OWN_METHOD}ended`;

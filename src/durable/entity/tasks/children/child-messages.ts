@@ -19,7 +19,7 @@ import type { MessageRules } from '../../outbox/index.ts';
 import { textOf } from '../../outbox/retry.ts';
 import type { Asker, SystemSender } from '../../outbox/system-messages.ts';
 import type { KeyParts } from '../../state/index.ts';
-import { DAY_MS, Keyed } from '../../state/receipts.ts';
+import { DAY_MS, Keyed } from '../../state/keyed-calls.ts';
 import type { TaskParts } from '../owner.ts';
 import type { Problem } from '../run/results.ts';
 import type { Run } from '../run/run.ts';

@@ -1,7 +1,7 @@
 /** What the commands of `beamish tasks` and the dashboard do to a task. */
 
 import { labelOf } from '../../../storage/formats/stored-tasks.ts';
-import type { TaskCommand } from '../../key/key-state.ts';
+import type { TaskCommand } from '../../key/task-commands.ts';
 import type { TaskChanges } from '../changes.ts';
 import { takeOutcome } from '../children/call-outcome.ts';
 import { cancelled } from '../children/callers.ts';

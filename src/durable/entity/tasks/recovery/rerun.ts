@@ -2,7 +2,7 @@
  * Starts a new run with the input of a failed one, which the option `keepInput` has kept in the history.
  * `repeats.ts` says which steps keep their idempotency keys, and which would repeat their effects.
  */
-import type { Rerun, RerunOutcome } from '../../key/key-state.ts';
+import type { Rerun, RerunOutcome } from '../../key/task-commands.ts';
 import { idFrom } from '../../state/ids.ts';
 import type { TaskChanges } from '../changes.ts';
 import { endedRuns, markRerun } from '../run/history.ts';
