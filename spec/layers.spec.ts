@@ -18,7 +18,7 @@ const LAYERS: readonly (readonly string[])[] = [
   ['core/checks.ts'],
   ['core/settings.ts'],
   ['core/platform'],
-  ['core/term'],
+  ['core/term', 'durable/warnings'],
   ['core/epmd', 'core/wire'],
   ['core/process'],
   ['core/actor', 'core/cluster', 'core/discovery'],

@@ -1,11 +1,15 @@
 /** The page "Warnings": one section for each code, from its rule and its docstring in the catalogue. */
-import { WARNINGS } from '../../src/core/platform/warnings/index.ts';
+import { CORE_WARNINGS } from '../../src/core/platform/warnings/index.ts';
+import { DURABLE_WARNINGS } from '../../src/durable/warnings/index.ts';
 import { read } from '../files.js';
 import { undescribed } from './api.js';
 
-const CATALOGUE = ['nodes', 'network', 'processes', 'entities', 'keys', 'tasks'].map((name) =>
-  read(`src/core/platform/warnings/${name}.ts`),
-);
+const WARNINGS = { ...CORE_WARNINGS, ...DURABLE_WARNINGS };
+
+const CATALOGUE = [
+  ...['nodes', 'network', 'processes'].map((name) => read(`src/core/platform/warnings/${name}.ts`)),
+  ...['entities', 'keys', 'tasks'].map((name) => read(`src/durable/warnings/${name}.ts`)),
+];
 
 /** A docstring, and the code that follows it. */
 const DESCRIBED = /\/\*\*((?:(?!\*\/)[\s\S])*)\*\/\s*([A-Z][A-Z\d_]*):/g;

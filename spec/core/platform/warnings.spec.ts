@@ -5,13 +5,14 @@ import type { Clock } from '../../../src/core/platform/clock.ts';
 import { LogRates } from '../../../src/core/platform/log-rates.ts';
 import { type Log, Logger, type LogRecord, logTo } from '../../../src/core/platform/logger.ts';
 import { logLine } from '../../../src/core/platform/node/output.ts';
-import { ENTITY_WARNINGS } from '../../../src/core/platform/warnings/entities.ts';
-import { WARNINGS } from '../../../src/core/platform/warnings/index.ts';
-import { KEY_WARNINGS } from '../../../src/core/platform/warnings/keys.ts';
+import { CORE_WARNINGS } from '../../../src/core/platform/warnings/index.ts';
 import { NETWORK_WARNINGS } from '../../../src/core/platform/warnings/network.ts';
 import { NODE_WARNINGS } from '../../../src/core/platform/warnings/nodes.ts';
 import { PROCESS_WARNINGS } from '../../../src/core/platform/warnings/processes.ts';
-import { TASK_WARNINGS } from '../../../src/core/platform/warnings/tasks.ts';
+import { ENTITY_WARNINGS } from '../../../src/durable/warnings/entities.ts';
+import { DURABLE_WARNINGS } from '../../../src/durable/warnings/index.ts';
+import { KEY_WARNINGS } from '../../../src/durable/warnings/keys.ts';
+import { TASK_WARNINGS } from '../../../src/durable/warnings/tasks.ts';
 import { entity, memory } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { errorsIn } from '../../../src/testing/explore/logged-errors.ts';
@@ -19,25 +20,25 @@ import { SimCluster } from '../../../src/testing/index.ts';
 import type { SimLog } from '../../../src/testing/simulation/sim-log.ts';
 
 const SRC = join(import.meta.dirname, '../../../src');
-const CATALOGUE = join(SRC, 'core/platform/warnings');
+const CATALOGUES = [join(SRC, 'core/platform/warnings'), join(SRC, 'durable/warnings')];
 
-const textOf = (folder: string, leftOut?: string): string =>
+const textOf = (folder: string, leftOut = []): string =>
   readdirSync(folder, { recursive: true, withFileTypes: true })
-    .filter(({ name, parentPath }) => /\.(ts|ex)$/.test(name) && parentPath !== leftOut)
+    .filter(({ name, parentPath }) => /\.(ts|ex)$/.test(name) && !leftOut.includes(parentPath))
     .map(({ name, parentPath }) => readFileSync(join(parentPath, name), 'utf8'))
     .join('\n');
 
 describe('each warning code', () => {
-  const codes = Object.keys(WARNINGS);
+  const codes = Object.keys({ ...CORE_WARNINGS, ...DURABLE_WARNINGS });
 
   it('is in upper snake case, and has a docstring of whole sentences', () => {
-    const text = textOf(CATALOGUE);
+    const text = CATALOGUES.map((folder) => textOf(folder)).join('\n');
     expect(codes.filter((code) => !/^[A-Z][A-Z\d]*(_[A-Z\d]+)+$/.test(code))).toEqual([]);
     expect(codes.filter((code) => !new RegExp(`\\.\\s+\\*/\\s+${code}:`).test(text))).toEqual([]);
   });
 
   it('is used in the source', () => {
-    const text = textOf(SRC, CATALOGUE);
+    const text = textOf(SRC, CATALOGUES);
     // A line that is printed without the logger has its code in its text.
     expect(codes.filter((code) => !text.includes(`'${code}'`) && !text.includes(` [${code}]`))).toEqual([]);
   });
@@ -64,6 +65,7 @@ describe('a warning', () => {
     const time = { ms: 0 };
     const clock = { nowMs: () => time.ms, wallMs: () => time.ms } as Clock;
     const logger = new Logger(log ?? { write: (record) => void records.push(record) }, clock, 'a@one');
+    logger.addWarnings(DURABLE_WARNINGS);
     return { logger, records, time };
   }
 

@@ -5,7 +5,7 @@ import { plainText } from '../plain-text.ts';
 import type { Clock } from './clock.ts';
 import type { Telemetry } from './events.ts';
 import { LogRates } from './log-rates.ts';
-import { WARNINGS, type WarningCode } from './warnings/index.ts';
+import { CORE_WARNINGS, type WarningCode } from './warnings/index.ts';
 import { LOG_AREAS, type LogArea, type WarningRule } from './warnings/rule.ts';
 
 export { LOG_AREAS, type LogArea, type WarningCode };
@@ -52,7 +52,7 @@ export interface LogRecord {
   /** What your code has thrown, if the line is about an `Error`. The message already has its text. */
   readonly error?: Error;
   /**
-   * Each warning and error of Beamish has a stable code, such as `TASK_STUCK`. See the page "Warnings".
+   * Each warning and error of Beamish has a stable code, such as `PROCESS_CRASHED`. See the page "Warnings".
    */
   readonly code?: string;
   /** The key that a warning is about, with its entity, such as `order/42`. */
@@ -183,6 +183,7 @@ export class Logger {
   /** The latest lines for the dashboard, also those below the level. Debug lines are not kept. */
   readonly #recent = new RecentLines();
   readonly #rates = new LogRates();
+  #rules: Readonly<Record<string, WarningRule>> = CORE_WARNINGS;
 
   /** @param level - `debug` switches on the `debug` lines of all areas */
   constructor(
@@ -198,6 +199,11 @@ export class Logger {
     this.node = node;
     this.#debugAreas = new Set(level === 'debug' ? LOG_AREAS : []);
     this.#written = new Set(level === 'silent' ? [] : LOG_LEVELS.slice(LOG_LEVELS.indexOf(level)));
+  }
+
+  /** @internal Adds the codes of a layer. Call it before the layer reports any of them. */
+  addWarnings(rules: Readonly<Record<string, WarningRule>>): void {
+    this.#rules = { ...this.#rules, ...rules };
   }
 
   setDebug(area: LogArea, on: boolean): void {
@@ -236,7 +242,7 @@ export class Logger {
    * @returns false if the line was dropped because it repeats too soon
    */
   report(code: WarningCode, message: string, { key, task, step, thrown, per = '' }: About = {}): boolean {
-    const [level, area, rate] = WARNINGS[code] as WarningRule;
+    const [level, area, rate] = this.#rules[code]!;
     const subject = `${key?.split('/', 1)[0] ?? ''} ${task ?? ''} ${per}`;
     const dropped =
       rate === 'always' ? 0 : this.#rates.admit(code, subject, PAUSES_MS[rate], this.#clock.nowMs());

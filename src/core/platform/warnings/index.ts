@@ -4,20 +4,13 @@
  * The text of a line says what has happened, and gives the likeliest cure. The docstring of its code has the
  * rarer causes, and becomes the code's section in `docs/reference/warnings.md`.
  */
-import { ENTITY_WARNINGS } from './entities.ts';
-import { KEY_WARNINGS } from './keys.ts';
 import { NETWORK_WARNINGS } from './network.ts';
 import { NODE_WARNINGS } from './nodes.ts';
 import { PROCESS_WARNINGS } from './processes.ts';
-import { TASK_WARNINGS } from './tasks.ts';
 
-export const WARNINGS = {
-  ...NODE_WARNINGS,
-  ...NETWORK_WARNINGS,
-  ...PROCESS_WARNINGS,
-  ...ENTITY_WARNINGS,
-  ...KEY_WARNINGS,
-  ...TASK_WARNINGS,
-};
+export const CORE_WARNINGS = { ...NODE_WARNINGS, ...NETWORK_WARNINGS, ...PROCESS_WARNINGS };
 
-export type WarningCode = keyof typeof WARNINGS;
+/** A layer adds its own codes to this interface, and gives their rules to `Logger.addWarnings()`. */
+export interface WarningCodes extends Record<keyof typeof CORE_WARNINGS, unknown> {}
+
+export type WarningCode = keyof WarningCodes;

@@ -1,5 +1,5 @@
 /** The warning codes about tasks, the outbox and limiters. */
-import type { WarningRule } from './rule.ts';
+import type { WarningRule } from '../../core/platform/warnings/rule.ts';
 
 export const TASK_WARNINGS = {
   // ---- Runs of tasks ----

@@ -1,5 +1,5 @@
 /** The warning codes about the user's code in one key: handlers, state, tables, feeds and alarms. */
-import type { WarningRule } from './rule.ts';
+import type { WarningRule } from '../../core/platform/warnings/rule.ts';
 
 export const KEY_WARNINGS = {
   // ---- Handlers and streams ----

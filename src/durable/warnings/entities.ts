@@ -1,5 +1,5 @@
 /** The warning codes about hosts of entities, their storage, placement and operations. */
-import type { WarningRule } from './rule.ts';
+import type { WarningRule } from '../../core/platform/warnings/rule.ts';
 
 export const ENTITY_WARNINGS = {
   // ---- Definitions and handlers ----
