@@ -1,11 +1,12 @@
 /** The dashboard behind nginx: what the proxy logs, and what the page says when the proxy or the node fails. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { httpRequest, tokenOf } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
 import { startNginx } from '../../support/nginx.ts';
+import { Relay } from '../../support/relay.ts';
 import { temporaryFolder } from '../../support/served.ts';
 import { SOON } from '../task-cases.ts';
 import { nodes, setUp } from './changes-nodes.ts';
@@ -75,5 +76,18 @@ describe('the page behind nginx', needs('Chromium', 'nginx'), () => {
     expect(await page.evaluate("getComputedStyle(document.querySelector('.columns')).filter")).toBe(
       'grayscale(1)',
     );
+  });
+
+  it('notices that the updates have stopped on an open connection, and connects again', async () => {
+    const node = await nodes.start({ admin: {} });
+    const relay = await Relay.start(Number(new URL(node.adminUrl!).port));
+    onTestFinished(() => relay.close());
+    const { page } = await openPage(browser, nodes, `http://127.0.0.1:${relay.port}/?token=${tokenOf(node)}`);
+    await page.getByText('All is well.').waitFor();
+    relay.change = () => Buffer.alloc(0);
+    await page.getByText('The connection is lost').waitFor();
+    expect(await page.getByText('All is well.').count()).toBe(0);
+    relay.change = (chunk) => chunk;
+    await page.getByText('All is well.').waitFor();
   });
 });

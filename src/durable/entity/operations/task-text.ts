@@ -188,7 +188,7 @@ export const rerunWarning = ({ outcome, succeeded, others, replaces }: RerunOutc
     outcome === 'cancelled' && 'Somebody has cancelled this run.',
     replaces && 'Another run is open, and the rerun cancels it.',
     succeeded
-      ? `The new run would repeat ${repeated(succeeded)}. These steps get new idempotency keys, so each can have its effect twice.`
+      ? `The new run would repeat ${repeated(succeeded)}. These steps get new idempotency keys, so each can have its effect twice. A failed step is among them if one of its attempts may have had its effect.`
       : 'A new run starts with the same input. No step of this run would have its effect twice, because one whose outcome is unknown keeps its idempotency key.',
     others &&
       `But other runs of this task and key may have done ${succeededText(others)}. Check that they have not done the work of this one.`,

@@ -108,6 +108,8 @@ export interface Live {
 }
 
 const RETRY_MS = 3_000;
+/** The server sends a snapshot each second. A hung tunnel or proxy closes nothing. */
+const SILENCE_MS = 10_000;
 
 /** Follows the cluster. A page in the background gets nothing, so that the nodes have no work with it. */
 export function useLive(): Live {
@@ -121,27 +123,33 @@ export function useLive(): Live {
   useEffect(() => {
     let close: (() => void) | undefined;
     let timer: ReturnType<typeof setTimeout> | undefined;
+    const lost = (error?: unknown): void => {
+      const isRefused = isRefusal(error);
+      setLive((old) => ({ ...old, isConnected: false, isRefused }));
+      close?.();
+      clearTimeout(timer);
+      if (!isRefused) timer = setTimeout(follow, RETRY_MS);
+    };
+    const awaitEvent = (): void => {
+      clearTimeout(timer);
+      timer = setTimeout(lost, SILENCE_MS);
+    };
+    const onEvent = (data: unknown, name: string | undefined): void => {
+      awaitEvent();
+      if (name === 'history') {
+        const { canWrite, server, ...history } = data as Opening;
+        setLive((old) => ({ ...old, history, canWrite, server, isConnected: true }));
+      } else {
+        const snapshot = data as Snapshot;
+        setLive((old) => ({ ...old, snapshot, history: longer(old.history, snapshot) }));
+      }
+    };
     const follow = (): void => {
       close?.();
       clearTimeout(timer);
       if (document.hidden) return;
-      close = listen(
-        addressOf('live'),
-        (data, name) => {
-          if (name === 'history') {
-            const { canWrite, server, ...history } = data as Opening;
-            setLive((old) => ({ ...old, history, canWrite, server, isConnected: true }));
-          } else {
-            const snapshot = data as Snapshot;
-            setLive((old) => ({ ...old, snapshot, history: longer(old.history, snapshot) }));
-          }
-        },
-        (error) => {
-          const isRefused = isRefusal(error);
-          setLive((old) => ({ ...old, isConnected: false, isRefused }));
-          if (!isRefused) timer = setTimeout(follow, RETRY_MS);
-        },
-      );
+      awaitEvent();
+      close = listen(addressOf('live'), onEvent, lost);
     };
     follow();
     document.addEventListener('visibilitychange', follow);
