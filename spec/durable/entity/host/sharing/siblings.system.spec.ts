@@ -77,7 +77,7 @@ async function startProcess(options = {}, wrapper: readonly string[] = []) {
   const program = new Program([
     ...wrapper,
     process.execPath,
-    compiled('spec/durable/entity/host/sibling'),
+    compiled('spec/durable/entity/host/sharing/sibling'),
     argumentOf(options),
   ]);
   const printed = (pattern: RegExp, from = 0) =>
@@ -395,7 +395,7 @@ it('changes of stored states are refused beside a listed host, and a rename warn
 
 it('a worker thread that was terminated keeps nobody waiting', async () => {
   const argv = [argumentOf({ backend: 'files' })];
-  const worker = new Worker(compiled('spec/durable/entity/host/sibling'), {
+  const worker = new Worker(compiled('spec/durable/entity/host/sharing/sibling'), {
     argv,
     stdin: true,
     stdout: true,
