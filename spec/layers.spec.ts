@@ -111,7 +111,7 @@ const ALLOWED = [
   'durable/entity/operations/states/access.ts imports core/platform/node',
   // Stored values fill the real heap, also in a tool, which has no node.
   'durable/storage/formats/state-codec.ts imports core/platform/node',
-  'durable/storage/backends/postgres/reads.ts imports core/platform/node',
+  'durable/storage/backends/postgres/states/reads.ts imports core/platform/node',
 ];
 
 /** Folders that may use sockets, clocks, randomness, files and the console directly. */
@@ -358,6 +358,24 @@ describe('the layers of src', () => {
     expect(wrong).toEqual([]);
   });
 
+  it('the formats of storage know no contract, and neither of the two knows a backend', () => {
+    const allowed = {
+      'durable/storage/formats/': /^core\/|^durable\/storage\/(?:formats\/|(?:earlier\/)?index\.ts)/,
+      'durable/storage/contract/': /^core\/|^durable\/storage\/(?:contract\/|formats\/|index\.ts)/,
+      'durable/storage/index.ts': /^core\//,
+      'durable/storage/earlier/index.ts': /^core\//,
+    };
+    for (const [start, pattern] of Object.entries(allowed)) {
+      const checked = sources.filter(({ path }) => path.startsWith(start));
+      expect(checked, start).not.toEqual([]);
+      for (const { path, imports } of checked)
+        expect(
+          imports.filter((one) => !pattern.test(one)),
+          path,
+        ).toEqual([]);
+    }
+  });
+
   it('imports name existing files with their extension', () => {
     const wrong: string[] = [];
     for (const { path, code } of sources) {
@@ -392,7 +410,10 @@ describe('the layers of src', () => {
       for (const pattern of UNDOCUMENTED) {
         const found = pattern.exec(code);
         // `v8.deserialize` and the statistics of the heap are documented, and affect nothing else.
-        const readers = ['durable/storage/backends/postgres/example-table.ts', 'core/platform/node/heap.ts'];
+        const readers = [
+          'durable/storage/backends/postgres/tools/example-table.ts',
+          'core/platform/node/heap.ts',
+        ];
         const isAllowed = readers.includes(path) && found?.[0] === "'node:v8'";
         if (found !== null && !isAllowed) wrong.push(`${path}: ${found[0]}`);
       }

@@ -1,5 +1,5 @@
 import { withAbilities } from '../../src/durable/storage/contract/abilities.ts';
-import type { AppendingStorage } from '../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../src/durable/storage/contract/appending.ts';
 import { hosts, type Node, type Storage } from '../../src/index.ts';
 import { Database } from '../../src/testing/explore/database.ts';
 import { converged } from '../../src/testing/index.ts';

@@ -1,5 +1,5 @@
 import { withAbilities } from '../../src/durable/storage/contract/abilities.ts';
-import type { AppendingStorage } from '../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../src/durable/storage/contract/appending.ts';
 import { open } from '../../src/durable/storage/formats/envelope.ts';
 import { hasEnded, type StoredTask } from '../../src/durable/storage/formats/stored-tasks.ts';
 import { hosts, limiter, memory, type Node, type Storage } from '../../src/index.ts';

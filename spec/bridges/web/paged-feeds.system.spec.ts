@@ -1,6 +1,6 @@
 /** Browsers that read a paged feed, whose old events are only in the storage. */
 import { afterEach, beforeEach, expect, it } from 'vitest';
-import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { entity, type FeedPosition, memory } from '../../../src/index.ts';
 import { range } from '../../durable/entity/state/tables-lab.ts';
 import { Nodes } from '../../support/nodes.ts';

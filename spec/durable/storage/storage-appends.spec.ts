@@ -1,7 +1,7 @@
 /** Feeds and idempotency keys in the storage backends that need no disk. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { Copy } from '../../../src/durable/storage/backends/copies/copy.ts';
-import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { copies, memory, type Storage } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { APPEND, appendingCases, entityCases, Room, written } from './storage-appends.ts';

@@ -1,13 +1,9 @@
 /** What every storage backend must do with feeds and idempotency keys, which it keeps in format 3. */
 import { expect, it, onTestFinished } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { shardOf, shardsOf } from '../../../src/durable/storage/contract/shards.ts';
-import type {
-  Appended,
-  AppendingStorage,
-  Receipt,
-  StoredEvent,
-} from '../../../src/durable/storage/formats/appended.ts';
+import type { Appended, Receipt, StoredEvent } from '../../../src/durable/storage/formats/appended.ts';
 import { pack } from '../../../src/durable/storage/formats/envelope.ts';
 import {
   entity,

@@ -2,8 +2,9 @@
 
 import { expect, it, onTestFinished, vi } from 'vitest';
 import { abilitiesOf } from '../../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import type { SweepingHost } from '../../../src/durable/storage/contract/sweeper.ts';
-import type { Appended, AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import type { Appended } from '../../../src/durable/storage/formats/appended.ts';
 import { pack } from '../../../src/durable/storage/formats/envelope.ts';
 import { FencedError, type Storage } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';

@@ -1,6 +1,6 @@
 /** What the storage has got from the jobs of `jobs.ts`, and the rules that it must follow. */
 
-import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { type Envelope, exists, open } from '../../../src/durable/storage/formats/envelope.ts';
 import { hasEnded, type StoredTask } from '../../../src/durable/storage/formats/stored-tasks.ts';
 import { memory } from '../../../src/index.ts';

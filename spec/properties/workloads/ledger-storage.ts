@@ -1,6 +1,6 @@
 import { hash } from 'node:crypto';
 import { withAbilities } from '../../../src/durable/storage/contract/abilities.ts';
-import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { open } from '../../../src/durable/storage/formats/envelope.ts';
 import { memory, type Storage } from '../../../src/index.ts';
 import type { SimCluster } from '../../../src/testing/index.ts';

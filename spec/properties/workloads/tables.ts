@@ -5,7 +5,7 @@
  * events that belong to this state. So each read knows its right result, whichever writes a crash has lost.
  */
 import { inspect, isDeepStrictEqual } from 'node:util';
-import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { ExitError, entity, type Node, ReplyError, type Storage, type TableKey } from '../../../src/index.ts';
 import type { SeededRandom } from '../../../src/testing/index.ts';
 import {

@@ -1,9 +1,9 @@
 /** Faults at each moment of the first write of a job, in the simulated database. */
 import { expect, it, vi } from 'vitest';
 import { abilitiesOf } from '../../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import type { Change } from '../../../src/durable/storage/contract/arbiter.ts';
 import { NewKeys } from '../../../src/durable/storage/contract/new-keys.ts';
-import type { AppendingStorage } from '../../../src/durable/storage/formats/appended.ts';
 import { entity, FencedError } from '../../../src/index.ts';
 import { Database } from '../../../src/testing/explore/database.ts';
 import { worldOfEntities } from '../../../src/testing/explore/worlds.ts';

@@ -1,6 +1,7 @@
 /** `files()` on a simulated disk that loses what was not synced. */
 import { expect, it } from 'vitest';
-import { type AppendingStorage, MARK } from '../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
+import { MARK } from '../../../src/durable/storage/formats/appended.ts';
 import { entity, files, startNode } from '../../../src/index.ts';
 import { SeededRandom, SimCluster } from '../../../src/testing/index.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../support/seeds.ts';

@@ -1,6 +1,6 @@
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
 import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript } from '../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { entity, type Node, type NodeOptions } from '../../../src/index.ts';
 import type { Finding } from '../../../src/tools/doctor/index.ts';
 import { apiUrl, buildDashboard, eventsOf } from '../../support/dashboard.ts';

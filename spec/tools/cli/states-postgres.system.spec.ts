@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
-import { STAMP } from '../../../src/durable/storage/backends/postgres/tables.ts';
+import { STAMP } from '../../../src/durable/storage/backends/postgres/schema/tables.ts';
 import { states } from '../../../src/index.ts';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';

@@ -5,11 +5,11 @@
  */
 import { FencedError } from '../../core/errors.ts';
 import { abilitiesOf } from '../../durable/storage/contract/abilities.ts';
+import type { AppendingStorage, OpenedToAppend } from '../../durable/storage/contract/appending.ts';
 import type { Renewal } from '../../durable/storage/contract/arbiter.ts';
 import { NewKeys, type Opening, type Owner } from '../../durable/storage/contract/new-keys.ts';
 import { entityOf, type Reader } from '../../durable/storage/contract/reader.ts';
 import type { Blank, Sweeper } from '../../durable/storage/contract/sweeper.ts';
-import type { AppendingStorage, OpenedToAppend } from '../../durable/storage/formats/appended.ts';
 import type { ArbiterTable } from './arbiter-table.ts';
 
 /** The token of a host. */

@@ -11,7 +11,7 @@
  * temporary tables. `functions.ts` replaces the SQL functions that must know of time or of other connections.
  */
 import { checkOptions, checkPlain, show, wrongOption } from '../../core/checks.ts';
-import { simulatedProcess } from '../../durable/storage/backends/postgres/per-process.ts';
+import { simulatedProcess } from '../../durable/storage/backends/postgres/connection/per-process.ts';
 import { currentGuest, type Guest, outside, untilDone } from '../simulation/functions/index.ts';
 import { type Database, newDatabase, type Recipe } from './engine.ts';
 import { library } from './library.ts';

@@ -1,4 +1,4 @@
-import { checkName, schemaScript } from '../../durable/storage/backends/postgres/schema.ts';
+import { checkName, schemaScript } from '../../durable/storage/backends/postgres/schema/schema.ts';
 import type { Command } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 

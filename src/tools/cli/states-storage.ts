@@ -41,7 +41,7 @@ async function postgresAt(
 ): Promise<Storage> {
   if (!hasPg()) throw new Error('a postgres:// URL needs the package pg. Run: npm install pg');
   if (table !== undefined)
-    return (await import('../../durable/storage/backends/postgres/example-table.ts')).exampleTable(
+    return (await import('../../durable/storage/backends/postgres/tools/example-table.ts')).exampleTable(
       url,
       table,
     );

@@ -3,11 +3,16 @@
  * migrates the schema. Import this file on demand: it loads `pg`.
  */
 import type { Strategy } from '../../core/discovery/index.ts';
-import { Database } from '../../durable/storage/backends/postgres/database.ts';
-import { Hosts } from '../../durable/storage/backends/postgres/hosts.ts';
-import { FUNCTIONS, hasVersion, TABLES, VERSION } from '../../durable/storage/backends/postgres/schema.ts';
-import { seesAllRows } from '../../durable/storage/backends/postgres/settings.ts';
-import { LASTVAL, STAMP } from '../../durable/storage/backends/postgres/tables.ts';
+import { Database } from '../../durable/storage/backends/postgres/connection/database.ts';
+import { seesAllRows } from '../../durable/storage/backends/postgres/connection/settings.ts';
+import { Hosts } from '../../durable/storage/backends/postgres/hosts/hosts.ts';
+import {
+  FUNCTIONS,
+  hasVersion,
+  TABLES,
+  VERSION,
+} from '../../durable/storage/backends/postgres/schema/schema.ts';
+import { LASTVAL, STAMP } from '../../durable/storage/backends/postgres/schema/tables.ts';
 
 export interface Server {
   readonly version: string;

@@ -1,6 +1,7 @@
 /** Tools take heads, counts and pages of a key that has many replies, events and steps. */
 import { expect, it, onTestFinished, vi } from 'vitest';
-import type { Appended, AppendingStorage } from '../../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
+import type { Appended } from '../../../../src/durable/storage/formats/appended.ts';
 import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
 import { entity, memory, type Node, type Storage, states } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';

@@ -1,6 +1,7 @@
 /** A simulated database that is an arbiter: `memory()` and `ArbiterTable`, behind a network that can fail. */
 
 import { withAbilities } from '../../../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
 import {
   type Arbiter,
   type HostInfo,
@@ -8,7 +9,6 @@ import {
   type Renewal,
   renewalLimitMs,
 } from '../../../../src/durable/storage/contract/arbiter.ts';
-import type { AppendingStorage } from '../../../../src/durable/storage/formats/appended.ts';
 import { memory, type Storage } from '../../../../src/index.ts';
 import { ArbiterTable } from '../../../../src/testing/explore/arbiter-table.ts';
 import { storageBehind } from '../../../../src/testing/explore/database.ts';
@@ -61,7 +61,7 @@ export class ArbiterDatabase {
     return withAbilities(storage, { appends: true, arbiter });
   }
 
-  /** What `src/durable/storage/backends/postgres/host-session.ts` adds to the table. */
+  /** What `src/durable/storage/backends/postgres/hosts/host-session.ts` adds to the table. */
   #renew(host: HostInfo, own: OwnCookies | undefined, renewal: Renewal & { leaseMs: number }) {
     const { table, cluster } = this;
     const { run, leaseMs, after, joins } = renewal;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
-import type { AppendingStorage } from '../../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
 import { copies, entity, files, memory, type Storage, sqlite, type TableKey } from '../../../../src/index.ts';
 import { SeededRandom } from '../../../../src/testing/index.ts';
 import { TableWorkload, withDelays } from '../../../properties/workloads/tables.ts';

@@ -1,7 +1,7 @@
 /** One key with `state` in a storage that keeps rows apart. A test can watch, hold and fail its requests. */
 
+import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
 import type { RowRange } from '../../../../src/durable/storage/contract/rows.ts';
-import type { AppendingStorage } from '../../../../src/durable/storage/formats/appended.ts';
 import { entity, memory, type Storage } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
 import type { Any, Self } from './lab.ts';

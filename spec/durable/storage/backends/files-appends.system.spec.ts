@@ -5,7 +5,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { parseFile } from '../../../../src/durable/storage/backends/files/state-file.ts';
-import type { Appended, AppendingStorage } from '../../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
+import type { Appended } from '../../../../src/durable/storage/formats/appended.ts';
 import { FencedError, files } from '../../../../src/index.ts';
 import { APPEND, LATE, once, Room, receipt, startRooms, written } from '../storage-appends.ts';
 

@@ -3,7 +3,7 @@ import { mkdtempSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, expect, it, onTestFinished, vi } from 'vitest';
-import type { AppendingStorage } from '../../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
 import { FencedError, files } from '../../../../src/index.ts';
 import { APPEND, written } from '../storage-appends.ts';
 

@@ -3,7 +3,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { KeyBudget } from '../../../../src/durable/entity/host/keys/key-budget.ts';
 import { DeathWatch } from '../../../../src/durable/entity/key/deaths/watch.ts';
 import { Inbox } from '../../../../src/durable/entity/outbox/inbox.ts';
-import { SendsTable } from '../../../../src/durable/storage/backends/postgres/inbox.ts';
+import { SendsTable } from '../../../../src/durable/storage/backends/postgres/sends/inbox.ts';
 import type { Take, TakenSend } from '../../../../src/durable/storage/contract/inbox.ts';
 import { entity, memory } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';

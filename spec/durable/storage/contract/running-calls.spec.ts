@@ -1,6 +1,10 @@
 /** The shared time limit. `storage-late.spec.ts` has what a key does when its storage is late. */
 import { expect, it, vi } from 'vitest';
-import { RunningCalls, STORAGE_MS, type Watcher } from '../../../../src/durable/storage/contract/limited.ts';
+import {
+  RunningCalls,
+  STORAGE_MS,
+  type Watcher,
+} from '../../../../src/durable/storage/contract/time-limit.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 
 const never = () => new Promise<never>(() => {});

@@ -1,14 +1,14 @@
 /**
- * Gives each failed task a place in the index (`../../storage/formats/term-index.ts`), by the time of its
+ * Gives each failed task a place in the index (`../../storage/formats/index-entry.ts`), by the time of its
  * failure. So the latest failures can be listed without a read of the others.
  *
  * Such a task also gets one of two terms, which count the places. If more tasks have failed than that, older
  * code or `states()` has written some, and the places are incomplete.
  */
 import { type Envelope, exists } from '../../storage/formats/envelope.ts';
+import { type IndexEntry, SORT_KEY_MARK, type Term, termOf } from '../../storage/formats/index-entry.ts';
 import { bytesOfKey, encodePart, type Ordered } from '../../storage/formats/key-order.ts';
 import { type StoredTask, whyNoBulkRerun } from '../../storage/formats/stored-tasks.ts';
-import { type IndexEntry, ORDER_MARK, type Term, termOf } from '../../storage/formats/term-index.ts';
 
 export const hasFailed = ({ status }: StoredTask): boolean => status === 'failed';
 
@@ -31,11 +31,11 @@ export function withFailures(
 ): IndexEntry | undefined {
   if (!exists(envelope) || !envelope.lists?.tasks?.some(hasFailed)) return entry;
   const failed = envelope.lists.tasks.filter(hasFailed);
-  const { signature = '', terms = [], places = [] } = entry ?? {};
+  const { signature = '', terms = [], sortKeys = [] } = entry ?? {};
   const [rerunnable, other] = failureTermsOf(entity);
   return {
-    signature: signature.includes(ORDER_MARK) ? signature : `${signature} ${ORDER_MARK}`.trim(),
+    signature: signature.includes(SORT_KEY_MARK) ? signature : `${signature} ${SORT_KEY_MARK}`.trim(),
     terms: [...terms, ...failed.map((task) => (whyNoBulkRerun(task) ? other : rerunnable))],
-    places: [...new Set([...places, ...failed.map((task) => placeOfFailure(entity, key, task))])],
+    sortKeys: [...new Set([...sortKeys, ...failed.map((task) => placeOfFailure(entity, key, task))])],
   };
 }

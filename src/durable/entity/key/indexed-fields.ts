@@ -20,16 +20,15 @@ import { isDate } from '../../../core/term/built-ins.ts';
 import { copyOf } from '../../../core/term/copy.ts';
 import { fullKey } from '../../storage/contract/shards.ts';
 import { type Envelope, exists } from '../../storage/formats/envelope.ts';
-import { bytesOfKey, encodeKey, encodeValue, type Ordered, stemOf } from '../../storage/formats/key-order.ts';
 import {
   type IndexEntry,
   NO_STATE,
-  ORDER_MARK,
-  OTHER_WORK,
+  SORT_KEY_MARK,
   type Term,
-  taskTerm,
   termOf,
-} from '../../storage/formats/term-index.ts';
+} from '../../storage/formats/index-entry.ts';
+import { bytesOfKey, encodeKey, encodeValue, type Ordered, stemOf } from '../../storage/formats/key-order.ts';
+import { OTHER_WORK, taskTerm } from '../../storage/formats/task-terms.ts';
 import type { Definition } from './definition.ts';
 import { failureTermsOf } from './failure-places.ts';
 import { upgraded, withDefaults } from './upgrade.ts';
@@ -107,7 +106,7 @@ export class Fields {
     }
     const orders = index.flatMap((one) => [one].flat().map((_, at, fields) => fields.slice(0, at + 1)));
     for (const text of new Set(orders.map((order) => JSON.stringify(order)).sort()))
-      this.#orderTags.set(JSON.parse(text), ORDER_MARK + tagOf(text));
+      this.#orderTags.set(JSON.parse(text), SORT_KEY_MARK + tagOf(text));
     this.orders = [...this.#orderTags.keys()];
     this.#ordered = index.filter((one) => typeof one !== 'string').flat();
     this.#taskTerms = (['running', 'waiting', 'stuck', 'failed', ...OTHER_WORK] as const)
@@ -185,13 +184,13 @@ export class Fields {
       const text = textOf(valueIn(field));
       if (text !== undefined) terms.push(termOf(this.#definition.name, field, text));
     }
-    const places = [] as Ordered[];
+    const sortKeys = [] as Ordered[];
     const end = bytesOfKey(key);
     for (const [order, tag] of this.#orderTags) {
       signature += ` ${tag}`;
-      places.push(this.startOf(order, valueIn) + stemOf(sortedAs(valueIn(order.at(-1)!))) + end);
+      sortKeys.push(this.startOf(order, valueIn) + stemOf(sortedAs(valueIn(order.at(-1)!))) + end);
     }
-    return { signature: `${signature} ${HAS_STEMS}`, terms, places };
+    return { signature: `${signature} ${HAS_STEMS}`, terms, sortKeys };
   }
 
   /** The start of the places in this order of the keys that have these values in its leading fields. */
@@ -213,11 +212,11 @@ export class Fields {
     const isOutdated = version !== oldVersion || !oldTags.includes(HAS_STEMS);
     if (isOutdated || more.length === 0 || hasOtherDefault || signature.length > MAX_SIGNATURE) return own;
     const terms = old.terms.filter((term) => !this.#taskTerms.includes(term));
-    const places = old.signature.includes(ORDER_MARK) ? old.places! : [];
+    const sortKeys = old.signature.includes(SORT_KEY_MARK) ? old.sortKeys! : [];
     return {
       signature,
       terms: [...new Set([...own.terms, ...terms])],
-      places: [...new Set([...own.places!, ...places])],
+      sortKeys: [...new Set([...own.sortKeys!, ...sortKeys])],
     };
   }
 

@@ -4,7 +4,7 @@ import type { Clock } from '../../../core/platform/clock.ts';
 import type { About } from '../../../core/platform/logger.ts';
 import type { WarningCode } from '../../../core/platform/warnings/index.ts';
 import type { Follower, Process, ProcessSystem } from '../../../core/process/index.ts';
-import type { AppendingStorage } from '../../storage/formats/appended.ts';
+import type { AppendingStorage } from '../../storage/contract/appending.ts';
 import type { Question } from '../../storage/formats/stored-sends.ts';
 import type { AlarmStarts } from './alarm-starts.ts';
 import type { DeathWatch } from './deaths/watch.ts';

@@ -6,7 +6,8 @@
  * process has written (`#listed`), and one lookup for all calls that wait in the mailbox (`#ahead`).
  */
 import { type Once, PendingCall, type Process } from '../../../core/process/index.ts';
-import type { FindReceipt, Lookahead, Receipt } from '../../storage/formats/appended.ts';
+import type { FindReceipt, Lookahead } from '../../storage/contract/appending.ts';
+import type { Receipt } from '../../storage/formats/appended.ts';
 
 /** A process remembers the ids of this many receipts that it has written. */
 const MAX_LISTED = 32;

@@ -16,9 +16,10 @@
  */
 import { OptionsError } from '../../../core/errors.ts';
 import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../storage/backends/sorted-map.ts';
-import type { RowPage, RowRange, StoredRow } from '../../storage/contract/rows.ts';
+import type { RowPage, RowRange } from '../../storage/contract/rows.ts';
 import type { Lists } from '../../storage/formats/envelope.ts';
 import type { Bounds, Ordered } from '../../storage/formats/key-order.ts';
+import type { StoredRow } from '../../storage/formats/stored-rows.ts';
 import { outlivesKey } from '../../storage/formats/stored-sends.ts';
 import type { Life } from '../key/life.ts';
 import { type Change, DELETED, type Listing, merged, pageOf, type Row, rowsIn } from './row-pages.ts';

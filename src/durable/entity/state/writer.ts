@@ -5,8 +5,8 @@
 
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { indexOf } from '../../storage/contract/abilities.ts';
+import type { AppendingStorage, FindReceipt } from '../../storage/contract/appending.ts';
 import type { RowPage, RowRange } from '../../storage/contract/rows.ts';
-import type { AppendingStorage, FindReceipt } from '../../storage/formats/appended.ts';
 import { type Envelope, ONLY_IF_STORED, open, pack, wakeMsOf } from '../../storage/formats/envelope.ts';
 import { withFailures } from '../key/failure-places.ts';
 import { fieldsOf } from '../key/indexed-fields.ts';

@@ -1,8 +1,9 @@
 /** The rows of one key in `memory()`. */
 
-import { isDeletion, type RowPage, type RowRange, type StoredRow } from '../contract/rows.ts';
+import type { RowPage, RowRange } from '../contract/rows.ts';
 import type { Appended } from '../formats/appended.ts';
 import type { StateCodec } from '../formats/state-codec.ts';
+import { isDeletion, type StoredRow } from '../formats/stored-rows.ts';
 import { entriesIn, type SortedMap, without, withValue } from './sorted-map.ts';
 
 /** By the id of each table. A value is encoded, with one character per byte. */

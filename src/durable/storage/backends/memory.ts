@@ -1,14 +1,15 @@
 import { FencedError } from '../../../core/errors.ts';
 import { withAbilities } from '../contract/abilities.ts';
+import type { AppendingStorage } from '../contract/appending.ts';
 import { DamagedError, isOf, type Reader, SMALL_LISTS_BYTES } from '../contract/reader.ts';
 import { missingTable } from '../contract/rows.ts';
 import { BLANK_MS, type Sweeper, sweepInMemory } from '../contract/sweeper.ts';
-import { type Appended, type AppendingStorage, isAppended } from '../formats/appended.ts';
+import { type Appended, isAppended } from '../formats/appended.ts';
 import { compacted, entriesOf, isOfAbsentKey, Journal } from '../formats/journal.ts';
-import { headOfBytes, snapshotOfBytes } from '../formats/journal-reader.ts';
 import { StateCodec } from '../formats/state-codec.ts';
 import type { SaveDetails, Storage } from '../index.ts';
 import { AlarmIndex } from './alarm-index.ts';
+import { headOfBytes, snapshotOfBytes } from './journal-reader.ts';
 import { allRowsIn, countIn, type MemoryRows, pageIn, rowsAfter } from './memory-rows.ts';
 
 /**

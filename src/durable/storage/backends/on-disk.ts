@@ -1,8 +1,10 @@
 /** What `local()`, `sqlite()` and `files()` have in common: their option, and a place in the file system. */
+
 import { existsSync } from 'node:fs';
 import { checkBoolean, checkOptions, checkPathText } from '../../../core/checks.ts';
 import { isVisible } from '../../../core/platform/permissions.ts';
 import { tidy } from '../../../core/settings.ts';
+import type { OnDisk } from '../contract/abilities.ts';
 
 /** The options of `local()`, `sqlite()` and `files()`. */
 export interface DiskOptions {
@@ -19,14 +21,6 @@ export interface DiskOptions {
    * @default true
    */
   readonly join?: boolean | undefined;
-}
-
-export interface OnDisk {
-  /** The function that has made the storage. */
-  readonly backend: 'local' | 'sqlite' | 'files';
-  /** The absolute path of the states: a database file, or the folder `keys`. The path may not exist yet. */
-  readonly path: string;
-  readonly join: boolean;
 }
 
 /** A path that exists keeps its whitespace, because states may be stored there. */

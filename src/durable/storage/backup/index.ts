@@ -19,7 +19,7 @@ import { chmod } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { OptionsError } from '../../../core/errors.ts';
 import { isDone, sync } from '../backends/files/disk.ts';
-import type { OnDisk } from '../backends/on-disk.ts';
+import type { OnDisk } from '../contract/abilities.ts';
 import { MissingStorageError } from '../contract/reader.ts';
 import { copyFiles } from './files.ts';
 import { checkNotForeign } from './foreign.ts';

@@ -4,8 +4,8 @@ import { basename, dirname, join, sep } from 'node:path';
 import { OptionsError } from '../../../core/errors.ts';
 import { simulated } from '../../../core/platform/simulated.ts';
 import type { Kind } from '../backends/local-folder.ts';
-import type { OnDisk } from '../backends/on-disk.ts';
 import { whyNotShared } from '../backends/sqlite/sharing.ts';
+import type { OnDisk } from '../contract/abilities.ts';
 
 /** In a backup of files, beside `keys`. It has the `Totals`, so that a restore notices what is missing. */
 export const MANIFEST = 'backup.json';

@@ -13,7 +13,7 @@ import { ORIGIN } from '../backends/files/alarm-files.ts';
 import { isCode, isDone, list, sync, write } from '../backends/files/disk.ts';
 import { textOf } from '../backends/files/names.ts';
 import { livingHosts, nameOfHost } from '../backends/hosts/index.ts';
-import type { OnDisk } from '../backends/on-disk.ts';
+import type { OnDisk } from '../contract/abilities.ts';
 import { copyFiles, namesIn, type Totals } from './files.ts';
 import { checkNotForeign } from './foreign.ts';
 import {

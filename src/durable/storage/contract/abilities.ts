@@ -1,5 +1,5 @@
 /**
- * What a built-in storage can do beyond the contract in `index.ts`. A storage declares it with
+ * What a built-in storage can do beyond the interface `Storage`. A storage declares it with
  * `withAbilities`, and all other code asks `abilitiesOf`. A user's own storage has no abilities.
  *
  * Users wrap built-in storages, to log or to encrypt. An ability that would bypass the wrapper's methods, or
@@ -14,18 +14,18 @@
  * So `{ ...postgres(url), save }` is an arbiter, and its `save` gets whole values. `onNode` is inherited, so
  * a node does not call the methods of a wrapper that is made from `copies()`.
  */
+
 import { showWord, wrongOption } from '../../../core/checks.ts';
 import { OptionsError } from '../../../core/errors.ts';
 import type { LockRows } from '../../../core/platform/lock-rows.ts';
 import type { WarningCode } from '../../../core/platform/logger.ts';
-import type { CopyKeeper, Merge } from '../backends/copies/keeper.ts';
-import type { OnDisk } from '../backends/on-disk.ts';
 import { FORMAT } from '../formats/appended.ts';
-import type { TermIndex } from '../formats/term-index.ts';
 import type { Storage } from '../index.ts';
+import type { AppendingStorage } from './appending.ts';
 import type { Arbiter } from './arbiter.ts';
 import type { Inspection, Reader } from './reader.ts';
 import type { Sweeper } from './sweeper.ts';
+import type { TermIndex } from './term-index.ts';
 
 /** A line that a storage gives to its host to log. */
 export interface StorageWarning {
@@ -43,6 +43,27 @@ export interface Health {
   check(): Promise<void>;
   /** Calls the listener as soon as something has endangered the data. Returns a function that ends this. */
   onError?(listener: DangerListener): () => void;
+}
+
+export interface OnDisk {
+  /** The function that has made the storage. */
+  readonly backend: 'local' | 'sqlite' | 'files';
+  /** The absolute path of the states: a database file, or the folder `keys`. The path may not exist yet. */
+  readonly path: string;
+  readonly join: boolean;
+}
+
+/** Unites two stored values of a key that both sides of a partition have saved. `mine` has the newer. */
+export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
+
+/** The part of a node that keeps states for `copies()`. */
+export interface Keeper {
+  readonly node: string;
+  /** Returns the storage for this node's processes. @param wanted - how many hosts should have each state */
+  storage(wanted: number, merge: Merge | undefined): AppendingStorage;
+  /** Sends a request that only reads to all hosts, and returns their answers. */
+  askHosts(method: 'open' | 'keys' | 'due', args: readonly unknown[]): Promise<unknown[]>;
+  stop(): void;
 }
 
 export interface Abilities {
@@ -66,9 +87,9 @@ export interface Abilities {
   readonly locks?: () => LockRows;
   /** Returns a key of these entities, or of any, for which a send waits in the inbox (`inbox.ts`). */
   readonly keyWithSend?: (entities: readonly string[] | undefined) => Promise<string | undefined>;
-  /** Set if the nodes keep the states. Returns the storage of one node. @param merge - unites two values */
-  readonly onNode?: (keeper: CopyKeeper, merge: Merge | undefined) => Storage;
-  /** Set if the storage is an `AppendingStorage` (`appended.ts`). */
+  /** Set if the nodes keep the states. Returns the storage of one node. */
+  readonly onNode?: (keeper: Keeper, merge: Merge | undefined) => Storage;
+  /** Set if the storage is an `AppendingStorage` (`appending.ts`). */
   readonly appends?: true;
   /** Reads and searches the storage without a token. */
   readonly inspection?: Inspection;

@@ -8,9 +8,9 @@
 import { recognise } from '../../../core/copies.ts';
 import { OptionsError } from '../../../core/errors.ts';
 import type { Appended, Head, Receipt, StoredEvent } from '../formats/appended.ts';
-import type { TermIndex } from '../formats/term-index.ts';
 import type { Storage } from '../index.ts';
 import type { RowPage, RowRange } from './rows.ts';
+import type { TermIndex } from './term-index.ts';
 
 /** The value of one key cannot be read, though the storage works. */
 export class DamagedError extends Error {}

@@ -1,29 +1,14 @@
 /**
- * The ordered rows of a key, for its tables and paged feeds. `../../entity/state/rows.ts` tells how a
- * process uses them.
+ * How the rows of a key's tables (`../formats/stored-rows.ts`) are read in pages, by processes and by tools.
  *
- * The head of a key lists its tables, each with a random id, and rows belong to that id. A table that a write
- * no longer lists is *dropped*: nobody reads its rows again, so the storage may delete them later.
- *
- * `sqlite()`, `postgres()` and `memory()` keep rows *apart* from the value, and a process reads them in
- * pages. In all other storages, and behind a wrapper, they are the field `rows` of the value.
+ * `sqlite()`, `postgres()` and `memory()` keep rows *apart* from the value. In all other storages, and behind
+ * a wrapper, the rows are the field `rows` of the value.
  */
+
 import { messageOf } from '../../../core/errors.ts';
+import { type Appended, tablesApart } from '../formats/appended.ts';
 import { ALL, type Bounds, beyond, type Ordered } from '../formats/key-order.ts';
-
-export interface TableHead {
-  readonly name: string;
-  readonly id: string;
-}
-
-/** While a copy fills the tables of a key, the key is absent, and their names begin with this. */
-export const STAGED = 'beamish.staged/';
-
-/** Only a write that appends has deletions, which lack the value. */
-export type StoredRow =
-  readonly [table: string, key: Ordered, value: unknown] | readonly [table: string, key: Ordered];
-
-export const isDeletion = (row: StoredRow): boolean => row.length === 2;
+import type { StoredRow } from '../formats/stored-rows.ts';
 
 export interface RowRange extends Bounds {
   /** Its id. */
@@ -54,8 +39,17 @@ export async function* allRowsOf(
   }
 }
 
-/** The ids of some tables, as one string to compare. */
-export const idsOf = (tables: readonly TableHead[] = []): string => tables.map(({ id }) => id).join();
+/** Adds the rows that are kept apart, for an `open` that wants the whole value. */
+export async function withAllRows(
+  value: unknown,
+  read: (range: RowRange) => Promise<RowPage>,
+): Promise<unknown> {
+  const tables = tablesApart(value);
+  const rows: StoredRow[] = [];
+  for (const { id } of tables)
+    for await (const page of allRowsOf(id, read)) for (const row of page) rows.push([id, row.key, row.value]);
+  return tables.length === 0 ? value : { ...(value as Appended), rows };
+}
 
 export const missingTable = (key: string, place: string): string =>
   `a table of ${key} is missing in ${place}. Restore all tables of the database from one backup, or clear() this one`;

@@ -1,17 +1,13 @@
 /**
- * The stored value of a key that has *lists*: feeds, idempotency keys, tasks, tables or cron schedules.
- *
- * Any storage can keep it as one value. The built-in storages also *append*: each write replaces the head,
- * and adds only the new events and receipts. They look receipts up by id, so no process loads them.
+ * The stored value of a key that has lists. Any storage can keep it as one value. The built-in storages keep
+ * its head and its lists apart (`../contract/appending.ts`). Releases have stored these fields, so add only
+ * optional ones, and raise `FORMAT` if the release before must not ignore them.
  */
 
-import type { Owner } from '../contract/new-keys.ts';
-import { allRowsOf, type RowPage, type RowRange, type StoredRow, type TableHead } from '../contract/rows.ts';
 import { EARLIER_ABSENT_MARKS, EARLIER_MARKS } from '../earlier/index.ts';
-import type { Opened, SaveDetails, Storage } from '../index.ts';
+import type { StoredRow, TableHead } from './stored-rows.ts';
 import type { Holder, KeptEntry } from './stored-sends.ts';
 import type { StoredTask } from './stored-tasks.ts';
-import { classOf, type IndexEntry, isDue, type Term, taskTerm } from './term-index.ts';
 
 /** Marks a stored value that contains more than the state. A value without this mark is the state itself. */
 export const MARK = 'beamish.envelope';
@@ -133,71 +129,3 @@ export function partsOf(
 /** Returns the tables of a value whose rows a database keeps apart. */
 export const tablesApart = (value: unknown): readonly TableHead[] =>
   (isAppended(value) && value.rows === undefined && value.tables) || [];
-
-/** Adds the rows that are kept apart, for an `open` that wants the whole value. */
-export async function withAllRows(
-  value: unknown,
-  read: (range: RowRange) => Promise<RowPage>,
-): Promise<unknown> {
-  const tables = tablesApart(value);
-  const rows: StoredRow[] = [];
-  for (const { id } of tables)
-    for await (const page of allRowsOf(id, read)) for (const row of page) rows.push([id, row.key, row.value]);
-  return tables.length === 0 ? value : { ...(value as Appended), rows };
-}
-
-/** The idempotency keys of the calls that wait behind the one that is looked up. */
-export interface Lookahead {
-  /** Called at most once. The later it is called, the more calls have arrived. */
-  ids(): readonly string[];
-  /** Tells what the storage has for one of them. It may leave any out. */
-  found(id: string, receipt: Receipt | undefined): void;
-}
-
-/** A storage that needs a round trip uses `ahead`, before it answers. The others ignore it. */
-export type FindReceipt = (
-  id: string,
-  ahead?: Lookahead,
-) => Receipt | undefined | Promise<Receipt | undefined>;
-
-export interface OpenedToAppend extends Opened {
-  /** If it is given, `state` has no receipts, and saves with this token may append. */
-  readonly findReceipt?: FindReceipt | undefined;
-  /** Whether the rows of saves that append are kept apart, for `readRows`. */
-  readonly keepsApart?: boolean | undefined;
-}
-
-export interface AppendDetails extends SaveDetails {
-  /** Whether the value has only the events, receipts and rows that the storage lacks. */
-  readonly appends?: boolean;
-  /** Only for a key with indexed fields or a failed task, in a storage that has an index. */
-  readonly entry?: IndexEntry;
-  /** If a run waits for a slot: how many keys of this host wait for one of that task. */
-  readonly queueLength?: number | undefined;
-}
-
-export interface AppendingStorage extends Storage {
-  /** @param owner - only a host gives it, and only to an arbiter with a sweeper */
-  open(key: string, toAppend?: boolean, owner?: Owner): Promise<OpenedToAppend>;
-  save(key: string, state: unknown, token: unknown, details: AppendDetails): Promise<void>;
-  /** Only after `keepsApart`. @throws FencedError if the token is invalid @throws DamagedError */
-  readRows?(key: string, token: unknown, range: RowRange): Promise<RowPage>;
-}
-
-/**
- * Returns all terms of a row. Those of tasks need no code of the entity, so each write has them.
- * @param countsDue - whether the row itself counts its due runs, which then get no terms
- */
-export function termsOf(
-  entity: string,
-  stored: unknown,
-  entry: IndexEntry | undefined,
-  countsDue = false,
-): readonly Term[] {
-  const terms = entry?.terms ?? [];
-  if (!isAppended(stored) || stored.tasks === undefined || isAbsent(stored)) return terms;
-  const all = terms.slice();
-  for (const task of stored.tasks)
-    if (task.status !== 'done' && !(countsDue && isDue(task))) all.push(taskTerm(entity, classOf(task)));
-  return all;
-}

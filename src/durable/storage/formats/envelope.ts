@@ -3,9 +3,9 @@
  * of three shapes: the bare state, a small envelope with the mark 1, or the shape of `appended.ts`.
  */
 
-import { STAGED } from '../contract/rows.ts';
 import { ABSENT, type Appended, FORMAT, isAbsent, isAppended, MARK } from './appended.ts';
 import { alarmsIn, firstAlarm, type SavedAlarms } from './stored-alarms.ts';
+import { STAGED } from './stored-rows.ts';
 import { earliest } from './stored-tasks.ts';
 
 export interface Envelope extends SavedAlarms {

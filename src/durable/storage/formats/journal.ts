@@ -15,10 +15,10 @@
  * no longer counts. So the average cost of a write does not depend on the size.
  */
 import { hash } from 'node:crypto';
-import { isDeletion, type StoredRow } from '../contract/rows.ts';
 import type { SaveDetails } from '../index.ts';
 import { type Appended, type Head, headOf, isAbsent, type Receipt, type StoredEvent } from './appended.ts';
 import type { StateCodec } from './state-codec.ts';
+import { isDeletion, type StoredRow } from './stored-rows.ts';
 
 const [HEAD, ABSENT] = [1, 2];
 export const EVENT = 3;

@@ -144,7 +144,7 @@ export function indexedCases(make: () => Storage): void {
     const range = vi.spyOn(index, 'range');
     const proposed = async () => {
       const ranges = await Promise.all(range.mock.results.splice(0).map(({ value }) => value));
-      return ranges.map(({ placed, untrusted }) => placed.length + untrusted.length);
+      return ranges.map(({ sorted, untrusted }) => sorted.length + untrusted.length);
     };
     expect(await keysOf(node.entityStates(Item, { ...OPEN, reverse: true, limit: 2 }))).toEqual([
       'k699',
@@ -190,7 +190,7 @@ export function indexedCases(make: () => Storage): void {
     const entry = {
       signature: '1 4e0dabbf4553 :0028f41ee23d',
       terms: ['1e8176014fe5276d003f3d55802f7267'],
-      places: ['910bbd83bd265d265fed026d016c6f6e67'],
+      sortKeys: ['910bbd83bd265d265fed026d016c6f6e67'],
     };
     const { token } = await storage.open('item/long');
     await storage.save('item/long', { at: 'x'.repeat(2_000) }, token, { shard: 0, alarm: undefined, entry });

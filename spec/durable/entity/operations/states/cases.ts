@@ -1,6 +1,6 @@
 /** What `states()` does with each storage that it can change. */
 import { expect, it } from 'vitest';
-import { addStamps, hasStamp } from '../../../../../src/durable/storage/formats/stamps.ts';
+import { addStamps, hasStamp } from '../../../../../src/durable/storage/contract/reserved-keys/stamps.ts';
 import {
   atom,
   entity,

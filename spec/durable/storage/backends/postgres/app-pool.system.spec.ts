@@ -1,9 +1,9 @@
 /** `postgres(pool)` on a pool whose clients the app releases too early. */
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { VERSION } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { VERSION } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { entity, startNode } from '../../../../../src/index.ts';
 import { pglite, SimCluster } from '../../../../../src/testing/index.ts';
 import { needs } from '../../../../support/needs.ts';

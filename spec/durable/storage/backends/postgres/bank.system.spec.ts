@@ -1,7 +1,7 @@
 /** The bank of `../../../../properties/bank.ts` on a real server, with sends from SQL. */
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { ACCOUNTS, bankOf, OPENING, Service } from '../../../../properties/bank.ts';
 import { needs } from '../../../../support/needs.ts';
 import { Nodes } from '../../../../support/nodes.ts';

@@ -1,9 +1,9 @@
 /** Batches of `open` and `write` that meet each other, and their prepared statements. */
 import pg from 'pg';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { idOf } from '../../../../../src/durable/storage/backends/postgres/columns.ts';
+import { idOf } from '../../../../../src/durable/storage/backends/postgres/states/columns.ts';
+import type { AppendingStorage } from '../../../../../src/durable/storage/contract/appending.ts';
 import { AS_FINISHED } from '../../../../../src/durable/storage/contract/sweeper.ts';
-import type { AppendingStorage } from '../../../../../src/durable/storage/formats/appended.ts';
 import { FencedError } from '../../../../../src/index.ts';
 import { SeededRandom } from '../../../../../src/testing/index.ts';
 import { needs } from '../../../../support/needs.ts';
@@ -96,7 +96,7 @@ describe('the batches of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
         kind = random.u32() % 4;
         const some = (all: string[]) => all.filter(() => random.u32() % 2 === 0);
         const terms = some(['a', 'a', 'b', 'c']).map((digit) => digit.repeat(32));
-        const entry = { signature: 's', terms, places: some(['01', '02']) };
+        const entry = { signature: 's', terms, sortKeys: some(['01', '02']) };
         const value = written({ isAbsent: kind === 1, receipts: [receipt('id', 9)], events: [] });
         if (kind === 0) await storage.remove(key, token);
         else if (kind === 1)

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript, VERSION } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript, VERSION } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import type { Renewed } from '../../../../../src/durable/storage/contract/arbiter.ts';
 import { entity, type Node, startNode } from '../../../../../src/index.ts';

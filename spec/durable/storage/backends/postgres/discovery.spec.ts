@@ -3,7 +3,7 @@ import {
   discovery,
   type Follower,
   type Roster,
-} from '../../../../../src/durable/storage/backends/postgres/discovery.ts';
+} from '../../../../../src/durable/storage/backends/postgres/hosts/discovery.ts';
 import type { HostRow } from '../../../../../src/durable/storage/contract/arbiter.ts';
 import { start } from '../../../../core/discovery/peers.ts';
 

@@ -1,10 +1,10 @@
 /** Runs that are due have no terms in `postgres()`. Lists and counts of tasks find them all the same. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
-import { SHORT_QUEUE } from '../../../../../src/durable/storage/backends/postgres/due-runs.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
+import { SHORT_QUEUE } from '../../../../../src/durable/storage/backends/postgres/search/due-runs.ts';
 import { indexOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import type { StoredTask } from '../../../../../src/durable/storage/formats/stored-tasks.ts';
-import { taskTerm } from '../../../../../src/durable/storage/formats/term-index.ts';
+import { taskTerm } from '../../../../../src/durable/storage/formats/task-terms.ts';
 import { entity } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
 import { searchOf, startWith } from '../../../entity/operations/search/where-cases.ts';

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import { FencedError } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
 import { APPEND, receipt, written } from '../../storage-appends.ts';

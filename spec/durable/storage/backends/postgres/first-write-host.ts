@@ -4,7 +4,7 @@
  * write. Each stops at its point until a line comes on the standard input.
  */
 import { once } from 'node:events';
-import type { AppendingStorage } from '../../../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../../../src/durable/storage/contract/appending.ts';
 import { jobIn, POINTS, type Release } from './first-write-job.ts';
 
 const [file, url, schema, timeout] = process.argv.slice(2);

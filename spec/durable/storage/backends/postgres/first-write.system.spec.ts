@@ -1,7 +1,7 @@
 /** A real host is killed or frozen, or loses its connections, at each point of the first write of a job. */
 import { fileURLToPath } from 'node:url';
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import * as beamish from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
 import { Program } from '../../../../support/program.ts';

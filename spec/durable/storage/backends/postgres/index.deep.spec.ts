@@ -1,6 +1,6 @@
 /** The statements of the index read few pages of 100,000 rows, with and without statistics. */
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import { pack } from '../../../../../src/durable/storage/formats/envelope.ts';
 import { needs } from '../../../../support/needs.ts';
 import { Job, orderWith, searchOf, startWith } from '../../../entity/operations/search/where-cases.ts';

@@ -1,8 +1,8 @@
 /** The index of `postgres()`, and the migration that adds it. */
 
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { idOf } from '../../../../../src/durable/storage/backends/postgres/columns.ts';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
+import { idOf } from '../../../../../src/durable/storage/backends/postgres/states/columns.ts';
 import { indexOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { StateCodec } from '../../../../../src/durable/storage/formats/state-codec.ts';
 import { states } from '../../../../../src/index.ts';

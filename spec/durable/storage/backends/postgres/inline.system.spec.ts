@@ -1,7 +1,7 @@
 /** The few events and receipts that `postgres()` keeps in the head of their key. */
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { AS_FINISHED } from '../../../../../src/durable/storage/contract/sweeper.ts';
 import {

@@ -5,7 +5,7 @@ import type {
   PostgresOptions,
   PostgresPool,
 } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { needs } from '../../../../support/needs.ts';
 import { releasedSchema } from './released-schema.ts';

@@ -9,7 +9,7 @@ import {
   schemaScript,
   TABLES,
   VERSION,
-} from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+} from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { needs } from '../../../../support/needs.ts';
 import { releasedSchema } from './released-schema.ts';

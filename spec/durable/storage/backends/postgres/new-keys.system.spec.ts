@@ -1,10 +1,10 @@
 /** A host only reads a new key, and no first write lands after the next process has found the key missing. */
 import { randomUUID } from 'node:crypto';
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { idOf } from '../../../../../src/durable/storage/backends/postgres/columns.ts';
+import { idOf } from '../../../../../src/durable/storage/backends/postgres/states/columns.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../../../src/durable/storage/contract/appending.ts';
 import type { Change } from '../../../../../src/durable/storage/contract/arbiter.ts';
-import type { AppendingStorage } from '../../../../../src/durable/storage/formats/appended.ts';
 import { FencedError } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
 import { slowExcept } from '../../../../support/slow.ts';

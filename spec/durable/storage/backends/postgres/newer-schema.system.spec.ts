@@ -1,12 +1,12 @@
 /** What running nodes do when a newer release migrates their schema. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import type { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import {
   COMPATIBLE_WITH,
   schemaScript,
   VERSION,
-} from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+} from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import * as current from '../../../../../src/index.ts';
 import { runtimeOf } from '../../../../../src/node.ts';
 import { needs } from '../../../../support/needs.ts';

@@ -6,7 +6,7 @@ import { TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
 import pg from 'pg';
 import { beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { Database } from '../../../../../src/durable/storage/backends/postgres/database.ts';
+import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import { OptionsError } from '../../../../../src/index.ts';
 import { runProgram } from '../../../../../src/tools/cli/program.ts';
 import { Authority } from '../../../../support/certificates.ts';

@@ -1,7 +1,7 @@
 /** What administrators do to a schema that is in use: migrations, partial restores and TRUNCATE. */
 import { describe, expect, it } from 'vitest';
 import { Scan } from '../../../../../src/durable/entity/operations/search/scan.ts';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { DamagedError } from '../../../../../src/durable/storage/contract/reader.ts';
 import { MARK } from '../../../../../src/durable/storage/formats/appended.ts';
 import { ALL } from '../../../../../src/durable/storage/formats/key-order.ts';

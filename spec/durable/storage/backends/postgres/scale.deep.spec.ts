@@ -83,7 +83,7 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   });
 
   it('keeps no program alive with idle connections', async () => {
-    const program = `import { Database } from '${new URL('../../../../../src/durable/storage/backends/postgres/database.ts', import.meta.url)}';
+    const program = `import { Database } from '${new URL('../../../../../src/durable/storage/backends/postgres/connection/database.ts', import.meta.url)}';
       const database = new Database(process.argv[1]);
       await database.query('SELECT');
       await database.ownConnection().query('SELECT', [], 60000);

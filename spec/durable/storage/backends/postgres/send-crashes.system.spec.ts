@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ClusterTasks, UNFINISHED } from '../../../../../src/durable/entity/operations/cluster-tasks.ts';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { entity, type Node, ReplyError } from '../../../../../src/index.ts';
 import { Inspector } from '../../../../../src/tools/inspect/index.ts';
 import { compiled } from '../../../../support/compiled.ts';

@@ -1,7 +1,7 @@
 /** Sends from SQL whose arguments take much more heap than text. */
 import { spawn } from 'node:child_process';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { compiled } from '../../../../support/compiled.ts';
 import { needs } from '../../../../support/needs.ts';
 import { newSchema, useServer } from './server.ts';

@@ -8,7 +8,7 @@ import { buildSync } from 'esbuild';
 import pg from 'pg';
 import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { entity } from '../../../../../src/index.ts';
 import { pglite, SimCluster } from '../../../../../src/testing/index.ts';
 import { needs } from '../../../../support/needs.ts';

@@ -5,10 +5,14 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { ClusterTasks, UNFINISHED } from '../../../../../src/durable/entity/operations/cluster-tasks.ts';
 import { statusText } from '../../../../../src/durable/entity/operations/task-text.ts';
 import { TAGGED, VERBATIM } from '../../../../../src/durable/storage/backends/postgres/functions/sends.ts';
-import { SendsTable } from '../../../../../src/durable/storage/backends/postgres/inbox.ts';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { quoted, schemaScript, TABLES } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
-import { changedNumberIn } from '../../../../../src/durable/storage/backends/postgres/send.ts';
+import {
+  quoted,
+  schemaScript,
+  TABLES,
+} from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
+import { SendsTable } from '../../../../../src/durable/storage/backends/postgres/sends/inbox.ts';
+import { changedNumberIn } from '../../../../../src/durable/storage/backends/postgres/sends/send.ts';
 import { shardOf } from '../../../../../src/durable/storage/contract/shards.ts';
 import * as current from '../../../../../src/index.ts';
 import {

@@ -5,7 +5,7 @@ import {
   type PostgresPool,
   postgres,
 } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import type { AppendingStorage } from '../../../../../src/durable/storage/formats/appended.ts';
+import type { AppendingStorage } from '../../../../../src/durable/storage/contract/appending.ts';
 import {
   type PgBouncer,
   PostgresServer,

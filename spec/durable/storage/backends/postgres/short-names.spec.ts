@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import {
   withLongNames,
   withShortNames,
-} from '../../../../../src/durable/storage/backends/postgres/short-names.ts';
+} from '../../../../../src/durable/storage/backends/postgres/states/short-names.ts';
 import { type Head, MARK } from '../../../../../src/durable/storage/formats/appended.ts';
 import { StateCodec } from '../../../../../src/durable/storage/formats/state-codec.ts';
 

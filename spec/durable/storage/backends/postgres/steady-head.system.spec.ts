@@ -1,8 +1,8 @@
 /** A large head keeps its bytes while its feeds change. Nodes and tools still see the exact value. */
 import { describe, expect, it, onTestFinished } from 'vitest';
 import type { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import type { StoredHead } from '../../../../../src/durable/storage/backends/postgres/inline.ts';
-import { withLongNames } from '../../../../../src/durable/storage/backends/postgres/short-names.ts';
+import type { StoredHead } from '../../../../../src/durable/storage/backends/postgres/states/inline.ts';
+import { withLongNames } from '../../../../../src/durable/storage/backends/postgres/states/short-names.ts';
 import type { StoredEvent } from '../../../../../src/durable/storage/formats/appended.ts';
 import { StateCodec } from '../../../../../src/durable/storage/formats/state-codec.ts';
 import * as current from '../../../../../src/index.ts';

@@ -1,6 +1,6 @@
 /** The sweep of `postgres()`, and the one sync of a new key. */
 import { describe, expect, it, onTestFinished } from 'vitest';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { FencedError } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';

@@ -1,7 +1,7 @@
 /** The SQL functions that take and delete sends, without a node. `sends.system.spec.ts` has the rest. */
 import * as fc from 'fast-check';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { needs } from '../../../../support/needs.ts';
 import { releasedSchema } from './released-schema.ts';
 import { holding, newSchema, useServer, waitingForLocks } from './server.ts';

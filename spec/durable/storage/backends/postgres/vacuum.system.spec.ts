@@ -4,7 +4,7 @@ import {
   schemaScript,
   TABLES,
   VERSION,
-} from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+} from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { needs } from '../../../../support/needs.ts';
 import { releasedSchema } from './released-schema.ts';
 import { holding, newSchema, storageAt, useServer, waitingForLocks } from './server.ts';

@@ -2,7 +2,7 @@
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { ALL_FUNCTIONS } from '../../../../../src/durable/storage/backends/postgres/functions/index.ts';
 import type { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import { schemaScript, VERSION } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript, VERSION } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { needs } from '../../../../support/needs.ts';
 import { EarlierRelease, needsCommit } from '../../../../support/releases/earlier.ts';
 import { catalogOf } from './catalog.ts';

@@ -2,7 +2,7 @@
 import { randomBytes } from 'node:crypto';
 import pg from 'pg';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
-import { schemaScript, TABLES } from '../../../../../src/durable/storage/backends/postgres/schema.ts';
+import { schemaScript, TABLES } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { AS_FINISHED } from '../../../../../src/durable/storage/contract/sweeper.ts';
 import { type AnyEntity, entity, type Node, startNode } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
@@ -184,7 +184,7 @@ describe('the work of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
             ['t', '00'],
           ],
         };
-        const entry = { signature: 's', terms: [`${at}`.repeat(32)], places: [`0${at}`] };
+        const entry = { signature: 's', terms: [`${at}`.repeat(32)], sortKeys: [`0${at}`] };
         await storage.save(key, { ...value, ...rows }, token, { ...APPEND, entry });
       }
       ({ token } = await storage.open(key));

@@ -7,9 +7,8 @@
  */
 import { atMost } from '../../../../core/platform/wait.ts';
 import type { ListedHost } from '../../../storage/backends/hosts/index.ts';
-import type { OnDisk } from '../../../storage/backends/on-disk.ts';
 import { checkNoRestore } from '../../../storage/backup/paths.ts';
-import { abilitiesOf } from '../../../storage/contract/abilities.ts';
+import { abilitiesOf, type OnDisk } from '../../../storage/contract/abilities.ts';
 import { ALONE_MS } from '../../operations/states/users.ts';
 import type { HostCore } from '../core.ts';
 import type { HostedEntity } from '../hosted-entity.ts';

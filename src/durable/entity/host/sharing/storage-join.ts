@@ -12,7 +12,7 @@ import { hostOf } from '../../../../core/node-name.ts';
 import { isLoopback } from '../../../../core/platform/address.ts';
 import type { TimerHandle } from '../../../../core/platform/clock.ts';
 import { type ListedHost, OwnEntry, storageIdOf } from '../../../storage/backends/hosts/index.ts';
-import type { OnDisk } from '../../../storage/backends/on-disk.ts';
+import type { OnDisk } from '../../../storage/contract/abilities.ts';
 import type { HostCore } from '../core.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 

@@ -9,9 +9,9 @@ import { messageOf } from '../../../../core/errors.ts';
 import type { Clock } from '../../../../core/platform/clock.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
-import { limited, STORAGE_MS } from '../../../storage/contract/limited.ts';
+import { hasStamp } from '../../../storage/contract/reserved-keys/stamps.ts';
 import { placeMarkOf } from '../../../storage/contract/shards.ts';
-import { hasStamp } from '../../../storage/formats/stamps.ts';
+import { limited, STORAGE_MS } from '../../../storage/contract/time-limit.ts';
 import type { Storage } from '../../../storage/index.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 

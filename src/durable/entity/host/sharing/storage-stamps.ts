@@ -11,8 +11,8 @@
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import type { Pid } from '../../../../core/term/identifiers.ts';
 import { abilitiesOf } from '../../../storage/contract/abilities.ts';
-import { limited } from '../../../storage/contract/limited.ts';
-import { addStamps } from '../../../storage/formats/stamps.ts';
+import { addStamps } from '../../../storage/contract/reserved-keys/stamps.ts';
+import { limited } from '../../../storage/contract/time-limit.ts';
 import type { Storage } from '../../../storage/index.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
 import type { Peers } from '../peers.ts';

@@ -6,14 +6,14 @@
 import type { Clock } from '../../../../core/platform/clock.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
 import { abilitiesOf, unwrappedOf } from '../../../storage/contract/abilities.ts';
-import { limited } from '../../../storage/contract/limited.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
 import {
   COPY_MARKS,
   copyTargets,
   keeperOfMarks,
   unfinishedCopy,
-} from '../../../storage/formats/copy-marks.ts';
+} from '../../../storage/contract/reserved-keys/copy-marks.ts';
+import { limited } from '../../../storage/contract/time-limit.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { Claim } from '../../operations/states/claim.ts';
 

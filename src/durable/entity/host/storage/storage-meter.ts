@@ -4,7 +4,7 @@
  */
 import { messageOf } from '../../../../core/errors.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
-import type { Method, RunningCalls } from '../../../storage/contract/limited.ts';
+import type { Method, RunningCalls } from '../../../storage/contract/time-limit.ts';
 
 /** `read`: of rows, idempotency keys, alarms or keys. `lease`: a renewal at an arbiter. */
 export const OPERATIONS = ['open', 'save', 'remove', 'read', 'lease'] as const;

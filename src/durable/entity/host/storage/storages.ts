@@ -2,12 +2,12 @@
 
 import { simulated } from '../../../../core/platform/simulated.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
-import type { CopyKeeper, Merge } from '../../../storage/backends/copies/keeper.ts';
+import type { CopyKeeper } from '../../../storage/backends/copies/keeper.ts';
 import { checkMaySync } from '../../../storage/backends/files/disk.ts';
 import { checkNoRestore } from '../../../storage/backup/paths.ts';
-import { abilitiesOf } from '../../../storage/contract/abilities.ts';
+import { abilitiesOf, type Merge } from '../../../storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../storage/contract/appending.ts';
 import type { Arbiter } from '../../../storage/contract/arbiter.ts';
-import type { AppendingStorage } from '../../../storage/formats/appended.ts';
 import type { Storage } from '../../../storage/index.ts';
 import type { Traits } from '../../key/key-machine.ts';
 import { Pacer } from '../../key/pacer.ts';

@@ -9,9 +9,9 @@
  */
 import { FencedError } from '../../../../core/errors.ts';
 import type { Clock } from '../../../../core/platform/clock.ts';
-import { limited, type Method, RunningCalls, type Watcher } from '../../../storage/contract/limited.ts';
+import type { AppendingStorage, FindReceipt } from '../../../storage/contract/appending.ts';
 import { shardOfFullKey } from '../../../storage/contract/shards.ts';
-import type { AppendingStorage, FindReceipt } from '../../../storage/formats/appended.ts';
+import { limited, type Method, RunningCalls, type Watcher } from '../../../storage/contract/time-limit.ts';
 import type { Pacer } from '../../key/pacer.ts';
 import type { CopyGuard } from './copy-guard.ts';
 import type { FieldCheck } from './field-check.ts';

@@ -3,8 +3,8 @@
  * browser. Whatever it says, it can only narrow the query.
  */
 import { show, wrongOption } from '../../../../core/checks.ts';
+import { termOf } from '../../../storage/formats/index-entry.ts';
 import type { Ordered } from '../../../storage/formats/key-order.ts';
-import { termOf } from '../../../storage/formats/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
 import type { OrderedQuery } from '../../key/index-checks.ts';
 import { textOf, typeOf, type Where } from '../../key/indexed-fields.ts';

@@ -1,7 +1,7 @@
 /**
  * Finds keys by the fields of their state, and by their tasks. It starts no key and disturbs no process.
  *
- * **With an index** (`src/durable/storage/formats/term-index.ts`), each write stores the terms of its key
+ * **With an index** (`src/durable/storage/contract/term-index.ts`), each write stores the terms of its key
  * with the state. Rows that lack the terms for a query have a signature that
  * `src/durable/entity/key/indexed-fields.ts` does not trust: they were written before the field was indexed,
  * by older code, or by `states()`. A query first waits until these rows have new terms (`indexer.ts`). The
@@ -16,12 +16,12 @@ import { show, wrongOption } from '../../../../core/checks.ts';
 import { OptionsError } from '../../../../core/errors.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
 import { indexOf, inspectionOf, isCopies } from '../../../storage/contract/abilities.ts';
+import { FIELD_RECORDS } from '../../../storage/contract/reserved-keys/field-records.ts';
 import type { Envelope } from '../../../storage/formats/envelope.ts';
-import { FIELD_RECORDS } from '../../../storage/formats/field-records.ts';
 import { startingWith } from '../../../storage/formats/key-order.ts';
 import { inBatches } from '../../../storage/formats/sorted-keys.ts';
 import type { RunStatus, StoredTask } from '../../../storage/formats/stored-tasks.ts';
-import { classOf, OTHER_WORK, type TaskClass, taskTerm } from '../../../storage/formats/term-index.ts';
+import { classOf, OTHER_WORK, type TaskClass, taskTerm } from '../../../storage/formats/task-terms.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
 import { failureTermsOf, hasFailed, placeOfFailure, startOfFailures } from '../../key/failure-places.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
@@ -215,7 +215,7 @@ export class Search {
     if (total !== rerunnable + others) return undefined;
     if (total === 0) return { tasks: [], total, rerunnable };
     const bounds = startingWith(startOfFailures(entity));
-    const { placed } = await index.range({
+    const { sorted } = await index.range({
       entity,
       ...bounds,
       reverse: true,
@@ -224,15 +224,15 @@ export class Search {
       maxUntrusted: 0,
     });
     async function* source() {
-      for (const some of inBatches(placed, PARALLEL)) yield { keys: some.map(proposed) };
+      for (const some of inBatches(sorted, PARALLEL)) yield { keys: some.map(proposed) };
     }
     const read = await fillPage(this.#host.system.logger, entity, source(), {
       pick: (key, { lists }) => ({ key, failed: lists?.tasks?.filter(hasFailed) ?? [] }),
     });
     const byKey = new Map(read.map(({ key, failed }) => [key, failed]));
-    const tasks = placed.flatMap(({ key, place }) =>
+    const tasks = sorted.flatMap(({ key, sortKey }) =>
       (byKey.get(key) ?? []).flatMap((task) =>
-        placeOfFailure(entity, key, task) === place ? { key, task } : [],
+        placeOfFailure(entity, key, task) === sortKey ? { key, task } : [],
       ),
     );
     return { tasks, total, rerunnable };

@@ -8,8 +8,8 @@
 import { messageOf } from '../../../../core/errors.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
 import { indexOf } from '../../../storage/contract/abilities.ts';
+import type { EntryOf } from '../../../storage/contract/term-index.ts';
 import { exists, open } from '../../../storage/formats/envelope.ts';
-import type { EntryOf } from '../../../storage/formats/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
 import { withFailures } from '../../key/failure-places.ts';
 import { fieldsOf, type Order } from '../../key/indexed-fields.ts';

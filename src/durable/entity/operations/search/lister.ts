@@ -2,9 +2,9 @@
 import { CallTimeoutError } from '../../../../core/errors.ts';
 import { within } from '../../../../core/platform/wait.ts';
 import { indexOf, isCopies } from '../../../storage/contract/abilities.ts';
+import type { Candidate, KeyPage, Listed, TermQuery } from '../../../storage/contract/term-index.ts';
 import { open } from '../../../storage/formats/envelope.ts';
 import { byUnit, inBatches, SortedKeys } from '../../../storage/formats/sorted-keys.ts';
-import type { Candidate, KeyPage, Listed, TermQuery } from '../../../storage/formats/term-index.ts';
 import type { Definition } from '../../key/definition.ts';
 import type { Page } from '../../key/index-checks.ts';
 import type { Host } from '../host.ts';

@@ -11,6 +11,7 @@ import type { Logger } from '../../../../core/platform/logger.ts';
 import { copyOf } from '../../../../core/term/copy.ts';
 import { indexOf } from '../../../storage/contract/abilities.ts';
 import { fullKey } from '../../../storage/contract/shards.ts';
+import type { Range, TermIndex } from '../../../storage/contract/term-index.ts';
 import type { Envelope } from '../../../storage/formats/envelope.ts';
 import {
   ALL,
@@ -29,7 +30,6 @@ import {
   widened,
 } from '../../../storage/formats/key-order.ts';
 import { byCodePoint, inBatches } from '../../../storage/formats/sorted-keys.ts';
-import type { Range, TermIndex } from '../../../storage/formats/term-index.ts';
 import type { Definition, StateRow } from '../../key/definition.ts';
 import { checkOrderedQuery, type OrderedQuery, warnOfBounds } from '../../key/index-checks.ts';
 import {
@@ -154,8 +154,8 @@ export class OrderedSearch {
     const bounds = { from: start + NOT_NULL.from, to: start + NOT_NULL.to };
     const query = { entity: this.#definition.name, ...bounds, limit: 1, trusted, maxUntrusted: 1 };
     const ranges = await Promise.all([false, true].map((reverse) => index.range({ ...query, reverse })));
-    const ends = ranges.flatMap(({ placed }) => placed);
-    const types = new Set(ends.map(({ place }) => typeIn(place.slice(start.length))));
+    const ends = ranges.flatMap(({ sorted }) => sorted);
+    const types = new Set(ends.map(({ sortKey }) => typeIn(sortKey.slice(start.length))));
     if (this.#sample !== undefined) types.add(typeIn(sortedAs(this.#sample.value)));
     return types.size > 1 ? ends.map(proposed) : [];
   }
@@ -190,7 +190,7 @@ export class OrderedSearch {
         const [from, to] = [start + bounds.from, start + bounds.to];
         const query = { entity: definition.name, from, to, reverse, limit, trusted };
         const range = await index.range({ ...query, maxUntrusted: MAX_UNTRUSTED });
-        return { ...range, reached: range.placed[limit - 1]?.place.slice(start.length) };
+        return { ...range, reached: range.sorted[limit - 1]?.sortKey.slice(start.length) };
       };
       for (const limit of growingSizes(this.#limit, BATCH)) {
         // Each range has all rows, so the one that gets furthest is enough.
@@ -200,12 +200,12 @@ export class OrderedSearch {
         ]);
         checksEnds = false;
         if (ends.length > 0) yield { keys: ends };
-        const { placed, untrusted, reached } =
+        const { sorted, untrusted, reached } =
           ranges.find((range) => range.reached === undefined) ??
           ranges.sort((one, other) => this.#compare(other.reached!, one.reached!))[0]!;
         if (untrusted.length >= MAX_UNTRUSTED) break;
         for (const some of inBatches(untrusted, BATCH)) yield { keys: some.map(proposed) };
-        yield { keys: placed.map(proposed), reached: reached && reachedAt(reached, reverse) };
+        yield { keys: sorted.map(proposed), reached: reached && reachedAt(reached, reverse) };
         if (reached === undefined) return;
         bounds = beyond(bounds, reached, reverse);
       }

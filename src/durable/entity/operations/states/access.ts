@@ -10,8 +10,8 @@ import { turns } from '../../../storage/backends/files/turns.ts';
 import { livingHosts, nameOfHost } from '../../../storage/backends/hosts/index.ts';
 import { checkNoRestore } from '../../../storage/backup/paths.ts';
 import { abilitiesOf, inspectionOf } from '../../../storage/contract/abilities.ts';
+import type { AppendingStorage } from '../../../storage/contract/appending.ts';
 import type { HostRow } from '../../../storage/contract/arbiter.ts';
-import { limited } from '../../../storage/contract/limited.ts';
 import {
   DamagedError,
   entityOf,
@@ -21,19 +21,27 @@ import {
   keysWithAlarms,
   type Reader,
 } from '../../../storage/contract/reader.ts';
-import { isPlaceMark, shardsOf } from '../../../storage/contract/shards.ts';
-import type { AppendingStorage } from '../../../storage/formats/appended.ts';
 import {
   COPY_MARKS,
   copyTargets,
   isCopyMark,
   keeperOfMarks,
   setCopyMark,
-} from '../../../storage/formats/copy-marks.ts';
-import type { Envelope } from '../../../storage/formats/envelope.ts';
-import { isStaged } from '../../../storage/formats/envelope.ts';
-import { FIELD_RECORDS, isFieldRecord, openFieldRecord } from '../../../storage/formats/field-records.ts';
-import { addStamps, COPIED_STAMPS, STAMPS, stampsIn } from '../../../storage/formats/stamps.ts';
+} from '../../../storage/contract/reserved-keys/copy-marks.ts';
+import {
+  FIELD_RECORDS,
+  isFieldRecord,
+  openFieldRecord,
+} from '../../../storage/contract/reserved-keys/field-records.ts';
+import {
+  addStamps,
+  COPIED_STAMPS,
+  STAMPS,
+  stampsIn,
+} from '../../../storage/contract/reserved-keys/stamps.ts';
+import { isPlaceMark, shardsOf } from '../../../storage/contract/shards.ts';
+import { limited } from '../../../storage/contract/time-limit.ts';
+import { type Envelope, isStaged } from '../../../storage/formats/envelope.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { type Needs, needsSnapshot, type Value, valueIn } from '../stored-value.ts';
 import { Claim, type OnWait } from './claim.ts';

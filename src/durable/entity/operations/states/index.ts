@@ -23,10 +23,10 @@ import {
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { checkStorage, indexOf } from '../../../storage/contract/abilities.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
+import type { TermIndex } from '../../../storage/contract/term-index.ts';
 import type { Envelope } from '../../../storage/formats/envelope.ts';
 import { SortedKeys } from '../../../storage/formats/sorted-keys.ts';
 import { StateCodec } from '../../../storage/formats/state-codec.ts';
-import type { TermIndex } from '../../../storage/formats/term-index.ts';
 import type { Storage } from '../../../storage/index.ts';
 import { withoutDeleted } from '../../key/upgrade.ts';
 import { Access, forEachKey, type Hooks, isDamage, type OpenKey } from './access.ts';

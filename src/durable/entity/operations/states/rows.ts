@@ -7,8 +7,9 @@
  * copied again.
  */
 import { isDeepStrictEqual } from 'node:util';
-import { allRowsOf, STAGED, type TableHead } from '../../../storage/contract/rows.ts';
+import { allRowsOf } from '../../../storage/contract/rows.ts';
 import type { Envelope, Lists } from '../../../storage/formats/envelope.ts';
+import { STAGED, type TableHead } from '../../../storage/formats/stored-rows.ts';
 import { toJson } from '../../../storage/formats/tagged-json.ts';
 import { weightOf } from '../../state/weight.ts';
 import { type ListPage, listPagesOf, type Value } from '../stored-value.ts';

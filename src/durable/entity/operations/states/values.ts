@@ -2,9 +2,10 @@
 import { hash } from 'node:crypto';
 import { isDeepStrictEqual } from 'node:util';
 import { isPlain, show } from '../../../../core/checks.ts';
+import type { AppendingStorage } from '../../../storage/contract/appending.ts';
 import { entityOf } from '../../../storage/contract/reader.ts';
 import { shardOf, shardsOf } from '../../../storage/contract/shards.ts';
-import type { AppendingStorage, FeedHead, Receipt, StoredEvent } from '../../../storage/formats/appended.ts';
+import type { FeedHead, Receipt, StoredEvent } from '../../../storage/formats/appended.ts';
 import {
   deathsIn,
   deletedIn,

@@ -4,23 +4,18 @@
  * `open` collects the copies of a key from all nodes, fences the key's earlier processes, and returns a
  * token. `save` and `remove` make the next copy from that token, and wait until enough hosts have it.
  */
+
 import { FencedError } from '../../../../core/errors.ts';
-import {
-  type AppendDetails,
-  type AppendingStorage,
-  isAppended,
-  type OpenedToAppend,
-} from '../../formats/appended.ts';
+import type { Merge } from '../../contract/abilities.ts';
+import type { AppendDetails, AppendingStorage, OpenedToAppend } from '../../contract/appending.ts';
+import { isAppended } from '../../formats/appended.ts';
 import { entriesOf, isJournal, Journal } from '../../formats/journal.ts';
 import type { SaveDetails } from '../../index.ts';
 import { type Copy, compareOpenings, type Opening, olderThan, sendable, unionOf, withCopy } from './copy.ts';
 import { type CopyPeers, rotated } from './peers.ts';
-import { type Answers, type CopyLinks, nodeOf } from './protocol.ts';
+import { type Answers, type CopyLinks, type DueShards, dueShardsRequest, nodeOf } from './protocol.ts';
 import { exists } from './removals.ts';
 import type { CopyStore } from './store.ts';
-
-/** Unites two stored values of a key that both sides of a partition have saved. `mine` has the newer. */
-export type Merge = (mine: unknown, theirs: unknown, key: string) => unknown;
 
 /** What `open` gives to the process of a key. Each save updates it. */
 interface Token {
@@ -76,8 +71,7 @@ export class CopyClient {
       },
       due: (shard, until) => union('due', [shard, until]),
       dueShards: async (until) => {
-        const [ignoredShard, ofAll] = [0, true];
-        const answers = await this.#peers.askAll<{ shards: number[] }>('due', [ignoredShard, until, ofAll]);
+        const answers = await this.#peers.askAll<DueShards>('due', dueShardsRequest(until));
         return [...new Set([...answers.values()].flatMap(({ shards }) => shards))];
       },
       keys: (name) => union('keys', [`${name}/`]),

@@ -4,17 +4,17 @@
  * passes its keeper to `onNode`, and gets a storage of its own. `copy.ts` compares copies, `removals.ts`
  * keeps removed keys from coming back, and `reader.ts` serves the tools.
  */
+
 import { checkInteger } from '../../../../core/checks.ts';
 import { OptionsError } from '../../../../core/errors.ts';
-import { withAbilities } from '../../contract/abilities.ts';
-import type { AppendingStorage } from '../../formats/appended.ts';
+import { type Keeper, withAbilities } from '../../contract/abilities.ts';
+import type { AppendingStorage } from '../../contract/appending.ts';
 import type { Storage } from '../../index.ts';
-import type { CopyKeeper } from './keeper.ts';
 import { COPIES_ARE_READ_ONLY, copiesReader } from './reader.ts';
 
 /** The keeper of one node, and the storage that works through it. */
 interface OnNode {
-  readonly keeper: CopyKeeper;
+  readonly keeper: Keeper;
   readonly storage: AppendingStorage;
 }
 

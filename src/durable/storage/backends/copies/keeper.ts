@@ -32,19 +32,18 @@
  * The second kind has an alarm at the expiry of its last receipt. The key's host then calls `remove`.
  */
 
+import type { Keeper, Merge } from '../../contract/abilities.ts';
+import type { AppendingStorage } from '../../contract/appending.ts';
 import type { Sweeper } from '../../contract/sweeper.ts';
-import type { AppendingStorage } from '../../formats/appended.ts';
-import { CopyClient, type Merge } from './client.ts';
+import { CopyClient } from './client.ts';
 import { CopyPeers } from './peers.ts';
 import type { Answers, CopyLinks } from './protocol.ts';
-import type { AskHosts } from './reader.ts';
 import { CopyRepair } from './repair.ts';
 import { CopyStore } from './store.ts';
 
 export { holderOf } from './protocol.ts';
-export type { Merge };
 
-export class CopyKeeper {
+export class CopyKeeper implements Keeper {
   readonly sweeper: Sweeper;
   readonly #links: CopyLinks;
   readonly #store: CopyStore;
@@ -69,7 +68,7 @@ export class CopyKeeper {
     return this.#store.answer(method, args);
   }
 
-  readonly askHosts: AskHosts = async (method, args) => [
+  readonly askHosts: Keeper['askHosts'] = async (method, args) => [
     ...(await this.#peers.askAll(method, args)).values(),
   ];
 

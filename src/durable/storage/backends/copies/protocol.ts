@@ -51,6 +51,11 @@ export function nodeOf(holder: string): string {
 type Stored = 'stored' | 'fenced' | 'leaving';
 export type Entry = readonly [key: string, copy: Copy];
 
+export type DueShards = { readonly shards: readonly number[] };
+
+/** Returns the arguments with which `due` answers with `DueShards`. */
+export const dueShardsRequest = (until: number): Parameters<Answers['due']> => [0, until, true];
+
 /** The requests between keepers. During a rolling upgrade they cross releases, so keep them compatible. */
 export interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
@@ -66,10 +71,6 @@ export interface Answers {
    * Returns the keys of a shard that have an alarm before `until`. With `ofAll`, it ignores `shard` and
    * returns the shards that have such keys.
    */
-  due(
-    shard: number,
-    until: number,
-    ofAll?: boolean,
-  ): readonly string[] | { readonly shards: readonly number[] };
+  due(shard: number, until: number, ofAll?: boolean): readonly string[] | DueShards;
   keys(prefix: string): readonly string[];
 }

@@ -6,34 +6,13 @@
  * receipts (the records of calls with an idempotency key).
  */
 
+import type { Keeper } from '../../contract/abilities.ts';
 import { isOf, keysWithAlarms, type Reader } from '../../contract/reader.ts';
 import { shardsOf } from '../../contract/shards.ts';
-import { headOfBytes, snapshotOfBytes } from '../../formats/journal-reader.ts';
 import { StateCodec } from '../../formats/state-codec.ts';
+import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
 import { type Copy, type Opening, withCopy } from './copy.ts';
-
-/** The arguments of each request. */
-interface Requests {
-  /** Answered with the host's copies of the key. An opening is the fencing token: a number and a node. */
-  readonly open: readonly [key: string, opening: Opening];
-  /** Answered with the keys that exist and have this prefix. */
-  readonly keys: readonly [prefix: string];
-  /**
-   * Answered with the keys of the shard that have an alarm before `untilMs`. With `ofAllShards`, the answer
-   * lists the shards that have such keys, and `shard` is ignored.
-   */
-  readonly due: readonly [shard: number, untilMs: number, ofAllShards?: boolean];
-}
-
-interface DueShards {
-  readonly shards: readonly number[];
-}
-
-/** Sends a request to all hosts, and returns their answers. */
-export type AskHosts = <Method extends keyof Requests>(
-  method: Method,
-  args: Requests[Method],
-) => Promise<unknown[]>;
+import { type DueShards, dueShardsRequest } from './protocol.ts';
 
 /** The number of shards of an entity that is not a singleton. */
 const SHARDS = shardsOf(false);
@@ -46,13 +25,12 @@ export const COPIES_ARE_READ_ONLY =
  */
 const READ_ONLY_OPENING: Opening = [0, ''];
 
-export function copiesReader(ask: AskHosts): Reader {
+export function copiesReader(ask: Keeper['askHosts']): Reader {
   const codec = new StateCodec();
   const due = async (shard: number, until: number): Promise<string[]> =>
     (await ask('due', [shard, until])).flat() as string[];
   const dueShards = async (until: number): Promise<number[]> => {
-    const [ignoredShard, ofAllShards] = [0, true];
-    const answers = (await ask('due', [ignoredShard, until, ofAllShards])) as DueShards[];
+    const answers = (await ask('due', dueShardsRequest(until))) as DueShards[];
     return [...new Set(answers.flatMap(({ shards }) => shards))];
   };
   const bytesOf = async (key: string): Promise<Buffer | undefined> => {

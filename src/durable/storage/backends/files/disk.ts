@@ -18,7 +18,7 @@ import { dirname, join } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
 import { messageOf, OptionsError } from '../../../../core/errors.ts';
 import { isDenied } from '../../../../core/platform/permissions.ts';
-import type { OnDisk } from '../on-disk.ts';
+import type { OnDisk } from '../../contract/abilities.ts';
 
 /** On Windows, a file cannot be replaced while another program, such as a virus scanner, reads it. */
 const BUSY_TRIES = 50;

@@ -17,7 +17,8 @@
 
 import { join, resolve } from 'node:path';
 import { withAbilities } from '../../contract/abilities.ts';
-import { type AppendingStorage, isAbsent, isAppended } from '../../formats/appended.ts';
+import type { AppendingStorage } from '../../contract/appending.ts';
+import { isAbsent, isAppended } from '../../formats/appended.ts';
 import { entriesOf } from '../../formats/journal.ts';
 import { StateCodec } from '../../formats/state-codec.ts';
 import type { Storage } from '../../index.ts';

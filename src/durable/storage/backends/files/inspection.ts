@@ -10,9 +10,9 @@ import {
   MissingStorageError,
 } from '../../contract/reader.ts';
 import { peek, readKey, readState } from '../../earlier/files-format-1.ts';
-import { headOfBytes, snapshotOfBytes } from '../../formats/journal-reader.ts';
 import { inBatches, SortedKeys } from '../../formats/sorted-keys.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
+import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
 import { checkKind, collect, isDone, list, listFilesInPages, readIfThere } from './disk.ts';
 import { takeFence } from './fence.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';

@@ -12,8 +12,9 @@
 import { access, constants, type FileHandle, open, rm, utimes } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
 import { FencedError } from '../../../../core/errors.ts';
+import type { FindReceipt, OpenedToAppend } from '../../contract/appending.ts';
 import { migrate } from '../../earlier/files-format-1.ts';
-import type { FindReceipt, OpenedToAppend, Receipt } from '../../formats/appended.ts';
+import type { Receipt } from '../../formats/appended.ts';
 import {
   compacted,
   contentAt,

@@ -12,8 +12,8 @@ import {
 } from 'node:fs';
 import { readdir, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';
+import type { OnDisk } from '../../contract/abilities.ts';
 import { isCode } from '../files/disk.ts';
-import type { OnDisk } from '../on-disk.ts';
 import { attempt, type Lock, takeLock } from './life.ts';
 import { type Entry, HostList, identityOf, type ListedNode } from './list.ts';
 

@@ -2,42 +2,43 @@
  * `beamish/postgres`: PostgreSQL as the storage backend, the arbiter of ownership, and the way in which nodes
  * find each other.
  *
- * The first statement checks the version of the schema, and creates or migrates it if need be (`prepare.ts`).
- * `states.ts` turns each `open` and `save` into a request, and `batcher.ts` sends the requests of many keys
- * as one call of a function in `functions/`. A host only reads a new key (`functions/open-owned.ts`).
- * `writes.ts` has a shortcut for a lone write, and `steady-head.ts` keeps a large state from being written
- * again. `inline.ts` keeps a few events and receipts in the row of their key. `database.ts` gives each
- * statement its time limit. `hosts.ts` renews the lease of a node on a connection of its own, and `health.ts`
- * knows whether the pool works too. `terms.ts` and `order.ts` query the indexes of `tables.ts`, and
- * `sweep.ts` deletes what has expired. `inbox.ts` has the sends that programs commit with SQL, and `locks.ts`
- * the rows of locks.
+ * The first statement checks the version of the schema, and creates or migrates it if need be
+ * (`schema/prepare.ts`). `states/states.ts` turns each `open` and `save` into a request, and
+ * `connection/batcher.ts` sends the requests of many keys as one call of a function in `functions/`. A host
+ * only reads a new key (`functions/open-owned.ts`). `states/writes.ts` has a shortcut for a lone write, and
+ * `states/steady-head.ts` keeps a large state from being written again. `states/inline.ts` keeps a few events
+ * and receipts in the row of their key. `connection/database.ts` gives each statement its time limit.
+ * `hosts/hosts.ts` renews the lease of a node on a connection of its own, and `connection/health.ts` knows
+ * whether the pool works too. `search/terms.ts` and `search/order.ts` query the indexes of
+ * `schema/tables.ts`, and `states/sweep.ts` deletes what has expired. `sends/inbox.ts` has the sends that
+ * programs commit with SQL, and `hosts/locks.ts` the rows of locks.
  *
  * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
- * Prepared statements are used only as long as the sessions keep them (`statement.ts`).
+ * Prepared statements are used only as long as the sessions keep them (`connection/statement.ts`).
  */
 
 import type { Strategy } from '../../../../core/discovery/index.ts';
 import type { EntityAddress } from '../../../../core/process/index.ts';
 import { withAbilities } from '../../contract/abilities.ts';
+import type { AppendingStorage } from '../../contract/appending.ts';
 import type { Owner } from '../../contract/new-keys.ts';
-import type { AppendingStorage } from '../../formats/appended.ts';
 import type { Storage } from '../../index.ts';
-import { backupCommands } from './backup-commands.ts';
-import { Database } from './database.ts';
-import { Health } from './health.ts';
-import { Hosts } from './hosts.ts';
-import { keyWithSend } from './inbox.ts';
-import { inspectionIn } from './inspect.ts';
-import { Locks } from './locks.ts';
+import { Database } from './connection/database.ts';
+import { Health } from './connection/health.ts';
+import { perProcess } from './connection/per-process.ts';
+import { Hosts } from './hosts/hosts.ts';
+import { Locks } from './hosts/locks.ts';
 import type { PostgresOptions, PostgresPool } from './options.ts';
-import { perProcess } from './per-process.ts';
-import { searchIn } from './search.ts';
-import { type SendQueries, sendQueries } from './send.ts';
-import { States } from './states.ts';
-import { sweeperIn } from './sweep.ts';
+import { searchIn } from './search/keys.ts';
+import { keyWithSend } from './sends/inbox.ts';
+import { type SendQueries, sendQueries } from './sends/send.ts';
+import { States } from './states/states.ts';
+import { sweeperIn } from './states/sweep.ts';
+import { backupCommands } from './tools/backup-commands.ts';
+import { inspectionIn } from './tools/inspect.ts';
 
 export type { PostgresOptions, PostgresPool } from './options.ts';
-export type { SendQueries, SendQuery } from './send.ts';
+export type { SendQueries, SendQuery } from './sends/send.ts';
 
 /** What `postgres()` returns. */
 export interface PostgresStorage extends Storage {

@@ -14,23 +14,15 @@
 import { resolve } from 'node:path';
 import { FencedError } from '../../../../core/errors.ts';
 import { type DangerListener, type Health, withAbilities, withCode } from '../../contract/abilities.ts';
+import type { AppendDetails, AppendingStorage, FindReceipt, Lookahead } from '../../contract/appending.ts';
 import { DamagedError, entityOf, type Inspection } from '../../contract/reader.ts';
-import { idsOf, missingTable, type RowPage, type RowRange, type TableHead } from '../../contract/rows.ts';
+import { missingTable, type RowPage, type RowRange, withAllRows } from '../../contract/rows.ts';
 import { BLANK_MS, type Blank, type Sweeper } from '../../contract/sweeper.ts';
-import {
-  type AppendDetails,
-  type AppendingStorage,
-  type FindReceipt,
-  isAppended,
-  type Lookahead,
-  partsOf,
-  type Receipt,
-  tablesApart,
-  termsOf,
-  withAllRows,
-} from '../../formats/appended.ts';
+import { isAppended, partsOf, type Receipt, tablesApart } from '../../formats/appended.ts';
+import type { IndexEntry } from '../../formats/index-entry.ts';
 import { StateCodec } from '../../formats/state-codec.ts';
-import type { IndexEntry } from '../../formats/term-index.ts';
+import { idsOf, type TableHead } from '../../formats/stored-rows.ts';
+import { termsOf } from '../../formats/task-terms.ts';
 import type { Storage } from '../../index.ts';
 import { checkPath, type DiskOptions, onDiskAt } from '../on-disk.ts';
 import { decodeLists, type EncodedLists, encodeLists } from './appends.ts';

@@ -5,8 +5,9 @@
  * start are neighbours in both. So this walks the keys as a trie: it reads and sorts a small branch, and
  * splits a large one by its next character, with one look into the index for each.
  */
+
+import type { KeyPage } from '../../contract/term-index.ts';
 import { byCodePoint, byUnit } from '../../formats/sorted-keys.ts';
-import type { KeyPage } from '../../formats/term-index.ts';
 import { IS_NOT_ABSENT, type Prepared } from './appends.ts';
 import { HEAD_COLUMNS } from './checksums.ts';
 import { fromText, toText } from './key-text.ts';

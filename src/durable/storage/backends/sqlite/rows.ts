@@ -8,15 +8,9 @@
 
 import type { DatabaseSync, SQLInputValue } from 'node:sqlite';
 import { DamagedError } from '../../contract/reader.ts';
-import {
-  damagedRow,
-  isDeletion,
-  missingTable,
-  type RowPage,
-  type RowRange,
-  type StoredRow,
-} from '../../contract/rows.ts';
+import { damagedRow, missingTable, type RowPage, type RowRange } from '../../contract/rows.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
+import { isDeletion, type StoredRow } from '../../formats/stored-rows.ts';
 import { type Prepared, prepareAll } from './appends.ts';
 import { sealed, unsealed } from './checksums.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';

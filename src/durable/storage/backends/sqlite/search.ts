@@ -1,7 +1,8 @@
 import { DamagedError } from '../../contract/reader.ts';
-import { termsOf } from '../../formats/appended.ts';
+import type { Listed, TermIndex } from '../../contract/term-index.ts';
+import { hasFields } from '../../formats/index-entry.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
-import { hasFields, type Listed, type TermIndex } from '../../formats/term-index.ts';
+import { termsOf } from '../../formats/task-terms.ts';
 import { decodeHead, type HeadRow } from './checksums.ts';
 import type { Ask } from './home.ts';
 import { fromText, toText } from './key-text.ts';
@@ -49,9 +50,9 @@ export function sqliteIndex(ask: Ask<IndexRequests>, codec: StateCodec, file: st
     find: async (query) =>
       (await ask('find', [query])).map(([text, matches]) => ({ ...listed(query.entity, text), matches })),
     range: async (query) => {
-      const { placed, untrusted } = await ask('range', [query]);
+      const { sorted, untrusted } = await ask('range', [query]);
       return {
-        placed: placed.map(([text, place]) => ({ ...listed(query.entity, text), place })),
+        sorted: sorted.map(([text, sortKey]) => ({ ...listed(query.entity, text), sortKey })),
         untrusted: untrusted.map((text) => listed(query.entity, text)),
       };
     },

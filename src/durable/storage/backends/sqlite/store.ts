@@ -15,7 +15,7 @@ import type { DatabaseSync } from 'node:sqlite';
 import type { StorageWarning } from '../../contract/abilities.ts';
 import type { RowRange } from '../../contract/rows.ts';
 import { shardsOf } from '../../contract/shards.ts';
-import type { IndexEntry } from '../../formats/term-index.ts';
+import type { IndexEntry } from '../../formats/index-entry.ts';
 import {
   AppendedRows,
   type EncodedLists,

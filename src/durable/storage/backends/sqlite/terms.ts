@@ -1,5 +1,5 @@
 /**
- * The index of `sqlite()` (`../../formats/term-index.ts`). Its columns, table and triggers are created when
+ * The index of `sqlite()` (`../../contract/term-index.ts`). Its columns, table and triggers are created when
  * they are first needed.
  *
  * The row of a key has its signature and its terms, and triggers copy the terms to `entity_terms`. A save
@@ -9,14 +9,8 @@
 
 import type { DatabaseSync, SQLInputValue } from 'node:sqlite';
 import { fullKey } from '../../contract/shards.ts';
-import {
-  type IndexEntry,
-  ORDER_MARK,
-  type RangeQuery,
-  type Term,
-  type TermCount,
-  type TermQuery,
-} from '../../formats/term-index.ts';
+import type { RangeQuery, TermCount, TermQuery } from '../../contract/term-index.ts';
+import { type IndexEntry, SORT_KEY_MARK, type Term } from '../../formats/index-entry.ts';
 import { type Prepared, prepareAll } from './appends.ts';
 import { HEAD_COLUMNS, type HeadRow } from './checksums.ts';
 import { KEY_STATEMENTS, pageOfKeys, type SentPage } from './key-pages.ts';
@@ -56,7 +50,7 @@ const PLACES_SCHEMA = `
   ALTER TABLE entities ADD places TEXT;
   CREATE TABLE entity_places (place TEXT PRIMARY KEY, key TEXT) WITHOUT ROWID;
   CREATE TRIGGER entities_unplaced AFTER UPDATE OF signature ON entities
-  WHEN NEW.places IS NOT NULL AND instr(NEW.signature, '${ORDER_MARK}') = 0 BEGIN
+  WHEN NEW.places IS NOT NULL AND instr(NEW.signature, '${SORT_KEY_MARK}') = 0 BEGIN
     UPDATE entities SET places = NULL WHERE key = NEW.key;
   END;
   CREATE TRIGGER entities_places AFTER UPDATE OF places ON entities WHEN NEW.places IS NOT OLD.places BEGIN
@@ -87,7 +81,7 @@ const TERM_STATEMENTS = {
   setTerms: `UPDATE entities SET signature = $signature, terms = $terms, places = $places
     WHERE key = $key AND (signature <> $signature OR terms IS NOT $terms OR places IS NOT $places)`,
   // Without the mark, a trigger would delete the places, also those of failed tasks.
-  invalidate: `UPDATE entities SET signature = iif(places IS NULL, '', '${ORDER_MARK}') WHERE key = ?`,
+  invalidate: `UPDATE entities SET signature = iif(places IS NULL, '', '${SORT_KEY_MARK}') WHERE key = ?`,
   whole: `SELECT ${HEAD_COLUMNS}, terms, places FROM entities WHERE key = ?`,
   isUnchanged: 'SELECT 1 FROM entities WHERE key = ? AND signature = ? AND state IS ?',
   forwards: `${IN_RANGE} LIMIT ?`,
@@ -139,8 +133,8 @@ export class TermRows {
   }
 
   /** `key` is the text of its column. */
-  set(key: string, { signature, terms, places }: IndexEntry): void {
-    this.sql.setTerms.run({ key, signature, terms: toColumn(terms), places: toColumn(places) });
+  set(key: string, { signature, terms, sortKeys }: IndexEntry): void {
+    this.sql.setTerms.run({ key, signature, terms: toColumn(terms), places: toColumn(sortKeys) });
   }
 
   /** Returns the texts of keys. `after` is one too. */
@@ -181,7 +175,7 @@ export interface IndexRequests {
   setEntries(signature: string, entries: readonly NewEntry[]): Promise<void>;
   invalidate(entity: string, signature: string, after: string): Promise<Invalidated>;
   find(query: TermQuery): Promise<[text: string, matches: boolean | undefined][]>;
-  range(query: RangeQuery): Promise<{ placed: [text: string, place: string][]; untrusted: string[] }>;
+  range(query: RangeQuery): Promise<{ sorted: [text: string, sortKey: string][]; untrusted: string[] }>;
   keyPage(entity: string, page: SentPage): Promise<string[]>;
   count(terms: readonly Term[], inAll: boolean): Promise<TermCount[]>;
 }
@@ -220,7 +214,7 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
           state,
           shard,
           checksum,
-          entry: { signature, terms: fromColumn(terms), places: fromColumn(places) },
+          entry: { signature, terms: fromColumn(terms), sortKeys: fromColumn(places) },
         };
       });
       return { rows, next };
@@ -262,7 +256,7 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
       }),
     range: ({ entity, from, to, reverse, limit, trusted, maxUntrusted }) =>
       run((rows) => ({
-        placed: rows.sql[reverse ? 'backwards' : 'forwards']
+        sorted: rows.sql[reverse ? 'backwards' : 'forwards']
           .all(from, to, limit)
           .map(({ key, place }) => [key as string, place as string]),
         // `signatures` would add an index that each write must keep.

@@ -1,6 +1,6 @@
 /**
  * The migrations of the schemas that releases have left: 0.1.0 has version 1 or 2, 0.2.0 one of the versions
- * 3 to 7, and 0.3.0 version 8. A new schema needs none of this (`../../backends/postgres/tables.ts`).
+ * 3 to 7, and 0.3.0 version 8. A new schema needs none of this (`../../backends/postgres/schema/tables.ts`).
  */
 import {
   dueIndex,
@@ -9,7 +9,7 @@ import {
   inlineExpiryIndex,
   keyIndex,
   PREFIX_LENGTH,
-} from '../../backends/postgres/indexes.ts';
+} from '../../backends/postgres/schema/indexes.ts';
 
 /** Gives new tables the privileges of `events`, because the role of a running node needs them at once. */
 function grantsOn(schema: string, names: readonly string[]): string {

@@ -8,7 +8,7 @@
  * `changes` is a query with a row for each key: its `id`, `key` and `shard`, and the arrays that it `had` and
  * now `has`. Both may be NULL. `OFFSET 0` keeps PostgreSQL from computing an array once for each element.
  */
-import { PREFIX_LENGTH, STEM_BYTES, stemOfPlace } from '../indexes.ts';
+import { PREFIX_LENGTH, STEM_BYTES, stemOfPlace } from '../schema/indexes.ts';
 
 /** Results are sorted by this start of the key, because an index cannot hold long keys. */
 const PREFIX = `coalesce(left(c.key, ${PREFIX_LENGTH}), '')`;

@@ -2,11 +2,12 @@
  * The SQL functions of today's schema. Each stands whole in this folder, and its earlier bodies are only in
  * git.
  *
- * A database stores the *version* of its schema. A migration (`../schema.ts`) applies the versions that the
- * database lacks, which change tables, and then installs all of these functions once.
+ * A database stores the *version* of its schema. A migration (`../schema/schema.ts`) applies the versions
+ * that the database lacks, which change tables, and then installs all of these functions once.
  *
  * To change a function, edit it here. A database gets the change only with its next version. So a release
- * that changes a function must add a version to `MIGRATIONS` in `../schema.ts`, even if it changes no table.
+ * that changes a function must add a version to `MIGRATIONS` in `../schema/schema.ts`, even if it changes no
+ * table.
  *
  * Keep the calls of all nodes working that `COMPATIBLE_WITH` admits. CREATE OR REPLACE keeps the owner and
  * the grants of a function, but cannot change its parameters or its result. For that, drop the old function

@@ -1,4 +1,4 @@
-/** The SQL function `keep_locks`, which takes, renews and releases the rows of `../locks.ts`. */
+/** The SQL function `keep_locks`, which takes, renews and releases the rows of `../hosts/locks.ts`. */
 import { settings } from './settings.ts';
 
 /** Bounds the advisory locks of a transaction, for which the server has little room. */

@@ -4,11 +4,12 @@
  *
  * A key that exists has a row in `states`. Any other key gets a row in `absent`, to hold its token. `id` is
  * the hash of the key. The column `bytes` has the key's *head*: its stored value, without the *lists* that
- * are rows (`../inline.ts`). The lists are the events of its feeds and its *receipts* (the records of calls
- * with an idempotency key). A row of `absent` has `bytes` only while the key still has receipts or an outbox.
+ * are rows (`../states/inline.ts`). The lists are the events of its feeds and its *receipts* (the records of
+ * calls with an idempotency key). A row of `absent` has `bytes` only while the key still has receipts or an
+ * outbox.
  */
-import { INLINE_EVENTS, INLINE_RECEIPTS } from '../inline.ts';
-import { exactHead } from '../steady-head.ts';
+import { INLINE_EVENTS, INLINE_RECEIPTS } from '../states/inline.ts';
+import { exactHead } from '../states/steady-head.ts';
 import { HAS_OLD_HOST, hasNoRow, lockKey } from './open-owned.ts';
 import { settings } from './settings.ts';
 

@@ -1,4 +1,4 @@
-/** The SQL function `refuse_release`, which raises the error of `versionCheck` in `../schema.ts`. */
+/** The SQL function `refuse_release`, which raises the error of `versionCheck` in `../schema/schema.ts`. */
 
 /** Our own SQLSTATE. */
 export const TOO_NEW = 'ZB002';

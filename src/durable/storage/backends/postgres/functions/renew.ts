@@ -5,7 +5,7 @@
  * Each *run* of a host has a row in `hosts`, and renews it to keep its lease. `shards` has the owner of each
  * shard. Deleting a row of `hosts` frees its shards, by ON DELETE CASCADE.
  */
-import { STAMP } from '../tables.ts';
+import { STAMP } from '../schema/tables.ts';
 
 /**
  * An SQL expression: all rows of the table `hosts` as JSON, the oldest first.

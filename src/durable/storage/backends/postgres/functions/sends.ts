@@ -1,6 +1,6 @@
 /**
- * The SQL functions of the table `entity_sends`, whose columns `../tables.ts` explains. All of them run
- * with the rights of their caller. The sends to one key are a *lane*, and its first send is its *head*.
+ * The SQL functions of the table `entity_sends`, whose columns `../schema/tables.ts` explains. All of them
+ * run with the rights of their caller. The sends to one key are a *lane*, and its first send is its *head*.
  *
  * **Who delivers.** The owner of a key's shard does, if its renewals say that it `delivers`. A host that
  * drains does not. The *lead* delivers for such a host, and for shards and entities without an owner. It is
@@ -15,7 +15,7 @@
  * the row that the first statement cannot see.
  */
 import { EVERY_HOST } from '../../../contract/inbox.ts';
-import { LASTVAL } from '../tables.ts';
+import { LASTVAL } from '../schema/tables.ts';
 import { settings } from './settings.ts';
 
 /** An SQL expression: the `id` of the lead. */

@@ -11,10 +11,10 @@
  * | in `absent`, without `bytes` (*blank*) | has nothing but a fencing token. A sweep deletes the row |
  *
  * `events`, `receipts` and `entity_tables` refer to a key by its `id`. Setting `entity_tables.id` to NULL
- * *drops* that table of the key: a periodic sweep (`../sweep.ts`) then deletes its rows in batches.
+ * *drops* that table of the key: a periodic sweep (`../states/sweep.ts`) then deletes its rows in batches.
  *
- * Each text here becomes part of the migration's PL/pgSQL block (`../schema.ts`), whose variable `applied`
- * lists the schema versions that this migration has applied.
+ * Each text here becomes part of the migration's PL/pgSQL block (`../schema/schema.ts`), whose variable
+ * `applied` lists the schema versions that this migration has applied.
  *
  * - A migration that applies any version replaces all function bodies. So a changed body reaches existing
  *   databases only if you add a version to `MIGRATIONS` there.

@@ -1,10 +1,10 @@
 /**
  * The last part of the SQL function `write`: the events, receipts and tables of all keys in a batch.
  *
- * The variable `changes` has an element for each of `ids`: NULL, or a `ListChange` of `../states.ts`. The
- * transaction has locked the keys that have one.
+ * The variable `changes` has an element for each of `ids`: NULL, or a `ListChange` of `../states/states.ts`.
+ * The transaction has locked the keys that have one.
  */
-import { TAIL_FEED } from '../steady-head.ts';
+import { TAIL_FEED } from '../states/steady-head.ts';
 
 /** Our own SQLSTATE: a write needs a table of its key that `entity_tables` lacks. */
 export const MISSING_TABLE = 'ZB001';

@@ -4,10 +4,10 @@
  * A key that exists has a row in `states`. A key that was only opened, or has only an outbox or *receipts*
  * (the records of calls with an idempotency key), has a row in `absent`. The row holds the fencing *token* of
  * the last `open`, the `number` of the last write with that token, and in `bytes` the *head*: the stored
- * value without its table rows, and without long lists of events and receipts (`../inline.ts`). A removal
- * leaves a *blank* row in `absent`, which has no head and a token that nobody knows. A key that a host has
- * only read has no row until its first write, which names the claim of its shard (`open-owned.ts`). If that
- * write is a removal, it leaves no row, because no earlier write can be on its way.
+ * value without its table rows, and without long lists of events and receipts (`../states/inline.ts`). A
+ * removal leaves a *blank* row in `absent`, which has no head and a token that nobody knows. A key that a
+ * host has only read has no row until its first write, which names the claim of its shard (`open-owned.ts`).
+ * If that write is a removal, it leaves no row, because no earlier write can be on its way.
  *
  * `open` and `write` serve many keys in one transaction, and run each statement at most once. So `write` also
  * does the work of the row triggers (`triggers.ts`), and tells them so.
@@ -30,7 +30,7 @@ import { settings } from './settings.ts';
 import { IN_WRITE } from './triggers.ts';
 import { writeLists } from './write-lists.ts';
 
-/** SQL expressions for the parts of an element of `term_lists`, which `../columns.ts` makes. */
+/** SQL expressions for the parts of an element of `term_lists`, which `../states/columns.ts` makes. */
 export const termsIn = (text: string): string => `nullif(split_part(${text}, ' ', 1), '')::uuid[]`;
 export const placesIn = (text: string): string => `nullif(split_part(${text}, ' ', 2), '')::bytea[]`;
 const partIn = (text: string, at: number, type: string): string =>
@@ -218,7 +218,7 @@ const writeKeys = `
  *   without a head removes its key. With the number 0, it only stores its token in a blank row.
  * - `shard_list`, `alarms`: the key's shard, and the time of its next alarm.
  * - `list_changes`: NULL, or JSON with the changes of events, receipts and tables (`ListChange` in
- *   `../states.ts`). For a removal, NULL deletes all three.
+ *   `../states/states.ts`). For a removal, NULL deletes all three.
  * - `signatures`, `term_lists`: the key's index entry. The signature says which fields are indexed. An
  *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
  *   *places* (sort keys). After further spaces it has the columns of `SUMMARY`, and for a key that was

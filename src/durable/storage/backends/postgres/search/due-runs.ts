@@ -1,0 +1,91 @@
+/**
+ * How lists and counts of tasks find the runs that are *due*: those that are running or wait for a slot. Such
+ * a run has no term, because its status soon changes again. The row of its key counts it instead, in the
+ * column `running` or `queued`. The index `states_due` has these keys in *groups*, by the statuses that they
+ * have, and each group in the order of `index_terms`. A key that 0.3.0 has written last has terms.
+ *
+ * Sends that are under way change as often, so they put their key into the group `RUNNING` too. They are no
+ * runs, so they add `SENDING` to that column, which a count leaves out.
+ *
+ * A change of the group gives the row a new entry in each index of the table. So a key whose only due run is
+ * *about to start*, because the queue for its slot is short, has a group of its own, in which both counts are
+ * 0. It stays there for the write that starts the run, which sets `has_slot`. A query must read the rows of
+ * that group to know their status, but each host has only a short queue and its slots there for each task.
+ */
+
+import type { Term } from '../../../formats/index-entry.ts';
+import type { StoredTask } from '../../../formats/stored-tasks.ts';
+import { classOf, isDue, taskTerm } from '../../../formats/task-terms.ts';
+import { DUE_GROUP, IS_DUE, PREFIX_OF_KEY, QUEUED, RUNNING, TIE_BREAK } from '../schema/indexes.ts';
+
+/** To read so many rows costs about as much as a page of tasks. */
+export const SHORT_QUEUE = 256;
+
+/** More than the tasks of any key. */
+const SENDING = 2 ** 30;
+
+export interface DueColumns {
+  readonly running: number;
+  readonly queued: number;
+  readonly hasSlot?: boolean;
+}
+
+/**
+ * Returns undefined if no run is due.
+ * @param queueLength - as in `AppendDetails`
+ * @param wasNext - whether the last write had a run that was about to start
+ */
+export function dueColumns(
+  tasks: readonly StoredTask[] | undefined,
+  queueLength: number | undefined,
+  wasNext: boolean,
+): DueColumns | undefined {
+  const due = tasks?.filter(isDue) ?? [];
+  if (due.length === 0) return undefined;
+  const running = due.filter((task) => classOf(task) === 'running').length;
+  const queued = due.filter((task) => classOf(task) === 'waiting').length;
+  if (running + queued < due.length) return { running: running + SENDING, queued };
+  const isNext = running === 0 ? (queueLength ?? Infinity) <= SHORT_QUEUE : wasNext;
+  if (due.length === 1 && isNext) return { running: 0, queued: 0, hasSlot: running === 1 };
+  return { running, queued };
+}
+
+const STATUSES = [
+  { status: 'running', count: `running % ${SENDING}`, bit: RUNNING, hasSlot: true },
+  { status: 'waiting', count: 'queued', bit: QUEUED, hasSlot: false },
+] as const;
+
+const rowsOf = (schema: string, group: number): string =>
+  `FROM ${schema}.states WHERE entity = $1 AND ${IS_DUE} AND ${DUE_GROUP} = ${group}`;
+
+/**
+ * Returns the parts of a UNION with the keys whose due runs would have one of these terms. `$1` is the
+ * entity, and the columns are `prefix`, `id`, the key, the size of the head, and true.
+ *
+ * @param page - the clauses that choose a page of each part
+ */
+export function dueKeys(schema: string, entity: string, terms: readonly Term[], page: string): string {
+  const wanted = STATUSES.filter(({ status }) => terms.includes(taskTerm(entity, status)));
+  if (wanted.length === 0) return '';
+  const sources = [
+    `${rowsOf(schema, 0)} AND has_slot IN (${wanted.map(({ hasSlot }) => hasSlot)})`,
+    ...[...wanted.map(({ bit }) => bit), RUNNING | QUEUED].map((group) => rowsOf(schema, group)),
+  ];
+  const columns = `${PREFIX_OF_KEY} AS prefix, ${TIE_BREAK} AS id, id AS whole_id, key, length(bytes)`;
+  const select = 'SELECT prefix, whole_id, key, length, true';
+  return sources
+    .map((from) => `UNION ALL (${select} FROM (SELECT ${columns} ${from}) due ${page})`)
+    .join(' ');
+}
+
+/** Returns the parts of a UNION with a term, a shard and a count for due runs. `$1` is the entity. */
+export function dueCounts(schema: string, entity: string): string {
+  const parts = STATUSES.flatMap(({ status, count, bit, hasSlot }) => {
+    const select = `UNION ALL SELECT '${taskTerm(entity, status)}'::uuid, shard`;
+    return [
+      `${select}, 1 ${rowsOf(schema, 0)} AND has_slot = ${hasSlot}`,
+      ...[bit, RUNNING | QUEUED].map((group) => `${select}, ${count} ${rowsOf(schema, group)}`),
+    ];
+  });
+  return parts.join(' ');
+}

@@ -1,0 +1,66 @@
+/** The shell commands that back up and restore one schema. docs/operations/backups.md has the same ones. */
+import type pg from 'pg';
+import type { BackupCommands } from '../../../contract/reader.ts';
+import { configOf, serverOf } from '../connection/source.ts';
+import { ALL_FUNCTIONS, FUNCTIONS, SIGNATURES } from '../functions/index.ts';
+import { quoted, TABLES } from '../schema/schema.ts';
+import { LASTVAL } from '../schema/tables.ts';
+
+/** The parameters of a URL that PostgreSQL's own programs know too, and that are not secret. */
+const PARAMETERS = /(?<=[?&])(?:ssl(?:mode|rootcert|cert|key)|channel_binding)=[^&#]*/g;
+
+const word = (text: string): string =>
+  /^[\w./:@%-]+$/.test(text) ? text : `'${text.replaceAll("'", `'\\''`)}'`;
+
+const TRIGGER_FUNCTIONS = ALL_FUNCTIONS.filter((name) => !FUNCTIONS.includes(name));
+
+/**
+ * Returns PL/pgSQL, without its END, that drops our objects and then the schema. Without CASCADE, PostgreSQL
+ * refuses if the app has anything in the schema, or anything that depends on our objects. The error is
+ * replaced, because its hint recommends CASCADE.
+ */
+const dropSchema = (schema: string): string =>
+  [
+    `DECLARE own text; BEGIN SET LOCAL search_path = ${schema};`,
+    // Without this table, a table with one of our names, such as `events`, is the app's.
+    'IF to_regclass($m$beamish_version$m$) IS NOT NULL THEN',
+    `DROP TABLE IF EXISTS beamish_version, ${TABLES.join(', ')};`,
+    `DROP SEQUENCE IF EXISTS ${LASTVAL};`,
+    `DROP FUNCTION IF EXISTS ${[...SIGNATURES, ...TRIGGER_FUNCTIONS].join(', ')};`,
+    `END IF; DROP SCHEMA IF EXISTS ${schema};`,
+    'EXCEPTION WHEN dependent_objects_still_exist THEN GET STACKED DIAGNOSTICS own = PG_EXCEPTION_DETAIL;',
+    'RAISE $m$this would drop objects of your own. Remove them first, or restore the whole database$m$',
+    'USING DETAIL = own;',
+  ].join(' ');
+
+/** @param source - the first argument of `postgres()` */
+export function backupCommands(source: unknown, schemaName: string, path: string): BackupCommands {
+  const url = word(urlOf(configOf(source)));
+  const file = path.startsWith('-') ? `./${path}` : path;
+  const [dump, partial, script] = ['', '.partial', '.sql'].map((suffix) => word(file + suffix));
+  const schema = schemaName === 'beamish' ? schemaName : quoted(schemaName);
+  // Without quotes, pg_dump would take the name for a pattern.
+  const pattern = /^[a-z\d_]+$/.test(schemaName) ? schemaName : schema;
+  const block = (code: string): string => `-c ${word(`DO $$ ${code} END $$`)}`;
+  return {
+    backup: `pg_dump --format=custom --schema=${word(pattern)} --file=${partial} ${url} && mv ${partial} ${dump}`,
+    // `pg_restore --clean` fails on the tables of a later migration.
+    // In a pipe, psql would commit half a dump.
+    restore: [
+      `pg_restore --file=${script} ${dump} &&`,
+      'psql -X --quiet --single-transaction -v ON_ERROR_STOP=1',
+      `${block(dropSchema(schema))} -f ${script}`,
+      `${block(`BEGIN ASSERT EXISTS (TABLE ${schema}.beamish_version);`)} ${url} &&`,
+      `rm ${script}`,
+    ].join(' '),
+  };
+}
+
+/** Returns a URL without the password. */
+function urlOf(config: pg.PoolConfig): string {
+  const { user = '', host, port, database = '' } = serverOf(config);
+  const server = host.includes(':') ? `[${host.replace(/^\[|\]$/g, '')}]` : encodeURIComponent(host);
+  const query = config.connectionString?.split('?')[1];
+  const parameters = `?${query}`.match(PARAMETERS)?.join('&').replace('sslmode=no-verify', 'sslmode=require');
+  return `postgres://${encodeURIComponent(user)}@${server}:${port}/${encodeURIComponent(database)}${parameters ? `?${parameters}` : ''}`;
+}
