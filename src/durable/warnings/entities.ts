@@ -30,34 +30,15 @@ export const ENTITY_WARNINGS = {
   /**
    * A handler still runs 5 seconds after its call has timed out, or after 35 seconds if it has no deadline. A
    * key runs one handler at a time, so its other calls, its alarms and its tasks wait. Give the wait that the
-   * line names a timeout. Move work that has to take long into a task, or behind `self.deferReply()`.
+   * line names a timeout. Move work that has to take long into a task, or behind `self.deferReply()`. After a
+   * reload of its code, a key waits only 5 seconds for a handler without a caller.
    */
   HANDLER_BLOCKS_KEY: ['warn', 'process', 'minute'],
-  /**
-   * The code of an entity was reloaded, but a handler of the old code has not ended within 5 seconds, and no
-   * caller waits for it. The key goes on with the new code, and no longer waits for that handler. Check what
-   * the handler awaits, and give that wait a timeout.
-   */
-  HANDLER_ABANDONED_AFTER_RELOAD: ['warn', 'process', 'always'],
   /**
    * Your code has thrown while the process of a key stopped, usually in `onStop`. The key stops anyway, and
    * the rest of that function has not run. Fix the error that the line shows.
    */
   KEY_STOP_FAILED: ['error', 'process', 'always'],
-
-  // ---- Calls and messages ----
-
-  /**
-   * A cast to the registered name of an entity had more arguments than a method may get, and was dropped. Its
-   * sender, usually an Erlang or Elixir process, gets no error. Pass the values in one list.
-   */
-  ENTITY_CAST_TOO_MANY_ARGUMENTS: ['warn', 'process', 'hour'],
-  /**
-   * A cast to the registered name of an entity had an invalid context in its options, and was dropped. Its
-   * sender, usually an Erlang or Elixir process, gets no error. Correct the context in the sender, as the
-   * line says.
-   */
-  ENTITY_CAST_CONTEXT_INVALID: ['warn', 'process', 'hour'],
 
   // ---- Overload ----
 
@@ -94,8 +75,9 @@ export const ENTITY_WARNINGS = {
    */
   STATE_CANNOT_MOVE: ['warn', 'process', 'always'],
   /**
-   * The connection between two nodes broke while keys moved from one to the other. Their entity has no
-   * storage, so these keys start again without their state. Give the entity a storage backend.
+   * Keys without a storage have not reached another node, and start again without their state. The connection
+   * broke while they moved, or the drain time was over. Give the entity a storage backend, or give `stop()` a
+   * longer drain time.
    */
   STATE_LOST_IN_MOVE: ['warn', 'process', 'always'],
   /**
@@ -106,17 +88,11 @@ export const ENTITY_WARNINGS = {
   STATE_DROPPED_AFTER_PARTITION: ['warn', 'process', 'minute'],
   /**
    * A key had two states, usually after a network partition, and the entity's option `merge` has thrown or
-   * has returned no valid state. The key goes on with one of the two states, and the other is lost. Fix
-   * `merge`, and check the data of the key.
+   * has returned no valid state. Or `upgrade` has thrown for one state, or that state has a later `version`.
+   * The key goes on with one of the two states, and the other is lost. Fix the function, and check the data
+   * of the key.
    */
   MERGE_FAILED: ['error', 'process', 'always'],
-  /**
-   * A key that was moving to another node had two states, and one of them could not be brought to this node's
-   * `version` for the merge. The key goes on with one state, and the other is lost. Usually the option
-   * `upgrade` has thrown, so fix it and check the data of the key. The state may also come from a node with a
-   * later `version`.
-   */
-  MERGE_UPGRADE_FAILED: ['error', 'process', 'always'],
 
   // ---- Shutdown ----
 
@@ -132,17 +108,6 @@ export const ENTITY_WARNINGS = {
    * the outbox for messages that must arrive.
    */
   MESSAGES_LOST_AT_SHUTDOWN: ['warn', 'process', 'always'],
-  /**
-   * The drain time was over before other nodes had taken the listed keys. Their entity has no storage, so
-   * their state is lost. Give `stop()` a longer drain time, or give the entity a storage backend.
-   */
-  STATE_LOST_AT_SHUTDOWN: ['warn', 'process', 'always'],
-  /**
-   * The node has stopped before the listed keys had finished their last save, so changes since their previous
-   * save may be lost. A method was still running, or the storage was too slow. Give slow I/O in methods a
-   * timeout, and check the latency of the storage.
-   */
-  STATE_NOT_SAVED_AT_SHUTDOWN: ['warn', 'process', 'always'],
 
   // ---- Leases in a database ----
 
@@ -174,20 +139,14 @@ export const ENTITY_WARNINGS = {
    */
   LEASE_LOST: ['warn', 'process', 'always'],
   /**
-   * The node can renew its lease, but cannot load or save states in the database. It reports that it is not
-   * ready, and gives its keys to nodes that can run them. Fix the error in the line, for example a missing
-   * permission. The node then recovers without a restart.
-   */
-  DATABASE_UNUSABLE: ['warn', 'process', 'minute'],
-  /**
    * Two running nodes on one database have the same name. They cannot connect to each other, so calls to the
    * keys of the other node fail. Give each node its own name.
    */
   DATABASE_DUPLICATE_NODE_NAME: ['error', 'process', 'hour'],
   /**
    * A running node with another cookie uses the same database and schema, so they belong to another cluster.
-   * This node gets no keys until no such node has run for 60 seconds. Correct the URL, the option `schema` or
-   * the cookie.
+   * This node gets no keys until no such node has run for 60 seconds, and does not list itself there for
+   * discovery. Correct the URL, the option `schema` or the cookie.
    */
   DATABASE_OF_OTHER_CLUSTER: ['warn', 'process', 'minute'],
   /**
@@ -201,9 +160,10 @@ export const ENTITY_WARNINGS = {
   // ---- Storage ----
 
   /**
-   * The node checks each storage on disk once a second, and this check has failed, or has had no answer for
-   * 10 seconds. The node reports that it is not ready until a check succeeds. Fix the error in the line, for
-   * example the permissions of the files.
+   * A storage fails, or has not answered for 10 seconds. If the node cannot load or save, it reports that it
+   * is not ready, and gives the keys of a database to nodes that can run them. If it cannot search for due
+   * alarms or read the sends of `beamish.send()`, these are late, but not lost. Fix the error in the line,
+   * for example a missing permission. The node then recovers without a restart.
    */
   STORAGE_UNUSABLE: ['warn', 'process', 'minute'],
   /**
@@ -215,14 +175,9 @@ export const ENTITY_WARNINGS = {
    */
   STORAGE_MISMATCH: ['error', 'process', 'hour'],
   /**
-   * The method `close()` of a storage has failed while the node stopped. The node stops anyway, but the
-   * storage may have left files or connections open. Fix the error that the line shows.
-   */
-  STORAGE_CLOSE_FAILED: ['warn', 'process', 'always'],
-  /**
-   * The node could not delete expired idempotency keys, or the rows of keys without a value. It tries again
-   * each minute, and until then this data takes up space. If the line repeats, fix the error of the storage
-   * that it shows.
+   * The node could not delete expired idempotency keys, or the rows of keys without a value, and tries again
+   * each minute. Or `close()` of a storage has failed while the node stopped, which may leave files or
+   * connections open. If the line repeats, fix the error of the storage that it shows.
    */
   STORAGE_CLEANUP_FAILED: ['warn', 'process', 'hour'],
   /**
@@ -230,12 +185,6 @@ export const ENTITY_WARNINGS = {
    * error of the database that the line shows, which usually affects many keys.
    */
   KEY_LOAD_FAILED: ['warn', 'process', 'minute'],
-  /**
-   * The node could not ask the storage which keys have alarms that are due. It tries again after 5 seconds,
-   * so the alarms of keys that are not running fire late, but are not lost. Fix the error of the storage that
-   * the line shows.
-   */
-  ALARM_SEARCH_FAILED: ['warn', 'process', 'minute'],
 
   // ---- Several nodes on one disk ----
 
@@ -243,7 +192,8 @@ export const ENTITY_WARNINGS = {
    * Another OS process runs the same entity on the same storage on disk, and this node cannot connect to it.
    * So that no key runs twice, this node gets no keys until that process ends. Stop the other process, or fix
    * the obstacle that the line names. A starting node also gets no keys of a storage that fails, because it
-   * cannot prove that the other hosts use the same one.
+   * cannot prove that the other hosts use the same one. If both nodes are in one OS process, calls fail.
+   * Usually a dev server has then evaluated `startNode()` twice, which `appNode()` prevents.
    */
   STORAGE_JOIN_FAILED: ['warn', 'node', 'minute'],
   /**
@@ -259,12 +209,6 @@ export const ENTITY_WARNINGS = {
    * `connect()`.
    */
   CALLS_ANSWERED_BY_EARLIER_NODE: ['warn', 'node', 'always'],
-  /**
-   * Two nodes in one OS process run the same entity on the same storage, but are not connected, so calls will
-   * fail. Usually a dev server or a bundler has evaluated `startNode()` twice, which `appNode()` prevents. If
-   * you want two nodes, connect them, or give each its own storage.
-   */
-  UNCONNECTED_NODES_SHARE_STORAGE: ['warn', 'node', 'always'],
 
   // ---- SQLite ----
 
@@ -302,31 +246,6 @@ export const ENTITY_WARNINGS = {
    * the statements in the line, one at a time and outside a transaction.
    */
   POSTGRES_INDEX_MISSING: ['warn', 'process', 'always'],
-  /**
-   * This node uses PostgreSQL for discovery, but a node with another cookie uses the same database and
-   * schema. This node does not list itself there while that node runs. Correct the URL, the option `schema`
-   * or the cookie.
-   */
-  POSTGRES_DISCOVERY_OF_OTHER_CLUSTER: ['warn', 'discovery', 'minute'],
-
-  // ---- Sends from SQL ----
-
-  /**
-   * An attempt to deliver a send of `beamish.send()` has failed, and is retried up to ten times. Later sends
-   * to the same key wait. Fix the error in the line, for example a misspelled entity or method.
-   */
-  SQL_SEND_FAILED: ['warn', 'process', 'minute'],
-  /**
-   * A send of `beamish.send()` was refused, or has no retries left. It holds back the later sends to its key,
-   * and no others. Fix the error in the line, and run `beamish tasks retry ENTITY/KEY inbox:sql`. To drop the
-   * send, use `cancel` instead of `retry`.
-   */
-  SQL_SEND_STUCK: ['warn', 'process', 'minute'],
-  /**
-   * The node cannot read or change the table of `beamish.send()`. The sends are not lost, and the node tries
-   * again each second. Fix the error of the database that the line shows, for example a missing grant.
-   */
-  SQL_SENDS_UNREADABLE: ['warn', 'process', 'minute'],
 
   // ---- Searches and indexes ----
 

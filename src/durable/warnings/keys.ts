@@ -34,17 +34,11 @@ export const KEY_WARNINGS = {
    */
   ENTITY_STREAM_FAILED: ['error', 'process', 'always'],
   /**
-   * A method has changed or sent something, and has returned a stream that resumes, such as `self.latest()`.
-   * That method runs again after each move or lost connection, and may then repeat the change. Let it only
-   * return the stream, and make the change in another method.
+   * A method has changed or sent something, or has started a task, and has returned a stream that resumes,
+   * such as `self.latest()`. That method runs again after each move or lost connection, and may then repeat
+   * the change. Let it only return the stream, and make the change in another method.
    */
   RESUMING_STREAM_CHANGES_STATE: ['warn', 'process', 'hour'],
-  /**
-   * A method has started a task, and has returned a stream that resumes. That method runs again after each
-   * move or lost connection, and may then start the task again. Start the task in one method, and return
-   * `self.latest(() => task.status)` from another.
-   */
-  RESUMING_STREAM_STARTS_TASK: ['warn', 'process', 'hour'],
   /**
    * The function of `self.latest()` has thrown, has changed the state, or has returned a promise or a value
    * that cannot be sent. Its reader gets a `ReplyError`. Let the function select plain data synchronously,
@@ -71,19 +65,13 @@ export const KEY_WARNINGS = {
    */
   ROLLBACK_RACE: ['warn', 'process', 'hour'],
   /**
-   * Code has waited five seconds for a running handler, in order to commit, save or set an alarm. If that
-   * handler awaits this code, the key is in a deadlock. Wrap the code in `AsyncResource.bind()` in the
-   * handler, or let the handler answer with `self.deferReply()`. If the handler is only slow, the code goes
-   * on when the handler ends.
+   * Code has waited five seconds for a running handler, in order to commit, save or set an alarm. Or it has
+   * read that handler's changes, so its message waits for the handler's commit. If the handler awaits this
+   * code, the key is in a deadlock. Wrap the code in `AsyncResource.bind()` in the handler, or let the
+   * handler answer with `self.deferReply()`. Independent code reads the state in `self.commit(() => …)`. If
+   * the handler is only slow, the code goes on when the handler ends.
    */
   COMMIT_BLOCKED: ['warn', 'process', 'hour'],
-  /**
-   * Code has read the changes of a running handler, so its message leaves only with that handler's commit.
-   * The message has now waited five seconds. If the code is independent of the handler, use
-   * `self.commit(() => …)` there. If it is the handler's own callback, wrap it in `AsyncResource.bind()` in
-   * the handler.
-   */
-  MESSAGE_BLOCKED: ['warn', 'process', 'hour'],
 
   // ---- Removal of a key ----
 
@@ -101,9 +89,10 @@ export const KEY_WARNINGS = {
    */
   STATE_WRITE_FAILED: ['warn', 'process', 'minute'],
   /**
-   * The state of a key with `self.onSave()` could not be saved when its process was about to end. Fix the
-   * error in the line, which comes from the storage or from your state. An idle process stays and tries
-   * again. In other cases, the changes since the last save may be lost.
+   * The last save of a key has failed, or has not ended before its node stopped, so changes since the
+   * previous save may be lost. An idle process stays and tries again. Fix the error in the line, which comes
+   * from the storage or from your state. If time ran out, give slow I/O in methods a timeout, and check the
+   * latency of the storage.
    */
   STATE_NOT_SAVED: ['warn', 'process', 'always'],
   /**
@@ -154,19 +143,14 @@ export const KEY_WARNINGS = {
    */
   FEED_PAGE_INCOMPLETE: ['warn', 'process', 'hour'],
   /**
-   * The `from` or `to` of a query has another type than the field's default in the option `state`. Values are
-   * sorted by type first, so this bound may keep all rows or none. Convert the bound to the type of the
-   * field.
-   */
-  QUERY_BOUND_WRONG_TYPE: ['warn', 'process', 'hour'],
-  /**
    * A query has read a state that code with a higher `version` has stored. The state is returned as it is
    * stored, so its fields and its place in the order may be wrong. Update the node that makes the query.
    */
   QUERY_READS_NEWER_VERSION: ['warn', 'process', 'hour'],
   /**
-   * A field by which queries sort has a value of an unusual type. Values are sorted by type first, and a
-   * value that cannot be sorted counts as `null`. Store one sortable type in that field for all keys.
+   * A field by which queries sort has a value of an unusual type, or a query's `from` or `to` has another
+   * type than the field's default. Values are sorted by type first, and a value that cannot be sorted counts
+   * as `null`. Use one sortable type for that field in all keys and queries.
    */
   ORDERED_FIELD_WRONG_TYPE: ['warn', 'process', 'hour'],
 
@@ -174,19 +158,10 @@ export const KEY_WARNINGS = {
 
   /**
    * The handler of an alarm has thrown an error. The key goes on, and the alarm is repeated. Fix the error,
-   * whose stack is in the line.
+   * whose stack is in the line. `beamish entities` lists the failing alarms. If the line says that the key
+   * has no handler, nothing has run: call `self.onAlarm()` in the setup.
    */
   ALARM_FAILED: ['error', 'process', 'always'],
-  /**
-   * An alarm has failed, and is repeated after a pause. Another line of the log has the error.
-   * `beamish entities` lists the failing alarms.
-   */
-  ALARM_RETRIED: ['warn', 'process', 'minute'],
-  /**
-   * An alarm has fired, but its key has no handler for alarms, so nothing ran. Call `self.onAlarm()` in the
-   * setup of the entity.
-   */
-  ALARM_HANDLER_MISSING: ['error', 'process', 'always'],
   /**
    * A key has called `self.onAlarm()` again, which replaces the first handler. Set one handler for all
    * alarms, and tell them apart by its argument, the name of the alarm.
@@ -224,12 +199,7 @@ export const KEY_WARNINGS = {
    * The OS process has crashed five times within a minute of the start of this step or alarm, so Beamish no
    * longer starts it. Look for an uncaught error, an exit or too much memory there. A restart without
    * `node.stop()` counts too, so use the option `stopOnSignals`. A deploy does not resume the work: run
-   * `beamish tasks retry`.
+   * `beamish tasks retry`. The log names the first 100, and `beamish tasks --status stuck` lists all.
    */
   CRASH_LOOP_STUCK: ['warn', 'process', 'minute'],
-  /**
-   * Crash loops have made more than 100 steps and alarms stuck, and the log names only the first 100.
-   * `beamish tasks --status stuck` lists all of them. For the cure, see `CRASH_LOOP_STUCK`.
-   */
-  CRASH_LOOP_MANY_STUCK: ['warn', 'process', 'minute'],
 } as const satisfies Readonly<Record<string, WarningRule>>;

@@ -39,7 +39,8 @@ export const TASK_WARNINGS = {
   /**
    * A run has ended as failed, because its body has thrown a `ReplyError` or a `StepFailedError`. No caller
    * waits for the run, and it is not repeated. If the error is expected, catch it in the body. Otherwise fix
-   * its cause, and start the task again.
+   * its cause, and start the task again. A run also fails if its body awaits a step outside of the scope that
+   * has cancelled that step. Begin such a step before the scope.
    */
   TASK_FAILED: ['warn', 'process', 'always'],
   /**
@@ -51,14 +52,10 @@ export const TASK_WARNINGS = {
   /**
    * A new run is skipped or has to wait, because the task's last run is stuck, keeps failing, or is cancelled
    * and has not ended yet. Retry or cancel that run with `beamish tasks`. To start a run right after a
-   * cancellation, give the task `overlap: 'replace'` or `overlap: 'queue'`.
+   * cancellation, or from the task's own run, give the task `overlap: 'queue'`. After a cancellation,
+   * `overlap: 'replace'` works too.
    */
   TASK_START_BLOCKED: ['warn', 'process', 'minute'],
-  /**
-   * A run has called `start()` of its own task, which is skipped because that run has not ended. To run it
-   * afterwards, give the task `overlap: 'queue'`.
-   */
-  TASK_START_SKIPPED: ['warn', 'process', 'minute'],
   /**
    * A method awaits `task.run()`, which does not wait for the run. Write `return task.run(…)`, and move the
    * code that needs the outcome into the task.
@@ -70,26 +67,16 @@ export const TASK_WARNINGS = {
    * them again, and remove a key only when its queue is empty.
    */
   QUEUED_RUNS_DROPPED: ['warn', 'process', 'always'],
-  /**
-   * An async function that the body of a task had not awaited has thrown after the run's end. The outcome of
-   * the run stays as it is. Await that function in the body, and fix the error.
-   */
-  TASK_REJECTION_AFTER_END: ['warn', 'process', 'minute'],
 
   // ---- Steps, waits and updates ----
 
   /**
-   * A body has returned while one of its steps was open, so that step was aborted. That is harmless if the
-   * step has lost a race. Otherwise await it: write `await Promise.all(items.map(…))` instead of
-   * `forEach(async …)`.
+   * A run has ended, but its body has not awaited a step, a `sleep()`, an `until()`, a `scope()` or an async
+   * function. An open step was aborted, which is harmless if it has lost a race. An error of such work has
+   * not changed the run's outcome. Add `await` or `catch()`, and write `await Promise.all(items.map(…))`
+   * instead of `forEach(async …)`. To see the errors of all parallel steps, use `Promise.allSettled()`.
    */
   STEP_NOT_AWAITED: ['warn', 'process', 'hour'],
-  /**
-   * A run is done, although an async function of its body has failed while nothing awaited it, or a step
-   * beside one whose error the body has caught. So the body may have missed that error. Add `await` or
-   * `catch()`, or use `Promise.allSettled()`.
-   */
-  STEP_ERROR_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
    * `aroundCall` has refused a call from a step whose run has no context. To give steps the context of
    * `start()`, give the task the option `context: true`. If the task has that option, this run was started
@@ -103,11 +90,6 @@ export const TASK_WARNINGS = {
    * number of the call.
    */
   IDEMPOTENCY_KEY_REUSED: ['warn', 'process', 'minute'],
-  /**
-   * A run is done, but its body has never awaited one of its calls of `sleep()`, `until()` or `scope()`. Add
-   * `await`, or make the call only where the wait is needed.
-   */
-  WAIT_NOT_AWAITED: ['warn', 'process', 'hour'],
   /**
    * A run goes on after an `until()` whose condition no longer holds. One change wakes all tasks and branches
    * that wait for it, so two of them can spend the same deposit. Check the condition again in the `update()`
@@ -132,12 +114,6 @@ export const TASK_WARNINGS = {
    * so share a `limiter()` instead.
    */
   SCOPE_AWAITS_OUTER_PROMISE: ['warn', 'process', 'hour'],
-  /**
-   * A run has failed with a `TaskCancelledError`, although nobody has called `cancel()`. A scope has
-   * cancelled a step at its end, and the body has awaited that step's promise afterwards. Begin such a step
-   * before the scope.
-   */
-  SCOPE_CANCELLATION_ESCAPED: ['warn', 'process', 'minute'],
 
   // ---- Cancellation ----
 
@@ -149,17 +125,13 @@ export const TASK_WARNINGS = {
    */
   CANCELLATION_SWALLOWED: ['warn', 'process', 'hour'],
   /**
-   * The function of a step still runs a minute after its cancellation, and the run cannot end before it. Pass
-   * the step's `signal` to your I/O, or give the step a `timeout`. The signal may be aborted from the start,
-   * so call `signal.throwIfAborted()` first.
+   * The function of a step still runs a minute after its cancellation, its timeout or the end of its run. A
+   * cancelled run cannot end before that function. The function also keeps its slot of the option `perNode`,
+   * so such functions can stop the task on this node until a restart. Pass the step's `signal` to your I/O.
+   * The signal may be aborted from the start, so call `signal.throwIfAborted()` first. A `timeout` of the
+   * step lets a cancelled run end.
    */
   STEP_IGNORES_CANCELLATION: ['warn', 'process', 'minute'],
-  /**
-   * The function of a step still runs a minute after its timeout, or after the end of its run. It keeps one
-   * of the slots of the option `perNode` until it ends, so such functions can stop the task on this node.
-   * Pass the step's `signal` to each request. A restart of the node frees the slots.
-   */
-  STEP_KEEPS_SLOT: ['warn', 'process', 'minute'],
   /**
    * A cancellation, or the timeout of a scope, has reached an interrupted step, whose outcome is unknown.
    * That step must first be repeated, and waits for a permit of a limiter. If the limiter is paused, resume
@@ -200,52 +172,37 @@ export const TASK_WARNINGS = {
    */
   CHILD_UNREACHABLE: ['warn', 'process', 'minute'],
   /**
-   * A run is stuck, because the receiver of its `call()` has no record of that call or its child run. That
-   * key was removed by a tool, or was not copied, or one of the two keys comes from a backup. The call may
-   * have had its effect. Restore the key and retry. Otherwise `beamish tasks retry --committed` goes on after
-   * the call, and `--force` runs the methods of all such calls again.
+   * A run is stuck, because the receiver of its `call()` has no record of that call, its child run or its
+   * outcome. The record was removed by a tool or was not copied, one of the two keys comes from a backup, or
+   * the method has committed without an answer. The call may have had its effect, so check the receiver, or
+   * restore it and retry. `beamish tasks retry --committed` goes on after the call. `--force` runs the
+   * methods of all such calls again, or lets the cancellation of a cancelled call go on.
    */
   CHILD_RUN_MISSING: ['warn', 'process', 'minute'],
-  /**
-   * A run is stuck, because its child has ended, and the child's key no longer has the outcome. The outcome
-   * was dropped by force, or the parent's key comes from a backup. Or a `call()` has no retries left, and its
-   * method has committed without an answer. `beamish tasks retry --committed` goes on after the call, and
-   * `--force` runs the methods of all such calls again.
-   */
-  CHILD_OUTCOME_MISSING: ['warn', 'process', 'minute'],
   /**
    * A run is stuck, because the outcome of its child cannot be delivered to it. The line ends with the error.
    * If the outcome is too large, raise `limits.frameBytes` or the limit of the parent's storage. Otherwise
    * fix that error. `beamish tasks cancel --force` ends the run without compensation.
    */
   CHILD_OUTCOME_UNDELIVERABLE: ['warn', 'process', 'minute'],
-  /**
-   * A run is stuck, because the receiver of a cancelled `call()` cannot say how that call has ended. Its
-   * child run is lost, or its method has saved and then failed. Check the receiver. If the call has had its
-   * effect, run `beamish tasks retry --committed`. Otherwise `--force` lets the cancellation go on.
-   */
-  CANCELLED_CHILD_MISSING: ['warn', 'process', 'minute'],
 
   // ---- The outbox and limiters ----
 
   /**
-   * Beamish no longer retries a message of the outbox, and later messages to that receiver wait behind it.
-   * The receiver has refused the message, or its retries have failed. Fix the cause, and use
-   * `beamish tasks retry`, or drop the message with `beamish tasks cancel`.
+   * Beamish no longer retries a message of the outbox or of `beamish.send()` in SQL, and later messages to
+   * that receiver wait behind it. The receiver has refused the message, or its retries have failed. Fix the
+   * cause, and use `beamish tasks retry`, or drop the message with `beamish tasks cancel`. For a send from
+   * SQL, add `ENTITY/KEY inbox:sql`.
    */
   OUTBOX_MESSAGE_STUCK: ['warn', 'process', 'minute'],
   /**
-   * An attempt to deliver a message of the outbox has failed, and is retried. If the receiver's method has
-   * thrown, the receiver's node logs that error too. Fix the cause within about five minutes, or the message
-   * becomes stuck.
+   * An attempt to deliver a message of the outbox or of `beamish.send()` in SQL has failed, and is retried.
+   * If the receiver's method has thrown, the receiver's node logs that error too. Fix the cause within about
+   * five minutes, or the message becomes stuck. A task's message to a parent, a child or a limiter is
+   * repeated for ever, and logged after 20 failures. Only if that key is gone for good, drop the message with
+   * `beamish tasks cancel --force`.
    */
   OUTBOX_MESSAGE_FAILED: ['warn', 'process', 'minute'],
-  /**
-   * A message that Beamish sends for a task, to a parent, a child or a limiter, has failed more than 20
-   * times. Beamish goes on repeating it. Fix the error in the line, for example by starting a host of the
-   * receiver. Only if that key is gone for good, drop the message with `beamish tasks cancel --force`.
-   */
-  TASK_MESSAGE_UNDELIVERED: ['warn', 'process', 'minute'],
   /**
    * A limiter has granted no permit for ten minutes, because all permits are held, and steps are waiting. A
    * permit returns only when the step's function ends, even after a timeout or the removal of its key. Unless
@@ -255,20 +212,10 @@ export const TASK_WARNINGS = {
   LIMITER_STALLED: ['warn', 'process', 'hour'],
   /**
    * A step waits for a limiter that no connected node hosts. Add the limiter to the option `entities` of a
-   * node. If a node already has it, check that this node runs and is connected.
+   * node, and check that this node runs and is connected. Define it with `limiter()`, and give no other
+   * entity the same name.
    */
   LIMITER_NOT_HOSTED: ['warn', 'process', 'minute'],
-  /**
-   * A step waits for a limiter, but the entity of that name is not a limiter on its host. Define it with
-   * `limiter()`, and give no other entity the same name.
-   */
-  NOT_A_LIMITER: ['warn', 'process', 'minute'],
-  /**
-   * A step has asked a limiter again after waiting for an hour or more, and the limiter had no record of it.
-   * The limiter queues the step now. If the limiter had a host all that time, its stored key was lost, so
-   * check its storage.
-   */
-  LIMITER_WAITER_UNKNOWN: ['warn', 'process', 'hour'],
   /**
    * A running step has lost its permit, because the limiter has taken the permit back or has not answered for
    * 20 seconds. The attempt is aborted and repeated. From the second loss on, it counts as failed. Check the

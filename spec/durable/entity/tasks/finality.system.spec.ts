@@ -117,7 +117,7 @@ describe('a cancelled call that an old host may have forgotten', () => {
 
   it('makes the run stuck, and throws nothing into the body', async () => {
     const { story, codes } = await play(transfer, faults);
-    expect([story, codes]).toEqual(['stuck', ['TASK_STUCK', 'CANCELLED_CHILD_MISSING']]);
+    expect([story, codes]).toEqual(['stuck', ['TASK_STUCK', 'CHILD_RUN_MISSING']]);
   });
 
   it('throws the cancellation after a forced retry, and does not run the method', async () => {
@@ -139,7 +139,7 @@ describe('a call whose method has committed without an answer', () => {
     const body = (c: Any) => c.tell(c.supplier().crashLate());
     const { story, codes } = await play(body, { cancel: 5 * SECOND });
     expect(story).toBe('stuck');
-    expect(codes).toContain('CANCELLED_CHILD_MISSING');
+    expect(codes).toContain('CHILD_RUN_MISSING');
     const after = async (command: string) =>
       (await play(body, { cancel: 5 * SECOND, [command]: HOUR })).story;
     expect(await after('retry')).toBe('stuck');

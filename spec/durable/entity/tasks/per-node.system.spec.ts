@@ -156,7 +156,7 @@ describe('with perNode', () => {
     await using w = await world(body, { perNode: 1, timeout: SECOND, retries: 0, onExhausted: 'throw' });
     await w.each('start', keys(2));
     await w.cluster.advance(MINUTE + 5 * SECOND);
-    expect([w.begun, w.lines.at(-1)]).toEqual([['0'], expect.stringContaining('STEP_KEEPS_SLOT')]);
+    expect([w.begun, w.lines.at(-1)]).toEqual([['0'], expect.stringContaining('STEP_IGNORES_CANCELLATION')]);
     await w.cluster.advance(MINUTE);
     expect(w.begun).toEqual(keys(2));
   });

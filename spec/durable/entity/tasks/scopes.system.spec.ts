@@ -82,13 +82,13 @@ describe('the end of a scope', () => {
           return c.sleep('z', SECOND);
         }),
       ),
-    { logs: ['WAIT_NOT_AWAITED'] },
+    { logs: ['STEP_NOT_AWAITED'] },
   );
   check(
     'does not hide a sleep that was never awaited',
     'done',
     (c) => c.scope('s', () => void c.sleep('z', HOUR)),
-    { logs: ['WAIT_NOT_AWAITED'] },
+    { logs: ['STEP_NOT_AWAITED'] },
   );
   check('ends a loop in the background', 'job done', (c) =>
     c.scope('s', async () => {
@@ -121,7 +121,7 @@ describe('the end of a scope', () => {
       });
       await loser;
     },
-    { logs: ['SCOPE_CANCELLATION_ESCAPED'] },
+    { logs: ['TASK_FAILED'] },
   );
   check(
     'cancels nothing after a bug, so that a deploy can fix it',

@@ -31,7 +31,7 @@ it('a cancellation ends that run', async () => {
 
 it('a cancelled run ends although it has missed the error of its cleanup', async () => {
   const body = (c: Any) => c.sleep('use', HOUR).catch(({ code }: Any) => code && forgets(c));
-  expect(await play(body, { cancel: MINUTE })).toMatchObject({ codes: ['STEP_ERROR_NOT_AWAITED'] });
+  expect(await play(body, { cancel: MINUTE })).toMatchObject({ codes: ['STEP_NOT_AWAITED'] });
 });
 
 it.each([
@@ -92,5 +92,5 @@ slowExcept(describe, 0, 1).each([{}, { crash: MINUTE + 500 }, { crash: 90 * SECO
 
 it('a run of 0.3.0 ends, and the log has the error', async () => {
   using _ = beginByOldRules();
-  expect(await play(forgets)).toMatchObject({ story: 'done', codes: ['STEP_ERROR_NOT_AWAITED'] });
+  expect(await play(forgets)).toMatchObject({ story: 'done', codes: ['STEP_NOT_AWAITED'] });
 });

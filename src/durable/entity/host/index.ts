@@ -543,7 +543,7 @@ export class Entities {
         await storage?.close?.();
       } catch (error) {
         const line = `cannot close the storage of ${name}: ${messageOf(error)}`;
-        this.#core.system.logger.report('STORAGE_CLOSE_FAILED', line);
+        this.#core.system.logger.report('STORAGE_CLEANUP_FAILED', line, { per: `close ${name}` });
       }
     };
     const leases = Array.from(this.#storages.leases.values(), (one) => one.close());

@@ -115,7 +115,7 @@ export function warnOfBounds({ name, options }: Definition, query: OrderedQuery,
     const usual = (options.state as Where)[orderBy!];
     if (hasTypeOf(usual, bound)) continue;
     const line = `a query of ${name} has ${option}: ${show(bound)}, but the field ${orderBy} has another type in the option state: ${show(usual)}. Values are sorted by type first, so this bound may keep all rows or none. Convert it to the type of the field`;
-    logger.report('QUERY_BOUND_WRONG_TYPE', line, { per: `${name}.${orderBy}` });
+    logger.report('ORDERED_FIELD_WRONG_TYPE', line, { per: `${name}.${orderBy}` });
   }
 }
 

@@ -154,7 +154,7 @@ export class KeyAlarms {
       return false;
     }
     this.#alarmFailed(alarm, reason);
-    if (storage !== undefined) this.#warnOfRepeat(alarm);
+    if (storage !== undefined) this.#logRepeat(alarm);
     alarms.set(this.#life.key, this.#life.clock.wallMs());
     return true;
   }
@@ -245,7 +245,7 @@ export class KeyAlarms {
     alarms.startSucceeded(this.#life.key);
     if (this.#onAlarm === undefined) {
       const line = `${this.#life.fullKey} has no handler for its alarm "${name}": add self.onAlarm()`;
-      this.#life.report('ALARM_HANDLER_MISSING', line);
+      this.#life.report('ALARM_FAILED', line);
     }
     const call = (): unknown =>
       this.#onAlarm?.(name, { attempt: alarms.failing.attempts(this.#life.key, name) + 1 });
@@ -257,7 +257,7 @@ export class KeyAlarms {
     const line = `an alarm of ${this.#life.fullKey} failed: ${describeThrown(error)}`;
     this.#life.report('ALARM_FAILED', line, { thrown: error });
     this.#alarmFailed(name, reasonOf(error));
-    this.#warnOfRepeat(name);
+    this.#logRepeat(name);
     this.#alarms!.attempted = undefined;
     this.#alarms!.failed();
     this.forgetFailures();
@@ -269,10 +269,11 @@ export class KeyAlarms {
     this.#life.system.telemetry.count(`entity.alarm_failed.${definition.name}`);
   }
 
-  #warnOfRepeat(name: string): void {
+  #logRepeat(name: string): void {
     const { alarms } = this.#owner;
     const line = `the alarm "${name}" of ${this.#life.fullKey} has failed in attempt ${alarms.failing.attempts(this.#life.key, name)}, and is repeated. \`beamish entities\` lists the failing alarms`;
-    this.#life.report('ALARM_RETRIED', line);
+    const { system, definition } = this.#life;
+    system.logger.infoOncePerHour('process', 'alarm repeated', line, definition.name);
   }
 
   /** Forgets the failures of the alarms that are no longer due. */

@@ -7,7 +7,6 @@
  * commit, or in a handler that cannot throw.
  */
 import { ExitError } from '../../../core/errors.ts';
-import type { WarningCode } from '../../../core/platform/logger.ts';
 import { addressOf, isMissingMethod } from '../../../core/process/index.ts';
 import type { StoredSend } from '../../storage/formats/stored-sends.ts';
 import type { MessageRules, Outbox } from '../outbox/index.ts';
@@ -48,17 +47,17 @@ function logIfNoLimiter(
   const { router, logger } = life.system;
   const address = addressOf(to);
   const [{ entity }, { task, label }] = [address, args[0] as Holder];
-  const log = (code: WarningCode, why: string): unknown =>
-    logger.report(code, `a step of ${fullKey} waits for the limiter ${to}, but ${why}`, {
+  const log = (cause: string, why: string): unknown =>
+    logger.report('LIMITER_NOT_HOSTED', `a step of ${fullKey} waits for the limiter ${to}, but ${why}`, {
       key: fullKey,
       task,
       step: label,
-      per: entity,
+      per: `${entity} ${cause}`,
     });
   if (router!.lacksHost(address))
-    log('LIMITER_NOT_HOSTED', `no connected node hosts it. Add ${entity} to the option entities of a node`);
+    log('no host', `no connected node hosts it. Add ${entity} to the option entities of a node`);
   else if (error instanceof ExitError && isMissingMethod(error.reason))
-    log('NOT_A_LIMITER', `${entity} is no limiter there. Define it with limiter()`);
+    log('no limiter', `${entity} is no limiter there. Define it with limiter()`);
 }
 
 /**

@@ -37,6 +37,6 @@ export function reportFailure({ life, fullKey }: KeyParts, message: StoredSend, 
     logger.report('OUTBOX_MESSAGE_FAILED', line, { key: fullKey, per: method, thrown });
   } else if (failures > MANY_FAILURES) {
     const line = `a message from a task of ${fullKey} has not reached ${to} in ${failures} attempts, and is repeated. Only if that key is gone for good, drop it with \`beamish tasks cancel --force\`: ${error}`;
-    logger.report('TASK_MESSAGE_UNDELIVERED', line, { key: fullKey, per: method });
+    logger.report('OUTBOX_MESSAGE_FAILED', line, { key: fullKey, per: `task ${method}` });
   }
 }

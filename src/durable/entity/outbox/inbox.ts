@@ -174,7 +174,7 @@ export class Inbox implements InboxListener {
 
   failed(error: unknown): void {
     const line = `sends from SQL wait, because this node cannot read or change them: ${messageOf(error)}`;
-    if (this.delivers) this.#host.system.logger.report('SQL_SENDS_UNREADABLE', line);
+    if (this.delivers) this.#host.system.logger.report('STORAGE_UNUSABLE', line, { per: 'sends' });
   }
 
   #pauseUntilRoom(): void {
@@ -353,15 +353,15 @@ export class Inbox implements InboxListener {
     }
     const [subject, fields] = [
       `the send of ${method} from SQL to ${key}`,
-      { key, per: method, thrown: error },
+      { key, per: `SQL ${method}`, thrown: error },
     ];
     if (next.stuck === undefined) {
       const line = `${subject} has failed in attempt ${next.failures}, and is retried: ${next.error}`;
-      logger.report('SQL_SEND_FAILED', line, fields);
+      logger.report('OUTBOX_MESSAGE_FAILED', line, fields);
       return next;
     }
     const line = `${subject} is stuck, and holds back the later ones. \`beamish tasks\` can retry or drop it: ${next.error}`;
-    logger.report('SQL_SEND_STUCK', line, fields);
+    logger.report('OUTBOX_MESSAGE_STUCK', line, fields);
     this.#countStuck(next);
     return next;
   }

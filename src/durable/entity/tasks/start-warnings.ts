@@ -4,7 +4,6 @@
  * yet. A run is *open* until it has ended, and *stuck* while it waits for an operator or for new code. With
  * `overlap: 'skip'`, the default, a start is *skipped* if the task has an open run.
  */
-import type { WarningCode } from '../../../core/platform/logger.ts';
 import type { Life } from '../key/life.ts';
 import { here, warn } from '../key/warnings.ts';
 import { DEFAULT_POLICY } from '../outbox/retry.ts';
@@ -16,9 +15,13 @@ export const TWO_METHODS = 'Start it in one method, and return self.latest(() =>
 const USE_TOOL = '`beamish tasks` can retry or cancel it';
 
 /** @param text - continues the name of the task */
-function logStart({ name, owner }: Task, code: WarningCode, text: string): void {
+function logStart({ name, owner }: Task, cause: string, text: string): void {
   const line = `start() of the task "${name}" of ${owner.parts.fullKey} ${text}`;
-  owner.system.logger.report(code, line, { key: owner.parts.fullKey, task: name });
+  owner.system.logger.report('TASK_START_BLOCKED', line, {
+    key: owner.parts.fullKey,
+    task: name,
+    per: cause,
+  });
 }
 
 /**
@@ -28,7 +31,7 @@ function logStart({ name, owner }: Task, code: WarningCode, text: string): void 
 export function warnIfBlocked(task: Task, changes: TaskChanges): boolean {
   const why = whyUnhealthy(task, changes);
   const fate = task.code!.overlap === 'skip' ? 'is skipped' : 'has to wait';
-  if (why !== undefined) logStart(task, 'TASK_START_BLOCKED', `${fate}, because ${why}`);
+  if (why !== undefined) logStart(task, 'unhealthy', `${fate}, because ${why}`);
   return why !== undefined;
 }
 
@@ -50,7 +53,7 @@ function whyUnhealthy(task: Task, changes: TaskChanges): string | undefined {
 export function warnIfOwn(task: Task): void {
   const text =
     "is skipped, because it comes from the run itself. To run it afterwards, give the task { overlap: 'queue' }";
-  if (task.steps?.body.isUpdating) logStart(task, 'TASK_START_SKIPPED', text);
+  if (task.steps?.body.isUpdating) logStart(task, 'own run', text);
 }
 
 export function warnOfAwaitedRun(life: Life, task: string): void {
@@ -80,6 +83,6 @@ export function warnOfResumingStart({ life, handlers }: KeyParts, { lastStarted 
   // `lastStarted` may come from an earlier handler. An `origin` identifies one execution of a handler.
   if (lastStarted === undefined || lastStarted.origin !== handlers.origin) return false;
   const what = `has started the task "${lastStarted.name}" in a method whose stream resumes. That method runs again after each move or lost connection, and may then start the task again`;
-  warn(life, { code: 'RESUMING_STREAM_STARTS_TASK', task: lastStarted.name, what, cure: TWO_METHODS });
+  warn(life, { code: 'RESUMING_STREAM_CHANGES_STATE', task: lastStarted.name, what, cure: TWO_METHODS });
   return true;
 }

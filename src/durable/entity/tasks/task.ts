@@ -343,12 +343,12 @@ export class Task implements RunOwner, RunningTask {
     this.#logStuck(problem, crashingWork);
   }
 
-  #logStuck({ text, step, cause, code = 'TASK_STUCK' }: Problem, crashingWork: Work | undefined): void {
+  #logStuck({ text, step, cause, code = 'TASK_STUCK', per }: Problem, crashingWork: Work | undefined): void {
     const { parts, system, deathWatch } = this.owner;
     const why = cause === undefined ? text : `${text}: ${describeThrown(cause)}`;
     const line = `the task "${this.name}" of ${parts.fullKey} is stuck, and \`beamish tasks\` can retry or cancel it: ${why}`;
     if (crashingWork !== undefined) deathWatch.logStuck(crashingWork, parts.fullKey, line);
-    else system.logger.report(code, line, { key: parts.fullKey, task: this.name, step, thrown: cause });
+    else system.logger.report(code, line, { key: parts.fullKey, task: this.name, step, thrown: cause, per });
   }
 
   /** Returns the error text for the caller of an open or queued run, if the open run is stuck. */

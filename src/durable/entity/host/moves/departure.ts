@@ -159,7 +159,7 @@ export class Departure {
     if (unsaved.length === 0) return;
     const names = listed(unsaved.map(({ label }) => label));
     const line = `the state of ${names} was not saved: the running method or the storage took longer than ${STOP_MS.connections / 1_000} s`;
-    system.logger.report('STATE_NOT_SAVED_AT_SHUTDOWN', line);
+    system.logger.report('STATE_NOT_SAVED', line);
   }
 
   /** Called when the time of a drain was too short. */
@@ -169,6 +169,6 @@ export class Departure {
       .flatMap((hosted) => hosted.keysWithState());
     if (lost.length === 0) return;
     const line = `the state of ${listed(lost)} is lost: it has no storage, and no other node has taken it in time. Give stop() a longer drain time`;
-    this.#system.logger.report('STATE_LOST_AT_SHUTDOWN', line);
+    this.#system.logger.report('STATE_LOST_IN_MOVE', line);
   }
 }

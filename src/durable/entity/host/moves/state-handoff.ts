@@ -70,7 +70,7 @@ export class StateHandoff {
       state = survivor(states, { ...about, options, report });
     } catch (error) {
       const line = `one of the two states of ${about.key} is lost: ${messageOf(error)}`;
-      logger.report('MERGE_UPGRADE_FAILED', line, about);
+      logger.report('MERGE_FAILED', line, about);
     }
     this.#post(to, { key, state });
   }

@@ -8,7 +8,6 @@ import {
   ReplyError,
 } from '../../../../core/errors.ts';
 import type { CallContext } from '../../../../core/platform/call-context.ts';
-import type { WarningCode } from '../../../../core/platform/logger.ts';
 import {
   type AnyActor,
   At,
@@ -223,21 +222,24 @@ class CallForwarder implements Behaviour {
     const request = withoutOptions(wanted?.request);
     const method = methodOf(request);
     const excess = tooManyArguments(request);
-    if (excess !== undefined) this.#warnOfDrop('ENTITY_CAST_TOO_MANY_ARGUMENTS', wanted!.to, excess);
+    if (excess !== undefined) this.#warnOfDrop('arguments', wanted!.to, excess);
     if (wanted === undefined || method === undefined) return;
     try {
       context ??= contextInOptions(wanted.request);
     } catch (error) {
-      this.#warnOfDrop('ENTITY_CAST_CONTEXT_INVALID', wanted.to, messageOf(error));
+      this.#warnOfDrop('context', wanted.to, messageOf(error));
       return;
     }
     this.#router.send(wanted.to, new Cast(method, argsOf(request), context));
   }
 
-  #warnOfDrop(code: WarningCode, to: EntityAddress, why: string): void {
+  #warnOfDrop(cause: string, to: EntityAddress, why: string): void {
     const { name } = this.#definition;
     const line = `${name} has dropped a cast, because ${why}`;
-    this.#process.system.logger.report(code, line, { key: fullKey(to.entity, to.key) });
+    this.#process.system.logger.report('MESSAGE_DROPPED', line, {
+      key: fullKey(to.entity, to.key),
+      per: cause,
+    });
   }
 
   /** Returns undefined if `content` has no key, or a key that is no text. */

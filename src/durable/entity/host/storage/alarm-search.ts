@@ -81,7 +81,7 @@ export class AlarmSearch {
       this.#nextMs = clock.nowMs() + ASK_AGAIN_MS;
       const names = [...this.#entities.keys()].join(', ');
       const line = `cannot read the alarms of ${names}: ${messageOf(error)}`;
-      logger.report('ALARM_SEARCH_FAILED', line, { per: names });
+      logger.report('STORAGE_UNUSABLE', line, { per: `alarms ${names}` });
     }
     this.#isSearching = false;
   }

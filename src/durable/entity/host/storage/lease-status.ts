@@ -139,7 +139,7 @@ export class LeaseStatus {
     this.#storageProblem = problem;
     if (problem !== undefined) {
       const line = `this node is not ready, and gives its keys to others if they can run them: ${problem}`;
-      logger.report('DATABASE_UNUSABLE', line);
+      logger.report('STORAGE_UNUSABLE', line, { per: 'database' });
     }
     const own = hosts.find(({ run }) => run === machine.run);
     this.#twins = machine.others.twins(own, this.#clock.nowMs());

@@ -198,7 +198,7 @@ export class DeathWatch {
     if (this.#namedStuck.has(name))
       return void logger.report('CRASH_LOOP_STUCK', line, { ...about(work, fullKey), per: name });
     const more = `more than ${NAMED_STUCK} steps and alarms are stuck because of crash loops. \`beamish tasks --status stuck\` lists all`;
-    logger.report('CRASH_LOOP_MANY_STUCK', more);
+    logger.report('CRASH_LOOP_STUCK', more);
   }
 
   /** Runs the code of a step or an alarm in an async context from which `#onUncaught` can read the blame. */

@@ -98,8 +98,9 @@ export class StorageUses {
       if (other.entity !== entity || this.#met.has(other.node) || !other.hasKeys()) continue;
       this.#hasWarned = true;
       this.#system.logger.report(
-        'UNCONNECTED_NODES_SHARE_STORAGE',
+        'STORAGE_JOIN_FAILED',
         `${other.node} in this OS process also runs ${entity} on ${storage.place ?? 'the same storage'}, and the two nodes are not connected, so calls will fail. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead`,
+        { per: other.node },
       );
       return;
     }

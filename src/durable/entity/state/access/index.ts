@@ -252,7 +252,7 @@ export class Access implements HandlerWatcher {
     const what = `has sent a message that has waited ${LONG_WAIT_MS / 1_000} s for a running handler`;
     handlers.ifItLasts(
       'message',
-      () => gate.held > 0 && warn(life, { code: 'MESSAGE_BLOCKED', what, site, cure }),
+      () => gate.held > 0 && warn(life, { code: 'COMMIT_BLOCKED', what, site, cure }),
     );
     const drop = (reason: unknown): void => {
       const what = 'has dropped a message, because its sender had read changes that were then undone';

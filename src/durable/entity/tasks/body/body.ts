@@ -504,9 +504,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     } else if (this.problem === undefined) this.#fail(text, undefined, error);
     else if (this.end !== undefined)
       system.logger.report(
-        'TASK_REJECTION_AFTER_END',
+        'STEP_NOT_AWAITED',
         `the task "${name}" of ${parts.fullKey} has ended, and ${text}: ${stackOf(error)}`,
-        { key: parts.fullKey, task: name, thrown: error },
+        { key: parts.fullKey, task: name, thrown: error, per: 'rejection' },
       );
   }
 

@@ -99,7 +99,8 @@ export class UnawaitedSteps {
         : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
     if (refused !== undefined) return { text, step: labelOf(refused.step), cause: error };
     const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
-    system.logger.report('STEP_ERROR_NOT_AWAITED', line, {
+    system.logger.report('STEP_NOT_AWAITED', line, {
+      per: 'error',
       key: parts.fullKey,
       task: head.name,
       step: step && labelOf(step),

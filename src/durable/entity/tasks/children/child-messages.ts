@@ -10,7 +10,6 @@
  * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
  * outbox directly, which nothing can undo, so they must not throw after a change.
  */
-import type { WarningCode } from '../../../../core/platform/logger.ts';
 import { Once, OWN_METHOD } from '../../../../core/process/index.ts';
 import type { Parent, StoredSend } from '../../../storage/formats/stored-sends.ts';
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
@@ -195,35 +194,34 @@ const LOSSES = {
     'no longer has its outcome: that was dropped by force, or this key comes from a backup or an older copy. The child has run',
 };
 
-const LOSS_CODES = { unknown: 'CHILD_RUN_MISSING', ended: 'CHILD_OUTCOME_MISSING' } as const;
-
 const GO_ON = '`beamish tasks retry --committed` goes on after the call';
 
 function problemOf(run: Run, step: StepRecord, loss: Loss): Problem {
-  const problem = (code: WarningCode, text: string): Problem => ({
+  const problem = (per: string, text: string): Problem => ({
     text: `"${labelOf(step)}" ${text}`,
     step: labelOf(step),
-    code,
+    code: 'error' in loss ? 'CHILD_OUTCOME_UNDELIVERABLE' : 'CHILD_RUN_MISSING',
+    per,
   });
   if ('error' in loss)
     return problem(
-      'CHILD_OUTCOME_UNDELIVERABLE',
+      'error',
       `waits for a child, but ${step.to} cannot deliver its outcome. If that is too large, raise limits.frameBytes or the limit of this storage. ${GO_ON}, without its result: ${loss.error}`,
     );
   // Force makes the step due, and a cancelled step that is due gets its cancellation instead of an attempt.
   if (isCancelled(run, step))
     return problem(
-      'CANCELLED_CHILD_MISSING',
+      'cancelled',
       `is cancelled, but ${step.to} cannot say how that call has ended: its record is lost, or its method has committed without an answer. Check that key. ${GO_ON}, and with --force instead, the call counts as cancelled`,
     );
   if (step.givesUp && loss.child === 'ended')
     return problem(
-      LOSS_CODES.ended,
+      loss.child,
       `has no retries left, but ${step.to} has committed that call, and has no answer for it. ${GO_ON}, and --force runs the method again`,
     );
   const what = step.givesUp ? 'asks whether its call has committed' : 'waits for a child';
   return problem(
-    LOSS_CODES[loss.child],
+    loss.child,
     `${what}, but ${step.to} ${LOSSES[loss.child]}. ${GO_ON}, and --force runs the method again, like that of each other lost child`,
   );
 }

@@ -45,6 +45,8 @@ export interface Problem {
   readonly usesUnstored?: true;
   /** The code of the log line, if it is not `TASK_STUCK`. */
   readonly code?: WarningCode;
+  /** Gives each cause of one code its own rate in the log. */
+  readonly per?: string;
 }
 
 /** Makes an attempt of a `call()` fail, even if the cause is a `ReplyError`, which is otherwise a result. */

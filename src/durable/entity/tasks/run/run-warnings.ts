@@ -43,9 +43,10 @@ export function warnOfRun(
   code: WarningCode,
   text: string,
   step: StepRecord,
+  per?: string,
 ): void {
   const line = `the task "${head.name}" of ${parts.fullKey} ${text}`;
-  system.logger.report(code, line, { key: parts.fullKey, task: head.name, step: labelOf(step) });
+  system.logger.report(code, line, { key: parts.fullKey, task: head.name, step: labelOf(step), per });
 }
 
 /** Call this only if the body has ended. An error other than the two named here is its cancellation. */
@@ -123,7 +124,7 @@ const endsWithCleanup = (run: Run): boolean =>
 function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
   if (unawaited !== undefined) {
     const text = `is done, but has never waited for "${labelOf(unawaited)}". Write await ${unawaited.kind}(…), or call it only where it is needed`;
-    warnOfRun(owner, run, 'WAIT_NOT_AWAITED', text, unawaited);
+    warnOfRun(owner, run, 'STEP_NOT_AWAITED', text, unawaited, 'wait');
   }
   if (hiddenAt !== undefined && !endsWithCleanup(run))
     warnOfRun(owner, run, 'CANCELLATION_SWALLOWED', `is done ${hidingOf(hiddenAt)}`, hiddenAt);
@@ -138,7 +139,7 @@ function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaite
 /** For a run that nobody has cancelled, and that has ended by the cancellation of one of its scopes. */
 function logEscaped({ system, parts }: TaskOwner, { head }: Run, error: Error): void {
   const line = `the task "${head.name}" of ${parts.fullKey} has failed, because it awaits a step outside of the scope that has cancelled this step. Begin shared steps before the scope: ${error.message}`;
-  system.logger.report('SCOPE_CANCELLATION_ESCAPED', line, { key: parts.fullKey, task: head.name });
+  system.logger.report('TASK_FAILED', line, { key: parts.fullKey, task: head.name });
 }
 
 /**

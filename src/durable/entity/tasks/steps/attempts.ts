@@ -180,7 +180,7 @@ export class Attempts implements Room {
     const step = this.#run.steps[index]!;
     const warn = (): void => {
       const text = `still runs the function of "${labelOf(step)}" a minute after that attempt was aborted, and so keeps a slot of perNode. Pass on the step's signal`;
-      warnOfRun(this.#owner, run, 'STEP_KEEPS_SLOT', text, step);
+      warnOfRun(this.#owner, run, 'STEP_IGNORES_CANCELLATION', text, step, 'slot');
     };
     if (hasBegun) slot.overstay(warn);
     else slot.release();

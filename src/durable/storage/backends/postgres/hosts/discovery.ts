@@ -107,7 +107,7 @@ export function discovery(roster: Roster, server: string | undefined): Strategy 
         joins = foreignHost === undefined;
         if (foreignHost === undefined) return;
         const line = `this node is not listed in the database, because ${foreignHost} uses it with another cookie. Correct the URL, the option schema or the cookie`;
-        context.logger.report('POSTGRES_DISCOVERY_OF_OTHER_CLUSTER', line);
+        context.logger.report('DATABASE_OF_OTHER_CLUSTER', line, { per: 'discovery' });
       });
       return {
         stop: async () => {
