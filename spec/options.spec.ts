@@ -5,6 +5,8 @@ import { isLongName } from '../src/core/node-name.ts';
 import * as address from '../src/core/platform/address.ts';
 import type { Env, Log } from '../src/core/platform/index.ts';
 import { platformEnv } from '../src/core/platform/node/index.ts';
+import { resolveAddress } from '../src/core/runtime/reach.ts';
+import { defaultHost } from '../src/core/runtime/resolve-name.ts';
 import { postgres } from '../src/durable/storage/backends/postgres/index.ts';
 import {
   actor,
@@ -16,7 +18,7 @@ import {
   startNode,
   type Topology,
 } from '../src/index.ts';
-import { defaultHost, resolveAddress, resolveEnv, resolveOptions } from '../src/resolve-options.ts';
+import { resolveEnv, resolveOptions } from '../src/options.ts';
 
 /** It never connects. */
 const DB = postgres('postgres://127.0.0.1/shop');
@@ -49,12 +51,12 @@ function refusal(options: object, variables: Record<string, string> = {}): Optio
 
 const One = actor('one', () => ({}));
 
-/** The names of all options, from the source of `NodeOptions`. */
-const KNOWN_OPTIONS = (() => {
-  const source = readFileSync(new URL('../src/options.ts', import.meta.url), 'utf8');
-  const body = source.slice(source.indexOf('export interface NodeOptions {'));
+/** The names of all options, from the sources of `NodeOptions` and of the interfaces that it extends. */
+const KNOWN_OPTIONS = ['core/runtime/options.ts', 'durable/options.ts', 'options.ts'].flatMap((file) => {
+  const source = readFileSync(new URL(`../src/${file}`, import.meta.url), 'utf8');
+  const body = source.slice(source.search(/^export interface (Core|Durable|Node)Options /m));
   return Array.from(body.matchAll(/^ {2}readonly (\w+)\?:/gm), ([, name]) => name as keyof NodeOptions);
-})();
+});
 
 it('every option of the type `NodeOptions` is known, and no other', () => {
   expect(KNOWN_OPTIONS).toContain('env');

@@ -1,5 +1,6 @@
 /** Every public name of the package. */
 
+export type { AdminOptions, ReadyCheck } from './admin-options.ts';
 export { appNode } from './app/index.ts';
 export {
   type ActorOptions,
@@ -150,6 +151,11 @@ export {
 export type { Io } from './core/process/io.ts';
 export { type SubscribeOptions, type Subscription, type Topic, topic } from './core/process/topics.ts';
 export type { WatchOptions } from './core/process/watch.ts';
+export type { NodesKind } from './core/runtime/index.ts';
+export type { EpmdOptions, ListenOptions } from './core/runtime/options.ts';
+export type { ConnectOptions } from './core/runtime/reach.ts';
+export { DEFAULT_OPTIONS } from './core/runtime/resolve-options.ts';
+export type { StopOptions } from './core/runtime/stop-options.ts';
 export type { DecodeOptions, EncodeOptions } from './core/term/index.ts';
 export {
   Atom,
@@ -218,17 +224,10 @@ export type { DiskOptions } from './durable/storage/backends/on-disk.ts';
 export { sqlite } from './durable/storage/backends/sqlite/index.ts';
 export type { TableKey } from './durable/storage/formats/key-order.ts';
 export type { Opened, SaveDetails, Storage } from './durable/storage/index.ts';
-export type { ConnectOptions, NodeSnapshot, NodesKind } from './node.ts';
-export { Node, startNode } from './node.ts';
-export type {
-  AdminOptions,
-  EpmdOptions,
-  ListenOptions,
-  NodeOptions,
-  ReadyCheck,
-  StopOptions,
-} from './options.ts';
-export { DEFAULT_OPTIONS } from './resolve-options.ts';
+export { Node } from './node.ts';
+export type { NodeSnapshot } from './node-view.ts';
+export type { NodeOptions } from './options.ts';
+export { startNode } from './start-node.ts';
 
 // Inferred types: a project with `declaration: true` needs their names. The reference does not list them as
 // exports.

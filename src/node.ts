@@ -1,21 +1,18 @@
 /**
- * The class `Node`: everything that a program can do with a node. `runtime.ts` creates and connects the parts
- * behind it.
+ * The class `Node`: everything that a program can do with a node, and its documentation. The methods pass
+ * their work to the parts of the runtime (`runtime.ts`). `start-node.ts` creates a node.
  */
 
 import { show, wrongOption } from './core/checks.ts';
-import { type PeerInfo, peerInfo } from './core/cluster/node-events.ts';
+import type { PeerInfo } from './core/cluster/node-events.ts';
 import { shared } from './core/copies.ts';
 import type { JoinedOptions } from './core/discovery/joined.ts';
 import { VERSION } from './core/erlang/tools/applications.ts';
-import { BeamishError, ConnectionError, OptionsError } from './core/errors.ts';
+import { OptionsError } from './core/errors.ts';
 import { iterable } from './core/inbox.ts';
-import type { Env, LogArea } from './core/platform/index.ts';
+import type { LogArea } from './core/platform/index.ts';
 import { LOG_AREAS } from './core/platform/logger.ts';
-import { platformEnv } from './core/platform/node/index.ts';
-import { simulated } from './core/platform/simulated.ts';
 import { within } from './core/platform/wait.ts';
-import { pendingXState } from './core/platform/xstate.ts';
 import { Pool } from './core/pool/index.ts';
 import type { PoolOptions } from './core/pool/options.ts';
 import { makeClient } from './core/process/client.ts';
@@ -25,7 +22,6 @@ import {
   type AnyActor,
   type AnyDestination,
   type AnyPid,
-  at,
   type CallArgs,
   type CallOptions,
   type CallResult,
@@ -34,7 +30,6 @@ import {
   type ClientTarget,
   checkEndless,
   checkSpawnOn,
-  checkWaiting,
   type Destination,
   EntityAddress,
   type LooseAddress,
@@ -56,9 +51,10 @@ import {
   type Topic,
 } from './core/process/topics.ts';
 import { type WatchOptions, watch } from './core/process/watch.ts';
-import { atom } from './core/term/atom.ts';
+import type { NodesKind } from './core/runtime/index.ts';
+import { type ConnectOptions, ping, resolveAddress } from './core/runtime/reach.ts';
+import { resolveDrain, type StopOptions } from './core/runtime/stop-options.ts';
 import type { Pid, Ref } from './core/term/identifiers.ts';
-import { tuple } from './core/term/tuple.ts';
 import {
   type AnyEntity,
   definitionOf,
@@ -67,131 +63,14 @@ import {
   type StateQuery,
   type StateRow,
 } from './durable/entity/key/definition.ts';
-import { hasStrictChecks } from './durable/entity/key/strict-hooks.ts';
 import { ClusterTasks } from './durable/entity/operations/cluster-tasks.ts';
-import type { EntitiesSnapshot, EntityPlace } from './durable/entity/operations/entity-view.ts';
+import type { EntityPlace } from './durable/entity/operations/entity-view.ts';
 import { type ListedTask, listTasks, type TaskQuery } from './durable/entity/operations/task-rows.ts';
-import { viewOf } from './node-view.ts';
-import type { NodeOptions, StopOptions } from './options.ts';
-import {
-  defaultHost,
-  type ResolvedOptions,
-  resolveAddress,
-  resolveDrain,
-  resolveEnv,
-  resolveOptions,
-} from './resolve-options.ts';
-import { Runtime } from './runtime.ts';
-
-/** Options of `node.connect()`. */
-export interface ConnectOptions {
-  /**
-   * The port where the other node listens. It is also used when this node reconnects. @default the port
-   * mapper (EPMD) is asked each time
-   */
-  readonly port?: number;
-  /** The address for that port. @default the part of the node's name after the `@` */
-  readonly host?: string;
-  /**
-   * Ends the wait when it is aborted. The attempt to connect goes on if something else waits for the same
-   * node.
-   */
-  readonly signal?: AbortSignal;
-}
-
-/** Which connected nodes `node.nodes()` lists. */
-export type NodesKind = 'visible' | 'hidden' | 'connected';
-
-/** The state of a node as plain data, from `node.inspect()`. It contains no secrets. */
-export interface NodeSnapshot {
-  /** The name of the node, `name@host`. */
-  readonly name: string;
-  /** Number that differs after each start of the node. */
-  readonly creation: number;
-  /** Whether the node is hidden: see the option `hidden`. */
-  readonly hidden: boolean;
-  /** The TCP port where the node accepts connections. Undefined if it accepts none. */
-  readonly port: number | undefined;
-  /**
-   * `role`: `owner` if this node runs the port mapper, `guest` if it is registered with another one, `none`
-   * if it is not registered.
-   */
-  readonly epmd: { readonly mode: string; readonly port: number; readonly role: string };
-  /** The connections to other nodes. */
-  readonly connections: readonly (PeerInfo & {
-    /** Whether this node has opened the connection. */
-    readonly outgoing: boolean;
-    /** The address and port of the other side. */
-    readonly address: string;
-    /**
-     * The format of messages: `msgpack` between two Beamish nodes, unless one of them has `payload: 'etf'`.
-     */
-    readonly payload: 'msgpack' | 'etf';
-    /** Whether the connection uses TLS. */
-    readonly encrypted: boolean;
-    /** How many bytes have arrived. */
-    readonly readBytes: number;
-    /** How many bytes wait to be sent, because the other side reads too slowly. */
-    readonly unsentBytes: number;
-    /** How many bytes were sent. */
-    readonly writtenBytes: number;
-    /** How many times bytes were given to the operating system. Many small messages share one write. */
-    readonly writes: number;
-    /** How many messages have arrived. */
-    readonly received: number;
-  })[];
-  /**
-   * `held`: how many found nodes discovery remembers. `trying`: to how many of them this node is connecting
-   * now.
-   */
-  readonly discovery: { readonly held: number; readonly trying: number } | undefined;
-  /** The entities that this node hosts, and the latest moves of their keys to this node. */
-  readonly entities: EntitiesSnapshot;
-  /** How many processes run. */
-  readonly processes: number;
-  /** All local names. */
-  readonly registered: readonly string[];
-  /** How often each event has happened since the start of the node, by the name of the event. */
-  readonly counters: Readonly<Record<string, number>>;
-}
-
-/**
- * Starts a node. One OS process can have several.
- *
- * @throws OptionsError if an option is unknown, has a wrong value, or is impossible on this machine
- * @throws NameTakenError if a node with this name already runs on this machine
- * @throws ConnectionError if the node cannot listen, or cannot reach its port mapper
- * @example
- * ```ts
- * import { gossip, startNode } from 'beamish';
- *
- * const node = await startNode({ discovery: gossip() });
- * console.log(`${node.name} runs, and looks for others`);
- * await node.stop();
- * ```
- */
-export async function startNode(options: NodeOptions = {}): Promise<Node> {
-  // Node.js 24 loads the package, and would fail later with an error that names no cure.
-  if (Map.prototype.getOrInsert === undefined)
-    throw new Error('Beamish needs Node.js 26, or the latest Bun or Deno. Update your runtime');
-  const env = resolveEnv(options, simulated.env?.() ?? platformEnv());
-  if (pendingXState() !== undefined) await pendingXState();
-  return await startWith(resolveOptions(options, env, await defaultHost(options, env, true)), env);
-}
-
-async function startWith(options: ResolvedOptions, env: Env): Promise<Node> {
-  if (options.strict && !hasStrictChecks())
-    (await import('./durable/entity/strict/index.ts')).installStrictChecks();
-  const node = new Node(options, env);
-  await node[START]();
-  env.started?.(node);
-  return node;
-}
+import { type NodeSnapshot, snapshotOf } from './node-view.ts';
+import type { Runtime } from './runtime.ts';
 
 /** How long `node.tasks()` waits for each answer of a host. A page may have to read many stored keys. */
 const TASKS_TIMEOUT_MS = 30_000;
-
-const START = Symbol('start');
 
 /**
  * Copies of one release, such as those in the bundles of Next.js, can use each other's nodes. A function,
@@ -212,25 +91,9 @@ export class Node {
   readonly #runtime: Runtime;
 
   /** @internal */
-  constructor(options: ResolvedOptions, env: Env) {
-    const startedMs = env.clock.nowMs();
-    this.#runtime = new Runtime(options, env, () => viewOf(this, this.#runtime, startedMs));
-    runtimes().set(this, this.#runtime);
-  }
-
-  /** @internal */
-  async [START](): Promise<void> {
-    const runtime = this.#runtime;
-    await runtime.start();
-    if (runtime.options.admin === undefined) return;
-    try {
-      // Loaded on demand, so that importing the package stays fast.
-      const { startAdmin } = await import('./tools/admin/index.ts');
-      runtime.admin = await startAdmin(this, runtime, runtime.options.admin, startWith);
-    } catch (error) {
-      await this.stop();
-      throw error;
-    }
+  constructor(runtime: Runtime) {
+    this.#runtime = runtime;
+    runtimes().set(this, runtime);
   }
 
   /** The full name: `name@host`. */
@@ -255,7 +118,7 @@ export class Node {
 
   /** The address of the dashboard, with the token that it needs. Undefined without the option `admin`. */
   get adminUrl(): string | undefined {
-    return this.#runtime.admin?.url;
+    return this.#runtime.adminUrl;
   }
 
   // ---- processes
@@ -630,26 +493,8 @@ export class Node {
    * applies to each of the two steps. Returns `'pang'` if the node cannot be reached, refuses the cookie or
    * does not answer.
    */
-  async ping(node: string, options: CallOptions = {}): Promise<'pong' | 'pang'> {
-    checkWaiting(options);
-    if (node === this.name) return 'pong';
-    try {
-      await this.#connectWithin(node, options);
-      const request = tuple(atom('is_auth'), atom(this.name));
-      return (await this.#runtime.processes.askTerm(at(node, 'net_kernel'), request, options)) === atom('yes')
-        ? 'pong'
-        : 'pang';
-    } catch (error) {
-      if (error instanceof BeamishError) return 'pang';
-      throw error;
-    }
-  }
-
-  async #connectWithin(node: string, options: CallOptions): Promise<void> {
-    const { timeout: timeoutMs = Number.POSITIVE_INFINITY } = options;
-    const late = () => new ConnectionError(`no connection to ${node} within ${timeoutMs} ms`);
-    const limit = { clock: this.#runtime.env.clock, timeoutMs, late };
-    await within([options.signal], (signal) => this.#runtime.connections.connect(node, signal), limit);
+  ping(node: string, options: CallOptions = {}): Promise<'pong' | 'pang'> {
+    return ping(this.#runtime, node, options);
   }
 
   /**
@@ -657,11 +502,8 @@ export class Node {
    *
    * @param kind - `'connected'` lists both kinds. Default: `'visible'`, on a hidden node `'connected'`
    */
-  nodes(kind: NodesKind = this.#runtime.options.hidden ? 'connected' : 'visible'): string[] {
-    const names: string[] = [];
-    for (const { peer } of this.#runtime.connections.all())
-      if (kind === 'connected' || peer.hidden === (kind === 'hidden')) names.push(peer.name);
-    return names;
+  nodes(kind?: NodesKind): string[] {
+    return this.#runtime.nodes(kind);
   }
 
   /**
@@ -685,7 +527,7 @@ export class Node {
    * ```
    */
   joined(options?: JoinedOptions): Promise<void> {
-    return this.#runtime.joined(() => this.nodes(), options);
+    return this.#runtime.joined(options);
   }
 
   /**
@@ -724,7 +566,7 @@ export class Node {
    */
   async drained(node: string, options: { readonly signal?: AbortSignal } = {}): Promise<void> {
     checkEndless(options);
-    await this.#runtime.drained(node, options.signal);
+    await this.#runtime.connections.drained(node, options.signal);
   }
 
   /**
@@ -732,7 +574,7 @@ export class Node {
    * this machine
    */
   names(host?: string): Promise<readonly { readonly name: string; readonly port: number }[]> {
-    return this.#runtime.epmd.names(host);
+    return this.#runtime.ports.epmd.names(host);
   }
 
   // ---- inspection
@@ -753,28 +595,7 @@ export class Node {
    * `beamish:connection.failed`.
    */
   inspect(): NodeSnapshot {
-    const { hidden, epmd } = this.#runtime.options;
-    return {
-      name: this.name,
-      creation: this.#runtime.creation,
-      hidden,
-      port: this.#runtime.port,
-      epmd: { mode: epmd.mode, port: epmd.port, role: this.#runtime.epmd.role },
-      connections: [...this.#runtime.connections.all()].map((connection) => ({
-        ...peerInfo(connection),
-        outgoing: connection.outgoing,
-        address: connection.remoteAddress,
-        payload: connection.payload,
-        encrypted: connection.isEncrypted,
-        ...connection.stats,
-        received: this.#runtime.inbound.get(connection)?.received ?? 0,
-      })),
-      discovery: this.#runtime.discovery?.state,
-      entities: this.#runtime.entities.view.snapshot(),
-      processes: this.#runtime.processes.count,
-      registered: this.#runtime.processes.registered(),
-      counters: this.#runtime.telemetry.counters(),
-    };
+    return snapshotOf(this.#runtime);
   }
 
   /**

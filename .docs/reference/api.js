@@ -71,7 +71,18 @@ const isShown = (node) =>
   !docOf(node).tags.some(([tag]) => tag === 'internal') &&
   !(isEmpty(docOf(node)) && (ts.isConstructorDeclaration(node) || isInherited(node)));
 
-const membersOf = ({ declarations }) => declarations.flatMap(({ members }) => members ?? []).filter(isShown);
+/** The interfaces with the tag `@inline` that a declaration extends. Their members count as its own. */
+const inlinedBy = (node) =>
+  (node.heritageClauses ?? [])
+    .flatMap(({ types }) =>
+      types.flatMap((type) => checker.getTypeAtLocation(type).symbol?.declarations ?? []),
+    )
+    .filter((base) => docOf(base).tags.some(([tag]) => tag === 'inline'));
+
+const membersOf = ({ declarations }) =>
+  declarations
+    .flatMap((node) => [...inlinedBy(node), node].flatMap(({ members }) => members ?? []))
+    .filter(isShown);
 const isType = ({ declarations: [node] }) =>
   ts.isInterfaceDeclaration(node) || ts.isTypeAliasDeclaration(node);
 
@@ -86,6 +97,7 @@ const resolve = (symbol) => (symbol.flags & ts.SymbolFlags.Alias ? checker.getAl
 /** The types that a declaration mentions outside of function bodies. */
 function typesIn(node) {
   if (ts.isBlock(node) || ((ts.isClassElement(node) || ts.isTypeElement(node)) && !isShown(node))) return [];
+  if (inlinedBy(node).length > 0) return membersOf({ declarations: [node] }).flatMap(typesIn);
   const name = node.typeName ?? (ts.isExpressionWithTypeArguments(node) && node.expression);
   const symbol = name && checker.getSymbolAtLocation(name);
   const types = symbol ? [resolve(symbol)] : [];
@@ -230,7 +242,9 @@ function describe(nodes) {
     (node) => nodes.length === 1 || node.body === undefined || !isCallable(node),
   );
   const unnamed = membersOf({ declarations: nodes }).filter((node) => nameOf(node) === '');
-  const written = signatures.filter((node) => node.members === undefined || node.heritageClauses);
+  const written = signatures.filter(
+    (node) => node.members === undefined || (node.heritageClauses && inlinedBy(node).length === 0),
+  );
   const codes = [
     ...new Set(written.map(codeOf)),
     ...unnamed.map((node) => codeOf(node).replace('constructor', `new ${nameOf(nodes[0])}`)),

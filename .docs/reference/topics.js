@@ -86,7 +86,7 @@ export const TOPICS = [
     title: 'Nodes API',
     about: 'Starting and stopping a node, calling entities, and connecting to other nodes.',
     guide: 'operations/configuration.md',
-    paths: /^(node|app|options|resolve-options|cluster|process\/watch|wire)/,
+    paths: /^(node|start-node|app|(admin-)?options|runtime|cluster|process\/watch|wire)/,
     first: ['startNode', 'appNode', 'Node'],
   },
   {

@@ -10,6 +10,8 @@ import { gossipOptionsOf } from '../../src/core/discovery/index.ts';
 import { existingCookie } from '../../src/core/platform/node/cookie-file.ts';
 import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { Identity } from '../../src/core/platform/node/tls-identity.ts';
+import { resolveAddress } from '../../src/core/runtime/reach.ts';
+import { defaultHost } from '../../src/core/runtime/resolve-name.ts';
 import { ifSet } from '../../src/core/settings.ts';
 import { checkPath } from '../../src/durable/storage/backends/on-disk.ts';
 import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
@@ -22,7 +24,7 @@ import {
   type Strategy,
   type TlsOptions,
 } from '../../src/index.ts';
-import { defaultHost, resolveAddress, resolveOptions } from '../../src/resolve-options.ts';
+import { resolveOptions } from '../../src/options.ts';
 import { replayedSeed } from '../../src/testing/simulation/replay.ts';
 import { parseCommandLine } from '../../src/tools/cli/arguments.ts';
 import type { Input } from '../../src/tools/cli/command.ts';

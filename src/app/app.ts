@@ -8,9 +8,11 @@ import type { WarningCode } from '../core/platform/logger.ts';
 import type { Scope } from '../core/platform/scope.ts';
 import { atMost } from '../core/platform/wait.ts';
 import { describeThrown } from '../core/process/index.ts';
-import { type Node, runtimeOf, startNode } from '../node.ts';
+import type { Pages } from '../core/runtime/index.ts';
+import { type Node, runtimeOf } from '../node.ts';
 import type { NodeOptions } from '../options.ts';
-import type { Pages, Runtime } from '../runtime.ts';
+import type { Runtime } from '../runtime.ts';
+import { startNode } from '../start-node.ts';
 import { checkEdits, clashOf, takeEdits } from './edits.ts';
 
 /** How long a setup or a cleanup is awaited. One that awaits the node would wait for itself. */

@@ -4,7 +4,7 @@ import { type Definition, definitionOf } from '../durable/entity/key/definition.
 import { isCopies } from '../durable/storage/contract/abilities.ts';
 import type { Storage } from '../durable/storage/index.ts';
 import type { NodeOptions } from '../options.ts';
-import { resolveOptions } from '../resolve-options.ts';
+import { resolveOptions } from '../options.ts';
 import type { Runtime } from '../runtime.ts';
 
 /** Options with the user's code, which a running node cannot take. */

@@ -5,6 +5,7 @@ import { createServer, get } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { runInThisContext } from 'node:vm';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { resolveStrict } from '../../../src/durable/options.ts';
 import {
   entity,
   memory,
@@ -13,7 +14,6 @@ import {
   TaskCancelledError,
   type TaskContext,
 } from '../../../src/index.ts';
-import { resolveStrict } from '../../../src/resolve-options.ts';
 import { explore, remote, SimCluster } from '../../../src/testing/index.ts';
 
 type Body = (context: TaskContext<object>) => unknown;

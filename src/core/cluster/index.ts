@@ -1,7 +1,7 @@
 /**
  * Connections to other nodes: this folder opens and accepts them, encrypts them with TLS, and sends and
  * receives on them. It knows neither discovery, which only asks for connections, nor the port mapper.
- * `runtime.ts` creates its parts.
+ * `runtime/` creates its parts.
  *
  * **A process sends to a node.** `outbound.ts` writes the message to the connection, if there is one.
  * Otherwise the message waits, and `connections.ts` connects to the node (`dial.ts`). Both nodes prove the

@@ -4,7 +4,7 @@
  * Strategies find the names of nodes: `gossip()`, `hosts()`, `dns()`, `kubernetes()`, `epmd()`, or a strategy
  * that a user has written. `Discovery` starts them. If a strategy finds a node that is not connected, the
  * `ConnectQueue` decides when to try to connect, and when to try again. The node itself opens the
- * connections, through functions that `runtime.ts` passes to `Discovery`.
+ * connections, through functions that `runtime/` passes to `Discovery`.
  *
  * To add a strategy, start from `dns.ts` and export it here and in `src/index.ts`.
  */

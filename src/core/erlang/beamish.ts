@@ -1,7 +1,11 @@
+/**
+ * The module and the process `beamish`, with which other nodes, the command line and the dashboard inspect
+ * and stop this node. The node's layer adds its own functions to the module.
+ */
+
 import { actor } from '../actor/actor.ts';
 import { endStandbysHere, knowsFinished, makeHeir, standsBy } from '../actor/standbys.ts';
 import { show } from '../checks.ts';
-import { messageOf } from '../errors.ts';
 import { LOG_AREAS, type LogArea, type RecentLine } from '../platform/logger.ts';
 import { addressOf, type GlobalName, isOfProgram, type ProcessSystem, Self } from '../process/index.ts';
 import { actorOf, workOf } from '../process/late-calls.ts';
@@ -16,6 +20,7 @@ import { type LinkBytes, measureLinks } from './links.ts';
 import { findProcess, listProcesses, processDetails, shortPid, titleOf } from './process-list.ts';
 import { traceProcess } from './process-trace.ts';
 
+/** What these functions can read and do on their node. `runtime/view.ts` makes it. */
 export interface NodeView {
   nodes(): string[];
   registered(): string[];
@@ -35,47 +40,7 @@ export interface NodeView {
   debug(area: LogArea, on: boolean): void;
   /** Closes the connections of one user's browsers: see `web/users.ts`. */
   disconnectUser(identity: string): void;
-  entities(): Promise<unknown>;
-  /**
-   * One page of the keys of an entity that contain `search`. @param after - the last key of the previous page
-   */
-  entityKeys(name: string, after: string, limit: number, search: string): Promise<unknown>;
-  /** `key` is empty for a singleton. */
-  locate(name: string, key: string): Promise<unknown>;
-  /** See `EntityView`. */
-  limiters(only: string, limit: number): unknown;
-  /** See `TaskView`. */
-  tasks(): {
-    list(entity: string, statuses: Status[], after: string | undefined, limit: number): Promise<unknown>;
-    latestFailures(entity: string, limit: number): Promise<unknown>;
-    stuckAlarms(entity: string): unknown;
-    stuckSends(entity: string, after: string | undefined, limit: number): unknown;
-    queued(entity: string, keys: string[]): unknown;
-    timelines(entity: string, key: string, limit: number): Promise<unknown>;
-    command(entity: string, key: string, task: string, command: Command, run?: string): Promise<unknown>;
-    rerun(
-      entity: string,
-      key: string,
-      task: string,
-      rerun: { run: string | undefined; isForced: boolean; seen?: string | undefined; isDryRun?: true },
-    ): Promise<unknown>;
-    counts(): Promise<unknown>;
-    readonly inbox: { entities(): Promise<unknown> };
-  };
-  /** See `KeyView`. */
-  keys(): {
-    stored(entity: string, key: string): Promise<unknown>;
-    entries(entity: string, key: string, query: never): Promise<unknown>;
-    document(entity: string, key: string): Promise<unknown>;
-    indexes(entity: string): unknown;
-    indexed(entity: string, query: never): Promise<unknown>;
-  };
 }
-
-const STATUSES = ['running', 'waiting', 'stuck', 'failed'] as const;
-const COMMANDS = ['retry', 'repeat', 'confirm', 'cancel', 'end'] as const;
-type Status = (typeof STATUSES)[number];
-type Command = (typeof COMMANDS)[number];
 
 /**
  * The functions of the module `beamish`, which every other node may call with `rpc`, as the command line
@@ -84,12 +49,6 @@ type Command = (typeof COMMANDS)[number];
 export function beamishModule(view: NodeView) {
   return {
     ...quickFunctions(view),
-    entities: () => view.entities(),
-    entityKeys: (name: unknown, after: unknown, limit: unknown, search: unknown = '') =>
-      view.entityKeys(String(name), String(after), Number(limit), String(search)),
-    locate: (name: unknown, key: unknown) => view.locate(String(name), String(key)),
-    ...keyFunctions(view),
-    ...taskFunctions(view),
     ...processFunctions(view),
     /** The node stops after this call has been answered. */
     stop: (drainMs: unknown = 0) => {
@@ -97,77 +56,6 @@ export function beamishModule(view: NodeView) {
       view.processes.clock.setImmediate(() => view.stop(drainMs));
       return atom('ok');
     },
-  };
-}
-
-const text = (value: unknown): string => (typeof value === 'string' ? value : badarg());
-
-/** These functions and those for tasks answer only for entities that this node hosts. */
-function keyFunctions(view: NodeView) {
-  // A failure is a value, so that a person gets its message alone.
-  const told = (answer: Promise<unknown>): Promise<unknown> =>
-    answer.then(
-      (value) => ({ value }),
-      (error: unknown) => ({ failure: messageOf(error).toWellFormed() }),
-    );
-  return {
-    storedKey: (entity: unknown, key: unknown) => told(view.keys().stored(text(entity), text(key))),
-    keyEntries: (entity: unknown, key: unknown, query: unknown) =>
-      told(view.keys().entries(text(entity), text(key), query as never)),
-    keyDocument: (entity: unknown, key: unknown) => told(view.keys().document(text(entity), text(key))),
-    indexes: (entity: unknown) => ({ value: view.keys().indexes(text(entity)) }),
-    indexedKeys: (entity: unknown, query: unknown) => told(view.keys().indexed(text(entity), query as never)),
-  };
-}
-
-function taskFunctions(view: NodeView) {
-  const count = (value: unknown): number =>
-    Number.isSafeInteger(value) && (value as number) >= 0 ? (value as number) : badarg();
-  const oneOf = <T>(known: readonly T[], value: unknown): T => known.find((one) => one === value) ?? badarg();
-  return {
-    tasks: (entity: unknown, statuses: unknown, limit: unknown, after?: unknown) => {
-      const wanted = Array.isArray(statuses) ? statuses.map((one) => oneOf(STATUSES, one)) : badarg();
-      return view.tasks().list(text(entity), wanted, after === undefined ? after : text(after), count(limit));
-    },
-    latestFailures: (entity: unknown, limit: unknown) =>
-      view.tasks().latestFailures(text(entity), count(limit)),
-    stuckAlarms: (entity: unknown) => view.tasks().stuckAlarms(text(entity)),
-    stuckSends: (entity: unknown, limit: unknown, after?: unknown) =>
-      view.tasks().stuckSends(text(entity), after === undefined ? after : text(after), count(limit)),
-    queuedTasks: (entity: unknown, keys: unknown) =>
-      view.tasks().queued(text(entity), Array.isArray(keys) ? keys.map(text) : badarg()),
-    taskTimelines: (entity: unknown, key: unknown, limit: unknown) =>
-      view.tasks().timelines(text(entity), text(key), count(limit)),
-    commandTask: (entity: unknown, key: unknown, task: unknown, command: unknown, run?: unknown) =>
-      view
-        .tasks()
-        .command(
-          text(entity),
-          text(key),
-          text(task),
-          oneOf(COMMANDS, command),
-          run === undefined ? run : text(run),
-        ),
-    rerunTask: (
-      entity: unknown,
-      key: unknown,
-      task: unknown,
-      isForced: unknown,
-      run?: unknown,
-      seen?: unknown,
-    ) =>
-      view.tasks().rerun(text(entity), text(key), text(task), {
-        run: run === undefined ? run : text(run),
-        isForced: isForced === true,
-        seen: seen === undefined ? seen : text(seen),
-      }),
-    describeRerun: (entity: unknown, key: unknown, task: unknown, run: unknown) =>
-      view
-        .tasks()
-        .rerun(text(entity), text(key), text(task), { run: text(run), isForced: false, isDryRun: true }),
-    limiters: (only: unknown, limit: unknown) => view.limiters(text(only), count(limit)),
-    sendEntities: () => view.tasks().inbox.entities(),
-    taskCounts: () => view.tasks().counts(),
   };
 }
 

@@ -1,5 +1,5 @@
 /**
- * The processes (actors) of one node: mailboxes, calls, links, monitors, exits and local names. `runtime.ts`
+ * The processes (actors) of one node: mailboxes, calls, links, monitors, exits and local names. `runtime/`
  * creates one `ProcessSystem` for each node. `node.ts` (for users) and `self.ts` (for code inside a process)
  * use it.
  *

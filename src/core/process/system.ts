@@ -82,8 +82,6 @@ export interface ProcessSystemOptions {
   /** Continues traces in the handlers of calls. */
   readonly tracing?: Tracing | undefined;
   readonly aroundCall?: AroundCall | undefined;
-  /** The node's option `strict`. */
-  readonly isStrict?: boolean;
   /** Ends the streams that the program has dropped unread. */
   readonly whenCollected?: WhenCollected | undefined;
   /** Copies each message between two processes of this node. Without it, only cluster-wide ones are. */
@@ -116,7 +114,8 @@ export class ProcessSystem {
   readonly tracing: Tracing | undefined;
   readonly encodeLocal: ((value: unknown) => unknown) | undefined;
   readonly aroundCall: AroundCall | undefined;
-  readonly isStrict: boolean;
+  /** Only the node's layer sets and reads this. */
+  isStrict = false;
   readonly whenCollected: WhenCollected | undefined;
   readonly scheduler: Scheduler;
   readonly refs: RefSource;
@@ -192,7 +191,6 @@ export class ProcessSystem {
     this.encodeLocal = copy && ((value) => withOwnReplies(value, copy(value)));
     this.tracing = options.tracing;
     this.aroundCall = options.aroundCall;
-    this.isStrict = options.isStrict === true;
     this.whenCollected = options.whenCollected;
     this.scheduler = new Scheduler(options.clock);
     this.handovers = new NameHandovers(this);

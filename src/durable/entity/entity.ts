@@ -11,7 +11,6 @@ import {
   checkOptions,
   isPlain,
   show,
-  showWord,
   wrongOption,
 } from '../../core/checks.ts';
 import { messageOf, OptionsError } from '../../core/errors.ts';
@@ -23,13 +22,11 @@ import {
   type MethodsOf,
 } from '../../core/process/index.ts';
 import { copyOf } from '../../core/term/copy.ts';
-import { abilitiesOf, checkStorage } from '../storage/contract/abilities.ts';
-import type { Storage } from '../storage/index.ts';
+import { checkStorage } from '../storage/contract/abilities.ts';
 import {
   type AnyEntity,
   DEFINITION,
   type Definition,
-  definitionOf,
   type Entity,
   type EntityOptions,
   type OrderedField,
@@ -380,47 +377,4 @@ function checkOnThrow({ onThrow, state }: Definition['options'], program: Defini
       ? 'this entity runs an actor, which has its own option onThrow'
       : 'XState stops a statechart after an error. Check its events with guards',
   );
-}
-
-export function checkEntities(
-  given: readonly AnyEntity[] = [],
-  { hidden, listen }: { readonly hidden: boolean; readonly listen: unknown },
-  isSimulated: boolean,
-  defaultStorage: Storage | undefined,
-): readonly Definition[] {
-  if (!Array.isArray(given)) throw wrongOption('entities', 'an array of entities', showWord(given));
-  if (defaultStorage !== undefined) checkStorage('storage', defaultStorage);
-  if (hidden && given.length > 0) {
-    const cause = listen === false ? 'listen: false' : 'hidden: true';
-    const expected = `none, because other nodes cannot reach entities of a node with ${cause}`;
-    throw wrongOption('entities', expected, `${given.length}`);
-  }
-  const definitions = new Map<string, Definition>();
-  for (const [index, value] of given.entries()) {
-    const definition = definitionOf(value);
-    if (definition === undefined)
-      throw wrongOption(`entities[${index}]`, 'the result of entity() or singleton()', show(value));
-    if (definitions.has(definition.name))
-      throw wrongOption(`entities[${index}]`, 'a name that no other entity has', show(definition.name));
-    const { storage = defaultStorage, state } = definition.options;
-    if (state !== undefined && storage === undefined)
-      throw new OptionsError(
-        'storage',
-        `storage: ${definition.name} has the option state, and no storage for it. Give startNode() or the entity one of: local('data') for the disk of one machine (it chooses files() or sqlite()), postgres() for several, copies() for the memory of several nodes, memory() for tests, or your own`,
-      );
-    const real = abilitiesOf(storage).realName;
-    if (isSimulated && real !== undefined)
-      throw new OptionsError(
-        `entities[${index}]`,
-        `entities: ${definition.name} has the storage ${real}, which uses the real disk. Use memory() in simulations: ` +
-          (storage === defaultStorage
-            ? 'give it to the node as its option storage'
-            : 'add .with({ storage: memory() }) to the entity'),
-      );
-    definitions.set(
-      definition.name,
-      storage === undefined ? definition : { ...definition, options: { ...definition.options, storage } },
-    );
-  }
-  return [...definitions.values()];
 }

@@ -1,4 +1,4 @@
-import { resolveStrict } from '../../resolve-options.ts';
+import { resolveStrict } from '../../durable/options.ts';
 import { NETWORK_OPTIONS, type SimNetworkOptions } from './network.ts';
 
 /**

@@ -1,8 +1,9 @@
 import { gossip } from '../../core/discovery/index.ts';
 import { messageOf } from '../../core/errors.ts';
 import { hostOf } from '../../core/node-name.ts';
-import { type Node, runtimeOf, startNode } from '../../node.ts';
+import { type Node, runtimeOf } from '../../node.ts';
 import type { NodeOptions } from '../../options.ts';
+import { startNode } from '../../start-node.ts';
 import type { NodeCondition } from '../../tools/admin/dashboard/recorded-run.ts';
 import { type Guest, within } from './functions/index.ts';
 import { disksOf } from './machine.ts';

@@ -7,6 +7,7 @@ import { globalNames, groups, type NodeView } from '../../core/erlang/beamish.ts
 import { processDetails, shortPid } from '../../core/erlang/process-list.ts';
 import { messageOf } from '../../core/errors.ts';
 import { isOfProgram, type Process } from '../../core/process/index.ts';
+import { viewOf } from '../../core/runtime/view.ts';
 import { cut } from '../../core/term/print.ts';
 import type { EntitiesSnapshot } from '../../index.ts';
 import { type Node, runtimeOf } from '../../node.ts';
@@ -181,7 +182,7 @@ export class Recorder {
     const { processes: system, entities } = runtime;
     const seen = this.#seen.get(name) ?? {
       node,
-      view: runtime.viewOf(),
+      view: viewOf(runtime),
       work: -1,
       processes: new Map(),
     };

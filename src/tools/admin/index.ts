@@ -1,15 +1,16 @@
 /**
  * The HTTP server of one node, for the option `admin`: `/live` and `/ready` for load balancers and container
- * platforms, `/metrics` for Prometheus, and the dashboard at `/`. `node.ts` loads this folder only if the
- * option is set.
+ * platforms, `/metrics` for Prometheus, and the dashboard at `/`. `start-node.ts` loads this folder only if
+ * the option is set.
  */
+
+import type { AdminOptions, ReadyCheck } from '../../admin-options.ts';
 import { ConnectionError, messageOf } from '../../core/errors.ts';
 import { plainText } from '../../core/plain-text.ts';
 import type { Clock } from '../../core/platform/clock.ts';
 import { atMost, within } from '../../core/platform/wait.ts';
 import type { Node } from '../../node.ts';
-import type { AdminOptions, ReadyCheck } from '../../options.ts';
-import type { AdminServer, Runtime } from '../../runtime.ts';
+import type { Runtime } from '../../runtime.ts';
 import { checkingNode, type StartNode } from '../doctor/checking-node.ts';
 import { Dashboard, type DashboardOptions } from './dashboard/index.ts';
 import { Metrics } from './metrics.ts';
@@ -22,6 +23,12 @@ const ANSWER_MS = 500;
 /** A check that takes longer has failed. */
 const CHECK_MS = 5_000;
 const OPEN_METRICS = 'application/openmetrics-text; version=1.0.0; charset=utf-8';
+
+interface AdminServer {
+  /** The address of the page `/`, with the token that this page requires. */
+  readonly url: string;
+  stop(): Promise<void>;
+}
 
 /** @throws ConnectionError if the port cannot be opened */
 export async function startAdmin(

@@ -2,7 +2,7 @@ import { gossipOptionsOf } from '../../core/discovery/index.ts';
 import { isLongName } from '../../core/node-name.ts';
 import type { Env } from '../../core/platform/index.ts';
 import type { Node } from '../../node.ts';
-import type { ResolvedOptions } from '../../resolve-options.ts';
+import type { ResolvedOptions } from '../../options.ts';
 import type { Runtime } from '../../runtime.ts';
 import type { CheckingProgram } from './index.ts';
 

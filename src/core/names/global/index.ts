@@ -16,7 +16,7 @@
  *
  * This file is the API. `server.ts` is the name server, and `machine.ts` decides what the name server does.
  * Connections belong to `cluster/`: the name server only asks for them (`Net`, `new-members.ts`).
- * `runtime.ts` creates the one `GlobalRegistry` of a node.
+ * `runtime/` creates the one `GlobalRegistry` of a node.
  */
 
 import { checkMs, checkOneOf, checkOptions, wrongOption } from '../../checks.ts';

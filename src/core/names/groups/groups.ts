@@ -6,7 +6,7 @@
  * copy of all groups, and exchanges its local members with the processes of the same name on other nodes.
  *
  * `groups.ts` starts the scopes. `scope.ts` is the API and the process of one scope, `scope-machine.ts`
- * decides what the process sends, and `messages.ts` reads and builds the messages. `runtime.ts` creates the
+ * decides what the process sends, and `messages.ts` reads and builds the messages. `runtime/` creates the
  * one `Groups` of a node.
  */
 import { child } from '../../actor/child.ts';
