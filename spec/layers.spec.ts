@@ -3,55 +3,68 @@
  * clocks and files, and which names the package exports.
  */
 import { existsSync, globSync, readdirSync, readFileSync } from 'node:fs';
-import { dirname, join, normalize, sep } from 'node:path';
+import { join, posix, sep } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { describe, expect, it } from 'vitest';
 
 const ROOT = fileURLToPath(new URL('../', import.meta.url));
 const SRC = join(ROOT, 'src');
 
-/** Folders and files of `src/`, lowest layer first. Each may import itself and lower layers. */
-const LAYERS: readonly (readonly string[])[] = [
-  ['core/copies.ts', 'core/own-files.ts', 'core/inbox.ts', 'core/node-name.ts', 'core/plain-text.ts'],
-  // An entity checks by the protocol whether a browser can get an answer.
-  ['core/errors.ts', 'bridges/browser/protocol.ts'],
-  ['core/checks.ts'],
-  ['core/settings.ts'],
-  ['core/platform'],
-  ['core/term', 'durable/warnings'],
-  ['core/epmd', 'core/wire'],
-  ['core/process'],
-  ['core/actor', 'core/cluster', 'core/discovery'],
-  ['core/erlang', 'core/names', 'durable/storage'],
-  ['durable/entity/placement'],
-  ['durable/entity/key'],
-  ['durable/entity/state'],
-  ['durable/entity/outbox'],
-  ['durable/entity/limiters'],
-  ['durable/entity/tasks'],
-  ['durable/entity/stateful'],
-  ['durable/entity/on-save'],
-  ['durable/entity/operations'],
-  ['durable/entity/host'],
-  ['durable/entity'],
-  ['options.ts', 'core/platform/node', 'durable/storage/backends/postgres'],
-  ['resolve-options.ts', 'core/pool'],
-  ['runtime.ts'],
-  ['node-view.ts'],
-  ['node.ts'],
-  ['app'],
-  ['index.ts', 'bridges/browser'],
-  ['bridges/react', 'bridges/web'],
-  ['tools/inspect'],
-  ['tools/doctor'],
-  ['tools/admin', 'durable/entity/strict'],
-  ['testing/simulation/functions'],
-  ['testing/simulation/loader'],
-  ['testing/simulation', 'tools/cli', 'bridges/serve', 'beamish-epmd.ts'],
-  ['testing/pglite'],
-  ['testing', 'tools'],
-  ['tools/lint'],
-];
+/**
+ * The five parts of `src/` and the public face, lowest first. Each lists its folders and files, lowest layer
+ * first. A folder may import itself, the lower layers of its part, and the lower parts.
+ */
+const PARTS: Readonly<Record<string, readonly (readonly string[])[]>> = {
+  core: [
+    ['copies.ts', 'own-files.ts', 'inbox.ts', 'node-name.ts', 'plain-text.ts'],
+    ['errors.ts'],
+    ['checks.ts'],
+    ['settings.ts'],
+    ['platform'],
+    ['term', 'platform/node'],
+    ['epmd', 'wire'],
+    ['process'],
+    ['actor', 'cluster', 'discovery'],
+    ['erlang', 'names'],
+    ['pool'],
+    ['runtime'],
+  ],
+  durable: [
+    ['warnings'],
+    ['storage'],
+    ['entity/placement'],
+    ['entity/key'],
+    ['entity/state'],
+    ['entity/outbox'],
+    ['entity/limiters'],
+    ['entity/tasks'],
+    ['entity/stateful'],
+    ['entity/on-save'],
+    ['entity/operations'],
+    ['entity/host'],
+    ['entity'],
+    ['storage/backends/postgres', 'entity/strict', 'options.ts', 'remote-functions.ts'],
+    ['layer.ts'],
+  ],
+  // The public face joins the core and the entities.
+  '.': [
+    ['admin-options.ts', 'beamish-epmd.ts'],
+    ['options.ts'],
+    ['runtime.ts'],
+    ['node-view.ts'],
+    ['node.ts'],
+    ['start-node.ts'],
+    ['app'],
+    ['index.ts'],
+  ],
+  bridges: [['browser/protocol.ts'], ['browser'], ['react', 'web'], ['serve']],
+  tools: [['inspect'], ['doctor'], ['admin'], ['cli', 'lint', 'index.ts']],
+  testing: [['simulation/functions'], ['simulation/loader'], ['simulation'], ['pglite'], ['.']],
+};
+
+const LAYERS = Object.entries(PARTS).flatMap(([part, layers]) =>
+  layers.map((layer) => layer.map((name) => posix.join(part, name))),
+);
 
 /** Folders that may import only these folders and files, and not all lower layers. */
 const ONLY: Readonly<Record<string, readonly string[]>> = {
@@ -91,8 +104,7 @@ const FOR_PLACEMENT = ['durable/storage/contract/arbiter.ts'];
 const USERS_OF_NODE_JS = [
   'app',
   'beamish-epmd.ts',
-  'runtime.ts',
-  'node.ts',
+  'start-node.ts',
   'core/pool',
   'testing/simulation',
   'tools/cli',
@@ -100,11 +112,13 @@ const USERS_OF_NODE_JS = [
   'bridges/serve',
 ];
 
-/** `node.ts` loads these with `import()`, and only if an option asks for them. */
+/** `start-node.ts` loads these with `import()`, and only if an option asks for them. */
 const ON_DEMAND = ['durable/entity/strict', 'tools/admin'];
 
 /** These imports of a higher layer are allowed. */
 const ALLOWED = [
+  // An entity checks by the protocol whether a browser can get an answer.
+  'durable/entity/stateful/answer-check.ts imports bridges/browser/protocol.ts',
   // A worker of a pool loads only the module of its actor, so its own code must come with `actor()`.
   'core/actor/behaviour.ts imports core/pool',
   // `states()` works without a node that could give it a clock.
@@ -295,7 +309,7 @@ describe('the layers of src', () => {
       for (const target of imports.map(folderOf)) {
         if (target === folder) continue;
         const allowed =
-          (path === 'node.ts' && ON_DEMAND.includes(target)) ||
+          (path === 'start-node.ts' && ON_DEMAND.includes(target)) ||
           ((ONLY[folder]?.includes(target) ?? layerOf(target) < layerOf(folder)) &&
             (target !== 'core/platform/node' || USERS_OF_NODE_JS.includes(folder)));
         const found = `${path} imports ${target}`;
@@ -315,12 +329,25 @@ describe('the layers of src', () => {
     expect(bypassing).toHaveLength(85);
   });
 
+  it('no import leaves the core, not even that of a type', () => {
+    const core = sources.filter(({ path }) => path.startsWith('core/'));
+    const leaving = core.flatMap(({ path, imports }) =>
+      imports.filter((one) => !one.startsWith('core/')).map((one) => `${path} imports ${one}`),
+    );
+    expect(core.map(({ path }) => path)).toContain('core/runtime/index.ts');
+    expect(leaving).toEqual([]);
+  });
+
   it('importing the package does not load folders that only some options need', () => {
-    const code = sources.find(({ path }) => path === 'node.ts')?.code ?? '';
-    for (const folder of ON_DEMAND) {
-      expect(code).toContain(`await import('./${folder}/index.ts')`);
-      expect(code).not.toMatch(new RegExp(`from '\\./${folder}/`));
+    const loaded = new Set(['index.ts']);
+    for (const file of loaded) {
+      const { code, valueImports } = sources.find(({ path }) => path === file)!;
+      const onDemand = specifiers(code.match(/await import\([^)]*\)/g)?.join('\n') ?? '');
+      for (const one of valueImports)
+        if (!onDemand.some((lazy) => resolve(file, lazy) === one)) loaded.add(one);
     }
+    expect(loaded).toContain('start-node.ts');
+    expect([...loaded].filter((path) => ON_DEMAND.includes(folderOf(path)))).toEqual([]);
   });
 
   it('files do not import each other in a circle at run time', () => {
@@ -594,9 +621,7 @@ function folderOf(path: string): string {
 }
 
 function resolve(from: string, specifier: string): string {
-  return normalize(join(dirname(from), specifier))
-    .split(sep)
-    .join('/');
+  return posix.join(from, '..', specifier);
 }
 
 function specifiers(code: string): readonly string[] {
