@@ -111,7 +111,7 @@ export class LimitError extends BeamishError {
 }
 
 /**
- * @internal Why a handshake has failed, where code acts on that. `closed late`: the peer has closed the
+ * Why a handshake has failed, where code acts on that. `closed late`: the peer has closed the
  * connection, perhaps because this node was slow.
  */
 export type HandshakeReason =
