@@ -91,7 +91,7 @@ export function makeProcesses(
     rejections: runtime.rejections,
     taskRejections: env.rejections,
     watch: runtime.watchdog,
-    tracing: tracing,
+    tracing,
     aroundCall: options.aroundCall,
     whenCollected: env.whenCollected,
     encodeLocal: options.encodeLocal

@@ -20,7 +20,7 @@ export class Shutdown {
   readonly #runtime: CoreRuntime;
   readonly #stopping = new AbortController();
   /** Aborted when the node begins to stop. */
-  readonly signal = this.#stopping.signal;
+  readonly signal: AbortSignal = this.#stopping.signal;
   /** The processes whose handlers await `stop()`, which therefore cannot wait for them. */
   readonly #stoppers = new Set<Process>();
   #ignoreSignals: (() => void) | undefined;
