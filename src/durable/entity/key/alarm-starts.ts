@@ -1,4 +1,9 @@
-/** Starts the keys of one entity that have no process when their alarms are due. */
+/**
+ * Starts the keys of one entity that have no process when their alarms are due, at the pace of `pacer.ts`.
+ * Each process reports its next time with `set`, and the host calls `tick`. *The search*
+ * (`../host/storage/alarm-search.ts`) finds the other due keys in the storage, and calls `start`. This object
+ * also keeps what the host must remember of a key between its processes, such as its stuck alarms.
+ */
 import type { Clock } from '../../../core/platform/clock.ts';
 import { Mailbox } from '../../../core/process/index.ts';
 import type { StoredTask } from '../../storage/formats/stored-tasks.ts';
@@ -58,16 +63,14 @@ export class AlarmStarts {
    * If the app has postponed it, then at its new time or at the first call.
    */
   readonly stuckAlarms = new Map<string, readonly StuckAlarm[]>();
-  /**
-   * By key: the stuck sends of keys that do not exist, which no index has. They are learned in the same way.
-   */
+  /** By key: the stuck sends of removed keys, which no index has. A host learns them like `stuckAlarms`. */
   readonly stuckSends = new Map<string, readonly StoredTask[]>();
   /** When this host last got shards, in milliseconds since 1970. Earlier alarms may have rung elsewhere. */
   claimedMs = Number.NEGATIVE_INFINITY;
   readonly lostWrites = new Map<string, LostWrites>();
   readonly failing: FailingAlarms;
   readonly #host: Host;
-  /** Only the first one waits in the pacer, so the entities take turns there. */
+  /** The starts that wait. Only the first is in the pacer, so the entities take turns there. */
   readonly #starts = new Mailbox<() => void>();
   #startCount = 0;
   /** The keys that `start` has put into that queue. */
@@ -81,6 +84,7 @@ export class AlarmStarts {
     this.failing = new FailingAlarms(host.clock);
   }
 
+  /** Notes when the key next needs a process. @param isSkipped - whether the key belongs in `skipped` */
   set(key: string, atMs: number | undefined, isSkipped = false): void {
     if (isSkipped) this.skipped.add(key);
     else if (this.skipped.size > 0) this.skipped.delete(key);
@@ -147,6 +151,7 @@ export class AlarmStarts {
     if (this.#starts.length > 0) this.#askForTurn();
   };
 
+  /** Queues each part of `starts` up to its next `yield`, when the part before it has run. */
   #walk(starts: Iterator<void>): void {
     if (!starts.next().done) this.#add(() => this.#walk(starts));
   }

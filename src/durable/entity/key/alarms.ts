@@ -1,7 +1,12 @@
 /**
- * What the process of a key must do later: the alarms of `self.alarm()`, and the delays of a statechart. Both
- * follow the wall clock. The timers of Node.js stand still while the machine sleeps, so `restart` must be
- * called when the wall clock has jumped.
+ * The times of one key's alarms, and their one timer. Only `key-alarms.ts` calls this class.
+ *
+ * An alarm is first *planned*. When its time comes, the timer posts `ring` to the process, and `begin` makes
+ * the alarm *due*. It stays due until `done`: after `failed`, it rings again. So one name can have two times,
+ * a due one and the next one. Times follow the wall clock, so call `restart` when that has jumped.
+ *
+ * With `state`, an alarm also has an *id*, from which the ids of its handler's runs and sends follow
+ * (`causeOf`, and `../state/ids.ts`). New work must never get the cause of earlier work.
  */
 import type { Clock, TimerHandle } from '../../../core/platform/clock.ts';
 import { type KeptAlarm, type SavedAlarms, toSaved } from '../../storage/formats/stored-alarms.ts';
@@ -39,7 +44,7 @@ export class Alarms {
   attempted: string | undefined;
   readonly #clock: Clock;
   readonly #owner: AlarmsOwner;
-  readonly #next = new Timetable();
+  readonly #planned = new Timetable();
   /**
    * Alarms whose handler has begun, or whose time was missed. They stay here until the handler is done, so
    * that a crash does not lose them, even if the handler has already set the next alarm of the same name.
@@ -65,14 +70,14 @@ export class Alarms {
     return this.#due.has(name);
   }
 
-  /** Whether the alarm `isDue`, or its next time has come. */
+  /** Whether the alarm is due, or its planned time has come. */
   hasCome(name: string): boolean {
-    return this.#due.has(name) || this.#next.get(name)! <= this.#clock.wallMs();
+    return this.#due.has(name) || this.#planned.get(name)! <= this.#clock.wallMs();
   }
 
   /** When the alarm of this name is or was due. Undefined if there is none. */
   timeOf(name: string): number | undefined {
-    return this.#due.get(name) ?? this.#next.get(name);
+    return this.#due.get(name) ?? this.#planned.get(name);
   }
 
   /** Names this one time of the alarm. Undefined if it has no id, as when 0.3.0 has set it. */
@@ -95,7 +100,7 @@ export class Alarms {
     if (this.size === 0) return undefined;
     const nowMs = this.#clock.wallMs();
     let leastMs = Number.POSITIVE_INFINITY;
-    for (const times of [this.#due, this.#next])
+    for (const times of [this.#due, this.#planned])
       for (const [name, atMs] of times.earliestFirst()) {
         if (atMs - nowMs >= leastMs) break;
         leastMs = Math.min(leastMs, Math.max(atMs - nowMs, this.#owner.pauseMs(name)));
@@ -104,11 +109,11 @@ export class Alarms {
   }
 
   get size(): number {
-    return this.#next.size + this.#due.size;
+    return this.#planned.size + this.#due.size;
   }
 
   get weight(): number {
-    return this.#next.weight + this.#due.weight;
+    return this.#planned.weight + this.#due.weight;
   }
 
   load({ alarms, moreAlarms = [], schedules = [], alarmIds = [] }: SavedAlarms): void {
@@ -117,7 +122,7 @@ export class Alarms {
     const nowMs = this.#clock.wallMs();
     const more = moreAlarms.map(([name, atMs]) => [JSON.parse(name) as string, atMs] as const);
     for (const [name, atMs] of [...more, ...Object.entries(alarms)])
-      (atMs <= nowMs && !this.#due.has(name) ? this.#due : this.#next).set(name, atMs);
+      (atMs <= nowMs && !this.#due.has(name) ? this.#due : this.#planned).set(name, atMs);
     this.restart();
   }
 
@@ -127,31 +132,27 @@ export class Alarms {
       ([name, { cron, timeZone }]) => [JSON.stringify(name), cron, timeZone] as const,
     );
     const ids = Array.from(this.#ids, ([name, id]) => [JSON.stringify(name), id] as const);
-    return toSaved([...this.#next.all(), ...this.#due.all()], schedules, ids);
+    return toSaved([...this.#planned.all(), ...this.#due.all()], schedules, ids);
   }
 
   /** As `saved`, with only the time of the earliest alarm. */
   savedFirst(): SavedAlarms {
-    const firsts = [this.#next, this.#due].flatMap((times) => times.earliestFirst().take(1).toArray());
+    const firsts = [this.#planned, this.#due].flatMap((times) => times.earliestFirst().take(1).toArray());
     const [first] = firsts.sort((one, other) => one[1] - other[1]);
     return toSaved(first === undefined ? [] : [[first[0], first[1]]], []);
   }
 
   names(): string[] {
-    return [...this.#next.all(), ...this.#due.all()].map(([name]) => name);
+    return [...this.#planned.all(), ...this.#due.all()].map(([name]) => name);
   }
 
   /** Returns all that `saved` has of this name, as JSON. */
   savedOf(name: string): string {
-    const times = [this.#next.get(name), this.#due.get(name)].filter((atMs) => atMs !== undefined);
+    const times = [this.#planned.get(name), this.#due.get(name)].filter((atMs) => atMs !== undefined);
     const schedule = this.#schedules.get(name);
     const id = this.#ids.get(name) ?? null;
-    return JSON.stringify([
-      name,
-      times,
-      id,
-      schedule ? [schedule.cron, schedule.timeZone] : null,
-    ] satisfies KeptAlarm);
+    const kept: KeptAlarm = [name, times, id, schedule ? [schedule.cron, schedule.timeZone] : null];
+    return JSON.stringify(kept);
   }
 
   repeats(name: string): boolean {
@@ -166,9 +167,7 @@ export class Alarms {
     if (typeof at !== 'object') return false;
     const own = this.#schedules.get(name);
     if (isSchedule(at)) return own?.cron === at.cron && own.timeZone === at.timeZone;
-    return (
-      isSetup && own === undefined && (this.#next.get(name) ?? Number.POSITIVE_INFINITY) <= at.delayEndsMs
-    );
+    return isSetup && own === undefined && (this.#planned.get(name) ?? Infinity) <= at.delayEndsMs;
   }
 
   /**
@@ -188,8 +187,8 @@ export class Alarms {
     else if (id !== undefined && this.#delayedId(name) !== undefined) this.renewId(name, id);
     else if (atMs < lastMs || (atMs === lastMs && name === this.#ringing)) this.renewId(name, id);
     if (!isNext) this.#due.delete(name);
-    if (atMs === undefined) this.#next.delete(name);
-    else this.#next.set(name, atMs);
+    if (atMs === undefined) this.#planned.delete(name);
+    else this.#planned.set(name, atMs);
     this.restart();
   }
 
@@ -200,8 +199,8 @@ export class Alarms {
       return false;
     }
     if (!this.#due.has(name)) {
-      this.#due.set(name, this.#next.get(name)!);
-      this.#next.delete(name);
+      this.#due.set(name, this.#planned.get(name)!);
+      this.#planned.delete(name);
     }
     this.#ringing = name;
     this.#usedId = this.#delayedId(name);
@@ -214,8 +213,8 @@ export class Alarms {
     const schedule = this.#schedules.get(name);
     const nextMs = schedule && nextTime(schedule, Math.max(this.#clock.wallMs(), this.#due.get(name) ?? 0));
     if (nextMs === undefined) this.#schedules.delete(name);
-    else this.#next.set(name, nextMs);
-    if (!this.#next.has(name)) this.#ids.delete(name);
+    else this.#planned.set(name, nextMs);
+    if (!this.#planned.has(name)) this.#ids.delete(name);
     else if (!this.#ids.has(name) || this.#ids.get(name) === this.#usedId) this.renewId(name);
     this.#ringing = undefined;
     this.#due.delete(name);
@@ -224,11 +223,11 @@ export class Alarms {
 
   /** Leaves out the time that `timeOf` returns, and a next one that is overdue too. */
   skip(name: string): void {
-    if (!this.#due.has(name) || this.#next.get(name)! <= this.#clock.wallMs()) this.#next.delete(name);
+    if (!this.#due.has(name) || this.#planned.get(name)! <= this.#clock.wallMs()) this.#planned.delete(name);
     this.done(name);
   }
 
-  /** The alarm stays due. */
+  /** Call this instead of `done` if the handler has thrown. The alarm stays due. */
   failed(): void {
     this.#ringing = undefined;
     this.restart();
@@ -237,30 +236,27 @@ export class Alarms {
   clear(): void {
     this.#schedules.clear();
     this.#ids.clear();
-    this.#next.clear();
+    this.#planned.clear();
     this.#due.clear();
     this.#ringing = undefined;
     this.stop();
   }
 
+  /** Sets the timer for the first alarm that may ring. Call this after each change. */
   restart(): void {
     this.stop();
     if (this.#posted > 0) return;
     const { leftMs } = this;
     if (leftMs === undefined || leftMs === Number.POSITIVE_INFINITY) return;
-    const timer = this.#clock.setTimeout(
-      () =>
-        this.#owner.pace(() => {
-          if (this.#timer === timer) this.#ringDue();
-        }),
-      Math.max(0, leftMs),
-    );
+    // While this waits in the pacer, another timer may replace this one.
+    const ring = (): unknown => this.#timer === timer && this.#ringDue();
+    const timer: TimerHandle = this.#clock.setTimeout(() => this.#owner.pace(ring), Math.max(0, leftMs));
     this.#timer = timer;
   }
 
   #ringDue(): void {
     const nowMs = this.#clock.wallMs();
-    for (const times of [this.#due, this.#next])
+    for (const times of [this.#due, this.#planned])
       for (const [name, atMs] of times.earliestFirst()) {
         if (atMs > nowMs) break;
         if (this.#owner.pauseMs(name) > 0) continue;

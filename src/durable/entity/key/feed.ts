@@ -1,14 +1,12 @@
 /**
- * Feeds: numbered events in the saved state of an entity.
+ * The events of a feed that are in memory (`EventFeed`), and its readers (`Reader`). An entity with `onSave`
+ * uses these as they are, and `../state/appended-feed.ts` and `../state/feed-pages.ts` extend them.
  *
- * Readers get an event only after the save that contains it, so no crash takes back what a reader has seen.
- * A restore or a split can. To notice that, the feed remembers which process has pushed which events, and a
- * position is `number@id`: the same number from another process is another event.
- *
- * This file has the events that are in memory, and their readers. `../state/feed-pages.ts` reads the older
- * events of a paged feed.
+ * Readers get an event only when the owner calls `release`, after the save that contains it. So no crash
+ * takes back what a reader has seen. A restore or a split can. To notice that, each process that pushes is a
+ * *writer* with a random id, and a position is `number@id`: the same number from another writer is another
+ * event.
  */
-
 import {
   checkBoolean,
   checkInteger,
@@ -102,6 +100,7 @@ export class EventFeed<T> implements Feed<T> {
   keep = KEEP_ALL;
   /** The last `keep` that any process has given, if it is above the default. Stored with the feed. */
   protected largerKeep: number | undefined;
+  /** The id of each writer with the number of its first event, the oldest first. */
   protected readonly writers: (readonly [id: string, from: number])[];
   #hasPushed = false;
   /** The turn in which `position` was read, until the code that read it has returned or awaits. */
@@ -120,6 +119,7 @@ export class EventFeed<T> implements Feed<T> {
     for (const event of events) this.events.push(event);
     this.saved = this.last;
     this.useKeep(keep ?? saved?.keep ?? unstoredKeep(events), keep !== undefined);
+    // Not `trim`: the fields that a subclass uses there do not exist yet.
     this.#trim(this.last);
   }
 
@@ -330,6 +330,7 @@ export class Reader<T> extends Selectable<T> implements FeedReader<T>, Resumable
     return this.#feed.makeReader(0, false);
   }
 
+  /** The reader has got the events up to this number from a relay. */
   pass(number: number): void {
     this.number = number;
   }

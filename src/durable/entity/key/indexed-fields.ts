@@ -1,18 +1,18 @@
 /**
- * Compares the indexed fields of stored states, as a process would see them: after `upgrade`, and with the
- * defaults of the option `state`.
+ * Makes the index entry of a stored state (`../../storage/formats/term-index.ts`), from its fields as a
+ * process would see them: after `upgrade`, and with the defaults. Each write calls `entryOf`, and the queries
+ * in `../operations/search/` call the rest. Entries are stored, so no tag, term or place may change.
  *
- * A signature, such as `1>9f3a… 5c1e… 77b0…=e2d4…`, has the stored version, a tag of the code that has
- * upgraded the state if any has, and a tag for each field. If the field came from the option `state`, a tag
- * of that value follows. So a change of the entity costs only the rows whose terms it may change.
+ * - A *term* is a hash of a field and its value, by which `where` finds a key.
+ * - An *order* is a list of fields. It sorts the keys that agree in the others by the last one, and then by
+ *   key. The index `['a', 'b']` gives the orders `a` and `a, b`.
+ * - A key's *place* in an order is a hash of the order and of the other values, then the start (*stem*) of
+ *   the last value, then the key.
+ * - A *signature*, such as `1>9f3a… 5c1e… 77b0…=e2d4… :41d7…`, tells which code has made an entry. It has the
+ *   stored version, then *tags* (short hashes): of `upgrade` if that has run, of each field, with that of its
+ *   default if the state lacks it, and of each order. So a deploy outdates only the entries that it affects.
  *
- * An *order* is a list of fields. It sorts the keys that agree in the others by the last one, and then by
- * key. The index `['a', 'b']` gives the orders `a` and `a, b`. A place is a hash of the order and of the
- * other values, then the stem of the last value, then the key. The signature has a tag such as `:41d7…` for
- * each order.
- *
- * The tag of `upgrade` is a hash of its source, which misses the functions that it calls. For those, the user
- * calls `states().reindex()`.
+ * The tag of `upgrade` misses the functions that it calls. For those, the user calls `states().reindex()`.
  */
 import { isPlain, show } from '../../../core/checks.ts';
 import type { Logger } from '../../../core/platform/logger.ts';

@@ -1,15 +1,17 @@
 /**
  * The alarms of one key in one process, for both kinds of state: their handler and their failures.
- * `alarms.ts` has their times and their timer, and `deaths/key-deaths.ts` holds back those in a crash loop.
+ * `alarms.ts` has their times, and `deaths/` holds back those in a crash loop. An alarm that is due becomes a
+ * message, at which `AlarmRunner.ring` must call, in this order:
  *
- * When an alarm is due, it becomes a message to the process. At that message, the kind of state runs
- * `callHandler` between `begin` and `done`, as one of its handlers, and stores the result.
+ * 1. `begin`, and nothing more if that returns false. Then `callHandler`, as a handler of the key.
+ * 2. After a success: `done`, and `attemptEnded` when that is committed or saved.
+ * 3. After a failure: `repeat`, unless the process ends. Its host then calls `crashed`.
  */
 import { describeReason, describeThrown, reasonOf } from '../../../core/process/index.ts';
 import type { Envelope } from '../../storage/formats/envelope.ts';
 import { entriesOf, type SavedAlarms } from '../../storage/formats/stored-alarms.ts';
 import { Alarms, type AlarmTime, isSchedule } from './alarms.ts';
-import type { KeyDeaths } from './deaths/key-deaths.ts';
+import type { KeyDeaths } from './deaths/index.ts';
 import type { Life, StateOwner } from './life.ts';
 import { Due } from './own-messages.ts';
 import { warn } from './warnings.ts';
@@ -33,21 +35,21 @@ export interface AlarmRunner {
 }
 
 export class KeyAlarms {
-  /** Set while the alarms are a kept list (`../state/kept-alarms.ts`): the names whose entries may be old. */
+  /** Set by `../state/kept-alarms.ts` while it stores the alarms: the names whose entries it must renew. */
   changed: Set<string> | undefined;
   readonly #life: Life;
   readonly #owner: StateOwner;
-  readonly #kind: AlarmRunner;
+  readonly #runner: AlarmRunner;
   readonly #deaths: KeyDeaths;
   #alarms: Alarms | undefined;
   #onAlarm: AlarmHandler | undefined;
   /** Whether the process has started without a message, and no alarm has rung since. */
   #isStartedForAlarm = false;
 
-  constructor(life: Life, owner: StateOwner, kind: AlarmRunner, deaths: KeyDeaths) {
+  constructor(life: Life, owner: StateOwner, runner: AlarmRunner, deaths: KeyDeaths) {
     this.#life = life;
     this.#owner = owner;
-    this.#kind = kind;
+    this.#runner = runner;
     this.#deaths = deaths;
   }
 
@@ -92,9 +94,7 @@ export class KeyAlarms {
     this.changed?.add(name);
   }
 
-  /**
-   * Called when the end of the handler is stored or committed, so that a crash is no failure of the alarm.
-   */
+  /** From now on, a crash of the process is no failure of the alarm. */
   attemptEnded(): void {
     this.#alarms!.attempted = undefined;
   }
@@ -172,7 +172,7 @@ export class KeyAlarms {
     if (rings) this.#alarms!.restart();
     else this.#alarms!.skip(name);
     this.changed?.add(name);
-    await this.#kind.storeAlarms();
+    await this.#runner.storeAlarms();
     this.forgetFailures();
     return true;
   }
@@ -181,7 +181,7 @@ export class KeyAlarms {
     const alarms = this.#alarms!;
     const restart = (): void => alarms.restart();
     const mustWait = this.#deaths.mustAsk(name) && alarms.hasCome(name) && !this.#deaths.admit(name, restart);
-    return mustWait ? restart() : this.#kind.ring(name);
+    return mustWait ? restart() : this.#runner.ring(name);
   }
 
   /** For a handler that has succeeded. */
@@ -198,7 +198,7 @@ export class KeyAlarms {
       ring: (name) => this.#ringOrWait(name),
       pace: (work) => this.#owner.pacer.add('alarms', 'message', work),
       newId: () =>
-        this.#kind.needsAlarmIds
+        this.#runner.needsAlarmIds
           ? Buffer.from(this.#life.system.random.bytes(ID_BYTES)).toString('base64url')
           : undefined,
       pauseMs: (name) =>
@@ -222,7 +222,7 @@ export class KeyAlarms {
         what: `has replaced the cron schedule of its alarm "${name}" with one time, so it repeats no more`,
         cure: 'Give each alarm its own name, as in self.alarm(at, name). To end a schedule, set undefined first',
       });
-    if (alarms.size === SLOW_ALARMS && !this.has(name) && at !== undefined && !this.#kind.keepsAlarmsApart)
+    if (alarms.size === SLOW_ALARMS && !this.has(name) && at !== undefined && !this.#runner.keepsAlarmsApart)
       warn(this.#life, {
         code: 'TOO_MANY_ALARMS',
         what: `has more than ${SLOW_ALARMS} alarms, and each write of the key stores all of them`,
@@ -276,7 +276,7 @@ export class KeyAlarms {
     system.logger.infoOncePerHour('process', 'alarm repeated', line, definition.name);
   }
 
-  /** Forgets the failures of the alarms that are no longer due. */
+  /** Tells the host which alarms no longer fail or are stuck. Call this after each change of the alarms. */
   forgetFailures(): void {
     this.#owner.alarms.failing.forget(this.#life.key, (name) => this.#alarms?.isDue(name) !== true);
     this.#deaths.alarmsChanged(this.#alarms);

@@ -152,6 +152,7 @@ export class KeyMachine<Process = unknown> {
   private states: readonly Envelope[] = NONE;
   /** The host that the last action `send` has not reached yet. */
   private sendsTo: string | undefined = undefined;
+  /** In the phase `opening`: whether the event `read` has come. */
   private hasRead = false;
 
   get hasProcess(): boolean {

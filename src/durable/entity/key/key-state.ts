@@ -8,7 +8,7 @@ import type { FencedError } from '../../../core/errors.ts';
 import type { Behaviour, Progress } from '../../../core/process/index.ts';
 import type { Envelope } from '../../storage/formats/envelope.ts';
 import type { StateCodec } from '../../storage/formats/state-codec.ts';
-import type { KeyDeaths } from './deaths/key-deaths.ts';
+import type { KeyDeaths } from './deaths/index.ts';
 import type { KeyAlarms } from './key-alarms.ts';
 import type { Leave } from './key-machine.ts';
 import type { Origin } from './origins.ts';

@@ -94,9 +94,7 @@ export class Keys<Process = unknown> {
   late(nowMs: number): Map<string, string[]> {
     const late = new Map<string, string[]>();
     for (const key of this.waiting)
-      for (const from of this.machines.get(key)!.lateHosts(nowMs)) {
-        late.getOrInsert(from, []).push(key);
-      }
+      for (const from of this.machines.get(key)!.lateHosts(nowMs)) late.getOrInsert(from, []).push(key);
     return late;
   }
 }

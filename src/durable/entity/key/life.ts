@@ -19,6 +19,7 @@ export interface Lease {
   leased(): Promise<boolean>;
 }
 
+/** The entity of a key on its host. `../host/hosted-entity.ts` implements this. */
 export interface StateOwner {
   readonly definition: Definition;
   /** The storage of this node. With the option `storage: copies()`, each node has its own. */
@@ -66,7 +67,7 @@ export interface Waits {
   polls(wanted: Wanted): void;
 }
 
-/** What the state needs from its process. */
+/** The process of a key. `../host/keys/key-process.ts` implements this. */
 export interface Life {
   /** The code with which this process has started. The owner may have newer code. */
   readonly definition: Definition;
@@ -98,6 +99,8 @@ export interface Life {
   beginsHandler(): boolean;
 }
 
-/** Whether another process may have a state that must be merged with that of one that leaves. */
+/**
+ * Whether a process that leaves for this reason may have a rival, whose state must be merged with its own.
+ */
 export const mayHaveRival = (why: Leave, { leases }: StateOwner): boolean =>
   (why === 'conflict' || why === 'merge') && leases === undefined;

@@ -1,7 +1,5 @@
-/**
- * A set that is also a queue. A new iterator for each `shift` would pass all deleted entries again, so this
- * keeps one.
- */
+/** A set that is also a queue. It keeps one iterator: a new one would pass all deleted entries again. */
+
 export class Line<T> {
   /** Undefined until the first `add`, because most lines of a run stay empty. */
   #entries: Set<T> | undefined;

@@ -1,15 +1,9 @@
 /** The messages that the process of a key gets from its host or from itself. No caller waits for them. */
 
-/**
- * The host sends this message to a process that must end, because a process without messages would not notice
- * it.
- */
+/** An empty message. It makes a process without other messages notice that it must end. */
 export const WAKE = Symbol('wake');
 
-/**
- * A message that a process sends to itself when a timer ends. It does not move to the next process of the
- * key, which sets its own timers.
- */
+/** A function that a process posts to itself. It does not move to the next process of the key. */
 export class Due {
   readonly run: () => unknown;
   /** Whether it runs a handler of the user, such as that of an alarm. */

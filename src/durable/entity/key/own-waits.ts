@@ -1,11 +1,12 @@
 /**
- * A handler that waits for its own feed, view or task, which usually only a later handler could change.
+ * Detects a handler that waits for its own feed, view or task, which usually only a later handler could
+ * change. Feeds and views pass each read through `guard`, and tasks report each read of a status to `polls`.
  *
- * A read counts if it has the origin of the running handler. Whether the handler awaits it is unknown, and a
- * timer, a signal or a race may still end it. If nobody awaits it, its failure ends Node.js. So it fails only
- * after the caller's timeout, whose error names it, or after `PATIENCE_MS` without one. No caller can bring
- * that below the default timeout. A read of a task's status never fails, because a batch or a timer may read
- * it too. Errors and the log only name it.
+ * A read counts if it has the origin of the running handler. Nobody knows whether the handler awaits that
+ * read, or whether a timer, a signal or a race will end the wait. And the failure of a read that nobody
+ * awaits ends Node.js. So a read fails only after the caller's timeout, but not before the default timeout,
+ * or after `PATIENCE_MS` if there is none. A read of a task's status never fails, because a batch or a timer
+ * may make it too. Errors and the log only name it.
  */
 import { ReplyError } from '../../../core/errors.ts';
 import type { TimerHandle } from '../../../core/platform/clock.ts';

@@ -6,9 +6,7 @@
 import type { Clock } from '../../../core/platform/clock.ts';
 import { Mailbox } from '../../../core/process/mailbox.ts';
 
-/**
- * Enough to fill a pool of connections or a transaction, and few enough that a call behind them hardly waits.
- */
+/** So many open calls fill a pool of connections, and a user's call behind them hardly waits. */
 const AT_STORAGE = 64;
 /** If calls alone fill the storage, one piece of work begins for this many of them. */
 const CALLS_PER_WORK = 8;
@@ -87,6 +85,7 @@ export class Pacer {
     this.#schedule();
   }
 
+  /** How many pieces of work may begin now. */
   get #room(): number {
     const share = Math.min(Math.floor(this.#ended / CALLS_PER_WORK), AT_STORAGE);
     return this.#waiting > 0 ? Math.max(AT_STORAGE - this.#open.count, share) : 0;

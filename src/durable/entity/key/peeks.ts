@@ -1,7 +1,7 @@
 /**
- * Reads keys of a user's storage. It has only `open`, which makes the token of the key's process invalid. So
- * only the owner of a key reads it: a key with a process is answered by what that process has stored, and a
- * process that starts or a shard that moves waits until the `open` has ended.
+ * Lets queries read the keys of a user's own storage backend. Such a backend has only `open`, which makes the
+ * token of the key's process invalid. So only the host of a key reads it. A key with a process is answered
+ * from what `../state/writer.ts` has stored, and a start or a move must wait for `ended`.
  */
 import type { Process } from '../../../core/process/index.ts';
 import { copyOf } from '../../../core/term/copy.ts';
@@ -54,10 +54,8 @@ export class Peeks {
     if (!this.#opening.has(key)) {
       const opened = hosted.storage!.open(fullKey(hosted.definition.name, key));
       const read = opened.then(({ state }) => ({ envelope: open(state) }));
-      this.#opening.set(
-        key,
-        read.finally(() => this.#opening.delete(key)),
-      );
+      const forget = (): boolean => this.#opening.delete(key);
+      this.#opening.set(key, read.finally(forget));
     }
     return await this.#opening.get(key);
   }

@@ -1,4 +1,9 @@
-/** Who is here: a user counts as present while a stream of that user is open. */
+/**
+ * `self.presence()`: a user counts as present while a stream of that user is open. `Visitors` has the list,
+ * and each stream is a `Visit`. A reader gets whole lists, or after `giveChanges` the differences between two
+ * `Roster`s. A *relay* (`core/process/streams/`) serves all browsers of one node: it reads one `Changes`
+ * stream for all of them, and calls only `pass` on their visits.
+ */
 import { createHash } from 'node:crypto';
 import { inspect, isDeepStrictEqual } from 'node:util';
 import {
@@ -182,9 +187,7 @@ class Visit<User> extends Follower<User[] | ListChange<User>> implements Resumab
   }
 }
 
-/**
- * What a relay reads: the whole list as its first change, and then all that has changed since its last one.
- */
+/** What a relay reads: first the whole list, and then all that has changed since its last read. */
 class Changes<User> extends Follower<UsersChange> implements Resumable {
   readonly [RESUMES]: string;
   readonly #visitors: Visitors<User>;

@@ -1,3 +1,7 @@
+/**
+ * The public members that `self` has in each entity. Each checks its arguments, and passes them on to the
+ * state of the key (`SelfOwner`). The manual is generated from their docstrings.
+ */
 import { ActorSelf } from '../../../core/actor/actor-self.ts';
 import type { ActorBehaviour } from '../../../core/actor/behaviour.ts';
 import {

@@ -1,6 +1,4 @@
-/**
- * What the tasks of a key and their host tell each other about steps. `../host/moves/steps.ts` has the story.
- */
+/** What the tasks of a key and their host tell each other. `../host/moves/steps.ts` has the story. */
 import type { Leave } from './key-machine.ts';
 
 /**

@@ -11,7 +11,7 @@ import type { Origin } from './origins.ts';
 
 export interface StrictChecks {
   /**
-   * Throws if the key must not load.
+   * Called for each warning. It may keep the text as a mistake, for which a handler of the key then fails.
    * @param hasLine - whether the text names the user's line already
    */
   beforeWarning(life: Life, code: WarningCode, text: string, hasLine: boolean): void;

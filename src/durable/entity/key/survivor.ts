@@ -1,4 +1,8 @@
-/** Chooses or merges the state of a key from those of its earlier processes and of the storage. */
+/**
+ * Chooses or merges the state of a key from those of its earlier processes and of the storage. Both kinds of
+ * state call this when they load. A state that a process hands over `isStored` if the storage has accepted
+ * it, and `isFenced` if the storage has refused it, because another process had opened the key.
+ */
 import { isPlain } from '../../../core/checks.ts';
 import { messageOf } from '../../../core/errors.ts';
 import { deathsIn, deletedIn, type Envelope, ONLY_IF_STORED } from '../../storage/formats/envelope.ts';
@@ -76,9 +80,7 @@ function mergeStates(ours: Envelope, others: Envelope, { key, options, report }:
   return mine;
 }
 
-/**
- * A merged state contains the calls of both parts. Events cannot be merged, so the feeds of one part stay.
- */
+/** A merged state contains the calls of both sides. Events cannot be merged, so only those of `kept` stay. */
 function withReceiptsOf(kept: Envelope, { lists: other }: Envelope): Envelope {
   if (other === undefined) return kept;
   const own = kept.lists ?? { ...other, receipts: [], isAbsent: false };

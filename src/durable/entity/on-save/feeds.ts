@@ -1,6 +1,6 @@
+/** Finds out which events of a process's feeds a saved state contains, for `saved-key.ts`. */
 import type { EventFeed } from '../key/feed.ts';
 
-/** The feeds of one process. It finds out which of their events a saved state contains. */
 export class Feeds {
   readonly all: EventFeed<unknown>[] = [];
   readonly #contents = new WeakMap<object, readonly (number | undefined)[]>();

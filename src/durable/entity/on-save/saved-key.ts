@@ -12,7 +12,7 @@ import { deadError, isOwnExit, READY, runningProcess } from '../../../core/proce
 import { copyOf } from '../../../core/term/copy.ts';
 import type { Envelope } from '../../storage/formats/envelope.ts';
 import type { AlarmTime } from '../key/alarms.ts';
-import { type DeathStore, KeyDeaths } from '../key/deaths/key-deaths.ts';
+import { type DeathStore, KeyDeaths } from '../key/deaths/index.ts';
 import { EventFeed, feedOwnerOf } from '../key/feed.ts';
 import type { Feed, FeedOptions, FeedState } from '../key/feed-interface.ts';
 import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
@@ -43,11 +43,9 @@ export class SavedKey implements SelfOwner, AlarmRunner, DeathStore, RemovalOwne
   readonly owner: StateOwner;
   readonly alarms: KeyAlarms;
   readonly deaths: KeyDeaths;
-  /**
-   * The state that the last process has left. Until the program calls `onSave`, it is also the state of this
-   * process.
-   */
+  /** The state that the last process has left. It is the state of this one until `self.onSave()`. */
   protected received: Envelope | undefined;
+  /** The function of `self.onSave()`. */
   protected readState: (() => unknown) | undefined;
   /** Only for a statechart. */
   protected keeper: ChartKeeper | undefined;
@@ -62,7 +60,7 @@ export class SavedKey implements SelfOwner, AlarmRunner, DeathStore, RemovalOwne
   protected removal: Removal | undefined;
   /** Of the last handler that began, until the process turns to its own work. */
   protected origin: Origin | undefined;
-  /** That of the setup. */
+  /** The origin of the setup. */
   protected setupOrigin: Origin | undefined;
   #feeds: Feeds | undefined;
 
@@ -184,6 +182,9 @@ export class SavedKey implements SelfOwner, AlarmRunner, DeathStore, RemovalOwne
 
   // ---- Writes ----
 
+  /**
+   * Returns the current state for `write`. Unlike `readEnvelope`, it notes which events are in that state.
+   */
   protected envelope(): Envelope {
     return this.#feeds?.capture(() => this.readEnvelope()) ?? this.readEnvelope();
   }
@@ -245,8 +246,7 @@ export class SavedKey implements SelfOwner, AlarmRunner, DeathStore, RemovalOwne
    */
   async ring(name: string): Promise<void> {
     const { process } = this.life;
-    const { alarms } = this;
-    if (!alarms.begin(name)) return;
+    if (!this.alarms.begin(name)) return;
     // A failure must not undo the unsaved changes of earlier calls.
     if (this.#isChanged())
       await this.#save().catch((error) => {
@@ -266,7 +266,7 @@ export class SavedKey implements SelfOwner, AlarmRunner, DeathStore, RemovalOwne
       this.alarms.done(name);
       await this.#save();
     });
-    alarms.attemptEnded();
+    this.alarms.attemptEnded();
     this.alarms.forgetFailures();
   }
 

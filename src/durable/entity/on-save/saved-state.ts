@@ -1,5 +1,5 @@
 /**
- * The life cycle of one key with `onSave`, as its process (`../host/key-process.ts`) drives it: `load`
+ * The life cycle of one key with `onSave`, as its process (`../host/keys/key-process.ts`) drives it: `load`
  * chooses the state, `begin` runs the setup, `handle` takes each message, `finalState` saves, and `stop` runs
  * `onStop`. `KeyState` describes each member. The base class has the key's data, and writes it.
  */
@@ -10,9 +10,8 @@ import { type Envelope, exists, ONLY_IF_STORED } from '../../storage/formats/env
 import { type StateCodec, whyUnsendable } from '../../storage/formats/state-codec.ts';
 import { firstAlarm } from '../../storage/formats/stored-alarms.ts';
 import type { Storage } from '../../storage/index.ts';
+import { type KeyState, mayHaveRival } from '../key/index.ts';
 import type { Leave } from '../key/key-machine.ts';
-import type { KeyState } from '../key/key-state.ts';
-import { mayHaveRival } from '../key/life.ts';
 import { Due } from '../key/own-messages.ts';
 import { survivor } from '../key/survivor.ts';
 import { upgraded } from '../key/upgrade.ts';

@@ -31,14 +31,8 @@ const codec = new StateCodec();
 /** Returns undefined for a state that only the user's own storage can encode. It always counts as changed. */
 function hashOf({ state, version, alarms, moreAlarms, schedules, deaths }: Envelope): number | undefined {
   try {
-    const bytes = codec.encode([
-      state,
-      version,
-      Object.entries(alarms).sort(),
-      moreAlarms,
-      schedules,
-      deaths,
-    ]);
+    const times = Object.entries(alarms).sort();
+    const bytes = codec.encode([state, version, times, moreAlarms, schedules, deaths]);
     return Number.parseInt(hash('sha256', bytes).slice(0, 12), 16);
   } catch {
     return undefined;
@@ -104,9 +98,7 @@ export class StoredKey {
     });
   }
 
-  /**
-   * Called after the setup. Unless it has written, its state needs no write: the next setup makes it again.
-   */
+  /** Call this after the setup. If that has not written, its state needs no write: each setup makes it. */
   begins(read: () => Envelope | undefined): void {
     const envelope = this.#lastWrite === undefined ? read() : undefined;
     if (envelope !== undefined) this.#hash = hashOf(envelope);

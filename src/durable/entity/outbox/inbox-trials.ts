@@ -1,6 +1,6 @@
 /**
  * Counts the crashes of the OS process against the sends from SQL that were under way, by the rules for steps
- * (`../key/deaths/rules.ts`). The work is the step that the tools show for a send, and its marks are in its
+ * (`../key/deaths/index.ts`). The work is the step that the tools show for a send, and its marks are in its
  * row.
  *
  * The statement that takes a send without marks also marks it, and a success deletes the row. So an ordinary

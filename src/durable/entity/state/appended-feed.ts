@@ -1,6 +1,7 @@
 /**
- * The feeds of an entity with `state`. They keep their events beside the state, and a write adds the new
- * ones.
+ * One feed of a key with `state`. Its events are stored beside the state, and a write adds the new ones. At a
+ * commit point, `feeds.ts` calls `writeRows` if the feed `isBehind`, then `markCommitted`, and `release` when
+ * that point is durable. An undo calls `dropAfter`, and each write calls `stored`.
  *
  * A *paged* feed has its events as rows (`rows.ts`), and only the latest ones in memory. A feed becomes paged
  * by its option, or by its weight, which leaves the meaning of `keep` as it is. Each commit point adds the
@@ -104,7 +105,7 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     return FEED_BYTES + this.#weight;
   }
 
-  /** Without the events that are about to leave the memory. */
+  /** The weight without the events that are about to leave the memory. */
   get lastingWeight(): number {
     return this.#rows === undefined ? this.weight : Math.min(this.weight, RECENT_BYTES);
   }
@@ -145,12 +146,12 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     });
   }
 
-  /** For a commit point. The event must never change. */
+  /** Adds an event of a task. Call this only at a commit point, and never change the event. */
   append(event: T): void {
     this.add(event);
   }
 
-  /** For a commit point. */
+  /** Drops all events of a task. Call this only at a commit point: nothing undoes it. */
   clear(): void {
     for (; this.events.length > 0; this.first += 1) this.events.shift();
     this.#weight = this.#newWeight = 0;
@@ -234,11 +235,10 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     if (!this.#isKeepGiven) this.useKeep(KEEP_ALL, false);
   }
 
-  /** A task needs all events of its feeds in memory. */
+  /** Whether the feed should become paged. A task needs all events of its feeds in memory. */
   get isHeavy(): boolean {
-    return (
-      this.#weight + this.#newWeight > RECENT_BYTES && this.#rows === undefined && !isTaskFeed(this.name)
-    );
+    const weight = this.#weight + this.#newWeight;
+    return weight > RECENT_BYTES && this.#rows === undefined && !isTaskFeed(this.name);
   }
 
   pageByWeight(rows: Rows): void {
@@ -247,6 +247,7 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     this.#isPagedByWeight = true;
   }
 
+  /** Call this once, right after the constructor, if the stored feed is paged. */
   resumePaged(rows: Rows, { first, writers }: NonNullable<FeedHead['paged']>, isByWeight: boolean): void {
     this.#rows = rows;
     this.#isPagedByWeight = isByWeight;
@@ -259,13 +260,13 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
     return tableOfFeed(this.name);
   }
 
-  /** Whether it is paged, and its rows are not just its kept events. */
+  /** Whether the feed is paged, and its rows lack an event, or have one that is no longer kept. */
   get isBehind(): boolean {
     const { first = Infinity, last = 0 } = this.#pages ?? {};
     return this.#rows !== undefined && (last < this.last || first <= this.last - this.keep);
   }
 
-  /** For a commit point. */
+  /** Brings the rows nearer to the kept events. Call this only at a commit point, if the feed `isBehind`. */
   writeRows(): void {
     this.#pages ??= { start: this.first, first: this.first, last: this.first - 1 };
     const rows = this.#rows!;
@@ -350,7 +351,7 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
 
   // ---- Writes ----
 
-  /** Adds the committed events after `after` to `events`. */
+  /** Returns the head of the feed, and adds its committed events after the number `after` to `events`. */
   stored(position: number, after: number, events: StoredEvent[]): FeedHead {
     const { name, committed, writers, largerKeep: keep } = this;
     const pages = this.#pages;

@@ -1,6 +1,6 @@
 /**
- * Reads the events of a paged feed that are no longer in memory: for `feed.read()`, and a page at a time for
- * the readers of `feed.since()`. `feeds.ts` writes those events as rows.
+ * Reads the events of a paged feed (`appended-feed.ts`) that are no longer in memory: for `feed.read()`, and
+ * a page at a time for the readers of `feed.since()`.
  *
  * A paged feed forgets the writers of old events. So for an old position, only the stored event itself shows
  * whether a restore or a removal has replaced the history that the reader saw.
@@ -56,9 +56,7 @@ interface Page<T> {
   failure?: { readonly error: unknown };
 }
 
-/**
- * Each feed of an entity with `state` has such readers, because the feed can become paged while they read.
- */
+/** A feed that is not paged has such readers too, because it can become paged while they read. */
 export class PagingReader<T> extends Reader<T> {
   readonly #feed: PagedFeed<T>;
   #page: Page<T> | undefined;

@@ -91,7 +91,7 @@ export class Feeds implements Part {
     return this.#all.find((feed) => feed.name === name)?.events.length ?? 0;
   }
 
-  /** They must not be changed. */
+  /** Returns the events themselves. Do not change them. */
   eventsOf(name: string): unknown[] {
     const { events } = this.#all.find((feed) => feed.name === name) ?? {};
     return Array.from({ length: events?.length ?? 0 }, (_, at) => events!.at(at));
@@ -173,7 +173,7 @@ export class Feeds implements Part {
     for (const feed of this.#all) feed.dropAfter(feed.committed);
   }
 
-  /** @param isWhole - if false, it returns the events that no earlier call has returned */
+  /** Returns what a write needs. Unless `isWhole`, it gives each event only once, so write the result. */
   stored(isWhole: boolean): { readonly feeds: FeedHead[]; readonly events: StoredEvent[] } {
     const events: StoredEvent[] = [];
     const feeds = this.#all.map((feed, at) => feed.stored(at, isWhole ? 0 : feed.written, events));

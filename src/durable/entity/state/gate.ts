@@ -99,7 +99,7 @@ export class Gate {
     if (held !== undefined) for (const output of held) this.pass(output);
   }
 
-  /** Drops all but the first outputs. */
+  /** Drops the held outputs, apart from the first `kept` ones. */
   undo(kept = 0): void {
     for (const output of this.#held?.splice(kept) ?? []) output.drop?.(undefined);
   }
@@ -125,7 +125,7 @@ export class Gate {
     return new Promise((resolve) => this.pass({ send: () => resolve(true), drop: () => resolve(false) }));
   }
 
-  /** A commit point has changed something. */
+  /** Counts a commit point that has changed something. Ask the writer for its write afterwards. */
   addCommit(): void {
     this.#committed += 1;
   }

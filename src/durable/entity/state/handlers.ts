@@ -1,8 +1,7 @@
 /**
- * Runs the handlers of one key, one at a time. Each run gets a new origin (`../key/origins.ts`), and ends
- * with a commit point, or with an undo if it throws.
+ * Runs the handlers of one key, one at a time. Each gets a new origin, and ends with a commit point, or with
+ * an undo if it throws. The actor, alarms, tasks and `self.commit()` call `run`, and only between handlers.
  */
-
 import { strict as assert } from 'node:assert';
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { isPromise } from '../../../core/platform/listeners.ts';
@@ -50,7 +49,7 @@ export interface Handler {
 /** Is told of each run, in this order. */
 export interface HandlerWatcher {
   beforeHandler(): void;
-  /** Only if it has returned. If this throws, the handler counts as failed. */
+  /** Called only if the handler has returned. If this throws, the handler counts as failed. */
   beforeCommit(): void;
   beforeUndo(): void;
   /** The phase is `idle` or `closed`. */
@@ -201,7 +200,7 @@ export class Handlers {
 
   // ---- While a handler runs ----
 
-  /** Undoes its changes since its last commit point. It may go on, as when middleware catches its error. */
+  /** Undoes the handler since its last commit point. It may go on, as when middleware catches its error. */
   undo(): void {
     if (this.#phase === 'closed') return;
     assert(this.#origin !== undefined, 'only a running handler can fail');
@@ -209,20 +208,20 @@ export class Handlers {
     this.#transaction.undo();
   }
 
-  /** A commit point in its middle. @throws EncodeError, or a TypeError after its `self.remove()` */
+  /** Makes a commit point in the middle of the handler. @throws EncodeError, or TypeError after a removal */
   commitSoFar(): void {
     assert(this.#handler !== undefined && this.#handler.kind !== 'turn', 'a turn commits only at its end');
     this.#transaction.refuseIfRemoving('save or commit');
     this.#transaction.commit(this.#handler.begun);
   }
 
-  /** Runs code as a part of it. */
+  /** Runs code as a part of the handler. */
   inside<T>(code: () => T): T {
     assert(this.#origin !== undefined, 'code can only join a running handler');
     return this.#origin.run(code);
   }
 
-  /** Calls `warn` if it still runs after a long time, once for each kind of wait. */
+  /** Calls `warn` if the handler still runs after a long time, once for each kind of wait. */
   ifItLasts(wait: string, warn: () => void): void {
     assert(this.#handler !== undefined, 'code waits only for a running handler');
     this.#waits ??= new Map();

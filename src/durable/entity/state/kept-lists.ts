@@ -1,12 +1,11 @@
 /**
- * Lists that a process has whole in memory, and whose changes cost the same however long they are: the
- * outbox, held receipts, queues of tasks, and many alarms. `../../storage/formats/stored-sends.ts` has their
- * form.
+ * *Kept lists*, which a process has whole in memory, and whose changes cost the same however long they are:
+ * the outbox, held receipts, queues of tasks, and many alarms. `../../storage/formats/stored-sends.ts` has
+ * their form. A new entry is stored in the key's head. A commit point leaves a few there. The others become
+ * rows of a hidden table, and are written only when they change.
  *
- * A new entry is stored in the key's *head*, which is the value that each write replaces whole. A commit
- * point leaves a few there. The others become rows of a hidden table, and are written only when they change.
- *
- * The lists have no undo: the next commit point stores each change.
+ * The lists have no undo, and ask for no write. So change a list only while your part commits, or if no undo
+ * needs to take the change back, and ask for the write yourself.
  */
 import type { Lists } from '../../storage/formats/envelope.ts';
 import { ALL, decodeKey, encodePart } from '../../storage/formats/key-order.ts';
@@ -149,13 +148,6 @@ export class KeptLists implements Part {
     return list as KeptList<T>;
   }
 
-  savepoint(): () => void {
-    return () => {};
-  }
-
-  undo(): void {}
-
-  /** The owners of the lists ask for the write. */
   commit(): boolean {
     for (const list of this.#all) list.commit(this.#rows);
     return false;

@@ -87,15 +87,15 @@ const isGenerator = (outcome: Outcome | undefined): boolean =>
  * left a receipt that does not linger, only the call's own `keepMs` is sure.
  */
 export class Keyed {
-  /** Of the method itself. `aroundCall` gets it again with each repetition. */
+  /** The outcome of the method itself, before `aroundCall`, which gets it again with each repetition. */
   outcome: Outcome | undefined;
   /** Whether a receipt says that the call has begun. */
   hasBegun = false;
-  /** For a deferred reply. */
+  /** Whether a deferred reply has settled the outcome, so that no other one may become the receipt. */
   isAnswered = false;
   readonly id: string;
   readonly #once: Once;
-  readonly #call: string;
+  readonly #hash: string;
   readonly #clock: Clock;
   readonly #keepMs: number;
   /** For how long the receipt stays after it has expired. */
@@ -103,10 +103,10 @@ export class Keyed {
   /** For how long the receipt of an earlier attempt has surely stayed. */
   readonly #knownMs: number;
 
-  constructor(once: Once, call: string, clock: Clock, ttlMs = DAY_MS) {
+  constructor(once: Once, callHash: string, clock: Clock, ttlMs = DAY_MS) {
     this.id = once.id;
     this.#once = once;
-    this.#call = call;
+    this.#hash = callHash;
     this.#clock = clock;
     this.#keepMs = Math.max(once.keepMs, once.isExplicit ? ttlMs : 0);
     const isOfBrowser = once.isExplicit && once.sinceMs !== undefined;
@@ -140,7 +140,7 @@ export class Keyed {
     const parent = this.durable?.parent as Parent | undefined;
     return {
       ticket: this.id,
-      call: this.#call,
+      call: this.#hash,
       keepMs,
       ...(this.#lingerMs > 0 && { lingerMs: this.#lingerMs }),
       ...(parent && { parent: storable(parent, 'parent') }),
@@ -148,7 +148,7 @@ export class Keyed {
     };
   }
 
-  /** Without an answer, the receipt says that the call has begun. @throws EncodeError */
+  /** Returns the receipt that the table in `../stateful/call.ts` asks for, if any. @throws EncodeError */
   receipt(hasChanged: boolean, outcome?: Outcome): NewReceipt | undefined {
     const isOver =
       outcome !== undefined &&
@@ -159,7 +159,7 @@ export class Keyed {
     const known = {
       id: this.id,
       ...timesOf(this.#clock.wallMs(), this.#keepMs, this.#lingerMs),
-      call: this.#call,
+      call: this.#hash,
       ...(held && { heldFor: storable(held.holder as Holder, 'sender') }),
     };
     if (!isOver) {
@@ -167,11 +167,8 @@ export class Keyed {
       return { ...known, outcome: 'begun' };
     }
     if ('value' in outcome) return { ...known, outcome: 'answer', value: storable(outcome.value, 'answer') };
-    return {
-      ...known,
-      outcome: 'error',
-      value: storable(partsOfReply(outcome.error as ReplyError), 'error'),
-    };
+    const error = partsOfReply(outcome.error as ReplyError);
+    return { ...known, outcome: 'error', value: storable(error, 'error') };
   }
 }
 
@@ -204,6 +201,7 @@ export class Unanswered {
     return [...this.#open.keys()];
   }
 
+  /** Keeps a repetition of an open call, which `end` queues again. Returns false for any other call. */
   holds(call: PendingCall): boolean {
     const open = this.#open.get(call.once!.id);
     if (open === undefined) return false;

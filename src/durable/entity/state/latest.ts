@@ -115,7 +115,7 @@ interface Round {
 
 type SharedRun = { readonly outcome: Outcome; readonly round: Round };
 
-/** The views of one process. */
+/** The views of one process. Its key calls `changed`, and each `View` calls `runShared`, then `settle`. */
 export class Views {
   /** The newest durable state. Undefined without views, and until it has passed the gate. */
   durable: Viewed | undefined;
@@ -194,10 +194,8 @@ export class Views {
     };
     // The views run before this timer.
     this.#pause = clock.setTimeout(() => {
-      const pauseMs = Math.max(
-        this.#open.size * PAUSE_MS_PER_VIEW,
-        (clock.nowMs() - startMs) * PAUSE_PER_WORK,
-      );
+      const workMs = clock.nowMs() - startMs;
+      const pauseMs = Math.max(this.#open.size * PAUSE_MS_PER_VIEW, workMs * PAUSE_PER_WORK);
       this.#pause = clock.setTimeout(resume, Math.min(pauseMs, LONGEST_PAUSE_MS));
     }, 0);
   }

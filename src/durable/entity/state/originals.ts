@@ -37,6 +37,7 @@ const recentOf = new WeakMap<object, Map<object, Recent>>();
 const nameOf = ({ original: { kind, keys } }: Pair): string =>
   kind === 'record' ? `{ ${keys.slice(0, NAMED_KEYS).join(', ')} }` : `(${kind})`;
 
+/** `detached` calls `watch` for each copy, and `Access` calls the rest around each handler. */
 export class Originals {
   readonly #life: Life;
   readonly #recent: Map<object, Recent>;

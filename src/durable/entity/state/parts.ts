@@ -1,7 +1,7 @@
 /** What one key with `state` offers to the layers above: the outbox, limiters and tasks. */
 
 import type { Receipt } from '../../storage/formats/appended.ts';
-import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
+import type { KeyDeaths } from '../key/deaths/index.ts';
 import type { StateOwner } from '../key/life.ts';
 import type { Access } from './access/index.ts';
 import type { AccessOwner } from './access/owner.ts';
@@ -32,9 +32,7 @@ export interface KeyParts extends AccessOwner {
    * answer.
    */
   writeSoon(): void;
-  /**
-   * Returns undefined for an expired receipt. If the storage fails, this rejects and the process restarts.
-   */
+  /** Gives undefined for an expired receipt. If the storage fails, it rejects and the process restarts. */
   receiptOf(id: string): Promise<Receipt | undefined>;
   /** @param what - for the error @throws OptionsError if the entity has the option `merge` */
   refuseMerge(what: string): void;

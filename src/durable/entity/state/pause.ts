@@ -1,6 +1,4 @@
-/**
- * After a storage has failed, calls with idempotency keys go to the next process, but not in a tight loop.
- */
+/** After a failure of the storage, delays the calls that go to the next process, to prevent a tight loop. */
 import { backoffMs } from '../../../core/platform/wait.ts';
 import { PendingCall } from '../../../core/process/index.ts';
 import type { Life } from '../key/life.ts';

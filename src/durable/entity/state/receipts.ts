@@ -20,7 +20,7 @@ const ASKED = Symbol('asked');
  * nothing more. So what the storage has said about an id holds until `add` gets that id.
  */
 export class Receipts {
-  /** When the last one expires. */
+  /** When the last receipt of the key expires, in milliseconds since 1970. */
   untilMs: number;
   /** If the storage finds receipts, only those that it does not have yet. */
   #known: Map<string, Receipt> | undefined;
@@ -38,7 +38,7 @@ export class Receipts {
     this.#find = find;
   }
 
-  /** It may return a receipt that has expired. */
+  /** Returns the receipt of a call, perhaps an expired one. A call that `isUnseen` cannot have one yet. */
   find(once: Once, nowMs: number, process: Process): ReturnType<FindReceipt> {
     const { id, isUnseen } = once;
     once.isUnseen = false;
@@ -93,7 +93,7 @@ export class Receipts {
     this.untilMs = Math.max(this.untilMs, receipt.untilMs);
   }
 
-  /** Returns those that the next write needs. */
+  /** Returns the receipts that the next write needs. Pass them to `written` afterwards. */
   toWrite(nowMs: number): Receipt[] {
     if (this.#known === undefined) return [];
     for (const { id, untilMs } of this.#known.values()) if (untilMs <= nowMs) this.#known.delete(id);

@@ -1,7 +1,4 @@
-/**
- * Merges the changes of a table with pages of its stored rows. It changes nothing. `rows.ts` has the story.
- */
-
+/** Merges the changes of a table with pages of its stored rows, for `rows.ts`. It changes nothing. */
 import { type Entry, entriesIn, type SortedMap } from '../../storage/backends/sorted-map.ts';
 import { ROWS_PER_PAGE, type RowPage } from '../../storage/contract/rows.ts';
 import { type Bounds, beyond, justAfter, narrowed } from '../../storage/formats/key-order.ts';
@@ -24,7 +21,7 @@ export interface Listing extends Bounds {
   readonly isEnough?: (rows: readonly Row[]) => boolean;
 }
 
-/** Both are in the same order. A change replaces the row with its key. */
+/** Give both in the same order. A change replaces the row with its key. */
 export function* merged(
   rows: Iterable<Row>,
   changes: Iterator<Entry<Change>>,
@@ -65,6 +62,7 @@ function sizeOfPage(changes: SortedMap<Change>, listing: Listing): number {
   return Math.min(size, ROWS_PER_PAGE);
 }
 
+/** Returns the rows of a listing: those that `readPage` gives, with the changes applied. */
 export async function rowsIn(
   changes: SortedMap<Change>,
   listing: Listing,

@@ -75,13 +75,16 @@ const weightOfRow = (key: Ordered, value: unknown): number => ROW_BYTES + key.le
 export class Rows implements Part {
   readonly rank = 3;
   readonly #owner: RowsOwner;
+  /** The tables as the running handler sees them, and as the last commit point has left them. */
   #live: Tables;
   #committed: Tables;
   #versions = 0;
   /** The reads of the storage that have not ended. */
   readonly #reads = new Map<Promise<unknown>, Read>();
   #readCount = 0;
-  /** Whether a table may have changed that goes with the key. The others ask for their own writes. */
+  /**
+   * Whether a table has changed that a removal would delete. The owners of the others ask for their writes.
+   */
   #changesKey = false;
   /**
    * About the bytes of the changes since the last commit point, of those among them in the user's tables, and
@@ -100,19 +103,11 @@ export class Rows implements Part {
     const changes = new Map<string, SortedMap<Change>>();
     for (const [id, key, value] of rows ?? []) changes.set(id, withValue(changes.get(id), key, { value }));
     for (const { name, id } of tables) {
-      const table = {
-        id,
-        stored: rows ? undefined : APART,
-        weight: 0,
-        changes: changes.get(id),
-        version: 0,
-      } as const;
+      const stored: Table['stored'] = rows ? undefined : APART;
+      const table: Table = { id, stored, weight: 0, changes: changes.get(id), version: 0 };
       // A wrapper of the storage may have put the rows into the value. Then the next write moves them.
-      this.#live = withValue(
-        this.#live,
-        name,
-        owner.keepsApart ? table : { ...applied(table, table.changes), changes: undefined },
-      );
+      const loaded = owner.keepsApart ? table : { ...applied(table, table.changes), changes: undefined };
+      this.#live = withValue(this.#live, name, loaded);
     }
     this.#committed = this.#live;
   }
@@ -249,7 +244,7 @@ export class Rows implements Part {
     return weight;
   }
 
-  /** Returns the last commit point. @param isWhole - if false, it has only the changes */
+  /** Returns the last commit point for a write, or only its changes. Call `earlierReads`, then `written`. */
   take(isWhole: boolean): Pick<Lists, 'tables' | 'rows'> {
     this.#taken = this.#committed;
     this.#bytes.committed = 0;
@@ -258,16 +253,15 @@ export class Rows implements Part {
     if (tables.length === 0) return {};
     if (isWhole && this.#owner.keepsApart) return { tables };
     const rows: StoredRow[] = [];
-    for (const { value: table } of all)
+    for (const { value: table } of all) {
+      const { id, stored, changes } = table;
       if (isWhole)
-        for (const { key, value } of merged(
-          entriesIn(table.stored as SortedMap<unknown>),
-          entriesIn(table.changes),
-        ))
-          rows.push([table.id, key, value]);
+        for (const { key, value } of merged(entriesIn(stored as SortedMap<unknown>), entriesIn(changes)))
+          rows.push([id, key, value]);
       else
-        for (const { key, value: change } of entriesIn(table.changes))
-          rows.push(change.value === DELETED ? [table.id, key] : [table.id, key, change.value]);
+        for (const { key, value: change } of entriesIn(changes))
+          rows.push(change.value === DELETED ? [id, key] : [id, key, change.value]);
+    }
     return { tables, rows };
   }
 

@@ -1,10 +1,10 @@
-/** The origins of the code that Beamish runs beside the handlers of a key. */
+/** The origins of the code that runs beside the handlers of a key. They are not the `scope()`s of tasks. */
 import { isPromise } from '../../../core/platform/listeners.ts';
 import { Origin } from '../key/origins.ts';
 
 /** One attempt of a step, or one stream. What it leaves behind when it has ended is other code. */
 export class StepScope extends Origin {
-  /** Why its commits are refused. */
+  /** Set when the attempt is given up. Its later `self.commit()` calls fail with this error. */
   givenUp: Error | undefined;
   #open = 0;
 

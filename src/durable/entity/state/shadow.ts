@@ -189,16 +189,8 @@ class Capture {
     const values = checkedValuesOf(object, kind);
     if (isLeaf(kind)) {
       const bytes = (values[0] as Buffer).length ?? 9;
-      return {
-        object,
-        kind,
-        prototype,
-        keys,
-        values,
-        inner: undefined,
-        bytes,
-        weight: 2 * (OBJECT_WEIGHT + bytes),
-      };
+      const weight = 2 * (OBJECT_WEIGHT + bytes);
+      return { object, kind, prototype, keys, values, inner: undefined, bytes, weight };
     }
     let inner: (Shadow | undefined)[] | undefined;
     let previous: Shadow | undefined;

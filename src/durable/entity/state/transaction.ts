@@ -29,9 +29,9 @@ export interface Part {
   checkRemoval?(): void;
   /** Called for `self.remove()`. This is a change like any other. */
   remove?(): void;
-  /** Returns a function that takes back the later changes. */
-  savepoint(): () => void;
-  undo(): void;
+  /** Returns a function that takes back the later changes. A part without `undo` needs none. */
+  savepoint?(): () => void;
+  undo?(): void;
   /** Applies the changes, and must not throw. Returns whether the storage lacks something now. */
   commit(): boolean;
   /** Called when the commit point has its number, so that outputs wait for it. */
@@ -112,7 +112,7 @@ export class Transaction {
     return part;
   }
 
-  /** @param mustWrite - whether the storage has this state in another form, as before an upgrade */
+  /** Sets the loaded state. @param mustWrite - whether the storage has another form, as before an upgrade */
   open(value: object, mustWrite: boolean): void {
     assert(this.#shadow === EMPTY, 'a process loads its state once');
     // `copyOf` has copied the defaults and the result of `upgrade`, apart from errors of the user's classes.
@@ -122,7 +122,7 @@ export class Transaction {
     this.#mustWrite = mustWrite;
   }
 
-  /** Of the last commit point. */
+  /** The state at the last commit point. */
   get shadow(): Shadow {
     return this.#shadow;
   }
@@ -142,7 +142,7 @@ export class Transaction {
     return this.#gate.held > 0 || this.hasUnstored();
   }
 
-  /** Apart from outputs. */
+  /** Whether the state or a part has changed since the last commit point. */
   hasUnstored(): boolean {
     return this.#hasChangedParts() || this.isDirty();
   }
@@ -223,7 +223,7 @@ export class Transaction {
   // ---- Commit and undo ----
 
   /**
-   * Commits nothing if it throws.
+   * Makes a commit point. All that can throw comes before `commits` rises, so a failure commits nothing.
    * @throws EncodeError if the state or the receipt cannot be stored, LimitError if the key gets too heavy
    */
   commit(receiptFor?: ReceiptMaker): void {
@@ -295,7 +295,7 @@ export class Transaction {
       // `restore` may create new objects, and a shadow compares objects by identity.
       this.#shadow = capture(this.value, this.#shadow, 'self.state');
     }
-    for (const part of this.#parts) part.undo();
+    for (const part of this.#parts) part.undo?.();
     this.#removal = undefined;
     this.#growth = 0;
     this.#gate.undo();
@@ -310,13 +310,13 @@ export class Transaction {
     const held = this.#gate.held;
     const commits = this.commits;
     const parts = this.#parts;
-    const undos = parts.map((part) => part.savepoint());
+    const undos = parts.map((part) => part.savepoint?.());
     return {
       shadow,
       undo: () => {
         assert(commits === this.commits, 'a savepoint ends with the next commit point');
         this.value = restore(shadow) as object;
-        for (const part of this.#parts) (undos[parts.indexOf(part)] ?? (() => part.undo()))();
+        for (const part of this.#parts) (undos[parts.indexOf(part)] ?? (() => part.undo?.()))();
         this.#removal = removal;
         this.#growth = growth;
         this.#gate.undo(held);

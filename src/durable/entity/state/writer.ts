@@ -1,8 +1,11 @@
 /**
- * One key with `state` in its storage. One write is in flight, and the next one carries all commit points
- * that were made meanwhile. After a write has failed, it writes nothing more.
+ * Loads and writes one key with `state`, for `../stateful/key-store.ts`. One write is in flight, and the next
+ * one carries all commit points that were made meanwhile. After a failed write, nothing more is written.
+ *
+ * Call `load` first. After each `gate.addCommit()`, call `request`. A write then calls `take` and
+ * `earlierReads` of its source, saves, calls `written` or `failed`, and at last lets the gate release the
+ * outputs.
  */
-
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { indexOf } from '../../storage/contract/abilities.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/contract/appending.ts';
@@ -15,7 +18,7 @@ import { type Peeks, peeksOf } from '../key/peeks.ts';
 import { type Rules, survivor } from '../key/survivor.ts';
 import type { Gate } from './gate.ts';
 
-export interface Written {
+export interface WriteSource {
   /** Returns the last commit point, or undefined if nothing is left to store. */
   take(isWhole: boolean): Envelope | undefined;
   /** Returns a promise if the write of the last `take` must wait for reads. */
@@ -43,18 +46,19 @@ export class Writer {
   readonly #storage: AppendingStorage;
   readonly #shard: number;
   readonly #gate: Gate;
-  readonly #source: Written;
+  readonly #source: WriteSource;
   readonly #peeks: Peeks | undefined;
   #token: unknown;
+  /** Whether a write is scheduled or in flight. It stays true after a failure, so that no write follows. */
   #isWriting = false;
   /** Whether the callers that were answered last have not called again at once, as if over a network. */
   #hasFarCallers = false;
   /** The last commit point of a write that has ended, until the gate learns of it. Otherwise 0. */
   #unreleased = 0;
   /** Runs while the storage lacks a change of `requestSoon`. */
-  #soon: TimerHandle | undefined;
+  #soonTimer: TimerHandle | undefined;
 
-  constructor(life: Life, owner: StateOwner, gate: Gate, source: Written) {
+  constructor(life: Life, owner: StateOwner, gate: Gate, source: WriteSource) {
     this.#life = life;
     this.#owner = owner;
     this.#storage = owner.storage!;
@@ -64,7 +68,9 @@ export class Writer {
     this.#peeks = peeksOf(owner);
   }
 
-  /** Each call makes the earlier token invalid. */
+  /**
+   * Reads the key, and makes the earlier token invalid. Unless `isWhole`, later writes append if they can.
+   */
   async open(isWhole: boolean): Promise<Envelope | undefined> {
     const { key, fullKey, process } = this.#life;
     const peek = this.#peeks?.ended(key);
@@ -80,7 +86,7 @@ export class Writer {
     return stored;
   }
 
-  /** Returns what the storage has, after it has got what it lacks of the states of earlier processes. */
+  /** Reads the key. If the states of earlier processes have more than the storage, it first writes that. */
   async load(states: readonly Envelope[], rules: Rules): Promise<Envelope | undefined> {
     const isStored = (state: Envelope): boolean => state.isStored === true && !this.#owner.copiesStates;
     if (states.every((state) => state === ONLY_IF_STORED || isStored(state))) return await this.open(false);
@@ -131,20 +137,20 @@ export class Writer {
 
   /** Called after a commit point whose change may wait for the next write. */
   requestSoon(): void {
-    this.#soon ??= this.#life.clock.setTimeout(() => this.flushSoon(), SOON_MS);
+    this.#soonTimer ??= this.#life.clock.setTimeout(() => this.flushSoon(), SOON_MS);
   }
 
   /** Writes a change of `requestSoon` now, if there is one. */
   flushSoon(): void {
-    if (this.#soon === undefined) return;
+    if (this.#soonTimer === undefined) return;
     this.forgetSoon();
     this.#gate.addCommit();
     this.request();
   }
 
   forgetSoon(): void {
-    if (this.#soon !== undefined) this.#life.clock.clearTimeout(this.#soon);
-    this.#soon = undefined;
+    if (this.#soonTimer !== undefined) this.#life.clock.clearTimeout(this.#soonTimer);
+    this.#soonTimer = undefined;
   }
 
   /** A simulation lists each write, also if the process or its node has ended meanwhile. */
@@ -152,7 +158,7 @@ export class Writer {
     this.#life.system.calls.pending.listener?.saved(this.#life.process, envelope?.state);
   }
 
-  /** Only in a simulation. */
+  /** Whether a simulation has ended the process on this side of the write. */
   #crashesAt(side: 'before' | 'after', envelope: Envelope | undefined): boolean {
     const { process, system, fullKey: key } = this.#life;
     const { listener } = system.calls.pending;
@@ -221,6 +227,7 @@ export class Writer {
     });
   }
 
+  /** Tells the gate of the write that `#overlap` has held back, if there is one. */
   #release(): void {
     const committed = this.#unreleased;
     this.#unreleased = 0;

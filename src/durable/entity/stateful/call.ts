@@ -1,10 +1,10 @@
 /**
- * One call, cast or message of an entity with `state`, from its handler until its answer.
+ * One call, cast or message of an entity with `state`, from its handler until its answer. `state-actor.ts`
+ * makes it, and `../state/handlers.ts` calls `returned` or `thrown`.
  *
- * When the method returns, `returned` makes the *commit point*, whose changes are stored together. For a call
- * with an idempotency key, they include a *receipt*: the outcome with which repetitions are answered. When
- * the method throws, its changes are undone, and `thrown` stores a `ReplyError` as a receipt too. Either
- * answer then waits at the *output gate* until all earlier commit points are durable.
+ * When the method returns, `returned` makes the commit point, with a receipt if the call has an idempotency
+ * key. When the method throws, its changes are undone, and `thrown` stores a `ReplyError` as a receipt too.
+ * Either answer then waits at the gate until all earlier commit points are durable.
  *
  * `keyed.receipt(hasChanged, outcome)` makes the receipt. `hasChanged` says whether the commit point changes
  * stored data, so that the method must not run again. An outcome is *final* if it is a `ReplyError`, or a
@@ -18,10 +18,6 @@
  *
  * Where there is no receipt, `receipt()` returns undefined. A repetition that finds none runs the method
  * again. One that finds `begun` is refused, because the call may have committed and its answer is unknown.
- *
- * Beside ordinary callers, there are two *senders*, which repeat their calls from a storage: the outbox of a
- * key, whose messages are *sends*, and a *parent*, which is a task that has used `call()`. A *run* is one
- * execution of a task. A run that the method starts for a parent is that parent's *child*.
  *
  * Three kinds of method do not answer with their result: one that calls `self.deferReply()`, one that returns
  * `task.run()`, whose caller follows that run, and one that a send of an outbox has called.

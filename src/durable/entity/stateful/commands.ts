@@ -14,9 +14,7 @@ import type { OwnParts } from './own-methods.ts';
 type Parts = OwnParts & { readonly usedHeld: HeldReceipts | undefined };
 type Answer = Promise<TaskCommanded | undefined>;
 
-/**
- * @param id - the only run or send to change. System messages have the id '', and undefined means any
- */
+/** @param id - the only run or send to change. System messages have the id ''. Undefined means any */
 export async function commandTask(parts: Parts, name: string, command: TaskCommand, id?: string): Answer {
   if (command !== 'retry') return await applyCommand(parts, name, command, id);
   // Code may have been swapped, so only a replay shows whether a run still uses an unstored result. A run
@@ -98,7 +96,6 @@ function runCommand<T>(parts: OwnParts, change: () => () => T): Promise<T | unde
       };
       parts.gate.hold({ send });
     };
-    // `Due` is a message that runs a function in its turn in the mailbox.
     process.post(new Due(() => parts.handlers.run(handle)));
   });
 }

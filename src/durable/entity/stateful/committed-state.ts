@@ -1,34 +1,19 @@
 /**
  * The life cycle of one key with `state`, as its process (`life`) drives it: `load` reads the storage,
  * `begin` runs the setup, `handle` takes each message, `stop` lets the work finish, and `ended` closes it.
- *
- * A *key* is one instance of an entity, and its *setup* is the user's function that returns the methods.
- * `DurableKey` holds the key's data, and `owner` is its host.
- *
- * - A *commit point* is the end of a method, an alarm or the setup, whose changes are stored together.
- * - The *gate* holds answers and messages back until the commit points before them are durable. After a
- *   failure of the storage its phase is `failed` for good, and the process leaves.
- * - The *working parts* are the tasks, the outbox and the held receipts, which also act between messages.
- * - An *envelope* is the stored value. An envelope is *absent* if the key does not exist, but still has an
- *   outbox or *receipts*, the stored outcomes of calls with idempotency keys.
- * - The *token* fences writes: the storage refuses this process once another one has opened the key.
- *
- * A process can also run *without its setup*, for a key that does not exist. Such a process only delivers the
- * outbox of a removed key, or answers Beamish's own messages, and then leaves. Only `load` sets `hasSetup`.
+ * `DurableKey` holds the key's data. Only `load` decides whether the process runs without its setup.
  *
  * `exists` and `isRemoved` describe the last commit point. Both are false for a new key that nothing has
  * changed. `writer.isStored` and `store.wakeMs` describe the storage, which lags behind, and they count an
  * absent envelope too. So a key may exist and not be stored yet, or be stored and not exist.
  */
-
 import type { FencedError } from '../../../core/errors.ts';
 import { asStorageWait, type Progress, storageFailedReason } from '../../../core/process/index.ts';
 import { type Envelope, isStaged, ONLY_IF_STORED } from '../../storage/formats/envelope.ts';
-import type { KeyDeaths } from '../key/deaths/key-deaths.ts';
+import type { KeyDeaths } from '../key/deaths/index.ts';
+import { type KeyState, type Life, mayHaveRival, type StateOwner } from '../key/index.ts';
 import type { KeyAlarms } from '../key/key-alarms.ts';
 import type { Leave } from '../key/key-machine.ts';
-import type { KeyState } from '../key/key-state.ts';
-import { type Life, mayHaveRival, type StateOwner } from '../key/life.ts';
 import type { Origin } from '../key/origins.ts';
 import { Due, isNoteToSelf, WAKE } from '../key/own-messages.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
@@ -120,9 +105,7 @@ export class CommittedState implements KeyState {
     return messages.some(isOwnCall) && messages.every((one) => isNoteToSelf(one) || isOwnCall(one));
   }
 
-  /**
-   * Runs the setup. Its changes are stored, but the defaults from the option `state` alone cause no write.
-   */
+  /** Runs the setup. Its changes are stored, but the defaults of the option `state` alone cause no write. */
   begin(): unknown {
     const key = this.#key;
     const loaded = this.#loaded;
@@ -160,7 +143,6 @@ export class CommittedState implements KeyState {
   handle(message: unknown): unknown {
     // Without its setup, the process leaves when it has nothing to do.
     if (!this.#key.hasSetup) this.life.process.post(WAKE);
-    // A `Due` is a function that the key has posted to itself, for example from a timer.
     if (message instanceof Due) return message.run();
     // A call from another node arrives as a tuple, from which `toCall` takes its idempotency key.
     const { process, system } = this.life;
@@ -277,7 +259,7 @@ export class CommittedState implements KeyState {
 
   /** Called when another host may have run this key. Ends the process if its state may be out of date. */
   async check(): Promise<void> {
-    // A process with an `order` leaves anyway.
+    // A process with an order leaves anyway.
     if (this.life.order !== undefined || this.isRemoved) return;
     // Only a write shows whether the token is valid, and a key that was only read must not get one.
     if (!this.#key.exists) this.life.leave('merge');
@@ -323,8 +305,7 @@ export class CommittedState implements KeyState {
     if (!isWritten || !this.life.hasBegun) return undefined;
     // The next process must not create the key again by running its setup.
     if (this.isRemoved || !key.hasSetup) return ONLY_IF_STORED;
-    // A *rival* is a second process that has run this key, for example during a network partition. The next
-    // process needs both states to merge them.
+    // The next process needs this state and that of the rival, to merge them.
     const isMerge = mayHaveRival(why, key.owner) && key.exists;
     const isWhole = true;
     return isMerge ? { ...key.store.take(isWhole)!, isStored: true } : undefined;

@@ -1,22 +1,10 @@
 /**
- * The parts of one key with `state`, in one process. A *key* is one instance of an entity. Its actor, its
- * `self` and its parts all hold this object, and reach each other through it. `committed-state.ts` starts and
- * ends the key, and `store` reads and writes its storage.
+ * The parts of one key with `state`, in one process. Its actor, its `self` and its parts all hold this
+ * object, and reach each other through it. A part is made when it is first needed.
  *
- * - A *handler* is one run of a method, an alarm or the *setup*, the user's function that returns the
- *   methods. The end of a handler is a *commit point*, at which `transaction` takes the changes of all parts
- *   together. One write may carry several commit points.
- * - The *gate* holds answers and messages back until the commit points before them are durable. After a
- *   failure of the storage its phase is `failed` for good, and the process leaves.
- * - A *part* is stored beside the state: alarms, feeds (logs of events), rows (of tables), kept lists (the
- *   outbox, task queues and many alarms), tasks, the outbox and held receipts. The last three are
- *   *working parts*, which also act between handlers. A part is made when it is first needed.
- * - A *receipt* is the stored outcome of a call with an idempotency key.
- * - An *envelope* is the stored value. Its `lists` have the receipts and the parts, apart from alarms. An
- *   envelope is *absent* if the key does not exist, but still has receipts or an outbox.
- *
- * A new part needs a getter that adds it to `transaction`, and a line in each of `loadParts`, `envelopeOf`
- * (`envelopes.ts`), `KeyStore.weigh` and `WeightLimit.weight`.
+ * To store something new with the state, write a `Part`, or a `WorkingPart` if it also acts between handlers,
+ * and let `self` reach it through `Access.change`. It needs a getter here that adds it to `transaction`, and
+ * a line in each of `loadParts`, `envelopeOf` (`envelopes.ts`), `KeyStore.weigh` and `WeightLimit.weight`.
  */
 import { type BeamishError, OptionsError } from '../../../core/errors.ts';
 import { deadError, describeReason, exitError, NORMAL } from '../../../core/process/index.ts';
@@ -25,7 +13,7 @@ import type { Envelope, Lists } from '../../storage/formats/envelope.ts';
 import { HELD, OUTBOX, outlivesKey } from '../../storage/formats/stored-sends.ts';
 import { tasksIn } from '../../storage/formats/stored-tasks.ts';
 import type { AlarmTime } from '../key/alarms.ts';
-import { type DeathStore, KeyDeaths } from '../key/deaths/key-deaths.ts';
+import { type DeathStore, KeyDeaths } from '../key/deaths/index.ts';
 import { feedOwnerOf } from '../key/feed.ts';
 import type { Feed, FeedOptions } from '../key/feed-interface.ts';
 import { type AlarmRunner, KeyAlarms } from '../key/key-alarms.ts';
@@ -80,9 +68,7 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   views: Views | undefined;
   unanswered: Unanswered | undefined;
   dueQuestions: DueQuestions | undefined;
-  /**
-   * A limiter sets these three: to keep its process from being idle, to set its alarm anew, and for a pause.
-   */
+  /** A limiter sets these two: to keep its process from being idle, and to set its alarm anew. */
   staysWhile: (() => boolean) | undefined;
   onClockJump: (() => void) | undefined;
   /** Unlike the getters such as `feeds` and `outbox`, a read of these fields makes no part. */
@@ -93,9 +79,8 @@ export class DurableKey implements ActorParts, TransactionOwner, AlarmRunner, De
   usedCallers: Callers | undefined;
   usedOutbox: Outbox | undefined;
   usedHeld: HeldReceipts | undefined;
-  /** The tasks, the outbox and the held receipts, as far as they exist. */
   working: readonly WorkingPart[] = NO_PARTS;
-  /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
+  /** False if the process runs without its setup. */
   hasSetup = true;
 
   constructor(life: Life, owner: StateOwner) {

@@ -1,10 +1,7 @@
 /**
- * Converts between a key with `state` in memory and its *envelope*, the stored value. Stored envelopes must
- * open in every later release.
- *
- * An envelope has the state and the alarms. Its `lists` have the rest: feeds, rows, tasks, the outbox, *kept
- * lists* (the outbox, task queues and many alarms) and *receipts* (the outcomes of calls with
- * idempotency keys). `DurableKey.loadParts` reads the lists. An *absent* envelope has no state.
+ * Converts between a key with `state` in memory and its envelope. Stored envelopes must open in every later
+ * release. An envelope has the state and the alarms. Its `lists` have the receipts and the other parts, and
+ * `DurableKey.loadParts` reads them.
  *
  * | The key | `transaction.existence` | What a write stores |
  * |---|---|---|
@@ -12,7 +9,6 @@
  * | No state was loaded, and no commit has changed anything | `new` | an absent envelope |
  * | `self.remove()` has committed, and the process leaves | `removed` | an absent envelope, or none |
  */
-
 import { isPlain, show } from '../../../core/checks.ts';
 import { copyOf } from '../../../core/term/copy.ts';
 import type { Envelope, Lists } from '../../storage/formats/envelope.ts';
@@ -41,7 +37,6 @@ export interface StoredParts extends KeyParts {
   readonly usedKept: KeptLists | undefined;
   readonly usedOutbox: Outbox | undefined;
   readonly usedHeld: HeldReceipts | undefined;
-  /** The tasks, the outbox and the held receipts, as far as they exist. */
   readonly working: readonly WorkingPart[];
 }
 

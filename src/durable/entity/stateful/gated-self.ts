@@ -1,19 +1,15 @@
 /**
- * The `self` that an entity with `state` really gets: all that it sends passes the output gate.
- *
- * The end of a handler is a *commit point*, whose changes are stored together. If the handler throws, they
- * are *undone*. The *output gate* holds an output back until the commit points before it are durable, so that
- * nobody sees a change that may still be lost.
+ * The `self` that an entity with `state` really gets: all that it sends passes the gate.
  *
  * Each member checks and copies its arguments at once, because the state may change before the message
  * leaves. A message (`#message`) then waits for the commit point of its handler, and an undo drops it. A call
  * (`#call`) waits only for earlier commit points. So that it overtakes no message, it takes the handler's
  * waiting messages along, to any receiver: the called actor may wait for one of them, or have several
- * addresses. A published value has no receiver, and stays. `spec/durable/entity/state/members.spec.ts` lists
- * the members that bypass the gate.
+ * addresses. A published value has no receiver, and stays.
  *
  * `access` knows whether a handler, the body of a task or other code is running, and so for which commit
  * point an output must wait. An output leaves in the async context (`scope`) of the code that has made it.
+ * `spec/durable/entity/state/members.spec.ts` tests each gated member.
  */
 import type { ActorBehaviour } from '../../../core/actor/behaviour.ts';
 import { messageOf } from '../../../core/errors.ts';

@@ -44,6 +44,8 @@ const SHOWN_AFTER_MS = 3_600_000;
 const MAX_SHOWN = 20;
 const MAX_QUESTIONS = 1_000;
 
+type Parts = KeyParts & { readonly receipts: Receipts };
+
 interface Sender {
   /** The numbers of its receipts in the list. */
   readonly numbers: Set<number>;
@@ -67,7 +69,7 @@ export class HeldReceipts implements WorkingPart {
   readonly weight = 0;
   readonly isStuck = false;
   hasRun = false;
-  readonly #parts: KeyParts & { readonly receipts: Receipts };
+  readonly #parts: Parts;
   readonly #list: KeptList<HeldReceipt>;
   readonly #numbers = new Map<string, number>();
   /** By address. */
@@ -82,23 +84,20 @@ export class HeldReceipts implements WorkingPart {
   wakeMs: number | undefined;
   #timer: TimerHandle;
   readonly #changes: (() => void)[] = [];
+  /** Whether an answer or a release has come since the last write began. */
   #needsWrite = false;
   #writeTimer: TimerHandle;
   #isClosed = false;
 
   /** @param storedWakeMs - as the last process has stored it */
-  constructor(
-    parts: KeyParts & { readonly receipts: Receipts },
-    list: KeptList<HeldReceipt>,
-    storedWakeMs = 0,
-  ) {
+  constructor(parts: Parts, list: KeptList<HeldReceipt>, storedWakeMs = 0) {
     this.#parts = parts;
     this.#list = list;
     this.#caller = callerOn(parts.life.system);
     // A question starts its key. If each start asked at once, two keys could keep starting each other.
     const soonMs = parts.nowMs + FIRST_PAUSE_MS;
     for (const [number, held] of list.entries)
-      this.#note(number, held, soonMs < sinceOf(held) + YOUNG_MS ? soonMs : Math.max(soonMs, storedWakeMs));
+      this.#index(number, held, soonMs < sinceOf(held) + YOUNG_MS ? soonMs : Math.max(soonMs, storedWakeMs));
   }
 
   /** A sender that needs its receipt is about to learn the outcome, so it is asked again soon. */
@@ -111,19 +110,19 @@ export class HeldReceipts implements WorkingPart {
     return receiptOf(held, Infinity);
   }
 
-  /** The caller asks for the write. */
+  /** Holds a receipt for its sender. Ask for a write afterwards. */
   add({ id, untilMs, call, outcome, value }: Receipt, { sender, step, row }: Holder): void {
     const { nowMs } = this.#parts;
     const number = this.#list.next;
     const place = step ? { step } : row === undefined ? undefined : { row };
     const held: HeldReceipt = [id, sender, nowMs, untilMs - nowMs, call, outcome, place, value];
     this.#list.set(number, held);
-    this.#note(number, held, nowMs + FIRST_PAUSE_MS);
+    this.#index(number, held, nowMs + FIRST_PAUSE_MS);
     // Only a commit point moves entries out of the head, and a call that is refused makes none.
-    if (this.#list.isHeadFull) this.#handle(() => {});
+    if (this.#list.isHeadFull) this.#inHandler(() => {});
   }
 
-  #note(number: number, [id, address, sinceMs]: HeldReceipt, asksMs: number): void {
+  #index(number: number, [id, address, sinceMs]: HeldReceipt, asksMs: number): void {
     // A later receipt of a call, such as its answer, takes the place of the earlier one.
     if (this.#numbers.has(id)) this.#delete(this.#numbers.get(id)!);
     if (this.#numbers.size === 0) this.#firstMs = sinceMs;
@@ -139,7 +138,7 @@ export class HeldReceipts implements WorkingPart {
 
   #heardOf(sender: Sender, heardMs: number, asksMs: number): void {
     sender.heardMs = heardMs;
-    if (sender.asksMs !== undefined) this.#plan(sender, Math.min(sender.asksMs, asksMs));
+    if (sender.asksMs !== undefined) this.#askAt(sender, Math.min(sender.asksMs, asksMs));
   }
 
   #delete(number: number): void {
@@ -160,7 +159,7 @@ export class HeldReceipts implements WorkingPart {
 
   // ---- Questions ----
 
-  #plan(sender: Sender, asksMs: number): void {
+  #askAt(sender: Sender, asksMs: number): void {
     sender.asksMs = asksMs;
     if (asksMs >= (this.wakeMs ?? Infinity)) return;
     this.wakeMs = asksMs;
@@ -200,7 +199,7 @@ export class HeldReceipts implements WorkingPart {
     } catch (error) {
       sender.error = textOf(error);
     }
-    this.#settle(() => {
+    this.#applyAnswer(() => {
       const keptIds = new Set(kept);
       for (const [at, number] of numbers.entries())
         if (sender.numbers.has(number) && !keptIds.has(questions[at]!.id)) this.#release(number);
@@ -213,7 +212,7 @@ export class HeldReceipts implements WorkingPart {
   /** Called when a sender on this node has stored an outcome. Returns whether that saves a question. */
   sendEnded(id: string): boolean {
     if (!this.#numbers.has(id)) return false;
-    this.#settle(() => {
+    this.#applyAnswer(() => {
       if (this.#numbers.has(id)) this.#release(this.#numbers.get(id)!);
       if (this.#senders.size === 0) this.wakeMs = undefined;
       this.#needsWrite = true;
@@ -221,11 +220,12 @@ export class HeldReceipts implements WorkingPart {
     return true;
   }
 
-  #settle(change: () => void): void {
+  /** Runs `change` at once if the list allows that, and otherwise as a handler. */
+  #applyAnswer(change: () => void): void {
     const { handlers, transaction } = this.#parts;
     // A commit point costs as much as the question, and only rows and a process that will leave need one.
     if (!this.#list.isAllInHead || transaction.existence !== 'exists' || handlers.phase !== 'idle')
-      this.#handle(change);
+      this.#inHandler(change);
     else if (!this.#isClosed) {
       change();
       this.#flushLater();
@@ -235,23 +235,16 @@ export class HeldReceipts implements WorkingPart {
   #send(address: string, questions: readonly Question[]): Promise<string[]> {
     const { life, owner, fullKey } = this.#parts;
     if (address === INBOX_TASK) return owner.sqlSendsAmong(life.key, questions);
+    const to = addressOf(address);
     const options = { timeout: DELIVERY_MS };
-    return life.system.ask(
-      this.#caller,
-      addressOf(address),
-      MAY_REPEAT,
-      [fullKey, questions],
-      options,
-    ) as Promise<string[]>;
+    const answer = life.system.ask(this.#caller, to, MAY_REPEAT, [fullKey, questions], options);
+    return answer as Promise<string[]>;
   }
 
   #answered(sender: Sender): void {
     const { nowMs } = this.#parts;
-    if (sender.numbers.size > 0)
-      this.#plan(
-        sender,
-        nowMs + Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, nowMs - sender.heardMs)),
-      );
+    const pauseMs = Math.min(LONGEST_PAUSE_MS, Math.max(FIRST_PAUSE_MS, nowMs - sender.heardMs));
+    if (sender.numbers.size > 0) this.#askAt(sender, nowMs + pauseMs);
     else if (this.#senders.size === 0) this.wakeMs = undefined;
     this.#needsWrite = true;
   }
@@ -261,7 +254,7 @@ export class HeldReceipts implements WorkingPart {
   }
 
   /** Runs `change` as a handler of the key. The changes that wait for that share one commit point. */
-  #handle(change: () => void): void {
+  #inHandler(change: () => void): void {
     if (this.#isClosed || this.#changes.push(change) > 1) return;
     const changeAll = (): void => {
       for (const one of this.#changes.splice(0)) one();
@@ -272,12 +265,6 @@ export class HeldReceipts implements WorkingPart {
   // ---- Commit points. The list has no undo ----
 
   readonly hasChanges = false;
-
-  savepoint(): () => void {
-    return () => {};
-  }
-
-  undo(): void {}
 
   commit(): boolean {
     return false;
@@ -344,7 +331,7 @@ export class HeldReceipts implements WorkingPart {
     const isShown = (number: number): boolean =>
       sinceOf(this.#get(number)) <= this.#parts.nowMs - SHOWN_AFTER_MS;
     if (command === 'end') for (const number of [...sender.numbers].filter(isShown)) this.#release(number);
-    else if (sender.asksMs !== undefined) this.#plan(sender, this.#parts.nowMs);
+    else if (sender.asksMs !== undefined) this.#askAt(sender, this.#parts.nowMs);
     this.#parts.write();
     return true;
   }

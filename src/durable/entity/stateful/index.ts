@@ -1,20 +1,25 @@
 /**
  * Puts one key with the option `state` together: the commit points of `../state/`, the outbox, limiters and
- * tasks. The key's process (`../host/keys/key-process.ts`) is the only caller.
+ * tasks. The key's process (`../host/keys/key-process.ts`) is the only caller. `../key/index.ts` and
+ * `../state/index.ts` define most terms. This folder adds:
  *
- * A *key* is one instance of an entity. It runs one *handler* at a time, such as a method or an alarm. The
- * end of a handler is a *commit point*, whose changes are stored together. The *output gate* holds answers
- * and messages back until the changes before them are durable.
+ * - A *run* is one execution of a task. A *send* is a message of an outbox. A *parent* is a run that has used
+ *   `call()`, and a run that the called method starts is its *child*. Outboxes and parents are *senders*:
+ *   they repeat their calls from a storage.
+ * - The *working parts* are the tasks, the outbox and the held receipts, which also act between handlers.
+ * - An envelope is *absent* if the key does not exist, but still has receipts or an outbox.
+ * - A process runs *without its setup* if the key does not exist, and the process only delivers the outbox of
+ *   a removed key, or answers Beamish's own messages. It then leaves.
+ *
+ * The files, from the outside to the storage:
  *
  * - `committed-state.ts` starts the key, passes its messages on, and ends the key with its process.
- * - `durable-key.ts` makes and holds the key's parts, such as feeds, rows and tasks.
- * - `key-store.ts` connects the parts with the storage, and `envelopes.ts` says what each write has.
  * - `state-actor.ts` finds the method for a message, and runs it as a handler. `call.ts` commits that
  *   handler, and answers its caller.
- * - `state-self.ts` is the user's `self`, and `gated-self.ts` lets its messages wait at the output gate.
  * - `own-methods.ts` routes Beamish's own messages, and `commands.ts` those of an operator.
- *
- * To store something new with the state, write a `Part`, add it in `durable-key.ts`, and let `self` reach
- * it through `Access.change`. If the new part also works between handlers, make it a `WorkingPart`.
+ * - `state-self.ts` is the user's `self`, and `gated-self.ts` lets its messages wait at the gate.
+ * - `durable-key.ts` makes and holds the key's parts, and tells how to add one.
+ * - `key-store.ts` connects the parts with the storage, and `envelopes.ts` says what each write has.
  */
+
 export { CommittedState } from './committed-state.ts';

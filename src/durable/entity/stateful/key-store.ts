@@ -1,16 +1,10 @@
 /**
- * Connects one key with `state` to its storage, and tells the key's host (`owner`) what follows from each
- * write: when the key next needs a process, and how much heap it takes.
+ * Connects one key with `state` to its storage, and tells the key's host what follows from each write: when
+ * the key next needs a process, and how much heap it takes. For each write, `writer` calls `take`,
+ * `earlierReads`, and then `written` or `failed`.
  *
- * `writer` has one write in flight. For each write it calls `take`, `earlierReads`, and then `written` or
- * `failed`. The stored value is an *envelope*. An *absent* envelope belongs to a key that does not exist, but
- * still has an outbox or *receipts*, the stored outcomes of calls with idempotency keys.
- *
- * No failure is retried here. The *gate*, which holds answers back until their changes are durable, gets the
- * phase `failed` for good, and a new process loads the key. The same follows from *fencing*: the storage
- * refuses this process once another one has opened the key.
+ * No failure is retried here, and neither is fencing. The gate fails, and a new process loads the key.
  */
-
 import { FencedError, messageOf } from '../../../core/errors.ts';
 import { storageFailedReason } from '../../../core/process/index.ts';
 import { abilitiesOf } from '../../storage/contract/abilities.ts';
@@ -25,7 +19,7 @@ import { asHandlerWait } from '../key/origins.ts';
 import { WAKE } from '../key/own-messages.ts';
 import type { RowsOwner } from '../state/rows.ts';
 import { ALARMS_BYTES, KEY_BYTES, TASK_CODE_BYTES, weightOf } from '../state/weight.ts';
-import { Writer, type Written } from '../state/writer.ts';
+import { Writer, type WriteSource } from '../state/writer.ts';
 import type { TaskCode, Tasks } from '../tasks/index.ts';
 import { envelopeOf, type StoredParts } from './envelopes.ts';
 import { isTooHeavy, type WeightLimit } from './weight-limit.ts';
@@ -35,11 +29,10 @@ interface StoreOwner extends StoredParts {
   readonly taskCodes: readonly TaskCode[];
   readonly tasks: Tasks | undefined;
   readonly scale: WeightLimit;
-  /** False if the key does not exist, and the process only delivers its outbox, or answers Beamish itself. */
   readonly hasSetup: boolean;
 }
 
-export class KeyStore implements Written, RowsOwner {
+export class KeyStore implements WriteSource, RowsOwner {
   readonly life: Life;
   readonly writer: Writer;
   /**
@@ -105,9 +98,7 @@ export class KeyStore implements Written, RowsOwner {
     return { ...envelope, lists: { ...envelope.lists!, ...AS_FINISHED } };
   }
 
-  /**
-   * Whether the key has only receipts, its process is about to leave, and the sweep can delete such a key.
-   */
+  /** Whether the key has only receipts, its process is about to leave, and the sweep can delete the key. */
   #isLeftToSweep({ lists }: Envelope): boolean {
     if (!lists?.isAbsent || lists.tasks || lists.tables || lists.kept || lists.receiptsUntilMs === 0)
       return false;
@@ -194,7 +185,7 @@ export class KeyStore implements Written, RowsOwner {
       );
     else if (error.file !== undefined) life.report('STORAGE_FILE_CONFLICT', error.message);
     this.#key.gate.fail(storageFailedReason(error));
-    // An `order` is the reason for which the process already leaves. After `idle`, it might still stay.
+    // A process with an order leaves already, but after `idle` it might still stay.
     if ((this.life.order ?? 'idle') === 'idle') this.life.leave('fenced');
   }
 }

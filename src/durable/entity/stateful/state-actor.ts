@@ -1,14 +1,12 @@
 /**
  * The actor of an entity with `state`. The base class finds the method for a message, and calls `invoke`,
- * which runs the method as a *handler* (`call.ts`): its changes commit when it returns, and are undone if it
- * throws. Its answer waits at the output *gate* until those changes are durable.
+ * which runs the method as a handler (`call.ts`).
  *
- * A call with an idempotency key (`caller.once`) first looks for its *receipt*: the stored outcome of an
- * earlier call with that key. If there is one, a function that repeats the outcome takes the place of the
- * method. Either function runs inside of the middleware `aroundCall`, which thus checks each repetition too.
- * A call that has started a *run* of a task gets its receipt only when that run ends.
+ * A call with an idempotency key (`caller.once`) first looks for the receipt of an earlier call with that
+ * key. If there is one, a function that repeats the outcome takes the place of the method. Either function
+ * runs inside of the middleware `aroundCall`, which thus checks each repetition too. A call that has started
+ * a run gets its receipt only when that run ends.
  */
-
 import type { ActorSelf } from '../../../core/actor/actor-self.ts';
 import { ActorBehaviour, type Method, type Setup } from '../../../core/actor/behaviour.ts';
 import { ExitError, ReplyError } from '../../../core/errors.ts';
@@ -74,12 +72,8 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     const { process, definition, key } = parts.life;
     // `Call` handles the errors of handlers. An error that still reaches the base class ends the process.
     const onThrow = 'exit';
-    super(
-      process,
-      hasSetup ? (definition.program as unknown as Setup) : () => {},
-      definition.isSingleton ? [] : [key],
-      onThrow,
-    );
+    const setup = hasSetup ? (definition.program as unknown as Setup) : () => {};
+    super(process, setup, definition.isSingleton ? [] : [key], onThrow);
     this.parts = parts;
   }
 
@@ -215,21 +209,16 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       this.parts.life.defers(caller);
       return this.#leaveUnanswered();
     }
+    const { id } = caller.once!;
     // A run that is still open has no receipt yet, so the call gets one that only says that it has a run.
     // The test of `tasks` spares a key without tasks the object that the getter `callers` creates.
-    const open = this.parts.tasks && this.parts.callers.find(caller.once!.id);
+    const open = this.parts.tasks && this.parts.callers.find(id);
     if (open !== undefined)
-      return run({
-        id: caller.once!.id,
-        untilMs: Infinity,
-        call: open.call,
-        outcome: 'begun',
-        value: HAS_RUN,
-      });
+      return run({ id, untilMs: Infinity, call: open.call, outcome: 'begun', value: HAS_RUN });
     let receipt: ReturnType<Receipts['find']>;
     try {
       const { usedHeld, receipts, nowMs } = this.parts;
-      receipt = usedHeld?.find(caller.once!.id) ?? receipts.find(caller.once!, nowMs, this.#process);
+      receipt = usedHeld?.find(id) ?? receipts.find(caller.once!, nowMs, this.#process);
     } catch (error) {
       return failed(error);
     }
@@ -238,9 +227,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
       : run(receipt);
   }
 
-  /**
-   * Returns the handler for a call with an idempotency key, and the function to run in place of its method.
-   */
+  /** Returns the handler for a call with an idempotency key, and what runs in place of its method. */
   #prepareKeyed(
     caller: PendingCall,
     receipt: Receipt | undefined,

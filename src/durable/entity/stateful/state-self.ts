@@ -1,9 +1,7 @@
 /**
  * The public members that `self` has in an entity with `state`. Each checks its arguments, and passes them on
- * to the key (`SelfParts`). The manual is generated from their docstrings.
- *
- * A *handler* is one run of a method, an alarm or the setup. Its end is a *commit point*, whose changes are
- * stored together. The key's `access` decides what a use of `self` does in code that is not a handler.
+ * to the key (`SelfParts`), whose `access` decides what a use does in code that is not a handler. The manual
+ * is generated from their docstrings. The compiler makes you classify each new member in `gated-self.ts`.
  */
 import { types } from 'node:util';
 import type { ActorBehaviour } from '../../../core/actor/behaviour.ts';

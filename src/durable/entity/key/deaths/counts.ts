@@ -1,18 +1,10 @@
 /**
- * The crash counts of the steps and alarms of one key, in one *process* (the key's actor, and not the OS
- * process). `rules.ts` has the story.
+ * The marks of the steps and alarms of one key, in one process. `key-deaths.ts` and the tasks call this
+ * class.
  *
- * Before *work* (a step or an alarm) begins, its key stores a *mark*: the name of this start of the node.
- * Success, or a minute alive, deletes the marks. So a mark of a node that is gone is a *death*: the OS
- * process has ended while that work ran. `SOME_NODE` is a mark that always counts as a death.
- *
- * Work with several deaths is a *suspect*. It has a `rank`, and waits for its *turn*, which `watch.turns`
- * gives for the whole OS process. At `LAST_RANK` it runs alone, because one more death gives it
- * `FATAL_DEATHS` and makes it *stuck*: it then does not run until an operator retries it.
- *
- * A *trial* follows one piece of work from `ask`, through `begin`, to `clear`, `withdraw` or the end of its
- * minute (`CLEARED_MS`). In each phase but `waiting`, the last mark of the work is that of its trial. A *last
- * trial* is one at `LAST_RANK`.
+ * A trial follows one piece of work from `ask`, through `begin`, to `clear`, `withdraw` or the end of its
+ * minute (`CLEARED_MS`). In each phase but `waiting`, the last mark of the work is that of its trial. A
+ * suspect waits for its turn in `watch.turns`, which serves the whole OS process.
  */
 import type { TimerHandle } from '../../../../core/platform/clock.ts';
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
@@ -55,9 +47,7 @@ export class DeathCounts {
   readonly #watch: DeathWatch;
   readonly #fullKey: string;
   readonly #store: () => Promise<unknown>;
-  /**
-   * The marks of each piece of work, by its id, the oldest first. A list is never empty or changed in place.
-   */
+  /** The marks of each piece of work by its id, the oldest first. No list is empty or changed in place. */
   readonly #marks = new Map<string, readonly string[]>();
   /** By the id of the work. */
   readonly #trials = new Map<string, Trial>();
@@ -312,16 +302,12 @@ export class DeathCounts {
     else queueMicrotask(leave);
   }
 
-  /**
-   * For work that has succeeded. A failure clears nothing, because the code of a failed attempt may go on.
-   */
+  /** Call it after a success. A failure clears nothing, because the code of a failed attempt may go on. */
   clear(work: Work): void {
     this.#clear(idOf(work));
   }
 
-  /**
-   * Deletes the marks of work that is gone, or that an operator has retried. `isOver` gets the id of work.
-   */
+  /** Deletes the marks of work that is gone, or that an operator has retried. */
   forget(isOver: (id: string) => boolean): void {
     // Work that waits for its turn may have no mark.
     for (const id of [...this.#marks.keys(), ...this.queued()]) if (isOver(id)) this.#clear(id);

@@ -1,12 +1,7 @@
 /**
- * Crash-loop detection for one key in one *process* (the key's actor, and not the OS process). This file
- * makes the key's crash counts (`counts.ts`) when they are first needed, and applies them to the key's
- * alarms. Tasks use the same counts for their steps. `rules.ts` has the story.
- *
- * Before a step or a suspected alarm begins, the key stores a *mark* that names this start of the node. A
- * mark that is left when that node is gone counts as a crash, or *death*. After several deaths, the step or
- * alarm must wait for *admission*, so that few suspects run at a time. After five it is *stuck*, and does not
- * run until an operator retries it.
+ * Makes the crash counts of one key (`counts.ts`) when they are first needed, and applies them to its alarms
+ * for `../key-alarms.ts`. Tasks use the same counts for their steps. *Admission* is the right of work to
+ * begin.
  */
 import { deathsIn, type Envelope, type StoredDeaths } from '../../../storage/formats/envelope.ts';
 import { entriesOf } from '../../../storage/formats/stored-alarms.ts';

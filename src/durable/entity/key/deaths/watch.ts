@@ -1,11 +1,6 @@
 /**
  * What the keys of one node share for crash-loop detection: the mark of the node, the turns of suspects, and
- * the log lines that name the work whose code ends the OS process. `rules.ts` has the story.
- *
- * Before *work* (a step or an alarm) begins, its key stores a *mark* that names this start of the node.
- * Success, or a minute alive, deletes the marks. A mark whose node is gone is a *death*. Work with several
- * deaths is a *suspect*, and waits for its *turn*, so that few suspects run at a time. With `FATAL_DEATHS` it
- * is *stuck* until an operator retries it. A *process* is the actor of a key, and not the OS process.
+ * the log lines that name the work whose code ends the OS process. `counts.ts` and `key-deaths.ts` call it.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Clock, TimerHandle } from '../../../../core/platform/clock.ts';
@@ -78,9 +73,7 @@ class Turns {
     return work.rank === undefined && !this.holdsOthers;
   }
 
-  /**
-   * Ends the turn or the wait of the work. Call it for all work that has arrived. A second call is harmless.
-   */
+  /** Ends the turn or the wait of the work. Call it at least once for all work that has arrived. */
   leave(work: Candidate): void {
     this.#step({ type: 'gone', work });
   }

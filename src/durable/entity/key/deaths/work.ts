@@ -1,9 +1,5 @@
 /**
- * The ids, the stored form and the log texts of crash-loop detection. `rules.ts` has the story.
- *
- * *Work* is a step of a task, or an alarm. Before work begins, its key stores a *mark* that names this start
- * of the node. A mark that is left when that node is gone is a *death* of the OS process. Work with
- * `FATAL_DEATHS` is *stuck* until an operator retries it.
+ * The ids, the stored form and the log texts of crash-loop detection.
  *
  * A key stores a list of `[id, marks]`. Other releases read it, so these forms of an id must not change:
  *
@@ -20,9 +16,7 @@ import { FATAL_DEATHS } from './rules.ts';
 export type Work =
   { readonly task: string; readonly index: number; readonly step: string } | { readonly alarm: string };
 
-/**
- * Returns the id of work. An alarm's name is written as JSON, because it may have half of a surrogate pair.
- */
+/** An alarm's name is written as JSON, because it may have half of a surrogate pair. */
 export const idOf = (work: Work): string =>
   'alarm' in work ? JSON.stringify(work.alarm) : `${work.index} ${work.task}`;
 

@@ -30,14 +30,12 @@ const USE_STEP = 'Write await step(name, () => …)';
 const USE_COMMIT = 'self.commit(() => …), and use self.state inside that function';
 const USE_BIND = `If the running handler awaits this code, as it awaits the callback of a pool, wrap the callback in AsyncResource.bind() in that handler. Otherwise write ${USE_COMMIT}`;
 
-/**
- * For a refused use whose result or effect the body would rely on. Its task is stuck, so it must not go on.
- */
+/** For a refused use on which the body of a task would rely. The task is stuck, so it must not go on. */
 const never = (): Promise<never> => new Promise(() => {});
 
 export class Access implements HandlerWatcher {
   readonly owner: AccessOwner;
-  /** Most keys never need these two. */
+  /** Most keys never need these two, so they are made at their first use. */
   #commits: Commits | undefined;
   #readOnly: ReadOnlyViews | undefined;
   /** The other code that has read the running handler's data, and its outputs that were held since. */
@@ -65,12 +63,12 @@ export class Access implements HandlerWatcher {
     return isScope && origin.pid === this.owner.life.process.pid && origin.lasts ? origin : undefined;
   }
 
-  #step(): StepScope | undefined {
+  #stepScope(): StepScope | undefined {
     const scope = this.#scope();
     return scope instanceof StepScope ? scope : undefined;
   }
 
-  /** Makes the task stuck if its body runs. Returns whether it does. */
+  /** Returns whether the body of a task is the running code, and then makes that task stuck. */
   refuses(what: string, cure = USE_UPDATE): boolean {
     const scope = this.#scope();
     if (scope instanceof TaskBodyScope) scope.refuse(what, cure);
@@ -132,7 +130,7 @@ export class Access implements HandlerWatcher {
     if (this.isHandler) return true;
     const { running } = this.owner.handlers;
     // A turn of a task awaits no callback of the user.
-    if (running === undefined || running.kind === 'turn' || this.#step() !== undefined) return false;
+    if (running === undefined || running.kind === 'turn' || this.#stepScope() !== undefined) return false;
     this.#readers ??= new Map();
     if (!this.#readers.has(currentOrigin())) this.#readers.set(currentOrigin(), new Set());
     return true;
@@ -178,7 +176,7 @@ export class Access implements HandlerWatcher {
       this.#readOnly === undefined
         ? change()
         : this.#readOnly.inCommit(this.owner.transaction.shadow, change);
-    return this.#commits.add(work, this.#step());
+    return this.#commits.add(work, this.#stepScope());
   }
 
   alarm(name: string, at: AlarmTime | undefined): Promise<void> {

@@ -1,7 +1,10 @@
 /**
- * What code outside of handlers gets as `self.state`: a view that reads like the state, and throws at each
- * change. Records and arrays are proxies, although `structuredClone()` refuses those. No other object can
- * refuse a `delete` in sloppy mode, in which libraries such as lodash run.
+ * What `index.ts` gives code outside of handlers as `self.state`: a *view* that reads like its *source*, an
+ * object of the state, and throws at each change. These are not the live views of `self.latest()`.
+ *
+ * Records and arrays are proxies, although `structuredClone()` refuses those. No other object can refuse a
+ * `delete` in sloppy mode, in which libraries such as lodash run. The views of maps, sets, dates and bytes
+ * (`built-in-views.ts`) hold copies, which `of` renews if the source may have changed.
  */
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
 import { setOwn } from '../../../../core/term/atom-map.ts';
