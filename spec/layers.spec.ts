@@ -97,8 +97,15 @@ const ONLY: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-/** All that `entity/placement` may import from other folders, besides `node:assert`. These files import nothing. */
-const FOR_PLACEMENT = ['durable/storage/contract/arbiter.ts'];
+/**
+ * All that `entity/placement` may import from other folders, besides `node:assert`. The files of `durable/`
+ * import nothing, and that of `core/` reaches nothing but terms and the loose files of `core/`.
+ */
+const FOR_PLACEMENT = [
+  'core/term/shape.ts',
+  'durable/storage/contract/arbiter.ts',
+  'durable/storage/contract/shards.ts',
+];
 
 /** The only files and folders that may import the implementations in `platform/node/`. */
 const USERS_OF_NODE_JS = [
@@ -371,7 +378,12 @@ describe('the layers of src', () => {
         ...(/\b(?:async|await|Promise)\b/.test(withoutStrings(code)) ? [`${path} awaits`] : []),
       ]);
     expect(wrong).toEqual([]);
-    for (const { path, imports } of sources) if (FOR_PLACEMENT.includes(path)) expect(imports).toEqual([]);
+    const importsOf = new Map(sources.map(({ path, imports }) => [path, imports]));
+    for (const path of FOR_PLACEMENT)
+      if (path.startsWith('durable/')) expect(importsOf.get(path)).toEqual([]);
+    const reached = new Set(FOR_PLACEMENT.filter((path) => path.startsWith('core/')));
+    for (const path of reached) for (const imported of importsOf.get(path)) reached.add(imported);
+    expect([...reached].filter((path) => !/^core\/(term\/)?[\w-]+\.ts$/.test(path))).toEqual([]);
   });
 
   it('storage imports nothing of entities', () => {

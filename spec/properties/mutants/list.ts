@@ -329,7 +329,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a connection through which nothing arrives any more is not replaced',
     file: 'durable/entity/placement/host-machine.ts',
-    find: "if (!this.backlogs.has(node, nowMs)) this.do({ type: 'renew connection', node });",
+    find: "this.do({ type: 'renew connection', node });",
     replace: 'void node;',
     caughtBy: 'splitEntitiesMerge',
     likelySeed: 10,

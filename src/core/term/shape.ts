@@ -4,7 +4,20 @@ import { isPlain } from '../checks.ts';
 import { showTerm } from './value-text.ts';
 
 /** Returns undefined if the value fits, or else a fault such as `.hears[0]: expected a list, got 1`. */
-export type Shape = (value: unknown) => string | undefined;
+export interface Shape<T = unknown> {
+  (value: unknown): string | undefined;
+  /** Never set. It carries the type for `TypeOf`. */
+  readonly type?: readonly [T];
+}
+
+/** The type of the values that fit a shape. With it, a message is declared once. */
+export type TypeOf<S extends Shape> = NonNullable<S['type']>[0];
+
+type Shapes = Readonly<Record<string, Shape>>;
+type Optional<S extends Shapes> = { [K in keyof S]: undefined extends TypeOf<S[K]> ? K : never }[keyof S];
+type Fields<S extends Shapes> = { readonly [K in keyof S as Exclude<K, Optional<S>>]: TypeOf<S[K]> } & {
+  readonly [K in keyof S as Extract<K, Optional<S>>]?: TypeOf<S[K]>;
+};
 
 const SHOWN_CHARACTERS = 60;
 
@@ -12,31 +25,31 @@ const differs = (expected: string, value: unknown): string =>
   `: expected ${expected}, got ${showTerm(value, SHOWN_CHARACTERS)}`;
 
 export const shape =
-  (expected: string, fits: (value: unknown) => boolean): Shape =>
+  <T>(expected: string, fits: (value: unknown) => boolean): Shape<T> =>
   (value) =>
     fits(value) ? undefined : differs(expected, value);
 
 export const anything: Shape = () => undefined;
-export const string = shape('a string', (value) => typeof value === 'string');
-export const number = shape('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
-export const boolean = shape('true or false', (value) => typeof value === 'boolean');
+export const string = shape<string>('a string', (value) => typeof value === 'string');
+export const number = shape<number>('a number', (value) => typeof value === 'number' && !Number.isNaN(value));
+export const boolean = shape<boolean>('true or false', (value) => typeof value === 'boolean');
 
-export const integer = (least: number, most: number): Shape =>
+export const integer = (least: number, most: number): Shape<number> =>
   shape(
     `an integer from ${least} to ${most}`,
     (value) => Number.isInteger(value) && (value as number) >= least && (value as number) <= most,
   );
 
-export const oneOf = (...values: readonly unknown[]): Shape =>
+export const oneOf = <const T extends readonly unknown[]>(...values: T): Shape<T[number]> =>
   shape(values.join(' or '), (value) => values.includes(value));
 
 export const optional =
-  (inner: Shape): Shape =>
+  <T>(inner: Shape<T>): Shape<T | undefined> =>
   (value) =>
     value === undefined ? undefined : inner(value);
 
 export const listOf =
-  (element: Shape): Shape =>
+  <T>(element: Shape<T>): Shape<readonly T[]> =>
   (value) => {
     if (!Array.isArray(value)) return differs('a list', value);
     for (let i = 0; i < value.length; i += 1) {
@@ -48,7 +61,7 @@ export const listOf =
 
 /** A list with one shape for each position. A later release may add elements. */
 export const positions =
-  (...elements: readonly Shape[]): Shape =>
+  <S extends readonly Shape[]>(...elements: S): Shape<{ readonly [At in keyof S]: TypeOf<S[At]> }> =>
   (value) => {
     if (!Array.isArray(value)) return differs('a list', value);
     for (let i = 0; i < elements.length; i += 1) {
@@ -60,7 +73,7 @@ export const positions =
 
 /** An object with any keys. */
 export const recordOf =
-  (field: Shape): Shape =>
+  <T>(field: Shape<T>): Shape<Readonly<Record<string, T>>> =>
   (value) => {
     if (!isPlain(value)) return differs('an object', value);
     for (const [key, inner] of Object.entries(value)) {
@@ -70,8 +83,8 @@ export const recordOf =
     return undefined;
   };
 
-/** An object with one shape for each field of `T`. A later release may add fields. */
-export function fields<T>(shapes: { readonly [Key in keyof T]-?: Shape }): Shape {
+/** An object with one shape for each field. A later release may add fields. */
+export function fields<S extends Shapes>(shapes: S): Shape<Fields<S>> {
   const all = Object.entries<Shape>(shapes);
   return (value) => {
     if (!isPlain(value)) return differs('an object', value);

@@ -2,7 +2,7 @@ import { expect, it } from 'vitest';
 import {
   DeltaEncoding,
   type Pulse,
-  shortReply,
+  shortened,
   type WholeBeat,
 } from '../../../../src/durable/entity/host/delta-encoding.ts';
 import { entity, hosts } from '../../../../src/index.ts';
@@ -53,7 +53,7 @@ it('a report is short only for a node that has confirmed an outline and still kn
       }
       const known = b.reportOf(sent as never);
       if (known !== undefined) expect(known).toEqual(whole);
-      return known !== undefined && shortReply(reply, known);
+      return known !== undefined && shortened(reply, known);
     });
     expect(answer).toEqual(reply);
     return methods.splice(0);

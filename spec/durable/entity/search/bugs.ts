@@ -83,8 +83,8 @@ export const BUGS = [
   },
   {
     bug: 'after a split, processes go on with older states than the saved ones',
-    file: 'durable/entity/placement/host-machine.ts',
-    find: "this.do({ type: 'check states' });",
+    file: 'durable/entity/placement/contacts.ts',
+    find: "actions.push({ type: 'check states' });",
     replace: '',
     foundBy: { depth: 2, hasStorage: true, latencyMs: 5, before: SPLIT },
   },
@@ -97,8 +97,8 @@ export const BUGS = [
   },
   {
     bug: 'after a split, a host never learns that a host of the other part has ended',
-    file: 'durable/entity/placement/host-machine.ts',
-    find: "if (port !== undefined) this.do({ type: 'probe', node, creation, port });",
+    file: 'durable/entity/placement/contacts.ts',
+    find: "if (port !== undefined) actions.push({ type: 'probe', node, creation, port });",
     replace: 'continue;',
     foundBy: { depth: 2, hasStorage: true, latencyMs: 5, before: SPLIT },
   },

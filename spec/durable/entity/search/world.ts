@@ -13,7 +13,12 @@ import type { KeyAction, KeyEvent, Sending } from '../../../../src/durable/entit
 import { Keys, type Moment } from '../../../../src/durable/entity/key/keys.ts';
 import { survivor } from '../../../../src/durable/entity/key/survivor.ts';
 import { Arbitration, type ArbitrationEvent } from '../../../../src/durable/entity/placement/arbitration.ts';
-import { BEAT_MS, type Beat, LEASE_MS } from '../../../../src/durable/entity/placement/failure-detector.ts';
+import {
+  ANSWER_MS,
+  BEAT_MS,
+  type Beat,
+  LEASE_MS,
+} from '../../../../src/durable/entity/placement/failure-detector.ts';
 import { Holdings } from '../../../../src/durable/entity/placement/holdings.ts';
 import type {
   Around,
@@ -21,7 +26,7 @@ import type {
   HostEvent,
   MissingHost,
 } from '../../../../src/durable/entity/placement/host-events.ts';
-import { ANSWER_MS, HostMachine } from '../../../../src/durable/entity/placement/host-machine.ts';
+import { HostMachine } from '../../../../src/durable/entity/placement/host-machine.ts';
 import type { PeerState } from '../../../../src/durable/entity/placement/peer-states.ts';
 import type { Reply, Report } from '../../../../src/durable/entity/placement/reports.ts';
 import type { Envelope } from '../../../../src/durable/storage/formats/envelope.ts';
@@ -658,7 +663,7 @@ export class World {
     if (run !== undefined) run.mailbox.push(call);
     else if (call.from !== host.name)
       this.send(host, call.from, { type: 'moved', call, to: owner === host.name ? undefined : owner });
-    else if (owner === undefined || owner === host.name || host.machine.isCutOff(owner, this.nowMs))
+    else if (owner === undefined || owner === host.name || host.machine.contacts.isCutOff(owner, this.nowMs))
       host.waiting.push(call);
     else this.send(host, owner, { type: 'call', call });
   }

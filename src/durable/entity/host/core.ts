@@ -135,7 +135,7 @@ export class HostCore implements Host {
       connected: () => this.peers.answering(),
       hosts: () => this.peers.hosts(),
       heardLately: () => this.machine.detector.heardLately(),
-      isAnyUnknown: () => this.machine.peers.awaitedTakers(this.upkeep.nowMs()).length > 0,
+      isAnyUnknown: () => this.machine.contacts.peers.awaitedTakers(this.upkeep.nowMs()).length > 0,
       hasLease: () => this.upkeep.nowMs() < this.machine.leaseMs,
       hasJoined: () => this.machine.hasJoined,
       call: (to, method, args) => this.peers.call(to, 'copies', [method, args]),

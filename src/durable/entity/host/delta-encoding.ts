@@ -1,20 +1,19 @@
 /**
  * Shortens the heartbeats and reports that hosts send each second: what has not changed since the receiver
  * last got it is left out, and the receiver puts it back. So an idle cluster exchanges little, however many
- * nodes and entities it has.
+ * nodes and entities it has. `messenger.ts` is the only caller.
  *
  * A whole heartbeat has the number of its *outline*: all but its times. A receiver that confirms this number
  * gets only the times from then on, until the outline changes, and unless it is in `unread`.
  */
 
-import { type Beat, LEASE_MS } from '../placement/failure-detector.ts';
-import type { Reply, Report } from '../placement/reports.ts';
-import type { StorageNews } from './sharing/storage-news.ts';
+import { fields, number, optional, recordOf, type TypeOf } from '../../../core/term/shape.ts';
+import { type Beat, LEASE_MS, OF_BEAT } from '../placement/failure-detector.ts';
+import { OF_REPLY, OF_REPORT, type Reply, type Report } from '../placement/reports.ts';
+import { storageNews } from './sharing/storage-news.ts';
 
-export type WholeBeat = Beat & {
-  readonly outline?: number | undefined;
-  readonly storages?: StorageNews | undefined;
-};
+export const wholeBeat = fields({ ...OF_BEAT, outline: optional(number), storages: optional(storageNews) });
+export type WholeBeat = TypeOf<typeof wholeBeat>;
 
 /** `echoMs` is the receiver's time in `hears`. */
 export type Pulse = readonly [
@@ -28,10 +27,12 @@ export type Pulse = readonly [
 ];
 
 /** Its entities and neighbours are those of the whole report with this number. */
-export type ShortReport = Omit<Report, 'entities' | 'neighbours'> & { readonly sameAs: number };
+export const shortReport = fields({ ...OF_REPORT, sameAs: number });
+export type ShortReport = TypeOf<typeof shortReport>;
 
 /** Without `leases`, each entity has a whole lease. */
-export type ShortReply = Omit<Reply, 'leases'> & { readonly leases: Reply['leases'] | undefined };
+export const shortReply = fields({ ...OF_REPLY, leases: optional(recordOf(number)) });
+export type ShortReply = TypeOf<typeof shortReply>;
 
 interface Peer {
   /** Our outline that it has confirmed. */
@@ -132,7 +133,7 @@ export class DeltaEncoding {
   }
 }
 
-export function shortReply(reply: Reply, { entities }: Report): ShortReply {
+export function shortened(reply: Reply, { entities }: Report): ShortReply {
   const isWhole = Object.keys(entities).every((entity) => reply.leases[entity] === LEASE_MS);
   const take = Object.fromEntries(Object.entries(reply.take).filter(([, shards]) => shards.length > 0));
   return { ...reply, take, leases: isWhole ? undefined : reply.leases };

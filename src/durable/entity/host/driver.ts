@@ -3,15 +3,18 @@
  * each storage that is an arbiter (`../placement/arbitration.ts`), and those of its keys
  * (`../key/key-machine.ts`). What one decides becomes events of the others here.
  *
- * It does no I/O either. `index.ts` carries out the actions on a real node, and
+ * It does no I/O either. `actions.ts` carries out the actions on a real node, and
  * `spec/durable/entity/search/world.ts` in the search through all orders of events. They must carry out all
  * actions of each step: any step may renew a lease.
  */
+
+import { boolean, fields, number, string, type TypeOf } from '../../../core/term/shape.ts';
 import type { KeyEvent } from '../key/key-machine.ts';
 import type { ActionOfKey, Keys, Moment } from '../key/keys.ts';
 import type { Arbitration, ArbitrationAction, ArbitrationEvent } from '../placement/arbitration.ts';
 import type { Around, Group, HostAction, HostEvent } from '../placement/host-events.ts';
 import type { HostMachine } from '../placement/host-machine.ts';
+import { shards, strings } from '../placement/reports.ts';
 
 export type Action =
   | HostAction
@@ -27,24 +30,22 @@ export type Action =
     };
 
 /** Asks another host to take shards. */
-export interface Transfer {
-  readonly entity: string;
-  readonly from: string;
-  readonly shards: readonly number[];
+export const transferShape = fields({
+  entity: string,
+  from: string,
+  shards,
   /** The states of these keys are sent later. */
-  readonly keys: readonly string[];
+  keys: strings,
   /** Whether both hosts have run the shards. */
-  readonly isConflict: boolean;
+  isConflict: boolean,
   /** When the receiver sent the last heartbeat that the sender has heard, on the clock of the receiver. */
-  readonly heardMs: number;
-}
+  heardMs: number,
+});
+export type Transfer = TypeOf<typeof transferShape>;
 
-/** The answer to a `Transfer`. */
-export interface Taken {
-  readonly shards: readonly number[];
-  /** The keys that have a process on both hosts. */
-  readonly running: readonly string[];
-}
+/** The answer to a `Transfer`. `running` are the keys that have a process on both hosts. */
+export const takenShape = fields({ shards, running: strings });
+export type Taken = TypeOf<typeof takenShape>;
 
 export const NOT_TAKEN: Taken = { shards: [], running: [] };
 
@@ -85,7 +86,7 @@ export class Driver {
     const decided = arbitration.step(event, {
       nowMs,
       wallMs,
-      reach: (node, creation) => host.reach(node, creation, nowMs),
+      reach: (node, creation) => host.contacts.reach(node, creation, nowMs),
       busy: (entity, shards) =>
         this.entities
           .get(entity)!
@@ -196,7 +197,8 @@ export class Driver {
   ): { readonly moved: number; readonly actions: readonly Action[] } {
     this.host.step({ type: 'moved', group, taken: shards }, around);
     const keys = this.entities.get(group.entity)!;
-    const [taken, twice] = [new Set(shards), new Set(running)];
+    const taken = new Set(shards);
+    const twice = new Set(running);
     const orders = offered
       .filter((key) => taken.has(keys.shardOf(key)))
       .map((key) => ({ key, why: group.isConflict || twice.has(key) ? 'conflict' : 'moved' }) as const);

@@ -10,7 +10,7 @@ import {
   type Pulse,
   type ShortReply,
   type ShortReport,
-  shortReply,
+  shortened,
   type WholeBeat,
 } from './delta-encoding.ts';
 import type { HostMethod } from './protocol.ts';
@@ -76,7 +76,7 @@ export class Messenger {
         const report = this.#deltas.reportOf(short);
         if (report === undefined) return false;
         const reply = self.deferReply<ShortReply | undefined>();
-        this.#reported(report, 1, (answer) => reply.reply(answer && shortReply(answer, report)));
+        this.#reported(report, 1, (answer) => reply.reply(answer && shortened(answer, report)));
         return reply;
       },
     };

@@ -4,8 +4,7 @@ import { At, type Caller, type ProcessSystem, stoppedError } from '../../../core
 import { atom } from '../../../core/term/atom.ts';
 import { holderOf } from '../../storage/backends/copies/keeper.ts';
 import { callerOn } from '../outbox/delivery.ts';
-import type { FailureDetector } from '../placement/failure-detector.ts';
-import { ANSWER_MS } from '../placement/host-machine.ts';
+import { ANSWER_MS, type FailureDetector } from '../placement/failure-detector.ts';
 import { checkAnswer, ENTITIES, type HostMethod } from './protocol.ts';
 
 /** A host makes these requests periodically, so a drain must not wait for them as for unfinished work. */

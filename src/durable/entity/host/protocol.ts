@@ -1,5 +1,5 @@
 /**
- * The forms of the requests that hosts send to each other, and of their answers. `index.ts` checks each one
+ * The forms of the requests that hosts send to each other, and of their answers. `service.ts` checks each one
  * before it changes anything, because a wrong value in the state would fail later, and again at each tick.
  *
  * Two successive releases work in one cluster, so a new field or argument must be `optional` here.
@@ -10,7 +10,6 @@ import {
   anything,
   boolean,
   fields,
-  integer,
   listOf,
   number,
   oneOf,
@@ -22,131 +21,16 @@ import {
   string,
 } from '../../../core/term/shape.ts';
 import type { Copy } from '../../storage/backends/copies/copy.ts';
-import { shardsOf } from '../../storage/contract/shards.ts';
-import type { Beat } from '../placement/failure-detector.ts';
-import type { EntityReport } from '../placement/holdings.ts';
+import { type Beat, OF_BEAT } from '../placement/failure-detector.ts';
 import { DECLARED } from '../placement/peer-states.ts';
-import type { Give, Part, Reply, Report, Roster, TableData, TermAnswer, Vote } from '../placement/reports.ts';
-import type { ShortReply, ShortReport, WholeBeat } from './delta-encoding.ts';
-import type { Transfer } from './driver.ts';
-import { type Kept, type StorageNews, VERDICTS } from './sharing/storage-news.ts';
+import { reply, report, shard, shards, strings, table } from '../placement/reports.ts';
+import { shortReply, shortReport, wholeBeat } from './delta-encoding.ts';
+import { takenShape, transferShape } from './driver.ts';
 
-/**
- * The name of the process that exchanges heartbeats, reports and shards (groups of keys) with other nodes.
- */
+/** The registered name of the process that answers these requests. */
 export const ENTITIES = 'beamish_entities';
 
-const SHARDS = shardsOf(false);
-const shard = integer(0, SHARDS - 1);
-const shards = listOf(shard);
 const pid = shape('a pid', (value) => value instanceof Pid);
-const strings = listOf(string);
-const moves = listOf(positions(shard, string));
-const port = optional(integer(0, 0xffff));
-const part = optional(fields<Part>({ id: string, ageMs: number }));
-
-const beat = fields<WholeBeat>({
-  from: string,
-  creation: number,
-  port,
-  sentMs: number,
-  hears: listOf(positions(string, number)),
-  coordinator: string,
-  ageMs: number,
-  coordinatorMs: number,
-  lostAgeMs: number,
-  unread: optional(listOf(positions(string, number))),
-  backlogged: optional(listOf(string)),
-  outline: optional(number),
-  storages: optional(
-    fields<StorageNews>({
-      kept: listOf(fields<Kept>({ node: string, place: string, entities: strings, isStarting: boolean })),
-      verdicts: listOf(positions(string, number, number, oneOf(...VERDICTS))),
-      aloneSinceMs: optional(number),
-      round: number,
-    }),
-  ),
-});
-
-const OF_REPORT = {
-  host: string,
-  creation: number,
-  number,
-  weight: number,
-  isLeaving: boolean,
-  isStandby: optional(boolean),
-  isExpired: boolean,
-  partSize: number,
-  coordinator: string,
-  coordinatorMs: number,
-  table: string,
-  part,
-  vote: optional(
-    fields<Vote>({
-      cast: optional(fields({ term: string, number, atMs: number })),
-      promises: listOf(fields<Roster>({ term: string, number, hosts: recordOf(number) })),
-      ended: listOf(positions(string, number, number)),
-    }),
-  ),
-};
-const shortReport = fields<ShortReport>({ ...OF_REPORT, sameAs: number });
-const report = fields<Report>({
-  ...OF_REPORT,
-  neighbours: strings,
-  entities: recordOf(
-    fields<EntityReport>({
-      shards: oneOf(1, SHARDS),
-      version: number,
-      release: optional(number),
-      members: optional(number),
-      quorum: optional(fields({ tenure: oneOf('new', 'admitted', 'veteran'), awaited: shards })),
-      standing: optional(oneOf('able', 'steady', 'barred', 'lost')),
-      unreadable: optional(shards),
-      busy: optional(shards),
-      pausing: optional(shards),
-      owned: shards,
-      giving: moves,
-      losing: optional(shards),
-      given: moves,
-    }),
-  ),
-});
-
-const table = fields<TableData>({
-  version: string,
-  entities: recordOf(fields({ hosts: strings, owners: listOf(integer(-1, Number.MAX_SAFE_INTEGER)) })),
-});
-
-const OF_REPLY = {
-  isAnswer: boolean,
-  partSize: number,
-  part,
-  take: recordOf(shards),
-  give: listOf(fields<Give>({ entity: string, shard, to: string, isConflict: boolean })),
-  stay: strings,
-  evicted: optional(strings),
-  quorum: optional(
-    fields<TermAnswer>({
-      term: string,
-      number,
-      hosts: optional(recordOf(number)),
-      atMs: number,
-      confirmed: recordOf(shards),
-    }),
-  ),
-  table: optional(table),
-};
-const reply = fields<Reply>({ ...OF_REPLY, leases: recordOf(number) });
-const shortReply = optional(fields<ShortReply>({ ...OF_REPLY, leases: optional(recordOf(number)) }));
-
-const transfer = fields<Transfer>({
-  entity: string,
-  from: string,
-  shards,
-  keys: strings,
-  isConflict: boolean,
-  heardMs: number,
-});
 
 /** The delay of a statechart can be NaN. */
 const alarmMs = shape('a number', (value) => typeof value === 'number');
@@ -176,7 +60,7 @@ const failingAlarms = optional(
 );
 
 const opening = positions(number, string);
-const copy = fields<Copy>({
+const copy = fields<Record<keyof Copy, Shape>>({
   opening,
   count: number,
   includes: recordOf(number),
@@ -196,15 +80,17 @@ interface Method {
 const method = (args: readonly Shape[], answer = anything): Method => ({ args: positions(...args), answer });
 
 const METHODS = {
-  declare: method([string, oneOf(...DECLARED), port]),
-  beat: method([beat]),
+  declare: method([string, oneOf(...DECLARED), OF_BEAT.port]),
+  beat: method([wholeBeat]),
   report: method([report, number], optional(reply)),
   pulse: method([string, number, number, optional(number), number, number, number]),
   hasOutline: method([string, number]),
-  reportAgain: method([shortReport], (answer) => (answer === false ? undefined : shortReply(answer))),
+  reportAgain: method([shortReport], (answer) =>
+    answer === false || answer === undefined ? undefined : shortReply(answer),
+  ),
   // The argument ends a standby (`sharing/siblings.ts`).
   reportNow: method([optional(oneOf('share'))]),
-  take: method([transfer], fields({ shards, running: strings })),
+  take: method([transferShape], takenShape),
   state: method([string, string, string, optional(envelope), optional(boolean), optional(boolean)]),
   willSend: method([string, string, strings], listOf(oneOf('sends', 'runs', 'none'))),
   waits: method([strings, string]),

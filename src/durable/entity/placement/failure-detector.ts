@@ -1,8 +1,6 @@
 /**
- * Computes which nodes hear each other, and which of them is the coordinator, the node that assigns the keys
- * of entities to nodes. Node A hears node B while A gets the heartbeats of B. Every node that hosts entities
- * sends a heartbeat each second to the nodes that it is connected to. The node with the smallest name is the
- * coordinator.
+ * Computes which nodes hear each other, and which host is the coordinator. `contacts.ts` feeds it. Node A
+ * *hears* node B while A gets the heartbeats of B.
  *
  * When a broken network works again, messages can arrive that were sent long ago. So each heartbeat from A to
  * B also contains the time at which B sent the last heartbeat that A has got. B compares this time with its
@@ -10,6 +8,16 @@
  */
 
 import { strict as assert } from 'node:assert';
+import {
+  type fields,
+  integer,
+  listOf,
+  number,
+  optional,
+  positions,
+  string,
+  type TypeOf,
+} from '../../../core/term/shape.ts';
 
 export const BEAT_MS = 1_000;
 /** A node that was silent for this time gets no calls until its next heartbeat. */
@@ -24,40 +32,45 @@ export const LEASE_MS = 10_000;
  */
 export const LOST_MS = LEASE_MS + 1_000;
 
+/** How long a node waits for the answer of another node. */
+export const ANSWER_MS = 2_000;
+
 /** A node that was silent for this time does not return. */
 const GIVE_UP_MS = 3_600_000;
 /** After this time, no heartbeat contains the name of a lost coordinator any more. */
 const FORGET_MS = 60_000;
 
-export interface Beat {
-  readonly from: string;
-  readonly creation: number;
-  readonly port: number | undefined;
+/** The fields of a heartbeat. Make each new one `optional`, because successive releases work together. */
+export const OF_BEAT = {
+  from: string,
+  creation: number,
+  port: optional(integer(0, 0xffff)),
   /** On the clock of the sender. */
-  readonly sentMs: number;
+  sentMs: number,
   /**
    * The nodes that the sender has heard, each with the `sentMs` of its last heartbeat. The sender and the
    * receiver hear each other only if the receiver finds its own name there with a recent time.
    */
-  readonly hears: readonly (readonly [name: string, sentMs: number])[];
-  readonly coordinator: string;
+  hears: listOf(positions(string, number)),
+  coordinator: string,
   /** The age of the coordinator's last heartbeat, as far as the sender knows. */
-  readonly ageMs: number;
+  ageMs: number,
   /** On the clock of the coordinator. */
-  readonly coordinatorMs: number;
+  coordinatorMs: number,
   /**
    * How long ago a node last became silent, or -1 if none has. A node whose program has certainly ended does
    * not count.
    */
-  readonly lostAgeMs: number;
+  lostAgeMs: number,
   /**
-   * The hosts whose heartbeats are late, each with the time for which no bytes of it have arrived. A sender
+   * The hosts whose heartbeats are late, each with the ms for which none of its bytes have arrived. A sender
    * without this list is never backlogged (`backlogs.ts`).
    */
-  readonly unread?: readonly (readonly [name: string, forMs: number])[] | undefined;
+  unread: optional(listOf(positions(string, number))),
   /** The hosts that have been backlogged for so long that they have noticed it too. */
-  readonly backlogged?: readonly string[] | undefined;
-}
+  backlogged: optional(listOf(string)),
+};
+export type Beat = TypeOf<ReturnType<typeof fields<typeof OF_BEAT>>>;
 
 interface Heard {
   readonly atMs: number;
@@ -72,6 +85,12 @@ export interface View {
   readonly ageMs: number;
   readonly coordinatorMs: number;
 }
+
+/**
+ * Whether a message is too old to use. `heardMs` is the time of our last heartbeat that its sender had
+ * received.
+ */
+export const isStale = (heardMs: number, nowMs: number): boolean => nowMs - heardMs > HEARD_MS + ANSWER_MS;
 
 function isBetter(one: View, other: View): boolean {
   if (one.coordinator !== other.coordinator) return one.coordinator < other.coordinator;

@@ -1,5 +1,11 @@
+/**
+ * What one host has of one entity: its shards, and the right to run their processes. Only the machines of
+ * this folder add shards and extend leases. `../key/keys.ts` reads both before it opens a key.
+ */
+
 import { strict as assert } from 'node:assert';
-import { type CodeFields, codeFields } from './release.ts';
+import { codeFields } from './release.ts';
+import type { EntityReport } from './reports.ts';
 
 /**
  * What a host with an arbiter tells the coordinator.
@@ -10,53 +16,26 @@ import { type CodeFields, codeFields } from './release.ts';
  * Without an arbiter, a host is `barred` until it has joined the earlier hosts of its storage, and has no
  * standing otherwise.
  */
-export type Standing = 'able' | 'steady' | 'barred' | 'lost';
+export type Standing = NonNullable<EntityReport['standing']>;
 
 export const isBarred = (standing: Standing | undefined): boolean =>
   standing === 'barred' || standing === 'lost';
-
-/**
- * How long a host has been part of a quorum.
- * - `new`: it has just started, and may have forgotten promises. `admitted`: those no longer matter.
- * - `veteran`: its first lease is older than any promise, so the cluster is not starting.
- */
-export type Tenure = 'new' | 'admitted' | 'veteran';
 
 /** The place of a host in the quorum of one entity. `voter.ts` keeps it. */
 export interface Seat {
   readonly members: number;
   /** The shards that a coordinator has confirmed. Only their keys may start. */
   readonly held: Set<number>;
-  tenure: Tenure;
+  /**
+   * - `new`: the host has just started, and may have forgotten promises. `admitted`: those no longer matter.
+   * - `veteran`: its first lease is older than any promise, so the cluster is not starting.
+   */
+  tenure: NonNullable<EntityReport['quorum']>['tenure'];
   firstLeaseMs: number;
 }
 
 /** What running steps mean for the moves of a host (`../host/moves/steps.ts`). */
-export interface StepsReport {
-  /** The shards for which the host would refuse an order. */
-  readonly busy?: readonly number[] | undefined;
-  /** The shards that have got an order, and begin no steps now so that they can move soon. */
-  readonly pausing?: readonly number[] | undefined;
-}
-
-export interface EntityReport extends CodeFields, StepsReport {
-  readonly shards: number;
-  /** With `onPartition: 'stop'`: the number of nodes of which more than half must be connected. */
-  readonly members?: number | undefined;
-  /** Only with `members`. `awaited` are the shards of the host that it does not hold. */
-  readonly quorum?: { readonly tenure: Tenure; readonly awaited: readonly number[] } | undefined;
-  readonly standing?: Standing | undefined;
-  /** Shards with a key that newer code has stored. */
-  readonly unreadable?: readonly number[] | undefined;
-  readonly owned: readonly number[];
-  readonly giving: readonly Move[];
-  /** The shards in `giving` that the other host has run too. */
-  readonly losing?: readonly number[] | undefined;
-  /** Shards that other hosts have taken over since this host last got an answer to a report. */
-  readonly given: readonly Move[];
-}
-
-export type Move = readonly [shard: number, to: string];
+export type StepsReport = Pick<EntityReport, 'busy' | 'pausing'>;
 
 /** The shards of one entity in the table of an arbiter. */
 export interface Claims {
@@ -68,7 +47,6 @@ export interface Claims {
   readonly tried: Set<number>;
 }
 
-/** What one host has of one entity: its shards, and the right to run their processes. */
 export class Holdings {
   readonly shards: number;
   readonly owned = new Set<number>();
@@ -80,7 +58,7 @@ export class Holdings {
   /** The shards in `giving` that this host has lost in a conflict. */
   readonly losing = new Set<number>();
   /** Moves that have ended, and that the coordinator does not know yet. */
-  given: Move[] = [];
+  given: (readonly [shard: number, to: string])[] = [];
   /** Shards of which this host has refused a key, because newer code has stored it. */
   readonly unreadable = new Set<number>();
   /** When the lease ends, on the clock of this node. */

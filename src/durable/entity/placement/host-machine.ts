@@ -1,41 +1,30 @@
 /**
  * Decides what one host does, so that each key has one process in the cluster. `../index.ts` tells the whole
- * protocol.
+ * protocol, and `../host/driver.ts` is the only caller.
  *
- * It does no I/O and reads no clock: `step` takes an event and returns actions, and `../host/index.ts`
- * carries them out. All of its state is in plain fields, so that a test can copy it, and try every order of
- * events (`spec/durable/entity/search.deep.spec.ts`).
+ * The machine works in rounds. It sends a report towards the coordinator (`report`), which may be this host
+ * (`serve`). It applies the reply to the holdings of its entities (`replied`), and orders the moves that the
+ * reply asks for. One report is in flight at a time. `contacts.ts` knows which other nodes are there.
+ *
+ * It does no I/O and reads no clock: `step` takes an event and returns actions. Keep all of its state in
+ * plain fields, so that a test can copy it, and try every order of events
+ * (`spec/durable/entity/search.deep.spec.ts`).
  */
 import { strict as assert } from 'node:assert';
-import { Backlogs } from './backlogs.ts';
+import { Contacts } from './contacts.ts';
 import { Coordinator, SETTLE_MS } from './coordinator.ts';
-import {
-  BEAT_MS,
-  type Beat,
-  FailureDetector,
-  HEARD_MS,
-  LEASE_MS,
-  LOST_MS,
-  type View,
-} from './failure-detector.ts';
+import { BEAT_MS, type Beat, FailureDetector, isStale, LEASE_MS, type View } from './failure-detector.ts';
 import { Hold } from './hold.ts';
 import { type Holdings, isBarred } from './holdings.ts';
 import type { Around, Group, HostAction, HostEvent } from './host-events.ts';
 import { beginMoves, endMove } from './moves.ts';
-import { PeerStates } from './peer-states.ts';
 import type { Reply, Report } from './reports.ts';
 import { Voter } from './voter.ts';
 
-/** How long a node waits for the answer of another one. */
-export const ANSWER_MS = 2_000;
 /** Two parts of a cluster that meet have agreed on all shards after this time. */
 const MEETING_MS = LEASE_MS;
 /** Each host has reported again within this time. */
 const REPORTED_MS = 2 * BEAT_MS;
-/** How long a new host waits for addresses without any sign of life. */
-const CONNECT_MS = 2_000;
-/** How often a host asks whether the programs of lost nodes have ended. */
-const PROBE_MS = 10_000;
 /**
  * A report that was passed on more often than this is dropped, because the nodes do not agree on the
  * coordinator.
@@ -50,6 +39,7 @@ type Phase =
   | 'leaving'
   | 'stopped';
 
+/** The phase of the current round. */
 type Reporting =
   | 'idle'
   | 'asked'
@@ -59,8 +49,8 @@ type Reporting =
   | 'repeats after moves';
 
 export class HostMachine {
+  readonly contacts: Contacts;
   readonly detector: FailureDetector;
-  readonly peers = new PeerStates();
   /** Until then, this host may run processes. */
   leaseMs = Number.NEGATIVE_INFINITY;
   /** Entities that no other host can take over. */
@@ -79,7 +69,6 @@ export class HostMachine {
   private readonly entities: ReadonlyMap<string, Holdings>;
   private readonly voter: Voter;
   private readonly hold: Hold;
-  private readonly backlogs: Backlogs;
   private phase: Phase = 'watching';
   private reporting: Reporting = 'idle';
   private asked: { readonly report: Report; readonly atMs: number } | undefined;
@@ -89,17 +78,11 @@ export class HostMachine {
   private partSize = 1;
   /** The part of the cluster to which this host belongs, with its start on our clock. */
   private part: { readonly id: string; readonly startMs: number } | undefined;
-  /** Since when this host can hear other nodes: its start, or the end of its last pause. */
-  private listensSince: { readonly atMs: number; readonly isAfterPause: boolean };
-  private awakeMs: number;
   private declaredMs = Number.NEGATIVE_INFINITY;
   /** When this host last heard another one for the first time, or again after a silence. */
   private metMs = Number.NEGATIVE_INFINITY;
   /** When this host has begun to leave. */
   private leavesMs = Number.NEGATIVE_INFINITY;
-  private probedMs = Number.NEGATIVE_INFINITY;
-  /** When this host last checked the states after a split. */
-  private checkedMs = Number.NEGATIVE_INFINITY;
   private actions: HostAction[] = [];
 
   constructor(options: {
@@ -118,10 +101,8 @@ export class HostMachine {
     this.entities = entities;
     this.voter = new Voter(entities, nowMs);
     this.hold = new Hold(entities);
-    this.backlogs = new Backlogs(node);
-    this.awakeMs = nowMs;
-    this.listensSince = { atMs: nowMs, isAfterPause: false };
     this.detector = new FailureDetector(node, creation, port);
+    this.contacts = new Contacts(node, this.detector, nowMs);
   }
 
   get isHost(): boolean {
@@ -147,18 +128,6 @@ export class HostMachine {
     return this.phase === 'stopped' ? 'leaving' : 'host';
   }
 
-  /** Whether calls to a host must wait, because they would not arrive, or be lost with its connection. */
-  isCutOff(node: string, nowMs: number): boolean {
-    return this.detector.isSilent(node, nowMs) || this.peers.isCutOff(node, nowMs);
-  }
-
-  /** For `other-hosts.ts`. */
-  reach(node: string, creation: number, nowMs: number): 'heard' | 'silent' | 'ended' {
-    // A host that is still proving its storage is not on the other side of a split.
-    const isThere = this.backlogs.has(node, nowMs, creation) || this.peers.isStarting(node, creation, nowMs);
-    return isThere ? 'heard' : this.detector.reach(node, creation, nowMs);
-  }
-
   step(event: HostEvent, around: Around): readonly HostAction[] {
     this.actions = [];
     this.handle(event, around);
@@ -177,15 +146,14 @@ export class HostMachine {
       case 'open':
         assert(this.phase === 'watching', 'a host opens once, and not after it has begun to leave or stop');
         this.phase = 'running';
-        this.peers.awaitAll(nowMs);
-        this.listensSince = { ...this.listensSince, atMs: nowMs };
+        this.contacts.opened(nowMs);
         this.part = { id: `${this.node} ${this.creation}`, startMs: nowMs };
         break;
       case 'tick':
         this.tick(around);
         break;
       case 'nodeup':
-        this.peers.connected(event.node, event.creation, event.state, nowMs);
+        this.contacts.peers.connected(event.node, event.creation, event.state, nowMs);
         if (this.isOpen) this.beat([event.node], nowMs);
         if (this.isHost) this.declareState([event.node]);
         break;
@@ -199,7 +167,7 @@ export class HostMachine {
         this.heard(event.beat, around);
         break;
       case 'uncounted':
-        this.peers.declared(event.node, event.isRefused ? 'caller' : 'starting', event.port, nowMs);
+        this.contacts.peers.declared(event.node, event.isRefused ? 'caller' : 'starting', event.port, nowMs);
         if (!this.isHost) this.declareState([event.node]);
         break;
       case 'held back':
@@ -218,7 +186,7 @@ export class HostMachine {
         if (this.isOpen) this.report(around);
         break;
       case 'declared':
-        this.peers.declared(event.node, event.state, event.port, nowMs);
+        this.contacts.peers.declared(event.node, event.state, event.port, nowMs);
         if (event.state === 'no host') this.report(around);
         break;
       case 'report':
@@ -246,11 +214,10 @@ export class HostMachine {
         if (event.hasMoved || this.reporting === 'repeats after moves') this.report(around);
         break;
       case 'take':
-        this.take(event.group, event.heardMs, nowMs);
+        this.do({ type: 'taken', shards: this.take(event.group, event.heardMs, nowMs) });
         break;
       case 'left':
-        this.peers.left(event.node);
-        this.backlogs.left(event.node);
+        this.contacts.left(event.node);
         if (!event.hasShards)
           this.voter.hasEnded(event.node, this.detector.lastBeat(event.node)?.creation, nowMs);
         this.forget(event.node, nowMs);
@@ -289,12 +256,9 @@ export class HostMachine {
 
   private tick(around: Around): void {
     const nowMs = this.wake(around);
-    this.detector.expire(nowMs);
-    this.peers.expire(nowMs);
-    this.backlogs.tick((node) => around.traffic?.(node), nowMs);
+    this.contacts.tick(around);
     if (this.isHost) this.beat(around.peers(), nowMs);
-    for (const node of this.peers.stalled(nowMs))
-      if (!this.backlogs.has(node, nowMs)) this.do({ type: 'renew connection', node });
+    for (const node of this.contacts.stalled(nowMs)) this.do({ type: 'renew connection', node });
     if (!this.isHost) return;
     for (const [entity, { leaseMs, claims }] of this.entities) {
       if (claims !== undefined) continue;
@@ -303,42 +267,25 @@ export class HostMachine {
       const isRefused = leaseMs < this.leaseMs && nowMs < this.leaseMs;
       if (isRefused && nowMs + BEAT_MS >= leaseMs) this.do({ type: 'stop processes', entity });
     }
-    if (nowMs - this.probedMs >= PROBE_MS) {
-      this.probedMs = nowMs;
-      for (const { from: node, creation, port } of this.detector.lostBeats())
-        if (port !== undefined) this.do({ type: 'probe', node, creation, port });
-    }
-    // Most keys with two processes are noticed after a split. But a host that has saved a key may have ended
-    // before the split was over.
-    const { reunitedMs } = this.detector;
-    if (reunitedMs <= this.checkedMs || nowMs - reunitedMs < LEASE_MS) return;
-    this.checkedMs = nowMs;
-    this.do({ type: 'check states' });
+    this.actions.push(...this.contacts.lookForLost(nowMs));
   }
 
-  /**
-   * After a pause of this program, it forgets what it has heard, because other hosts may have taken over its
-   * keys. It awaits the connected hosts as after its start, and any other host counts as lost.
-   */
-  private wake({ nowMs, missing }: Around): number {
-    if (nowMs - this.awakeMs > 3 * BEAT_MS && this.isHost) {
-      if (this.detector.heardLately().length > 0) this.hasJoined = false;
-      const hasLost =
-        this.detector.heardLately().some((node) => !this.peers.has(node)) ||
-        missing().some(({ isAlive }) => isAlive);
-      this.detector.clear(nowMs, hasLost);
-      this.peers.awaitAll(nowMs);
-      this.listensSince = { atMs: nowMs, isAfterPause: true };
-      this.coordinator = undefined;
-    }
-    this.awakeMs = nowMs;
-    return nowMs;
+  /** After a pause of this program, other hosts may have taken over its keys. Returns the time. */
+  private wake(around: Around): number {
+    const pause = this.contacts.wake(around, this.isHost);
+    if (pause !== undefined) this.coordinator = undefined;
+    if (pause === 'among hosts') this.hasJoined = false;
+    return around.nowMs;
   }
 
   private beat(to: readonly string[], nowMs: number): void {
     // A heartbeat makes the sender a candidate for coordinator.
     assert(this.isOpen, 'a host sends no heartbeat before it opens');
-    this.do({ type: 'beat', to, beat: { ...this.detector.beat(nowMs), ...this.backlogs.toBeat(nowMs) } });
+    this.do({
+      type: 'beat',
+      to,
+      beat: { ...this.detector.beat(nowMs), ...this.contacts.backlogs.toBeat(nowMs) },
+    });
   }
 
   /** Tells its state, if that is not what a heartbeat or the handshake of a node without entities says. */
@@ -354,10 +301,7 @@ export class HostMachine {
   private heard(beat: Beat, around: Around): void {
     // If this program was paused, a heartbeat may arrive before the tick that notices the pause.
     const nowMs = this.wake(around);
-    const isNew = !this.detector.hears(beat.from);
-    const wasCutOff = this.isCutOff(beat.from, nowMs);
-    const hasAnswered = this.peers.heard(beat, this.detector.receive(beat, nowMs), nowMs);
-    this.backlogs.heard(beat, around.traffic?.(beat.from), nowMs);
+    const { isNew, wasCutOff, hasAnswered } = this.contacts.heard(beat, around);
     if (wasCutOff) this.do({ type: 'retry messages' });
     if (!this.isHost) this.declareState([beat.from]);
     if (!this.isOpen) return;
@@ -371,15 +315,13 @@ export class HostMachine {
 
   /** The connection is lost. The program may still run. */
   private lost(node: string, nowMs: number): void {
-    const address = this.peers.disconnected(node, nowMs) ?? this.detector.lastBeat(node);
-    this.detector.disconnected(node);
-    this.backlogs.disconnected(node);
+    const address = this.contacts.disconnected(node, nowMs);
     if (this.phase === 'stopped' || address?.port === undefined) return;
     this.do({ type: 'probe', node, creation: address.creation, port: address.port });
   }
 
   private probed(node: string, creation: number, hasEnded: boolean, around: Around): void {
-    const isConnected = hasEnded && this.peers.ended(node, creation);
+    const isConnected = hasEnded && this.contacts.peers.ended(node, creation);
     if (hasEnded) this.voter.hasEnded(node, creation, around.nowMs);
     // The node may have started again meanwhile.
     const isSame = (this.detector.lastBeat(node)?.creation ?? creation) === creation;
@@ -401,8 +343,7 @@ export class HostMachine {
   }
 
   private forget(node: string, nowMs: number): void {
-    this.detector.forget(node, nowMs);
-    this.backlogs.forget(node);
+    this.contacts.forget(node, nowMs);
     this.coordinator?.forget(node, nowMs);
   }
 
@@ -486,18 +427,16 @@ export class HostMachine {
     }
     assert(this.isOpen, 'a host does not coordinate before it opens');
     assert(view.coordinator === this.node, 'a host that follows another coordinator answers no report');
-    if (report.coordinator !== this.node || this.isStale(report.coordinatorMs, nowMs)) return undefined;
+    if (report.coordinator !== this.node || isStale(report.coordinatorMs, nowMs)) return undefined;
     const { isSettled } = coordinator;
     const reply = coordinator.renew(report, {
       nowMs,
       heard: this.detector.mutual(),
-      backlogged: this.backlogs.recent(nowMs),
-      inheritable: (entity) => this.backlogs.inheritable(entity),
+      backlogged: this.contacts.backlogs.recent(nowMs),
+      inheritable: (entity) => this.contacts.backlogs.inheritable(entity),
       lostAtMs: this.detector.lostAtMs,
       mayGrow:
-        this.peers.isAnyAwaited(nowMs) ||
-        (this.hold.phase !== 'free' && !this.isLeaving) ||
-        this.expectsConnections(around),
+        (this.hold.phase !== 'free' && !this.isLeaving) || this.contacts.expectsHosts(around, this.leavesMs),
     });
     if (coordinator.isSettled !== isSettled) this.reportAll(around);
     const due = coordinator.due(nowMs);
@@ -505,27 +444,6 @@ export class HostMachine {
     if (due.includes(this.node) || (this.hold.phase === 'resuming' && report.host !== this.node))
       this.report(around);
     return reply;
-  }
-
-  /** A node declares its state only when it has connected. Until then, it may be a host. */
-  private expectsConnections({ nowMs, missing, hasDiscovery }: Around): boolean {
-    const { atMs, isAfterPause } = this.listensSince;
-    // Discovery has found nothing during the pause, so it gets as much time as at the start.
-    if (isAfterPause && hasDiscovery && nowMs - atMs < CONNECT_MS) return true;
-    return missing().some(
-      ({ name, isAlive, isConnecting }) =>
-        (!this.detector.knows(name) && nowMs - atMs < (isAlive ? LOST_MS : CONNECT_MS)) ||
-        // In a rolling restart, the only host that can take the keys may have just started.
-        (isConnecting && nowMs - this.leavesMs < LOST_MS),
-    );
-  }
-
-  /**
-   * `heardMs` is the time of our last heartbeat that the sender of a message had received. If it is long ago,
-   * the message is too old to use.
-   */
-  private isStale(heardMs: number, nowMs: number): boolean {
-    return nowMs - heardMs > HEARD_MS + ANSWER_MS;
   }
 
   private replied(reply: Reply | undefined, around: Around): void {
@@ -551,7 +469,7 @@ export class HostMachine {
   private resume(reply: Reply | undefined, { nowMs }: Around): void {
     if (this.hold.phase !== 'resuming') return;
     const heard = this.detector.mutual();
-    const others = new Set([...heard, ...this.peers.awaitedTakers(nowMs)]).size;
+    const others = new Set([...heard, ...this.contacts.peers.awaitedTakers(nowMs)]).size;
     // A host that only the neighbours know may run the shards of this one too.
     const isComplete = this.coordinator?.isComplete({ heard, nowMs }) !== false;
     // Shards that were moving between the others are missing from their first reports, and look undisputed.
@@ -606,8 +524,8 @@ export class HostMachine {
     }
     if (reply.table !== undefined) {
       // The report may be from before a pause.
-      this.hasJoined ||= askedMs >= this.listensSince.atMs;
-      this.backlogs.table(reply.table);
+      this.hasJoined ||= askedMs >= this.contacts.listensSince.atMs;
+      this.contacts.backlogs.table(reply.table);
       this.do({ type: 'table', table: reply.table });
     }
     this.do({ type: 'retry messages' });
@@ -615,19 +533,16 @@ export class HostMachine {
 
   // ---- Moves ----
 
-  private take({ entity, shards, isConflict }: Omit<Group, 'to'>, heardMs: number, nowMs: number): void {
+  /** Returns the shards that this host accepts. */
+  private take(group: Omit<Group, 'to'>, heardMs: number, nowMs: number): readonly number[] {
+    const { entity, shards, isConflict } = group;
     const holdings = this.entities.get(entity);
-    // In a conflict, a host that leaves keeps its own processes, and then gives them to another host.
-    const isAble = this.phase !== 'leaving' && !isBarred(holdings?.standing) && !holdings?.isHeldBack;
-    const accepts = this.phase !== 'stopped' && (isConflict || isAble);
-    if (holdings === undefined || !accepts || this.isStale(heardMs, nowMs)) {
-      this.do({ type: 'taken', shards: [] });
-      return;
-    }
-    // After the coordinator noticed the conflict, this host may have given the shard to a third host. Then
-    // that host must take it.
-    const taken = isConflict ? shards.filter((shard) => holdings.owned.has(shard)) : shards;
-    for (const shard of taken) holdings.owned.add(shard);
-    this.do({ type: 'taken', shards: taken });
+    if (holdings === undefined || this.phase === 'stopped' || isStale(heardMs, nowMs)) return [];
+    // In a conflict, a host that leaves keeps its own processes, and then gives them to another host. It may
+    // have given a shard to a third host since the coordinator noticed the conflict. That host must take it.
+    if (isConflict) return shards.filter((shard) => holdings.owned.has(shard));
+    if (this.phase === 'leaving' || isBarred(holdings.standing) || holdings.isHeldBack) return [];
+    for (const shard of shards) holdings.owned.add(shard);
+    return shards;
   }
 }

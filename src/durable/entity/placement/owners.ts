@@ -2,7 +2,7 @@
 
 import { strict as assert } from 'node:assert';
 import { BEAT_MS } from './failure-detector.ts';
-import type { EntityReport } from './holdings.ts';
+import type { EntityReport, TableData } from './reports.ts';
 
 export class Owners {
   readonly list: (string | undefined)[];
@@ -126,8 +126,7 @@ export class Owners {
     return lost;
   }
 
-  /** Each number in `owners` is a position in `hosts`, or -1 if the shard has no owner. */
-  encode(): { readonly hosts: readonly string[]; readonly owners: readonly number[] } {
+  encode(): TableData['entities'][string] {
     this.hasChanged = false;
     const hosts = [...this.counts.keys()].filter((owner) => owner !== undefined).sort();
     const positions = new Map<string | undefined, number>(hosts.map((host, at) => [host, at]));

@@ -17,12 +17,6 @@ import { type Beat, LOST_MS, SILENT_MS } from './failure-detector.ts';
 export const DECLARED = ['no host', 'caller', 'starting', 'leaving'] as const;
 export type PeerState = (typeof DECLARED)[number] | 'host';
 
-/** One start of a node, and the port at which it listens. */
-export interface Address {
-  readonly creation: number;
-  readonly port: number | undefined;
-}
-
 interface Peer {
   readonly creation: number;
   port: number | undefined;
@@ -93,7 +87,7 @@ export class PeerStates {
   }
 
   /** Returns the address of the node if it is still awaited, because its program may run on. */
-  disconnected(name: string, nowMs: number): Address | undefined {
+  disconnected(name: string, nowMs: number): Pick<Beat, 'creation' | 'port'> | undefined {
     const peer = this.connectedPeer(name);
     if (peer === undefined) return undefined;
     peer.sinceMs = peer.signMs;

@@ -3,6 +3,7 @@
  * coordinator moves no key to a host with a lower number, which may be unable to read the key. Only the
  * last host with the higher number gives its keys to such a host when it stops.
  */
+import type { EntityReport } from './reports.ts';
 
 /** Raise it in each release that stores or sends something that the one before must not get. */
 export const RELEASE = 8;
@@ -11,10 +12,7 @@ export const RELEASE = 8;
  * The fields of a report that say which code runs an entity. A coordinator that lacks the field `release`
  * finds the number in the tenths of `version`, which have room for the numbers 1 to 10.
  */
-export interface CodeFields {
-  readonly version: number;
-  readonly release?: number | undefined;
-}
+type CodeFields = Pick<EntityReport, 'version' | 'release'>;
 
 /** @param version - the option `version` of the entity */
 export const codeFields = (version: number): CodeFields => ({

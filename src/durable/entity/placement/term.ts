@@ -11,13 +11,22 @@
  * it have voted there since, or have ended. A voter's report that casts no vote here is an *arrival*, because
  * it may have voted elsewhere. Each arrival makes a new roster.
  *
- * **A lease** for a host needs the votes of a majority, and ends 10 s after the oldest of them. A vote counts
- * if its roster has the host and the coordinator, and each promise to another term is closed or has the host
- * too. So the hosts keep their shards when their coordinator is lost.
+ * **The rule.** A host has a right only while a majority of votes supports that right, and for 10 s from the
+ * oldest of these votes. Each vote supports each right, unless one of these cases applies (`Objection`):
  *
- * **A confirmation** also needs that these votes, and the host's own, have only closed promises and no host
- * that has dropped out of the roster; that all hosts have voted for a roster from the last arrival or later;
- * and that no other host of the roster holds the shard.
+ * | case | the vote | it supports no |
+ * |---|---|---|
+ * | `early roster` | is for a roster that lacks the host or the coordinator | lease or confirmation |
+ * | `new voter` | is from a host that has restarted, and so has forgotten its promises | lease or confirmation |
+ * | `promised away` | has an open promise to a roster that lacks the host | lease or confirmation |
+ * | `unclear` | has any open promise, or is for a roster with a host that has dropped out | confirmation |
+ *
+ * An `unclear` vote still supports a lease, so the hosts keep their shards when their coordinator is lost.
+ * A voter is `new` for 11 s, or until a majority could confirm shards to it. `trustsNew` has the two cases
+ * in which its vote counts earlier.
+ *
+ * **A confirmation** has three more conditions: the host's own vote is not `unclear`, the whole roster has
+ * voted since the last arrival (`isSettled`), and no other host of the roster holds the shard (`unheld`).
  *
  * **Why no two hosts run a shard.** Suppose that term T confirms a shard to host G, while host H has a lease.
  *
@@ -36,23 +45,19 @@
  * The assertions here, in `voter.ts` and in `holdings.ts` check the parts of this argument that one node can
  * see. No report or answer may make one of them fail, because that ends the program.
  *
- * **A host that restarts forgets its promises.** So for 11 s it is `new`, and its votes do not count. That
- * ends earlier when a majority could confirm shards to it, or when all `members` have voted for it. It also
- * counts at once if no voter has been in a quorum for 11 s, because that is how each cluster starts.
- *
- * **Two hosts can still run a shard, for up to a lease,**
- * - if a voter has restarted, and the hosts that remember its votes are all out of reach of a majority that
- *   looks like a starting cluster;
- * - if more than `members` hosts vote, because then two majorities need not have a host in common;
- * - if the port of a running host refuses connections, so that it seems to have ended;
- * - if a late report from before a host's restart knows a later heartbeat than the restarted host, which
- *   needs a relay between that host and the coordinator, or a restart of the coordinator too.
+ * **The argument assumes four things.** If one fails, two hosts can run a shard for up to a lease.
+ * - *Memory*: a majority that looks like a starting cluster reaches a host that remembers the votes of each
+ *   restarted voter.
+ * - *Size*: at most `members` hosts vote. Otherwise two majorities need not have a host in common.
+ * - *Ports*: the port of a running host does not refuse connections. Otherwise the host seems to have ended.
+ * - *Order*: no late report from before a host's restart knows a later heartbeat than the restarted host.
+ *   That would need a relay between that host and the coordinator, or a restart of the coordinator too.
  */
 
 import { strict as assert } from 'node:assert';
 import { BEAT_MS, LEASE_MS, LOST_MS } from './failure-detector.ts';
 import { hasDroppedOut } from './members.ts';
-import type { Report, Roster, TermAnswer } from './reports.ts';
+import type { Reply, Report, Roster } from './reports.ts';
 
 /** What a host may do with one entity. */
 export interface Rights {
@@ -62,6 +67,10 @@ export interface Rights {
   readonly mayGain: boolean;
 }
 
+/** Why a vote does not support a right of a host. See the table above. */
+type Objection = 'early roster' | 'new voter' | 'promised away' | 'unclear';
+
+/** The last report of one host of the roster. */
 interface Entry {
   readonly report: Report;
   readonly arrivedMs: number;
@@ -82,6 +91,8 @@ interface Entry {
 const runOf = (name: string, creation: number): string => `${name} ${creation}`;
 const keyOf = ({ term, number }: Roster): string => `${term} ${number}`;
 const isRecent = ({ castMs }: Entry, nowMs: number): boolean => nowMs - castMs < LEASE_MS;
+const isNew = ({ report }: Entry, entity: string): boolean =>
+  report.entities[entity]!.quorum?.tenure === 'new';
 
 /** What is left of the lease that the newest majority of these votes gives. */
 function leaseBy(votes: readonly Entry[], members: number, nowMs: number): number {
@@ -109,6 +120,8 @@ export class Term {
     this.id = id;
     this.node = node;
   }
+
+  // ---- The roster and the promises ----
 
   /** Updates the roster and the promises. Call this for each report, before the other methods. */
   receive(report: Report, nowMs: number): void {
@@ -148,7 +161,7 @@ export class Term {
   }
 
   private record(report: Report, nowMs: number): void {
-    const { host, creation, vote, coordinatorMs } = report;
+    const { host, creation, vote } = report;
     const before = this.entries.get(host);
     const isKnown = before?.report.creation === creation;
     if (!isKnown || (vote !== undefined && vote.cast?.term !== this.id)) {
@@ -157,13 +170,7 @@ export class Term {
     }
     const joined = isKnown ? before.joined : this.number;
     assert(joined <= this.lastArrival, 'each host has joined the roster by the last arrival');
-    // A host without such entities supports the coordinator that it hears.
-    const { number, atMs } =
-      vote === undefined
-        ? { number: Number.POSITIVE_INFINITY, atMs: coordinatorMs }
-        : vote.cast?.term === this.id
-          ? vote.cast
-          : { number: 0, atMs: 0 };
+    const { number, atMs } = this.castIn(report);
     this.entries.set(host, {
       report,
       arrivedMs: nowMs,
@@ -174,6 +181,13 @@ export class Term {
       lacks: new Map(),
       isAsked: false,
     });
+  }
+
+  /** The roster that a report votes for, and when. No roster has the number 0. */
+  private castIn({ vote, coordinatorMs }: Report): { readonly number: number; readonly atMs: number } {
+    // A host without such entities supports the coordinator that it hears.
+    if (vote === undefined) return { number: Number.POSITIVE_INFINITY, atMs: coordinatorMs };
+    return vote.cast?.term === this.id ? vote.cast : { number: 0, atMs: 0 };
   }
 
   private promisesOf({ report }: Entry): readonly Roster[] {
@@ -206,6 +220,8 @@ export class Term {
     });
   }
 
+  // ---- The rule ----
+
   /** Returns the rights for the answer to the host's report, and notes what it lacks for `due`. */
   rights(host: string, entity: string, nowMs: number): Rights {
     const entry = this.entries.get(host);
@@ -221,38 +237,44 @@ export class Term {
 
   private rightsOf(entry: Entry, entity: string, nowMs: number): Rights {
     const members = entry.report.entities[entity]!.members!;
-    const votes = this.votesFor(entry, entity, members, nowMs);
-    const clearVotes = votes.filter((one) => this.isClear(one));
-    const leaseMs = leaseBy(votes, members, nowMs);
-    assert(leaseMs === 0 || votes.length > members >> 1, 'a lease needs the votes of a majority');
-    return {
-      leaseMs,
-      mayGain:
-        this.isClear(entry) &&
-        // The promise of an older vote may be closed or over, so its host may have gained shards elsewhere.
-        [...this.entries.values()].every((one) => one.number >= this.lastArrival && isRecent(one, nowMs)) &&
-        // A host stops its processes in the last second of a lease.
-        leaseBy(clearVotes, members, nowMs) > BEAT_MS,
-    };
+    const voters = [...this.entries.values()].filter(({ report }) => Object.hasOwn(report.entities, entity));
+    const trustsNew = this.trustsNew(voters, entity, members, nowMs);
+    const objections = voters.map((voter) =>
+      this.objection(voter, entry, !trustsNew && isNew(voter, entity)),
+    );
+    const forLease = voters.filter((_, at) => objections[at] === undefined || objections[at] === 'unclear');
+    const forShards = voters.filter((_, at) => objections[at] === undefined);
+    const leaseMs = leaseBy(forLease, members, nowMs);
+    assert(leaseMs === 0 || forLease.length > members >> 1, 'a lease needs the votes of a majority');
+    // A host stops its processes in the last second of a lease.
+    const hasMajority = leaseBy(forShards, members, nowMs) > BEAT_MS;
+    return { leaseMs, mayGain: hasMajority && this.isClear(entry) && this.isSettled(nowMs) };
   }
 
-  /** The votes that count for the lease of a host. */
-  private votesFor({ report, joined }: Entry, entity: string, members: number, nowMs: number): Entry[] {
-    const voters = [...this.entries.values()].filter((one) => Object.hasOwn(one.report.entities, entity));
-    const tenureOf = (one: Entry) => one.report.entities[entity]!.quorum?.tenure;
-    const isStarting = !voters.some((one) => tenureOf(one) === 'veteran');
-    const lastJoined = Math.max(0, ...voters.map((one) => (tenureOf(one) === 'new' ? one.joined : 0)));
-    const admits = (one: Entry): boolean =>
-      one.number >= lastJoined && isRecent(one, nowMs) && this.isClear(one);
-    const countsNew = isStarting || voters.filter(admits).length >= members;
-    // The first roster that has both the host and the coordinator.
-    const first = Math.max(joined, this.entries.get(this.node)?.joined ?? Number.POSITIVE_INFINITY);
-    return voters.filter(
-      (one) =>
-        one.number >= first &&
-        (countsNew || tenureOf(one) !== 'new') &&
-        this.openPromises(one).every(({ hosts }) => hosts[report.host] === report.creation),
-    );
+  /** Returns the first case in which the vote does not support a right of the host. */
+  private objection(vote: Entry, { report, joined }: Entry, isDistrusted: boolean): Objection | undefined {
+    const coordinatorJoined = this.entries.get(this.node)?.joined ?? Number.POSITIVE_INFINITY;
+    if (vote.number < Math.max(joined, coordinatorJoined)) return 'early roster';
+    if (isDistrusted) return 'new voter';
+    const lacksHost = ({ hosts }: Roster): boolean => hosts[report.host] !== report.creation;
+    if (this.openPromises(vote).some(lacksHost)) return 'promised away';
+    return this.isClear(vote) ? undefined : 'unclear';
+  }
+
+  /** Whether the votes of `new` voters count. */
+  private trustsNew(voters: readonly Entry[], entity: string, members: number, nowMs: number): boolean {
+    // No voter has been in a quorum for 11 s. That is how each cluster starts.
+    if (voters.every(({ report }) => report.entities[entity]!.quorum?.tenure !== 'veteran')) return true;
+    // Or all `members` have voted for a roster with the new voters.
+    const joined = Math.max(0, ...voters.map((voter) => (isNew(voter, entity) ? voter.joined : 0)));
+    const admits = (vote: Entry): boolean =>
+      vote.number >= joined && isRecent(vote, nowMs) && this.isClear(vote);
+    return voters.filter(admits).length >= members;
+  }
+
+  /** The promise of an older vote may be closed or over, so its host may have gained shards elsewhere. */
+  private isSettled(nowMs: number): boolean {
+    return this.entries.values().every((vote) => vote.number >= this.lastArrival && isRecent(vote, nowMs));
   }
 
   /** Whether the host's votes allow no lease to a host outside of the current roster. */
@@ -293,8 +315,10 @@ export class Term {
     return wanted.filter((shard) => !held.has(shard));
   }
 
+  // ---- Answers ----
+
   /** Undefined for a host that does not vote. */
-  answer(host: string, nowMs: number): TermAnswer | undefined {
+  answer(host: string, nowMs: number): Reply['quorum'] {
     const entry = this.entries.get(host);
     if (entry?.report.vote === undefined) return undefined;
     const { number, confirmed } = entry;

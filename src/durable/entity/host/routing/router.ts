@@ -124,7 +124,7 @@ export class Router implements AddressRouter {
   /** Whether heartbeats to or from a node have stopped, or do not count. Such a node gets no calls. */
   #isSilent(node: string): boolean {
     const { machine, upkeep, storageCheck } = this.#core;
-    return machine.isCutOff(node, upkeep.nowMs()) || storageCheck.doubts(node);
+    return machine.contacts.isCutOff(node, upkeep.nowMs()) || storageCheck.doubts(node);
   }
 
   find({ entity, key }: EntityAddress): Process | undefined {

@@ -15,9 +15,9 @@
 
 import { ExitError } from '../../../../core/errors.ts';
 import { atom } from '../../../../core/term/atom.ts';
-import { LOST_MS } from '../../placement/failure-detector.ts';
+import { ANSWER_MS, LOST_MS } from '../../placement/failure-detector.ts';
 import type { MissingHost } from '../../placement/host-events.ts';
-import { ANSWER_MS, type HostMachine } from '../../placement/host-machine.ts';
+import type { HostMachine } from '../../placement/host-machine.ts';
 import { ADVICE, type CheckCore, keptBy, ownOf, type Proof, type StorageCheck } from './storage-check.ts';
 import type { Kept } from './storage-news.ts';
 
@@ -147,7 +147,9 @@ export class StorageHold {
     const open = this.#awaitedProof();
     if (open !== undefined) return whyOpen(open);
     if (!this.#hasStorage) return undefined;
-    const unheard = machine.peers.awaitedTakers(upkeep.nowMs()).find((node) => !storageCheck.hasHeard(node));
+    const unheard = machine.contacts.peers
+      .awaitedTakers(upkeep.nowMs())
+      .find((node) => !storageCheck.hasHeard(node));
     return unheard && `${unheard} has not yet said which storage it uses`;
   }
 
@@ -262,7 +264,7 @@ export class StorageHold {
     const refused = this.#rivals();
     const mayChange =
       refused.some((proof) => storageCheck.verdictOf(proof) !== 'refused') ||
-      machine.peers.isAnyAwaited(nowMs) ||
+      machine.contacts.peers.isAnyAwaited(nowMs) ||
       options.missing().some(({ isAlive }) => isAlive);
     if (mayChange && nowMs - this.#heldBackMs < LOST_MS) return false;
     return refused.some(({ node, beat, isFinal }) => {

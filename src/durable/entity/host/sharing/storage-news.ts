@@ -1,24 +1,34 @@
 /** What hosts tell each other in their heartbeats for `storage-check.ts`. */
+import {
+  boolean,
+  fields,
+  listOf,
+  number,
+  oneOf,
+  optional,
+  positions,
+  string,
+  type TypeOf,
+} from '../../../../core/term/shape.ts';
 
-export const VERDICTS = ['open', 'counted', 'refused'] as const;
-export type Verdict = (typeof VERDICTS)[number];
+const verdict = oneOf('open', 'counted', 'refused');
+export type Verdict = TypeOf<typeof verdict>;
 
-/** One storage, with the host that has it and the entities that this host keeps there. */
-export interface Kept {
-  readonly node: string;
-  /** Only for log lines. */
-  readonly place: string;
-  readonly entities: readonly string[];
-  readonly isStarting: boolean;
-}
+/**
+ * One storage, with the host that has it and the entities that this host keeps there. `place` is for logs.
+ */
+const kept = fields({ node: string, place: string, entities: listOf(string), isStarting: boolean });
+export type Kept = TypeOf<typeof kept>;
 
-/** What a heartbeat says about storages. A host without it has nothing to compare, and counts at once. */
-export interface StorageNews {
+/** A host whose heartbeats lack this has nothing to compare, and counts at once. */
+export const storageNews = fields({
   /** The storages of the sender, and for all other entities those of the hosts that it counts. */
-  readonly kept: readonly Kept[];
-  readonly verdicts: readonly (readonly [node: string, creation: number, round: number, verdict: Verdict])[];
+  kept: listOf(kept),
+  /** For each host that the sender hears: its name, its creation, its round, and the sender's verdict. */
+  verdicts: listOf(positions(string, number, number, verdict)),
   /** Set while the sender is starting and shares a storage with nobody: its start, on the wall clock. */
-  readonly aloneSinceMs: number | undefined;
+  aloneSinceMs: optional(number),
   /** Grows when the sender suspends a storage, or uses it again. All its proofs then begin anew. */
-  readonly round: number;
-}
+  round: number,
+});
+export type StorageNews = TypeOf<typeof storageNews>;

@@ -10,6 +10,7 @@ import {
   number,
   optional,
   positions,
+  type Shape,
   string,
 } from '../../../../core/term/shape.ts';
 import { isCode } from '../files/disk.ts';
@@ -42,7 +43,7 @@ export interface Entry extends ListedNode, OsProcess {
   readonly hasLock: boolean;
 }
 
-const faultOfEntry = fields<Entry>({
+const faultOfEntry = fields<Record<keyof Entry, Shape>>({
   node: string,
   creation: number,
   address: optional(string),
