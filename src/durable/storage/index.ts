@@ -1,6 +1,33 @@
 /**
- * Where entities keep their state. Users can write their own storage, for any database. `abilities.ts` lists
- * what the built-in ones can do beyond this contract.
+ * Where entities keep their state. This file has the public interface `Storage`, which users can implement
+ * for any database. The folder imports nothing of entities: hosts and tools call it.
+ *
+ * The process of a key calls `open`, and gets the stored value and a token. Each commit calls `save` with
+ * that token. After a crash or a move, the next process calls `open` again, which fences the earlier token
+ * off. A host asks `due` for the keys that must wake up, and a periodic *sweep* deletes what has expired.
+ *
+ * Each of the first three folders imports only those above it:
+ *
+ * - `formats/`: the stored shapes and bytes. Releases have written them, so they must stay readable.
+ * - `contract/`: what a built-in storage can do beyond `Storage`. Begin with `contract/abilities.ts`.
+ * - `backends/`: `memory()`, `files()`, `sqlite()`, `local()`, `copies()` and `postgres()`.
+ * - `earlier/`: what only reads or migrates the data of earlier releases.
+ * - `backup/`: backup and restore of the backends on disk.
+ *
+ * The terms of all these folders:
+ *
+ * - A *host* is a node that runs entities. A *tool*, such as `beamish states`, runs none.
+ * - A *shard* is a group of keys that one host owns. An *arbiter* is a storage that decides who owns each
+ *   shard.
+ * - A *token* is the fencing token of one `open`.
+ * - A *receipt* records that the call with an idempotency key has committed, and has its answer.
+ * - The *lists* of a key are the events of its feeds, and its receipts.
+ * - The *head* of a key is its stored value without the lists, and without the rows of its tables.
+ * - An *absent* key does not exist for users, but still has a head, because it has receipts or an outbox.
+ * - A *blank* row has only the token of a key without a value.
+ * - A *journal* is a value as an append-only log of bytes (`formats/journal.ts`).
+ * - A *run* is one run of a task. Around an arbiter, it is one membership of a host, from its join to its
+ *   end.
  */
 
 /** A saved state, and the token with which it can be changed. */

@@ -1,4 +1,5 @@
-import { checkName, schemaScript } from '../../durable/storage/backends/postgres/schema/schema.ts';
+import { checkName } from '../../durable/storage/backends/postgres/schema/names.ts';
+import { schemaScript } from '../../durable/storage/backends/postgres/schema/schema.ts';
 import type { Command } from './command.ts';
 import { messageOf, UsageError } from './errors.ts';
 

@@ -2,7 +2,7 @@
 import { mkdirSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, expect, it, vi } from 'vitest';
-import { headOf } from '../../../../src/durable/storage/backends/files/state-file.ts';
+import { firstLineOf } from '../../../../src/durable/storage/backends/files/state-file.ts';
 import { copyFiles } from '../../../../src/durable/storage/backup/files.ts';
 import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
 import { contentOf } from './cases.ts';
@@ -46,7 +46,7 @@ function save(path: string, value: number): void {
   const bytes = new StateCodec().encode(value);
   writeFileSync(
     path,
-    Buffer.concat([Buffer.from(headOf('k/1', { shard: 0, alarm: undefined }, bytes)), bytes]),
+    Buffer.concat([Buffer.from(firstLineOf('k/1', { shard: 0, alarm: undefined }, bytes)), bytes]),
   );
   const old = disk.files.get(path);
   const isHeld = old !== undefined && [...disk.open.values()].includes(old);

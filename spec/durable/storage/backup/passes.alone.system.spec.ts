@@ -3,7 +3,7 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import * as fc from 'fast-check';
 import { afterEach, expect, it, vi } from 'vitest';
-import { headOf } from '../../../../src/durable/storage/backends/files/state-file.ts';
+import { firstLineOf } from '../../../../src/durable/storage/backends/files/state-file.ts';
 import { copyFiles } from '../../../../src/durable/storage/backup/files.ts';
 import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
 import { files, states } from '../../../../src/index.ts';
@@ -34,7 +34,7 @@ afterEach(() => {
 
 function save(root: string, key: string, value: number): void {
   const bytes = new StateCodec().encode(value);
-  const head = Buffer.from(headOf(key, { shard: 0, alarm: undefined }, bytes));
+  const head = Buffer.from(firstLineOf(key, { shard: 0, alarm: undefined }, bytes));
   mkdirSync(join(root, 'keys/k'), { recursive: true });
   writeFileSync(join(root, 'keys', key), Buffer.concat([head, bytes]));
 }

@@ -1,6 +1,8 @@
+/**
+ * The next alarms of keys, by shard, so that `due` of `memory()` and `copies()` need not look at every key.
+ */
 import type { SaveDetails } from '../index.ts';
 
-/** The next alarms of keys, by shard, so that a search need not look at every key. */
 export class AlarmIndex {
   readonly #shards = new Map<number, Map<string, number>>();
 

@@ -46,7 +46,9 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
   if (bytes === undefined || !isJournal(bytes)) return { value: bytes && codec.decode(bytes), ...NO_ROWS };
   const { head, positions } = liveIn(codec, bytes);
   const ofKind = (kind: number): number[] => positions.filter((at) => bytes[at] === kind);
-  let [events, rows]: (number[] | undefined)[] = [];
+  // These positions are sorted at their first use, by `eventIndex` and `rowIndex`.
+  let events: number[] | undefined;
+  let rows: number[] | undefined;
 
   /** Returns the index of the first event of a feed from this number on. */
   const eventIndex = (feed: number, number: number): number => {
@@ -92,14 +94,16 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
   return {
     value: withoutLists(head),
     rows: async ({ table, from, to, reverse, limit }) => {
-      const [start, end] = [rowIndex(`${table}/${from}`), rowIndex(`${table}/${to}`)];
+      const start = rowIndex(`${table}/${from}`);
+      const end = rowIndex(`${table}/${to}`);
       const page = pageOf(rows!, start, end, limit, reverse).map((at) => rowAt(codec, bytes, at));
       return { rows: page.map(([, key, value]) => ({ key, value })), isLast: page.length >= end - start };
     },
     count: async (table) => ofKind(ROW).filter((at) => addressAt(bytes, at).startsWith(`${table}/`)).length,
     lists: {
       events: async ({ feed, from, to, reverse, limit }) => {
-        const [start, end] = [eventIndex(feed, from), eventIndex(feed, to)];
+        const start = eventIndex(feed, from);
+        const end = eventIndex(feed, to);
         return pageOf(events!, start, end, limit, reverse).map((at) =>
           contentAt<StoredEvent>(codec, bytes, at),
         );
@@ -120,7 +124,8 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
 
 /** A binary search. */
 function countWhile(sorted: readonly number[], isBefore: (item: number) => boolean): number {
-  let [low, high] = [0, sorted.length];
+  let low = 0;
+  let high = sorted.length;
   while (low < high) {
     const middle = (low + high) >>> 1;
     if (isBefore(sorted[middle]!)) low = middle + 1;

@@ -15,8 +15,8 @@ import { files } from './files/index.ts';
 import { attempt } from './hosts/life.ts';
 import { type Kind, LocalFolder } from './local-folder.ts';
 import { checkPath, type DiskOptions, onDiskAt } from './on-disk.ts';
+import { sqliteAt } from './sqlite/client.ts';
 import { isBeingCreated, isEmpty } from './sqlite/file.ts';
-import { sqliteAt } from './sqlite/index.ts';
 import { whyNotShared } from './sqlite/sharing.ts';
 
 interface Choice {

@@ -1,3 +1,7 @@
+/**
+ * The storage `memory()`, and the simplest backend to read. A value with lists is a journal, and any other
+ * value is encoded text. A token is a counter. `memory-rows.ts` has the rows of tables.
+ */
 import { FencedError } from '../../../core/errors.ts';
 import { withAbilities } from '../contract/abilities.ts';
 import type { AppendingStorage } from '../contract/appending.ts';

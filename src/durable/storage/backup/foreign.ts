@@ -8,7 +8,7 @@ import { keyNamesIn } from './files.ts';
 import { hasState, readKey } from './key-file.ts';
 import { companionsOf, kindAt, restoreMarkOf } from './paths.ts';
 
-/** The name of a folder in `open/ENTITY/KEY` (`files/fence.ts`). */
+/** The name of a folder in `open/ENTITY/KEY` (`../backends/files/fence.ts`). */
 const FENCE = /^\d+_.+_.+/;
 
 /** @throws OptionsError if the folders of the storage have files, and nothing shows that they are ours */

@@ -4,7 +4,7 @@
  * the inode of an open file, so a backup keeps recently saved files open.
  */
 import { closeSync, statSync } from 'node:fs';
-import { isJournalHead } from '../backends/files/state-file.ts';
+import { isJournalLine } from '../backends/files/state-file.ts';
 import { hasStats, TICK_MS, type Version } from './key-file.ts';
 
 /** Leaves enough file descriptors for the rest of the program. */
@@ -34,10 +34,10 @@ export class HeldFiles {
   }
 
   /** Whether a save at this time could look the same as this version. Each journal has a random id. */
-  #mayRecur({ head, ctimeMs }: Version, atMs: number): boolean {
+  #mayRecur({ start, ctimeMs }: Version, atMs: number): boolean {
     const tickMs = ctimeMs % 1_000 === 0 ? TICK_MS : FINE_TICK_MS;
     const ageMs = this.#isLocal ? Math.abs(atMs - ctimeMs) : atMs + this.#leadMs - ctimeMs;
-    return !isJournalHead(head) && ageMs < tickMs;
+    return !isJournalLine(start) && ageMs < tickMs;
   }
 
   #releaseOldest(): void {

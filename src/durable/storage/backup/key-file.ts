@@ -26,7 +26,7 @@ import { isCode } from '../backends/files/disk.ts';
 /** FAT has the coarsest times, with two seconds. */
 export const TICK_MS = 2_100;
 /** So many bytes of the first line include the hash or the id. */
-const HEAD_BYTES = 48;
+const START_BYTES = 48;
 /** The name of a state in format 1. */
 const OLD_STATE = /[/\\][0-9a-f]{24}$/;
 
@@ -37,7 +37,8 @@ export interface Version {
   readonly ino: number;
   readonly size: number;
   readonly ctimeMs: number;
-  readonly head: string;
+  /** The beginning of the first line. */
+  readonly start: string;
   /** When the version was first seen, by `performance.now()`. */
   readonly seenMs: number;
   /** Whether `stat` is enough to notice the next change. */
@@ -73,8 +74,8 @@ export function isUnchanged(root: string, name: string, version: Version, isLoca
   if (version.isSettled)
     return hasStats(version, statSync(`${root}/keys/${name}`, { throwIfNoEntry: false }));
   const isOld = performance.now() - version.seenMs > TICK_MS;
-  const now = readKey(root, name, { maxBytes: HEAD_BYTES });
-  if (now?.version.head !== version.head || !hasStats(version, now.version)) return false;
+  const now = readKey(root, name, { maxBytes: START_BYTES });
+  if (now?.version.start !== version.start || !hasStats(version, now.version)) return false;
   version.isSettled = isOld && isLocal && Buffer.isBuffer(now.content);
   return true;
 }
@@ -103,11 +104,11 @@ function readPath(path: string, options: ReadOptions): Found | undefined {
       ? readFolder(path)
       : readStart(descriptor, Math.min(stats.size, maxBytes));
     // In format 1, each save has a new name.
-    const head = Buffer.isBuffer(content)
-      ? content.toString('latin1', 0, HEAD_BYTES)
+    const start = Buffer.isBuffer(content)
+      ? content.toString('latin1', 0, START_BYTES)
       : hash('sha256', [...content.keys()].join());
     const { ino, size, ctimeMs } = stats;
-    version = { ino, size, ctimeMs, head, openedAtMs, seenMs: performance.now(), isSettled: false };
+    version = { ino, size, ctimeMs, start, openedAtMs, seenMs: performance.now(), isSettled: false };
     return { version, content };
   } catch (error) {
     if (!isCode(error, 'ENOENT', 'ENOTDIR', 'ESTALE')) throw error;

@@ -40,7 +40,7 @@ import { isStaging, persist, withStaging } from './staging.ts';
 const MIN_PAGE_BYTES = 512;
 
 /** Both methods throw if a host may use the storage. */
-export interface HostChecks {
+interface HostChecks {
   /** Asks other programs about the entities of the storage and of the backup, which can take seconds. */
   ask(entities: readonly string[]): Promise<void>;
   /** Looks only at the hosts that have made themselves known. */
@@ -118,7 +118,8 @@ async function withCopy(
   work: (copying: Copying) => Promise<void>,
 ): Promise<void> {
   const folder = dirname(target);
-  const [hasFolder, hasTarget] = [existsSync(folder), existsSync(target)];
+  const hasFolder = existsSync(folder);
+  const hasTarget = existsSync(target);
   const denied = hasTarget ? 0 : bitsOfNonReaders(statSync(backup).mode);
   await withStaging(folder, async (staging) => {
     const { uid, gid, mode } = statSync(hasTarget ? target : folder);
@@ -211,7 +212,8 @@ function checkTotals(backup: string, totals: Totals): void {
     if (totals.keys === 0) throw notABackup(backup, 'it has no states');
     return;
   }
-  const [written, found] = [readFileSync(manifest, 'utf8'), JSON.stringify(totals)];
+  const written = readFileSync(manifest, 'utf8');
+  const found = JSON.stringify(totals);
   if (written !== found)
     throw new Error(
       `the backup is incomplete: it had ${written}, and now has ${found}. Copy it again. To restore it as it is, delete ${manifest}`,

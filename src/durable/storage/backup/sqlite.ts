@@ -2,6 +2,7 @@
  * Copies and examines SQLite databases on a thread, because a statement blocks until it is done. Only SQLite
  * may open a live database: when `node:fs` closes the file, this OS process loses all its locks on it.
  */
+
 import { accessSync, constants } from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers/promises';
@@ -13,9 +14,11 @@ import {
   type HeadRow,
   unsealed,
 } from '../backends/sqlite/checksums.ts';
-import { COLUMNS, checkTables, hasLog, isLocked, load, USER_TABLES } from '../backends/sqlite/file.ts';
+import { isLocked } from '../backends/sqlite/errors.ts';
+import { COLUMNS, checkTables, hasLog, load, USER_TABLES } from '../backends/sqlite/file.ts';
 import { fromText } from '../backends/sqlite/key-text.ts';
 import { COPY, MIRRORS, TRASH } from '../backends/sqlite/rewrite-names.ts';
+import { exists } from '../backends/sqlite/sql.ts';
 import { DamagedError } from '../contract/reader.ts';
 import { damagedRow } from '../contract/rows.ts';
 
@@ -89,8 +92,7 @@ export async function copyDatabase(file: string, to: string): Promise<boolean> {
   try {
     const { hasStates } = checkTables(copy, file);
     for (const { type, name } of copy.prepare(OF_REWRITE).all()) await query(to, `DROP ${type} ${name}`);
-    if (copy.prepare("SELECT 1 FROM sqlite_master WHERE name = 'entity_rows'").get())
-      await query(to, DELETE_DROPPED_ROWS);
+    if (exists(copy, 'entity_rows')) await query(to, DELETE_DROPPED_ROWS);
     if (hasStates) await checkValues(copy, file);
     return hasStates;
   } finally {
@@ -111,7 +113,7 @@ const VALUES = {
 async function checkValues(copy: DatabaseSync, file: string): Promise<void> {
   let pausedMs = performance.now();
   for (const [table, sql] of Object.entries(VALUES)) {
-    if (copy.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(table) === undefined) continue;
+    if (!exists(copy, table)) continue;
     for (const row of copy.prepare(sql).iterate()) {
       try {
         if (table === 'entities') checkedState(row.key as string, row as unknown as HeadRow);

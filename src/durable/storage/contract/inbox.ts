@@ -1,6 +1,7 @@
 /**
- * The *inbox* of a database: the sends that programs have committed there with SQL. `postgres/inbox.ts` has
- * the table, and `../../entity/outbox/inbox.ts` delivers from it. Times are milliseconds since 1970.
+ * The *inbox* of a database: the sends that programs have committed there with SQL.
+ * `../backends/postgres/sends/inbox.ts` has the table, and `../../entity/outbox/inbox.ts` delivers from it.
+ * Times are milliseconds since 1970.
  *
  * The sends to one key form a *lane*, whose first send is its *head*. Only heads are attempted.
  */

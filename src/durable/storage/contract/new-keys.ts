@@ -3,8 +3,9 @@
  * write inserts the row. No such write may land after the next process has found that the key is missing.
  *
  * - The next process may run on another host. So the database inserts the row only if the shard has not
- *   changed its owner since the open (`postgres/functions/open-owned.ts`). Before a planned move, the host
- *   therefore adds the rows of the keys that still run (`../../entity/host/storage/unsaved-keys.ts`).
+ *   changed its owner since the open (`../backends/postgres/functions/open-owned.ts`). Before a planned move,
+ *   the host therefore adds the rows of the keys that still run
+ *   (`../../entity/host/storage/unsaved-keys.ts`).
  * - It may run on this host. If the first write was not sent by then, `NewKeys` refuses to send it. If it was
  *   sent and not acknowledged, the next open writes, and the row of that open keeps the late write out.
  *

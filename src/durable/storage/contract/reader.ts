@@ -55,7 +55,7 @@ export interface KeyHead {
   readonly snapshot?: () => Snapshot;
 }
 
-export interface EventRange {
+interface EventRange {
   /** A position in `feeds`. */
   readonly feed: number;
   /** Numbers of events. `to` is excluded. */

@@ -1,4 +1,4 @@
-/** Keys are owned in groups, called shards, so that nodes need not agree on every single key. */
+/** The name and the shard of a key. Hosts own shards, so that they need not agree on every single key. */
 
 /**
  * The number of shards of an entity. It can never change: nodes with different numbers would both start the
@@ -19,7 +19,8 @@ export function fullKey(entity: string, key: string): string {
 
 /**
  * Returns the shard of a key. The hash is FNV-1a of the UTF-16 units. The last units change only its low
- * bits, so a final step mixes all bits.
+ * bits, so a final step mixes all bits. Never change it: shards are stored, and the SQL function `check_send`
+ * computes the same hash.
  */
 export function shardOf(key: string, shards: number): number {
   let hash = 0x811c9dc5;

@@ -1,5 +1,5 @@
 /**
- * How a built-in storage deletes what has lost its cause. `entity/host/storage/sweep.ts` drives it.
+ * How a built-in storage deletes what has lost its cause. `../../entity/host/storage/sweep.ts` drives it.
  *
  * **Receipts** go when they have expired on the clock of each host. The rest of their key stays as it is, and
  * its token stays valid.

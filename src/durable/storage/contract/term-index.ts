@@ -11,7 +11,7 @@ import type { IndexEntry, Signature, SortKey, Term } from '../formats/index-entr
 import type { Bounds } from '../formats/key-order.ts';
 
 /** Reads the value of a row, without its events and receipts. @throws DamagedError */
-export type ReadHead = () => Promise<unknown>;
+type ReadHead = () => Promise<unknown>;
 
 export interface TermQuery {
   readonly entity: string;

@@ -14,7 +14,7 @@ import { access, rename, rmdir, unlink } from 'node:fs/promises';
 import { basename, dirname, join } from 'node:path';
 import { isCode, isDone, LastingFolders, list, readIfThere, sync, write } from '../backends/files/disk.ts';
 import { pathOf } from '../backends/files/names.ts';
-import { damaged, headOf } from '../backends/files/state-file.ts';
+import { damaged, firstLineOf } from '../backends/files/state-file.ts';
 import type { SaveDetails } from '../index.ts';
 
 const INNER = /^[0-9a-f]{24}_([0-9a-f]{24}|)_(\d+)_(|[\d.e+-]+|Infinity)$/;
@@ -106,7 +106,7 @@ export async function migrate(
       } catch (error) {
         throw damaged(join(inner, old.state), 'it contains no state', error);
       }
-      await write(join(own, 'next'), headOf(key, old.details, state), state);
+      await write(join(own, 'next'), firstLineOf(key, old.details, state), state);
       await new LastingFolders().make(dirname(made));
       await rename(join(own, 'next'), made);
       await sync(dirname(made));

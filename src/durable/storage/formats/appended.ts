@@ -88,7 +88,7 @@ export interface Head {
   readonly receiptsUntilMs: number;
   /** The time of the write. Storages delete the receipts that have expired by then. */
   readonly savedMs: number;
-  /** Only for the storage's sweep (`sweeper.ts`). Readers ignore it. */
+  /** Only for the storage's sweep (`../contract/sweeper.ts`). Readers ignore it. */
   readonly isFinished?: true;
 }
 

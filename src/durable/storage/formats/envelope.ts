@@ -1,6 +1,7 @@
 /**
  * What is stored for a key: its state with a version, its alarms, and its lists. `pack` gives it the smallest
  * of three shapes: the bare state, a small envelope with the mark 1, or the shape of `appended.ts`.
+ * `open` is the reverse. Both copy the fields one by one, so add a new field to both.
  */
 
 import { ABSENT, type Appended, FORMAT, isAbsent, isAppended, MARK } from './appended.ts';
@@ -27,7 +28,7 @@ export interface Envelope extends SavedAlarms {
   readonly lists?: Lists;
 }
 
-/** The marks of each piece of work, in the head of a key. */
+/** For each piece of work, the marks by which it counts the crashes of its hosts. */
 export type StoredDeaths = readonly (readonly [id: string, marks: readonly string[]])[];
 
 /** The feeds, receipts, tasks and tables of an entity with `state`. */

@@ -8,7 +8,7 @@
  * | 1, head; 2, head of an absent key | shard | next alarm, or NaN | the `Head` |
  * | 3, event | position of its feed | number of the event | the `StoredEvent` |
  * | 4, receipt | hash of its id | when it expires | the `Receipt` |
- * | 5, frame | 0 | 0 | see `files/frames.ts` |
+ * | 5, frame | 0 | 0 | see `../backends/files/frames.ts` |
  * | 6, row; 7, its deletion | length of its address | 0 | its address, `table/key` in ASCII, and for a row its value |
  *
  * The last head counts. When a journal has grown to three times its size, it is written anew without what
@@ -20,7 +20,8 @@ import { type Appended, type Head, headOf, isAbsent, type Receipt, type StoredEv
 import type { StateCodec } from './state-codec.ts';
 import { isDeletion, type StoredRow } from './stored-rows.ts';
 
-const [HEAD, ABSENT] = [1, 2];
+const HEAD = 1;
+const ABSENT = 2;
 export const EVENT = 3;
 export const RECEIPT = 4;
 export const FRAME = 5;
@@ -199,7 +200,8 @@ export class JournalIndex {
 
   /** Returns the positions of the receipts that may have this id, the latest first. */
   positionsOf(id: string): number[] {
-    const [slots, tag] = [this.#slots, hashOf(id)];
+    const slots = this.#slots;
+    const tag = hashOf(id);
     const positions: number[] = [];
     for (let at = (2 * tag) % slots.length; slots[at + 1] !== 0; at = (at + 2) % slots.length)
       if (slots[at] === tag) positions.push(slots[at + 1]!);

@@ -40,7 +40,14 @@ export const ALL: Bounds = { from: '', to: LAST };
 const MAX_KEY_BYTES = 1_024;
 const EXPECTED = 'null, a boolean, number, bigint, Date or string, or an array of these';
 
-const [NULL, FALSE, TRUE, NUMBER, BIGINT, DATE, STRING, ARRAY] = [1, 2, 3, 4, 5, 6, 7, 8];
+const NULL = 1;
+const FALSE = 2;
+const TRUE = 3;
+const NUMBER = 4;
+const BIGINT = 5;
+const DATE = 6;
+const STRING = 7;
+const ARRAY = 8;
 const END = '00';
 const ZERO_LENGTH = 0x8000;
 const LONG_BIGINT = 0x7fff;
@@ -106,7 +113,8 @@ export function bytesOfKey(key: string): Ordered {
 function textIn(bytes: Buffer, start: number, end: number): string {
   const whole = bytes.toString('utf8', start, end);
   if (!whole.includes('\ufffd')) return whole;
-  let [text, from] = ['', start];
+  let text = '';
+  let from = start;
   for (let at = start; at < end; at += 1) {
     if (bytes[at] !== 0xed || bytes[at + 1]! < 0xa0) continue;
     const half = 0xd000 | ((bytes[at + 1]! & 0x3f) << 6) | (bytes[at + 2]! & 0x3f);

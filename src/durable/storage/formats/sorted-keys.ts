@@ -51,7 +51,8 @@ export class SortedKeys implements Iterable<string> {
     const compress = (keys: string[]): Uint8Array =>
       new Uint8Array(deflateRawSync(JSON.stringify(keys), { level: 1 }));
     this.#runs.push(Array.from(blocks, compress));
-    [this.#latest, this.#bytes] = [[], 0];
+    this.#latest = [];
+    this.#bytes = 0;
   }
 
   *[Symbol.iterator](): Generator<string> {

@@ -1,3 +1,7 @@
+/**
+ * Encodes and decodes stored values, for all backends. Decoding is guarded, so that a large value throws an
+ * error before it fills the heap.
+ */
 import { EncodeError } from '../../../core/errors.ts';
 import type { HeapWatch } from '../../../core/platform/index.ts';
 import { queueMicrotask } from '../../../core/platform/microtasks.ts';

@@ -87,9 +87,11 @@ export function fromKept(texts: Iterable<string>): Required<SavedAlarms> {
  * later time wins, because an alarm that rings early can delete what a caller has extended.
  */
 export function mergeAlarms(mine: SavedAlarms, theirs: SavedAlarms): SavedAlarms {
-  const [ours, others] = [entriesOf(mine), entriesOf(theirs)];
+  const ours = entriesOf(mine);
+  const others = entriesOf(theirs);
   // The first entry of a name is its next alarm.
-  const [ourMs, otherMs] = [new Map(ours.toReversed()), new Map(others.toReversed())];
+  const ourMs = new Map(ours.toReversed());
+  const otherMs = new Map(others.toReversed());
   const isOurs = (name: string): boolean =>
     !otherMs.has(name) || (ourMs.has(name) && ourMs.get(name)! >= otherMs.get(name)!);
   const chosen = <Item extends readonly [string, ...unknown[]]>(

@@ -22,3 +22,9 @@ export const isDeletion = (row: StoredRow): boolean => row.length === 2;
 
 /** The ids of some tables, as one string to compare. */
 export const idsOf = (tables: readonly TableHead[] = []): string => tables.map(({ id }) => id).join();
+
+/** Returns the ids of those tables that an earlier `idsOf` has too. */
+export function idsAmong(tables: readonly TableHead[], earlier: string): string[] {
+  const known = new Set(earlier.split(','));
+  return tables.map(({ id }) => id).filter((id) => known.has(id));
+}

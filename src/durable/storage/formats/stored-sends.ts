@@ -3,7 +3,7 @@
  * milliseconds since 1970, and addresses have the form `order/42`.
  *
  * These are *kept lists* of numbered entries. A few small entries are in the head of the key, and the others
- * are rows (`rows.ts`) of a table with the name of the list.
+ * are rows (`stored-rows.ts`) of a table with the name of the list.
  */
 
 /** The names of kept lists begin with it. */

@@ -1,6 +1,7 @@
 /**
- * Writes states as JSON that people can edit, and reads them back without changing a value. What JSON lacks
- * is an object with one field, whose name begins with `$`: `{ "$date": "2026-12-24T00:00:00.000Z" }`.
+ * Writes values as JSON that people can edit, and reads them back unchanged, for `beamish states` and
+ * `db.send()`. What JSON lacks is an object with one field, whose name begins with `$`:
+ * `{ "$date": "2026-12-24T00:00:00.000Z" }`. Exports and waiting sends have these tags, so only add to them.
  */
 import { isPlain, show } from '../../../core/checks.ts';
 import { messageOf } from '../../../core/errors.ts';

@@ -4,8 +4,8 @@ import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
+import { lacksLateIndex } from '../../../../../src/durable/storage/backends/postgres/schema/indexes.ts';
 import {
-  lacksLateIndex,
   schemaScript,
   TABLES,
   VERSION,

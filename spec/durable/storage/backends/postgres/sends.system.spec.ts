@@ -6,11 +6,8 @@ import { ClusterTasks, UNFINISHED } from '../../../../../src/durable/entity/oper
 import { statusText } from '../../../../../src/durable/entity/operations/task-text.ts';
 import { TAGGED, VERBATIM } from '../../../../../src/durable/storage/backends/postgres/functions/sends.ts';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
-import {
-  quoted,
-  schemaScript,
-  TABLES,
-} from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
+import { quoted } from '../../../../../src/durable/storage/backends/postgres/schema/names.ts';
+import { schemaScript, TABLES } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { SendsTable } from '../../../../../src/durable/storage/backends/postgres/sends/inbox.ts';
 import { changedNumberIn } from '../../../../../src/durable/storage/backends/postgres/sends/send.ts';
 import { shardOf } from '../../../../../src/durable/storage/contract/shards.ts';

@@ -3,7 +3,7 @@
 import { simulated } from '../../../../core/platform/simulated.ts';
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import type { CopyKeeper } from '../../../storage/backends/copies/keeper.ts';
-import { checkMaySync } from '../../../storage/backends/files/disk.ts';
+import { checkMaySync } from '../../../storage/backends/files/checks.ts';
 import { checkNoRestore } from '../../../storage/backup/paths.ts';
 import { abilitiesOf, type Merge } from '../../../storage/contract/abilities.ts';
 import type { AppendingStorage } from '../../../storage/contract/appending.ts';

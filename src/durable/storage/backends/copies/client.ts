@@ -1,5 +1,5 @@
 /**
- * The storage that the processes of one node use. `keeper.ts` explains the terms.
+ * The storage that the processes of one node use.
  *
  * `open` collects the copies of a key from all nodes, fences the key's earlier processes, and returns a
  * token. `save` and `remove` make the next copy from that token, and wait until enough hosts have it.

@@ -1,8 +1,6 @@
 /**
- * Compares copies for the storage `copies()`, which keeps states in the memory of several nodes. A *copy* is
- * the result of one save of one key. Its `includes` is a version vector, which tells whether it was made from
- * another copy. After a network partition, several copies may be left of which none was made from another,
- * because each side has saved its own state.
+ * Compares copies by their version vectors. After a network partition, several copies may be left of which
+ * none was made from another, because each side has saved its own state.
  *
  * Here a *node* is one start of a node, named `"<node name> <creation>"`. Copies travel between hosts of
  * different releases, so their fields must not change.

@@ -1,8 +1,32 @@
 /**
- * The storage `copies()`, as the user creates it. The object itself holds no states. Each node has a *keeper*
- * (`keeper.ts`), which holds that node's copies and talks to the other keepers. A node that uses the storage
- * passes its keeper to `onNode`, and gets a storage of its own. `copy.ts` compares copies, `removals.ts`
- * keeps removed keys from coming back, and `reader.ts` serves the tools.
+ * The storage `copies()`, which keeps states in the memory of several nodes. The user's object holds no
+ * states. Each node has a *keeper* (`keeper.ts`), passes it to `onNode`, and gets a storage of its own
+ * (`client.ts`).
+ *
+ * - Only hosts keep copies. Lists of hosts and *holders* (the hosts that have a copy) name one start of each
+ *   node, as `holderOf` does. `CopyLinks.call` takes plain node names.
+ * - A *copy* is the result of one save of a key. Its `includes` is a version vector, which tells from which
+ *   copies it was made. A *removal* is a copy that says that the key does not exist.
+ * - An *opening* identifies one call of `open`, and is the fencing token: later calls have higher openings.
+ *
+ * **Open.** When the process of a key starts, it calls `open`, which asks all connected nodes. Each node
+ * returns its copies, and promises to refuse saves with earlier openings. So the process finds every state
+ * whose `save` has resolved. After a network partition it may find several, and merges them.
+ *
+ * **Save.** The copy goes to as many hosts as are `wanted`, and other nodes are told to drop older copies.
+ *
+ * **Join, leave, crash.** When the set of hosts changes, `tick` restores the number of copies. A node that
+ * stops first hands its copies to others, in `leave`.
+ *
+ * There are two kinds of removal. `exists(bytes)` is false for both, and `bytes === undefined` tests only for
+ * the first:
+ *
+ * | Made by | Its bytes | What follows |
+ * |---|---|---|
+ * | `remove` | undefined | `open` gets no value from it. It is not restored, and is forgotten later |
+ * | `save` | a journal with only receipts or an outbox | It is opened, restored and kept like a state |
+ *
+ * The second kind has an alarm at the expiry of its last receipt. The key's host then calls `remove`.
  */
 
 import { checkInteger } from '../../../../core/checks.ts';

@@ -1,35 +1,6 @@
 /**
- * The part of the storage `copies()` on one node, for all entities. It keeps copies of states in memory
- * (`store.ts`), asks the keepers of other nodes (`peers.ts`, `protocol.ts`), gives its own node a storage
- * (`client.ts`), and replaces lost copies (`repair.ts`).
- *
- * - A *host* is a node that runs entities. Only hosts keep copies. Lists of hosts and *holders* (the hosts
- *   that have a copy) name one start of each node, as `holderOf` does. `CopyLinks.call` takes plain node
- *   names.
- * - A *copy* is the result of one save of a key. Its `includes` is a version vector, which tells from which
- *   copies it was made. A *removal* is a copy that says that the key does not exist.
- * - An *opening* identifies one call of `open`, and is the fencing token: later calls have higher openings.
- * - A *journal* is a state's bytes as a log, to which a save adds only what is new. It also has the key's
- *   *receipts*, the records of calls with an idempotency key.
- *
- * **Open.** When the process of a key starts, it calls `open`, which asks all connected nodes. Each node
- * returns its copies, and promises to refuse saves with earlier openings. So the process finds every state
- * whose `save` has resolved. After a network partition it may find several, and merges them.
- *
- * **Save.** The copy goes to as many hosts as are `wanted`, and other nodes are told to drop older copies.
- *
- * **Join, leave, crash.** When the set of hosts changes, `tick` restores the number of copies. A node that
- * stops first hands its copies to others, in `leave`.
- *
- * There are two kinds of removal. `exists(bytes)` is false for both, and `bytes === undefined` tests only for
- * the first:
- *
- * | Made by | Its bytes | What follows |
- * |---|---|---|
- * | `remove` | undefined | `open` gets no value from it. It is not restored, and is forgotten later |
- * | `save` | a journal with only receipts or an outbox | It is opened, restored and kept like a state |
- *
- * The second kind has an alarm at the expiry of its last receipt. The key's host then calls `remove`.
+ * The part of `copies()` on one node, for all entities. It joins `store.ts`, `peers.ts`, `client.ts` and
+ * `repair.ts`. The host creates it, passes it the requests of other keepers, and calls `tick` and `leave`.
  */
 
 import type { Keeper, Merge } from '../../contract/abilities.ts';

@@ -1,4 +1,4 @@
-/** What the keepers of `copies()` ask each other, and what each needs from its node. See `keeper.ts`. */
+/** What the keepers of `copies()` ask each other, and what each needs from its node. */
 import type { Clock } from '../../../../core/platform/clock.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
 import type { Copy, Opening } from './copy.ts';

@@ -1,10 +1,4 @@
-/**
- * Lets tools read the states of `copies()` without disturbing the processes of their keys. The states are in
- * the memory of the *hosts* (the nodes that run entities), so each read asks all hosts. `store.ts` answers.
- *
- * The bytes of a state are either one encoded value or a *journal*: a log that also has the key's events and
- * receipts (the records of calls with an idempotency key).
- */
+/** Lets tools read the states of `copies()` without disturbing their processes. Each read asks all hosts. */
 
 import type { Keeper } from '../../contract/abilities.ts';
 import { isOf, keysWithAlarms, type Reader } from '../../contract/reader.ts';

@@ -1,10 +1,6 @@
 /**
  * Keeps removed keys of `copies()` from coming back.
  *
- * `copies()` keeps each saved state as a *copy* in the memory of several hosts, the copy's `holders`. A
- * *removal* is a copy too (a tombstone): one without bytes, or one whose bytes say that the key is absent and
- * has only receipts of idempotency keys or an outbox.
- *
  * A host that is not a holder of the removal may still have an older copy. So all such hosts get the request
  * `drop`, which deletes the copies that its argument `includes` covers. They get it at the removal, and
  * whenever the set of hosts changes. They do not get the removal itself: it would hide the alarms and fence

@@ -62,11 +62,7 @@ export class CopyRepair {
         const kept = { ...copy, holders: [...live, ...chosen] };
         // The chosen hosts count as holders at once. `#give` takes that back if a host does not get the copy.
         this.#store.updateHolders(key, kept);
-        for (const host of chosen) {
-          const entries = entriesByHost.get(host);
-          if (entries === undefined) entriesByHost.set(host, [[key, kept]]);
-          else entries.push([key, kept]);
-        }
+        for (const host of chosen) entriesByHost.getOrInsert(host, []).push([key, kept]);
       }
     const given = await Promise.all([...entriesByHost].map(([host, entries]) => this.#give(host, entries)));
     this.#isRestoring = false;

@@ -1,7 +1,6 @@
 /**
  * The copies in the memory of one node, and that node's answers to the requests of all keepers. For each key,
- * the store also knows the latest *opening* (the fencing token), and refuses saves with an earlier one.
- * `keeper.ts` has the story.
+ * the store also knows the latest opening, and refuses saves with an earlier one.
  */
 
 import { type Sweeper, sweepInMemory } from '../../contract/sweeper.ts';
@@ -75,13 +74,11 @@ export class CopyStore {
     sweep: (host) =>
       sweepInMemory(host, this.#known, expiryOf, ([key, known], untilMs) => {
         if (expiryOf([key, known]) > untilMs) return;
-        const swept = (copy: Copy, journal = journalOf(copy)): Copy =>
-          journal ? { ...copy, bytes: compacted(this.#links.codec, journal, untilMs) } : copy;
-        this.#set(
-          key,
-          known,
-          known.copies.map((copy) => swept(copy)),
-        );
+        const swept = (copy: Copy): Copy => {
+          const journal = journalOf(copy);
+          return journal ? { ...copy, bytes: compacted(this.#links.codec, journal, untilMs) } : copy;
+        };
+        this.#set(key, known, known.copies.map(swept));
       }),
   };
 
@@ -155,12 +152,9 @@ export class CopyStore {
   /** Records which nodes have a copy now, if this node has that copy too. */
   updateHolders(key: string, copy: Copy): void {
     const known = this.#known.get(key);
-    if (known !== undefined)
-      this.#set(
-        key,
-        known,
-        known.copies.map((one) => (isSave(one, copy.opening, copy.count) ? copy : one)),
-      );
+    if (known === undefined) return;
+    const copies = known.copies.map((one) => (isSave(one, copy.opening, copy.count) ? copy : one));
+    this.#set(key, known, copies);
   }
 
   /** Returns this node's copy of the same save, unless it has been dropped. */

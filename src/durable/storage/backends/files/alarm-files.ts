@@ -49,6 +49,7 @@ export class AlarmFiles {
   readonly #removed: RemovedKeys;
   /** The identity of `keys/.origin` when the index was complete. */
   #known: string | undefined;
+  /** The running `#complete`. Callers wait until it has `ended`, or is `late`. */
   #checking: { readonly ended: Promise<void>; readonly late: Promise<void> } | undefined;
   /** Why the last check has failed. The next call of `due` throws it. */
   #error: unknown;
@@ -155,6 +156,9 @@ export class AlarmFiles {
     return marks.every((mark) => mark?.toString() === origin.identity);
   }
 
+  /**
+   * Makes the index and the list of removed keys again if they are of a copy, and renews an old `.origin`.
+   */
   async #complete(closed: AbortSignal): Promise<void> {
     let origin = await this.#readOrigin();
     const isComplete = await this.#isComplete(origin);

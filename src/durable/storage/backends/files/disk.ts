@@ -1,24 +1,15 @@
 /**
- * Steps on the disk, for `files()`. Files and folders that do not exist are normal here, because several
- * programs use them.
+ * Operations on files and folders, for `files()`, the list of hosts and the backups. A file or folder that
+ * does not exist is normal here, because several programs use the same folder.
+ *
+ * A change survives a power failure only after three steps: `write` the content under a temporary name, call
+ * `replaceFile`, and `sync` the folder. Make the folder with `LastingFolders`.
  */
-import {
-  access,
-  constants,
-  type FileHandle,
-  mkdir,
-  open,
-  opendir,
-  readdir,
-  readFile,
-  rename,
-  stat,
-} from 'node:fs/promises';
-import { dirname, join } from 'node:path';
+import { type FileHandle, mkdir, open, opendir, readdir, readFile, rename } from 'node:fs/promises';
+import { dirname } from 'node:path';
 import { setTimeout } from 'node:timers/promises';
-import { messageOf, OptionsError } from '../../../../core/errors.ts';
+import { messageOf } from '../../../../core/errors.ts';
 import { isDenied } from '../../../../core/platform/permissions.ts';
-import type { OnDisk } from '../../contract/abilities.ts';
 
 /** On Windows, a file cannot be replaced while another program, such as a virus scanner, reads it. */
 const BUSY_TRIES = 50;
@@ -41,15 +32,13 @@ export async function isDone(step: Promise<unknown>, ...codes: readonly string[]
   }
 }
 
-/** Returns no names if there is no such folder. */
-export async function list(folder: string): Promise<string[]> {
-  try {
-    return await readdir(folder);
-  } catch (error) {
-    if (isCode(error, 'ENOENT', 'ENOTDIR')) return [];
-    throw error;
-  }
+function noneIfMissing(error: unknown): never[] {
+  if (isCode(error, 'ENOENT', 'ENOTDIR')) return [];
+  throw error;
 }
+
+/** Returns no names if there is no such folder. */
+export const list = (folder: string): Promise<string[]> => readdir(folder).catch(noneIfMissing);
 
 /**
  * Like `list`, for a folder whose names may not fit into memory. It may leave some out while the folder
@@ -75,13 +64,8 @@ export async function* listInBatches(folder: string, size: number): AsyncGenerat
 
 /** Returns each name in a folder, and whether it surely is a file. */
 export async function listFiles(folder: string): Promise<(readonly [name: string, isFile: boolean])[]> {
-  try {
-    const entries = await readdir(folder, { withFileTypes: true });
-    return entries.map((entry) => [entry.name, entry.isFile()] as const);
-  } catch (error) {
-    if (isCode(error, 'ENOENT', 'ENOTDIR')) return [];
-    throw error;
-  }
+  const entries = await readdir(folder, { withFileTypes: true }).catch(noneIfMissing);
+  return entries.map((entry) => [entry.name, entry.isFile()] as const);
 }
 
 /** Like `listFiles`, in pages. Some file systems list a file again if a save replaces it meanwhile. */
@@ -126,14 +110,8 @@ export async function readAt(handle: FileHandle, position: number, length: numbe
  * the client asks the server whether it has changed (nfs(5), "Close-to-open cache consistency").
  */
 export async function refresh(folder: string): Promise<void> {
-  await isDone(
-    open(folder, 'r').then((handle) => handle.close()),
-    'ENOENT',
-    'ENOTDIR',
-    'EPERM',
-    'EACCES',
-    'EISDIR',
-  );
+  const opening = open(folder, 'r').then((handle) => handle.close());
+  await isDone(opening, 'ENOENT', 'ENOTDIR', 'EPERM', 'EACCES', 'EISDIR');
 }
 
 /** Returns the first folder that it has made, if any. The folders are not on the disk yet. */
@@ -240,44 +218,7 @@ export class SharedSyncs {
   }
 }
 
-/** Throws if the folder is one in which `local()` uses SQLite. `files()` would find no key there. */
-export async function checkKind(root: string): Promise<void> {
-  const keys = join(root, 'keys');
-  if ((await stat(keys).catch(() => undefined))?.isFile())
-    throw new OptionsError(
-      'storage',
-      `the storage files() cannot create the folder ${keys}: EEXIST, because that is a file. If it is the SQLite database of local(), use local() instead`,
-    );
-}
-
-/** Throws if `files()` cannot sync, as under the permission model of newer versions of Node.js. */
-export async function checkMaySync({ backend, path }: OnDisk): Promise<void> {
-  if (!('permission' in process) || backend === 'sqlite') return;
-  if ((await stat(path).catch(() => undefined))?.isFile()) return;
-  const root = dirname(path);
-  await sync(root).catch((error: unknown) => {
-    if (isDenied(error))
-      throw new OptionsError(
-        'storage',
-        `the states in ${root} are files, and --permission forbids the fsync that makes them last. Start without that flag, or use SQLite, which local() gives to a new folder on a local disk: beamish states copy files:FOLDER local:NEW_FOLDER`,
-      );
-  });
-}
-
-/** Throws unless this program may read and write the folder `keys`, or may create that folder. */
-export async function checkUsable(root: string): Promise<void> {
-  await checkKind(root);
-  const mode = constants.R_OK | constants.W_OK | constants.X_OK;
-  try {
-    let folder = join(root, 'keys');
-    while (!(await isDone(access(folder, mode), 'ENOENT')) && folder !== dirname(folder))
-      folder = dirname(folder);
-  } catch (cause) {
-    const why = `${messageOf(cause)}. Check that the program may write there, and that the disk is not read-only`;
-    throw new Error(`the storage files() cannot use ${root}: ${why}`, { cause });
-  }
-}
-
+/** Reads a few names at a time, and returns the results that are not undefined. */
 export async function collect<T, Name = string>(
   names: readonly Name[],
   read: (name: Name) => Promise<T | undefined>,

@@ -12,7 +12,10 @@
  * A save writes a new file and then renames it, so the file of a key is always complete, also in a copy that
  * is made meanwhile. Only keys with feeds or idempotency keys append to their file: frames.ts. `open/`,
  * `alarms/` and `removed/` can be deleted while no program runs. A key can also be a folder:
- * ../earlier/files-format-1.ts.
+ * ../../earlier/files-format-1.ts.
+ *
+ * A *program* is an OS process that uses the folder. A *fence* is the folder of one `open`, and a token is
+ * valid as long as its fence exists. The *line* of a file is its first line. `key-files.ts` opens and saves.
  */
 
 import { join, resolve } from 'node:path';
@@ -24,7 +27,7 @@ import { StateCodec } from '../../formats/state-codec.ts';
 import type { Storage } from '../../index.ts';
 import { checkPath, type DiskOptions, onDiskAt } from '../on-disk.ts';
 import { AlarmFiles } from './alarm-files.ts';
-import { checkKind, checkUsable } from './disk.ts';
+import { checkKind, checkUsable } from './checks.ts';
 import { StorageFolders } from './folders.ts';
 import { inspectionOfFiles } from './inspection.ts';
 import { KeyFiles } from './key-files.ts';

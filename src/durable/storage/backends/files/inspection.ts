@@ -13,11 +13,12 @@ import { peek, readKey, readState } from '../../earlier/files-format-1.ts';
 import { inBatches, SortedKeys } from '../../formats/sorted-keys.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
 import { headOfBytes, snapshotOfBytes } from '../journal-reader.ts';
-import { checkKind, collect, isDone, list, listFilesInPages, readIfThere } from './disk.ts';
+import { checkKind } from './checks.ts';
+import { collect, isDone, list, listFilesInPages, readIfThere } from './disk.ts';
 import { takeFence } from './fence.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
 import { keysOf } from './saved-keys.ts';
-import { damaged, isAbsentHead, parseFile, parseHead, REMOVED, readLine } from './state-file.ts';
+import { damaged, isAbsentLine, parseFile, parseLine, REMOVED, readLine } from './state-file.ts';
 
 /** A key is in `migrating` alone if a program was killed while it converted the key from format 1. */
 const FOLDERS = ['keys', 'migrating'];
@@ -36,7 +37,8 @@ export function inspectionOfFiles(
   };
 
   async function* keysOfHost(entity: string): AsyncGenerator<string[]> {
-    const [folder, removed] = [join(root, 'keys'), await removedKeys()];
+    const folder = join(root, 'keys');
+    const removed = await removedKeys();
     for await (const files of listFilesInPages(join(folder, nameOf(entity)), KEYS_PER_PAGE))
       yield (await keysOf(folder, entity, removed, files)).map((key) => `${entity}/${key}`);
   }
@@ -111,15 +113,16 @@ async function keyAt(
   { withAbsent, unknown }: KeyFilter,
 ): Promise<string | undefined> {
   const path = join(folder, entityName, name);
-  const [entity, key] = [textOf(entityName), textOf(name)];
+  const entity = textOf(entityName);
+  const key = textOf(name);
   const rest = name === SINGLETON ? '' : key === undefined ? undefined : `/${key}`;
   const named = entity === undefined || rest === undefined ? undefined : entity + rest;
   try {
     const line = await readLine(path);
     if (line === undefined ? (await peek(path)) === undefined : line === REMOVED) return undefined;
-    if (!withAbsent && isAbsentHead(line)) return undefined;
+    if (!withAbsent && isAbsentLine(line)) return undefined;
     if (named !== undefined) return named;
-    const written = line === undefined ? await readKey(path) : parseHead(path, line)?.key;
+    const written = line === undefined ? await readKey(path) : parseLine(path, line)?.key;
     if (written === undefined) throw damaged(path, 'it does not contain its key');
     // Somebody may have renamed the folder of the entity.
     return entity === undefined ? written : entity + written.slice(entityOf(written).length);

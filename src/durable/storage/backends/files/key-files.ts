@@ -1,5 +1,7 @@
 /**
- * Opens and replaces the files of keys in `keys/`.
+ * Opens and replaces the files of keys in `keys/`, for `index.ts` and the sweep. The work of one token runs
+ * in order. Add the entry of an alarm before the state, and delete the old entry after it, so no crash loses
+ * one.
  *
  * A change writes the new file into the folder of its fence (`fence.ts`). It renames the file only if the
  * file of the key still begins with the line that this process knows, so it replaces no state of another
@@ -44,10 +46,10 @@ import { framed } from './frames.ts';
 import { pathOf } from './names.ts';
 import {
   damaged,
-  headOf,
+  firstLineOf,
   idIn,
-  isAbsentHead,
-  journalHeadOf,
+  isAbsentLine,
+  journalLineOf,
   parseFile,
   REMOVED,
   readLine,
@@ -138,7 +140,7 @@ export class KeyFiles {
     const token = given as Token;
     return inOrder(token, async () => {
       if (!isJournal(bytes))
-        return this.#change(token, key, { line: headOf(key, details, bytes), state: bytes, details });
+        return this.#change(token, key, { line: firstLineOf(key, details, bytes), state: bytes, details });
       const index = appends ? token.index : undefined;
       if (token.isSynced && index?.takes(bytes))
         return this.#append(token, key, framed(idIn(token.line), bytes), details);
@@ -149,7 +151,7 @@ export class KeyFiles {
               this.#codec,
               Buffer.concat([await this.#readJournal(token, key, 0, index.size), bytes]),
             );
-      const line = journalHeadOf(key, journal);
+      const line = journalLineOf(key, journal);
       return this.#change(token, key, { line, state: framed(idIn(line), journal), details });
     });
   }
@@ -169,7 +171,7 @@ export class KeyFiles {
       if (token.index === undefined) return;
       const before = await this.#readJournal(token, key, 0, token.index.size);
       const journal = compacted(this.#codec, before, untilMs);
-      const line = journalHeadOf(key, journal);
+      const line = journalLineOf(key, journal);
       await this.#change(token, key, { line, state: framed(idIn(line), journal), details: token.details });
     });
   }
@@ -193,7 +195,7 @@ export class KeyFiles {
   }
 
   isAbsent(token: unknown): boolean {
-    return isAbsentHead((token as Token).line);
+    return isAbsentLine((token as Token).line);
   }
 
   #fileOf(key: string): string {
@@ -260,7 +262,8 @@ export class KeyFiles {
   }
 
   async #append(token: Token, key: string, frame: Buffer, details: SaveDetails): Promise<void> {
-    const [index, before] = [token.index!, token.details];
+    const index = token.index!;
+    const before = token.details;
     if (hasMoved(before, details)) await this.#alarms.add(key, details);
     await this.#withFile(token, key, constants.O_RDWR | constants.O_APPEND, async (handle, start) => {
       // A restored copy of the same file is shorter.

@@ -11,7 +11,7 @@ import { collect, isDone, list, readIfThere, sync } from './disk.ts';
 import { dropFence, PROGRAM, takeFence } from './fence.ts';
 import type { StorageFolders } from './folders.ts';
 import { pathOf, quotedKey } from './names.ts';
-import { isAbsentHead, REMOVED, readLine } from './state-file.ts';
+import { isAbsentLine, REMOVED, readLine } from './state-file.ts';
 
 const DAY_MS = 86_400_000;
 const KEEP_MS = 30 * DAY_MS;
@@ -76,7 +76,7 @@ export class RemovedKeys {
   async #delete(key: string): Promise<void> {
     const file = pathOf(join(this.#root, 'keys'), key);
     const line = await readLine(file);
-    if (isAbsentHead(line)) return await this.add([key]);
+    if (isAbsentLine(line)) return await this.add([key]);
     if (line !== REMOVED) return;
     const open = pathOf(join(this.#root, 'open'), key);
     const { mtimeMs } = await stat(file);

@@ -1,11 +1,14 @@
-/** Finds saved keys without opening them. */
+/**
+ * Finds saved keys without a fence, for `keys`, the index of alarms and the sweep. If a path has no line, it
+ * may be a folder of format 1 (`../../earlier/files-format-1.ts`).
+ */
 import { readFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { peek, readKey } from '../../earlier/files-format-1.ts';
 import type { SaveDetails } from '../../index.ts';
 import { collect, list, listFiles } from './disk.ts';
 import { isName, nameOf, pathOf, SINGLETON, textOf } from './names.ts';
-import { isAbsentHead, parseFile, parseHead, REMOVED, readLine } from './state-file.ts';
+import { isAbsentLine, parseFile, parseLine, REMOVED, readLine } from './state-file.ts';
 
 /** Returns undefined if the key has no saved state. @throws Error if the file is damaged */
 export async function detailsOf(keysAt: string, key: string): Promise<SaveDetails | undefined> {
@@ -15,8 +18,8 @@ export async function detailsOf(keysAt: string, key: string): Promise<SaveDetail
 async function detailsAt(path: string): Promise<SaveDetails | undefined> {
   const line = await readLine(path);
   if (line === undefined) return await peek(path);
-  const head = parseHead(path, line);
-  return head && (head.details ?? parseFile(path, await readFile(path)).details);
+  const parsed = parseLine(path, line);
+  return parsed && (parsed.details ?? parseFile(path, await readFile(path)).details);
 }
 
 /**
@@ -52,14 +55,14 @@ export async function keysOf(
 
 async function hasState(path: string): Promise<boolean> {
   const line = await readLine(path);
-  return line === undefined ? (await peek(path)) !== undefined : line !== REMOVED && !isAbsentHead(line);
+  return line === undefined ? (await peek(path)) !== undefined : line !== REMOVED && !isAbsentLine(line);
 }
 
 /** Returns the whole key of a file whose name is a hash, or undefined if the file is damaged. */
 async function hashedKey(path: string): Promise<string | undefined> {
   try {
     const line = await readLine(path);
-    return line === undefined ? await readKey(path) : parseHead(path, line)?.key;
+    return line === undefined ? await readKey(path) : parseLine(path, line)?.key;
   } catch {
     return undefined;
   }
@@ -67,7 +70,8 @@ async function hashedKey(path: string): Promise<string | undefined> {
 
 /** Returns the whole key of a file, from the names of its folder and itself. */
 export async function keyAt(keysAt: string, entity: string, name: string): Promise<string | undefined> {
-  const [first, last] = [textOf(entity), name === SINGLETON ? '' : textOf(name)];
+  const first = textOf(entity);
+  const last = name === SINGLETON ? '' : textOf(name);
   if (first === undefined || last === undefined) return await hashedKey(join(keysAt, entity, name));
   return name === SINGLETON ? first : `${first}/${last}`;
 }

@@ -29,9 +29,9 @@ const BEGIN = 'beamish-files';
  */
 export const REMOVED = `${BEGIN} ${FORMAT} removed\n`;
 /** The first line is rarely longer. */
-const HEAD_BYTES = 256;
+const LINE_BYTES = 256;
 
-export interface Head {
+interface FirstLine {
   /** Undefined in format 3, where each write has them. */
   readonly details: SaveDetails | undefined;
   /** The whole key, if the name of the file is a hash. */
@@ -39,13 +39,13 @@ export interface Head {
 }
 
 /** Returns the first line of the file of a key. */
-export function headOf(key: string, { shard, alarm }: SaveDetails, state: Uint8Array): string {
+export function firstLineOf(key: string, { shard, alarm }: SaveDetails, state: Uint8Array): string {
   const rest = `${shard} ${alarm ?? '-'}${endOfLine(key)}`;
   return `${BEGIN} ${FORMAT} ${hashOf(rest, state)} ${rest}`;
 }
 
 /** Returns the first line of a new file with this journal. */
-export function journalHeadOf(key: string, journal: Buffer): string {
+export function journalLineOf(key: string, journal: Buffer): string {
   const id = randomBytes(ID_BYTES).toString('hex');
   return `${BEGIN} ${JOURNAL} ${id} ${isOfAbsentKey(journal) ? 'absent' : 'saved'} -${endOfLine(key)}`;
 }
@@ -54,17 +54,17 @@ const endOfLine = (key: string): string => (isHashed(key) ? ` ${JSON.stringify(k
 
 export const idIn = (line: string): Buffer => Buffer.from(line.split(' ', 3)[2]!, 'hex');
 
-export const isJournalHead = (line: string | undefined): boolean =>
+export const isJournalLine = (line: string | undefined): boolean =>
   line?.startsWith(`${BEGIN} ${JOURNAL} `) === true;
 
 /** Whether the file has only the receipts of a key that does not exist. */
-export const isAbsentHead = (line: string | undefined): boolean => line?.split(' ', 4)[3] === 'absent';
+export const isAbsentLine = (line: string | undefined): boolean => line?.split(' ', 4)[3] === 'absent';
 
 /**
  * Returns undefined if the key was removed.
  * @throws Error if the line is damaged, or a newer release has written it
  */
-export function parseHead(file: string, line: string): Head | undefined {
+export function parseLine(file: string, line: string): FirstLine | undefined {
   const [begin, format, , shard, alarm, ...key] = line.slice(0, -1).split(' ');
   if (begin !== BEGIN || !line.endsWith('\n')) throw damaged(file, 'it does not begin with a complete line');
   const isJournal = Number(format) === JOURNAL && (shard === 'saved' || shard === 'absent');
@@ -92,10 +92,10 @@ export function parseFile(
   if (bytes.length === 0) throw damaged(file, 'it is empty');
   const end = bytes.indexOf('\n') + 1;
   const line = bytes.toString('utf8', 0, end);
-  const head = parseHead(file, line);
-  if (head === undefined) return { line };
+  const parsed = parseLine(file, line);
+  if (parsed === undefined) return { line };
   const state = bytes.subarray(end);
-  if (head.details === undefined) {
+  if (parsed.details === undefined) {
     const id = idIn(line);
     const journal = id.length === ID_BYTES ? completeWrites(id, state) : undefined;
     if (journal === undefined) throw damaged(file, 'one of its writes does not match its hash');
@@ -104,7 +104,7 @@ export function parseFile(
   const [begin = '', format = '', hash = ''] = line.split(' ', 3);
   if (hashOf(line.slice(begin.length + format.length + hash.length + 3), state) !== hash)
     throw damaged(file, 'its content does not match its hash');
-  return { line, details: head.details, state };
+  return { line, details: parsed.details, state };
 }
 
 /** Returns undefined if there is no such file. */
@@ -112,7 +112,7 @@ export async function readLine(file: string): Promise<string | undefined> {
   try {
     const handle = await open(file, 'r');
     try {
-      for (let size = HEAD_BYTES; ; size *= 8) {
+      for (let size = LINE_BYTES; ; size *= 8) {
         const { buffer, bytesRead } = await handle.read(Buffer.alloc(size), 0, size, 0);
         const end = buffer.subarray(0, bytesRead).indexOf('\n') + 1;
         if (end > 0 || bytesRead < size) return buffer.toString('utf8', 0, end);

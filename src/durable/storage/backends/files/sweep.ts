@@ -20,7 +20,7 @@ import type { KeyFiles } from './key-files.ts';
 import { isName, pathOf } from './names.ts';
 import type { RemovedKeys } from './removed-keys.ts';
 import { keyAt } from './saved-keys.ts';
-import { isJournalHead, parseFile, REMOVED, readLine } from './state-file.ts';
+import { isJournalLine, parseFile, REMOVED, readLine } from './state-file.ts';
 
 /** How many names it works on at the same time. Saves need the same four threads. */
 const BATCH = 16;
@@ -93,7 +93,7 @@ export class FilesSweep implements Sweeper {
     name: string,
   ): Promise<void> {
     const file = join(this.#keysAt, entity, name);
-    if (!isJournalHead(await readLine(file))) return;
+    if (!isJournalLine(await readLine(file))) return;
     const key = await keyAt(this.#keysAt, entity, name);
     if (key === undefined || host.holderOf(key) === undefined) return;
     const bytes = await readIfThere(file);

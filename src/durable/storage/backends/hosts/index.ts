@@ -1,6 +1,7 @@
 /**
- * The list of the hosts that use one folder or SQLite database. `entity/host/sharing/siblings.ts` joins the
- * listed hosts, and a restore refuses while one lives. This folder knows nothing of connections or keys.
+ * The list of the hosts that use one folder or SQLite database. `src/durable/entity/host/sharing/siblings.ts`
+ * joins the listed hosts, and a restore refuses while one lives. This folder knows nothing of connections or
+ * keys.
  *
  * ```text
  * .keys-hosts/3_ID           a host, as JSON. The numbers are the order of the starts

@@ -4,7 +4,7 @@ import { hostname } from 'node:os';
 import type { DatabaseSync } from 'node:sqlite';
 import { threadId } from 'node:worker_threads';
 import { isCode } from '../files/disk.ts';
-import { isLocked } from '../sqlite/file.ts';
+import { isLocked } from '../sqlite/errors.ts';
 import { openLockWatch } from '../sqlite/locks.ts';
 import { findSqlite } from '../sqlite/sharing.ts';
 

@@ -1,20 +1,26 @@
 /**
  * `beamish/postgres`: PostgreSQL as the storage backend, the arbiter of ownership, and the way in which nodes
- * find each other.
+ * find each other. `../../index.ts` defines the terms of all backends.
  *
- * The first statement checks the version of the schema, and creates or migrates it if need be
- * (`schema/prepare.ts`). `states/states.ts` turns each `open` and `save` into a request, and
- * `connection/batcher.ts` sends the requests of many keys as one call of a function in `functions/`. A host
- * only reads a new key (`functions/open-owned.ts`). `states/writes.ts` has a shortcut for a lone write, and
- * `states/steady-head.ts` keeps a large state from being written again. `states/inline.ts` keeps a few events
- * and receipts in the row of their key. `connection/database.ts` gives each statement its time limit.
- * `hosts/hosts.ts` renews the lease of a node on a connection of its own, and `connection/health.ts` knows
- * whether the pool works too. `search/terms.ts` and `search/order.ts` query the indexes of
- * `schema/tables.ts`, and `states/sweep.ts` deletes what has expired. `sends/inbox.ts` has the sends that
- * programs commit with SQL, and `hosts/locks.ts` the rows of locks.
+ * The first statement checks the version of the schema, and creates or migrates it if need be (`schema/`).
+ * Each `open` and `save` becomes a request (`states/`), and the requests of many keys go out as one call of
+ * an SQL function (`functions/`). `connection/` has the pool, the batches and the time limits. A node renews
+ * its lease on a connection of its own (`hosts/`). `search/` lists and finds keys, `sends/` has the sends
+ * that programs commit with SQL, and `tools/` reads without a token.
+ *
+ * A key has at most one row, whose `id` is the hash of the key (`schema/tables.ts`):
+ *
+ * | row | the key |
+ * |---|---|
+ * | in `states` | exists |
+ * | in `absent`, with its head in `bytes` | is absent |
+ * | in `absent`, without `bytes` | was only opened, or was removed. This is a blank row |
+ * | none | is unknown, or a host has only read it (`functions/open-owned.ts`) |
+ *
+ * The row has the `token` of the last `open`, and the `number` of the last write with that token. Short lists
+ * are *inline*, in the head, and long ones are rows of `events` and `receipts` (`states/inline.ts`).
  *
  * Nothing depends on the state of a session, so all of it works through PgBouncer in transaction mode.
- * Prepared statements are used only as long as the sessions keep them (`connection/statement.ts`).
  */
 
 import type { Strategy } from '../../../../core/discovery/index.ts';

@@ -2,6 +2,7 @@
  * The events and receipts of a key in `sqlite()`. The row of the key in `entities` has the head. The two
  * tables are created when they are first needed.
  */
+
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import {
   ABSENT_MARKS,
@@ -15,16 +16,7 @@ import type { StateCodec } from '../../formats/state-codec.ts';
 import { sealed, unsealed } from './checksums.ts';
 import { createIndex } from './rewrite-names.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
-
-export type Prepared<Sql> = Readonly<Record<keyof Sql, StatementSync>>;
-
-export function prepareAll<Sql extends Record<string, string>>(
-  database: DatabaseSync,
-  sql: Sql,
-): Prepared<Sql> {
-  const prepared = Object.entries(sql).map(([name, text]) => [name, database.prepare(text)]);
-  return Object.fromEntries(prepared) as Prepared<Sql>;
-}
+import { type Prepared, prepareAll } from './sql.ts';
 
 export const APPEND_TABLES: readonly unknown[] = ['entity_events', 'entity_receipts'];
 
@@ -93,7 +85,7 @@ export function decodeLists(
   };
 }
 
-/** It lasts as long as one connection, or until a transaction fails. `key` is the text of its column. */
+/** Make a new one after a rollback, which may undo the creation of tables. `key` is the text of a key. */
 export class AppendedRows {
   readonly #database: DatabaseSync;
   #hasTables: StatementSync | undefined;

@@ -112,7 +112,8 @@ export class Channel {
 
   #send(): void {
     const batch = this.#batch;
-    [this.#batch, this.#size] = [newBatch(), 0];
+    this.#batch = newBatch();
+    this.#size = 0;
     try {
       for (const request of batch.requests) {
         const args = request[3] as Arguments;
@@ -176,7 +177,8 @@ export class Channel {
     }
     this.#waiting.clear();
     this.#sessions.clear();
-    [this.#batch, this.#size] = [newBatch(), 0];
+    this.#batch = newBatch();
+    this.#size = 0;
     this.#port = undefined;
     this.#group.ended();
   }

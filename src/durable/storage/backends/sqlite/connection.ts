@@ -18,14 +18,13 @@ import type { DatabaseSync } from 'node:sqlite';
 import { shared } from '../../../../core/copies.ts';
 import { simulated } from '../../../../core/platform/simulated.ts';
 import type { StorageWarning } from '../../contract/abilities.ts';
+import { explained, isLocked } from './errors.ts';
 import {
   checkReadable,
-  explained,
+  fileIdOf,
   isEmpty,
-  isLocked,
   LOST,
   load,
-  placeOf,
   prepareTables,
   REPLACED,
   recognizerOf,
@@ -42,7 +41,7 @@ export class RepairPendingError extends Error {}
 
 interface Opened {
   readonly database: DatabaseSync;
-  readonly place: string;
+  readonly fileId: string;
   /** Undefined in a simulation, whose runs must not depend on the real machine. */
   readonly log: WriteAheadLog | undefined;
   report(loss: Loss): void;
@@ -51,7 +50,7 @@ interface Opened {
 
 const inThisThread = shared('sqlite connections', () => new Set<Opened>());
 
-export interface ConnectionHooks {
+interface ConnectionHooks {
   /** Whether the app may have its own connection to the database, on this thread. */
   readonly acceptsAppLocks: boolean;
   /** Whether a missing or empty database is a new one. Otherwise it has been lost. */
@@ -63,7 +62,7 @@ export interface ConnectionHooks {
 
 export class Connection {
   /** Identifies the file that was opened last. */
-  place = '';
+  fileId = '';
   readonly #file: string;
   readonly #hooks: ConnectionHooks;
   #opened: Opened | undefined;
@@ -129,7 +128,7 @@ export class Connection {
       checkReadable(this.use());
       // SQLite gives the log and its index the permissions of the database, and they stay after a chmod.
       for (const file of [this.#file, `${this.#file}-wal`, `${this.#file}-shm`])
-        if (placeOf(file) !== '') accessSync(file, constants.R_OK | constants.W_OK);
+        if (fileIdOf(file) !== '') accessSync(file, constants.R_OK | constants.W_OK);
     } catch (error) {
       if (isLocked(error)) return;
       if (!(error instanceof RepairPendingError)) this.close();
@@ -138,7 +137,7 @@ export class Connection {
   }
 
   #isReplaced(): boolean {
-    return this.#opened !== undefined && this.place !== placeOf(this.#file);
+    return this.#opened !== undefined && this.fileId !== fileIdOf(this.#file);
   }
 
   #open(): Opened {
@@ -153,9 +152,9 @@ export class Connection {
     try {
       if (this.#isFirst?.(database) === false) throw new Error(REPLACED);
       prepareTables(database, file, mayCreate);
-      this.place = placeOf(file);
+      this.fileId = fileIdOf(file);
       // A database in memory has no file that it could lose.
-      if (this.place !== '') this.#isFirst ??= recognizerOf(database, file);
+      if (this.fileId !== '') this.#isFirst ??= recognizerOf(database, file);
       this.#hooks.connected(database);
       return this.#watch(
         database,
@@ -172,7 +171,7 @@ export class Connection {
     if (log?.beganLocked) this.#reported = undefined;
     const opened: Opened = {
       database,
-      place: this.place,
+      fileId: this.fileId,
       log,
       report: (loss) => {
         if (loss === this.#reported) return;
@@ -208,11 +207,11 @@ export class Connection {
   }
 }
 
-const openedAt = (place: string): Opened[] => [...inThisThread].filter((one) => one.place === place);
+const openedAt = (fileId: string): Opened[] => [...inThisThread].filter((one) => one.fileId === fileId);
 
 /** Keeps a new connection from sharing an index with connections that have another, deleted log. */
 function leaveDeletedLog(file: string): void {
-  const [other] = openedAt(placeOf(file));
+  const [other] = openedAt(fileIdOf(file));
   const loss = other?.log?.deletedFile();
   if (loss !== undefined) repair(other!, file, loss, 0);
   if (usesDeletedLog(file))
@@ -222,8 +221,8 @@ function leaveDeletedLog(file: string): void {
 }
 
 /** Saves the log, and closes all storages of this thread on the file. Each reconnects at its next use. */
-function repair({ place, log }: Opened, file: string, loss: Loss, waitMs: number): void {
-  const all = openedAt(place);
+function repair({ fileId, log }: Opened, file: string, loss: Loss, waitMs: number): void {
+  const all = openedAt(fileId);
   for (const one of all) one.report(loss);
   // A deleted index lacks the later commits of other processes, which a checkpoint would discard.
   const isSaved = loss === 'index' || log!.checkpoint(waitMs);

@@ -1,13 +1,20 @@
-/** The database file of `sqlite()`: its format, how it is opened, and what its errors mean. */
+/**
+ * The database file: its format, how it is opened, and how a lost or replaced one is recognised.
+ * `connection.ts`, `reader.ts` and the backups call this. The app may keep its own tables in the same file,
+ * so touch `user_version` and `application_id` only if `USER_TABLES` finds none.
+ */
+
 import { existsSync, rmSync, statfsSync, statSync } from 'node:fs';
 import { resolve } from 'node:path';
 import type { DatabaseSync } from 'node:sqlite';
-import { messageOf, OptionsError } from '../../../../core/errors.ts';
+import { OptionsError } from '../../../../core/errors.ts';
 import { MissingStorageError } from '../../contract/reader.ts';
 import { APPEND_TABLES } from './appends.ts';
-import { COPY, createIndex, dropMirrors, exists, REWRITE_TABLES } from './rewrite-names.ts';
+import { isLocked } from './errors.ts';
+import { COPY, createIndex, dropMirrors, REWRITE_TABLES } from './rewrite-names.ts';
 import { ROW_TABLES } from './rows.ts';
 import { findSqlite, type Sqlite } from './sharing.ts';
+import { exists } from './sql.ts';
 import { INDEX_TABLES } from './terms.ts';
 
 /** A reader waits only while another connection recovers or closes the database. Other requests wait too. */
@@ -38,15 +45,6 @@ const SCHEMA = `
   CREATE TABLE IF NOT EXISTS entities (key TEXT PRIMARY KEY, token BLOB, state BLOB, shard INTEGER, alarm REAL);
 `;
 
-/** What to do about an error of SQLite, by a part of its text. */
-const ADVICE: readonly (readonly [RegExp, string])[] = [
-  [/is locked/, 'Another program has locked it: end its transaction, or that program'],
-  [/readonly|EACCES|EROFS/, 'Allow this program to write the file and its folder'],
-  [/unable to open/, 'Its folder must exist, and this program must be allowed to write there'],
-  [/malformed|not a database/, 'Stop the programs that use it, and restore a backup'],
-  [/is full/, 'Free some space on the disk'],
-];
-
 export const hasLog = (file: string): boolean =>
   (statSync(`${file}-wal`, { throwIfNoEntry: false })?.size ?? 0) > 0;
 
@@ -56,7 +54,7 @@ export const hasLog = (file: string): boolean =>
  * database when it closes.
  */
 export function connectToRead(file: string): DatabaseSync | undefined {
-  if (placeOf(file) === '')
+  if (fileIdOf(file) === '')
     throw new MissingStorageError(`there is no file ${resolve(file)}. Give the file of sqlite()`);
   const database = new (load().DatabaseSync)(file, { readOnly: hasLog(file) });
   let hasStates = false;
@@ -69,8 +67,8 @@ export function connectToRead(file: string): DatabaseSync | undefined {
   }
 }
 
-/** Tells whether a file was replaced. Empty if it does not exist. */
-export function placeOf(file: string): string {
+/** Returns the device and the inode, which tell whether a file was replaced. Empty if it does not exist. */
+export function fileIdOf(file: string): string {
   const found = statSync(file, { throwIfNoEntry: false });
   return found === undefined ? '' : `${found.dev} ${found.ino}`;
 }
@@ -103,11 +101,11 @@ export function recognizerOf(database: DatabaseSync, file: string): (later: Data
   const isOurs = database.prepare(USER_TABLES).get() === undefined;
   if (isOurs && applicationIdOf(database) === 0) createId(database);
   const id = isOurs ? applicationIdOf(database) : 0;
-  const place = placeOf(file);
+  const fileId = fileIdOf(file);
   return (later) => {
     if (id !== 0 && applicationIdOf(later) === id) return true;
     // The user may have added tables, and an id, since.
-    return (id === 0 || later.prepare(USER_TABLES).get() !== undefined) && placeOf(file) === place;
+    return (id === 0 || later.prepare(USER_TABLES).get() !== undefined) && fileIdOf(file) === fileId;
   };
 }
 
@@ -187,33 +185,6 @@ export function checkReadable(database: DatabaseSync): void {
   } catch {
     database.exec('SELECT token FROM entities WHERE key = (SELECT max(key) FROM entities)');
   }
-}
-
-/** `SQLITE_FULL`, or any `SQLITE_IOERR` except a read beyond the end of a file. */
-export function isDiskFailure(error: unknown): boolean {
-  const { errcode = 0 } = error as { readonly errcode?: number };
-  return [10, 13].includes(errcode & 0xff) && errcode !== 522;
-}
-
-/** `SQLITE_CORRUPT`: a page that the statement has read is damaged. */
-export const isCorrupt = (error: unknown): boolean =>
-  (((error as { readonly errcode?: number }).errcode ?? 0) & 0xff) === 11;
-
-/** Returns an error that counts as `SQLITE_CORRUPT`, for damage that SQLite does not notice. */
-export const corruption = (text: string): Error => Object.assign(new Error(text), { errcode: 11 });
-
-/** `SQLITE_BUSY` or `SQLITE_LOCKED`. Node.js does not document `errcode`, so other runtimes may lack it. */
-export function isLocked(error: unknown): boolean {
-  const { errcode } = error as { readonly errcode?: number };
-  return errcode === undefined ? /is locked/.test(messageOf(error)) : [5, 6].includes(errcode & 0xff);
-}
-
-export function explained(error: unknown, file: string): unknown {
-  if (error instanceof OptionsError) return error;
-  const text = messageOf(error);
-  const [, advice] = ADVICE.find(([part]) => part.test(text)) ?? [];
-  const more = advice === undefined ? '' : `. ${advice}`;
-  return new Error(`sqlite() cannot use ${file}: ${text}${more}`, { cause: error });
 }
 
 export function load(): Sqlite {

@@ -39,9 +39,11 @@ export class GroupCommit {
   #gather(leastTurns: number): void {
     this.#phase = 'gathering';
     const untilMs = performance.now() + this.#tookMs;
-    let [seen, turns] = [0, 0];
+    let seen = 0;
+    let turns = 0;
     const look = (): void => {
-      const [count, nowMs] = [this.#count(), performance.now()];
+      const count = this.#count();
+      const nowMs = performance.now();
       turns += 1;
       if ((count > seen || turns <= leastTurns) && nowMs < untilMs) {
         seen = count;

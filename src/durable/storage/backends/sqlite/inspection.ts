@@ -61,7 +61,8 @@ export function sqliteReader(home: Home, codec: StateCodec, file: string): Reade
     rows: (key, range) => rowsOf(ask, key, range),
     snapshot: async (key, work) => {
       // The transaction stays where it has begun.
-      const [channel, id] = [home.channel(), ++snapshots];
+      const channel = home.channel();
+      const id = ++snapshots;
       const within = askOf<ReaderRequests>(() => channel, session);
       const found = (await within('begin', [id, key])) ?? missing(key);
       try {

@@ -8,9 +8,10 @@
 
 import type { KeyPage } from '../../contract/term-index.ts';
 import { byCodePoint, byUnit } from '../../formats/sorted-keys.ts';
-import { IS_NOT_ABSENT, type Prepared } from './appends.ts';
+import { IS_NOT_ABSENT } from './appends.ts';
 import { HEAD_COLUMNS } from './checksums.ts';
 import { fromText, toText } from './key-text.ts';
+import type { Prepared } from './sql.ts';
 
 /** A branch with fewer keys is small. */
 const SMALL = 64;
@@ -47,7 +48,8 @@ function split(sql: Statements, branch: string): Branch[] {
     sql.branch.all({ start, limit }).map(({ key }) => ({ start: fromText(key), isKey: true }));
   const some = keysUpTo(SMALL);
   if (some.length < SMALL) return some;
-  const [first, last] = [[...some[0]!.start], [...fromText(sql.last.get({ start })!.key)]];
+  const first = [...some[0]!.start];
+  const last = [...fromText(sql.last.get({ start })!.key)];
   const differsAt = first.findIndex((character, at) => character !== last[at]);
   const shared = (differsAt < 0 ? first : first.slice(0, differsAt)).join('');
   const branches = differsAt < 0 ? [some.shift()!] : [];

@@ -36,7 +36,8 @@ export function listReads(
     values: unknown[],
     limit: number,
   ): Promise<readonly Row[]> => {
-    let [count, total] = [0, 0];
+    let count = 0;
+    let total = 0;
     for (const { size } of await select(`SELECT length(${blob}) AS size ${from} LIMIT ?`, ...values, limit)) {
       if (total <= PAGE_BYTES) count += 1;
       total += Number(size);

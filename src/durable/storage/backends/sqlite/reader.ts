@@ -8,7 +8,8 @@ import { ENTRIES_PER_PAGE, KEYS_PER_PAGE, SMALL_LISTS_BYTES } from '../../contra
 import type { RowRange } from '../../contract/rows.ts';
 import { AppendedRows, IS_NOT_ABSENT, type StoredLists } from './appends.ts';
 import { HEAD_COLUMNS, type HeadRow } from './checksums.ts';
-import { connectToRead, explained } from './file.ts';
+import { explained } from './errors.ts';
+import { connectToRead } from './file.ts';
 import { toText } from './key-text.ts';
 import { type FoundRows, TableRows } from './rows.ts';
 

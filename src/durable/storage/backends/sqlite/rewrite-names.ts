@@ -3,10 +3,8 @@
  * indexes has two names, and changes to the other one with each rewrite of its table.
  */
 
-interface Database {
-  exec(sql: string): void;
-  prepare(sql: string): { get(name: string): unknown };
-}
+import type { DatabaseSync } from 'node:sqlite';
+import { exists } from './sql.ts';
 
 /** When the last rewrite of each table began, and whether the database has been written since. */
 export const TIMES = 'beamish_rewrites';
@@ -30,14 +28,11 @@ export const twinOf = (index: string): string => (index.endsWith('_2') ? index.s
 export const isOurIndex = (index: string): boolean =>
   INDEXES.some((name) => index === name || index === twinOf(name));
 
-export const exists = (database: Database, name: string): boolean =>
-  database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(name) !== undefined;
-
-export function dropMirrors(database: Database): void {
+export function dropMirrors(database: DatabaseSync): void {
   for (const name of MIRRORS) database.exec(`DROP TRIGGER IF EXISTS ${name}`);
 }
 
 /** Creates the index, unless it exists under one of its names. */
-export function createIndex(database: Database, name: (typeof INDEXES)[number], on: string): void {
+export function createIndex(database: DatabaseSync, name: (typeof INDEXES)[number], on: string): void {
   if (!exists(database, twinOf(name))) database.exec(`CREATE INDEX IF NOT EXISTS ${name} ON ${on}`);
 }

@@ -13,8 +13,10 @@
  * The database itself says how far the work is, so any OS process can do the next step, also after a crash.
  */
 import type { DatabaseSync } from 'node:sqlite';
-import { checkSpace, corruption, DATA_TABLES } from './file.ts';
-import { COPY, dropMirrors, exists, isOurIndex, MIRRORS, TIMES, TRASH, twinOf } from './rewrite-names.ts';
+import { corruption } from './errors.ts';
+import { checkSpace, DATA_TABLES } from './file.ts';
+import { COPY, dropMirrors, isOurIndex, MIRRORS, TIMES, TRASH, twinOf } from './rewrite-names.ts';
+import { exists } from './sql.ts';
 
 const EVERY_MS = 86_400_000;
 /** A step ends with so many rows, or with the row that exceeds so many bytes. Other writes wait for it. */
@@ -88,7 +90,8 @@ class Table {
   /** Returns how many of the rows, given as `FROM … ORDER BY …`, one step takes. */
   stepLength(rows: string): number {
     const bytes = this.columns.map((column) => `ifnull(length(${column}), 0)`).join(' + ');
-    let [count, sum] = [0, 0];
+    let count = 0;
+    let sum = 0;
     for (const row of this.#database.prepare(`SELECT ${bytes} AS bytes ${rows} LIMIT ${STEP_ROWS}`).all()) {
       if (sum < STEP_BYTES) count += 1;
       sum += Number(row.bytes);

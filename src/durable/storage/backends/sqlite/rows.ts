@@ -11,9 +11,9 @@ import { DamagedError } from '../../contract/reader.ts';
 import { damagedRow, missingTable, type RowPage, type RowRange } from '../../contract/rows.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
 import { isDeletion, type StoredRow } from '../../formats/stored-rows.ts';
-import { type Prepared, prepareAll } from './appends.ts';
 import { sealed, unsealed } from './checksums.ts';
 import { received, type SentBytes, sendable } from './sent-bytes.ts';
+import { exists, type Prepared, prepareAll } from './sql.ts';
 
 export const ROW_TABLES: readonly unknown[] = ['entity_tables', 'entity_rows'];
 
@@ -61,7 +61,7 @@ export const encodeRows = (codec: StateCodec, rows: readonly StoredRow[]): Encod
     isDeletion(row) ? undefined : sendable(sealed(codec.encode(row[2]), row[1])),
   ]);
 
-/** It lasts as long as one connection, or until a transaction fails. `key` is the text of its column. */
+/** Make a new one after a rollback, which may undo the creation of tables. `key` is the text of a key. */
 export class TableRows {
   readonly #database: DatabaseSync;
   #statements: Prepared<typeof STATEMENTS> | undefined;
@@ -90,9 +90,11 @@ export class TableRows {
   }
 
   write(key: string, rows: readonly EncodedRow[]): void {
-    let [table, number]: [string | undefined, SQLInputValue] = [undefined, null];
+    let table: string | undefined;
+    let number: SQLInputValue = null;
     for (const [id, rowKey, value] of rows) {
-      if (id !== table) [table, number] = [id, this.#sql.number.get(key, id)!.number!];
+      if (id !== table) number = this.#sql.number.get(key, id)!.number!;
+      table = id;
       if (value === undefined) this.#sql.delete.run(number, bytesOf(rowKey));
       else this.#sql.set.run(number, bytesOf(rowKey), received(value));
     }
@@ -142,8 +144,7 @@ export function pageOf(
 
 /** Deletes about so many rows of dropped tables. Returns whether it has found any. */
 export function sweepRows(database: DatabaseSync, count: number): boolean {
-  if (database.prepare("SELECT 1 FROM sqlite_master WHERE name = 'entity_rows'").get() === undefined)
-    return false;
+  if (!exists(database, 'entity_rows')) return false;
   const { dropped, rows, table } = prepareAll(database, {
     dropped: 'SELECT number FROM entity_tables WHERE key IS NULL LIMIT ?',
     rows: `DELETE FROM entity_rows WHERE number = $number

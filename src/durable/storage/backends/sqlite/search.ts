@@ -1,3 +1,4 @@
+/** The `TermIndex` of `sqlite()`. It decodes the keys and heads that the SQL of `terms.ts` has found. */
 import { DamagedError } from '../../contract/reader.ts';
 import type { Listed, TermIndex } from '../../contract/term-index.ts';
 import { hasFields } from '../../formats/index-entry.ts';

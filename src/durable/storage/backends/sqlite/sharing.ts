@@ -116,12 +116,12 @@ export class Sharing {
    * Called in each transaction. Returns a warning, at most once. SQLite's `data_version` changes when another
    * connection has written.
    */
-  writes(place: string, readDataVersion: () => unknown): string | undefined {
+  writes(fileId: string, readDataVersion: () => unknown): string | undefined {
     if (this.#version === undefined) return undefined;
     const before = this.#dataVersion;
     this.#dataVersion = readDataVersion();
-    const isShared = lastWriters.get(place) === this.#connection && this.#dataVersion !== before;
-    lastWriters.set(place, this.#connection);
+    const isShared = lastWriters.get(fileId) === this.#connection && this.#dataVersion !== before;
+    lastWriters.set(fileId, this.#connection);
     if (!isShared || this.#hasWarned) return undefined;
     this.#hasWarned = true;
     return `another OS process writes ${this.#file} too, and SQLite ${this.#version} can lose commits then. Use a runtime with SQLite 3.51.3 or later, or let only one process use the file`;

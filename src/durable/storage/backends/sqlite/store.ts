@@ -6,9 +6,6 @@
  * and that ends all holders of its tokens. A removal need not leave a row, because SQLite shows a commit
  * only after its sync. The exception is the recovery after a crash, so the first `open` of a connection
  * syncs.
- *
- * A token has 10 random bytes of its `open`, and then the number of its last save. So the next save notices
- * if a backup has replaced the row. The checksum of the state follows (`checksums.ts`).
  */
 
 import type { DatabaseSync } from 'node:sqlite';
@@ -16,35 +13,21 @@ import type { StorageWarning } from '../../contract/abilities.ts';
 import type { RowRange } from '../../contract/rows.ts';
 import { shardsOf } from '../../contract/shards.ts';
 import type { IndexEntry } from '../../formats/index-entry.ts';
-import {
-  AppendedRows,
-  type EncodedLists,
-  IS_NOT_ABSENT,
-  type Prepared,
-  prepareAll,
-  type StoredLists,
-} from './appends.ts';
-import {
-  CHECKSUM,
-  CHECKSUM_BYTES,
-  checksumOf,
-  HEAD_COLUMNS,
-  type HeadRow,
-  TOKEN_BYTES,
-} from './checksums.ts';
+import { AppendedRows, type EncodedLists, IS_NOT_ABSENT, type StoredLists } from './appends.ts';
+import { CHECKSUM, HEAD_COLUMNS, type HeadRow } from './checksums.ts';
 import { Connection } from './connection.ts';
-import { corruption, endCreation, explained, isBeingCreated, isLocked, placeOf } from './file.ts';
+import { corruption, explained, isLocked } from './errors.ts';
+import { endCreation, fileIdOf, isBeingCreated } from './file.ts';
 import { fromText, toText } from './key-text.ts';
 import { abandonCopy, makeAllDue, REWRITE_PRAGMAS, rewriteStep } from './rewrite.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
 import { Sharing, versionOf } from './sharing.ts';
+import { type Prepared, prepareAll } from './sql.ts';
 import { IS_BLANK, type SweepRequests, sweepRequests } from './sweep.ts';
 import { type IndexRequests, indexRequests, TermRows } from './terms.ts';
+import { COUNT_BYTES, type Held, ID_BYTES, nextToken, TO, tokenOf } from './tokens.ts';
 import { Transactions } from './transactions.ts';
-
-const ID_BYTES = 10;
-const COUNT_BYTES = TOKEN_BYTES - ID_BYTES;
 
 const STATEMENTS = {
   dataVersion: 'PRAGMA data_version',
@@ -81,15 +64,8 @@ export interface StoreSetup {
   readonly isLocal?: boolean;
 }
 
-/**
- * A key and its token. `place` is the file in which the key was opened: if another file has replaced it, the
- * token is invalid. `saved` counts to the last save that has succeeded, and `sent` to the last that was
- * begun. The saves between them may have committed, so the row may have any of these numbers.
- */
-export type Held = readonly [key: string, place: string, id: string, saved: number, sent: number];
-
 export interface OpenedRow extends HeadRow {
-  readonly place: string;
+  readonly fileId: string;
   readonly id: string;
   readonly lists: StoredLists | undefined;
 }
@@ -104,7 +80,7 @@ export interface Parts {
   readonly entry?: IndexEntry | undefined;
 }
 
-export interface TableChanges {
+interface TableChanges {
   /** The ids of the tables that must exist. */
   readonly needed: readonly string[];
   /** The ids of all tables, if they have changed. */
@@ -112,7 +88,7 @@ export interface TableChanges {
   readonly rows: readonly EncodedRow[];
 }
 
-/** `Held` explains the first four fields. Without a state, the key is removed. */
+/** `Token` explains the fields after the key. Without a state, the key is removed. */
 export type Write = readonly [
   key: string,
   id: string,
@@ -134,7 +110,7 @@ export type Refusals = ReadonlyMap<number, Refusal>;
 export interface StoreRequests extends IndexRequests, SweepRequests {
   open(key: string, nowMs: number, withReceipts: boolean): Promise<OpenedRow>;
   /** @param fields - those of each `Write`, one after the other */
-  write(place: string, fields: readonly unknown[]): Promise<Refusals>;
+  write(fileId: string, fields: readonly unknown[]): Promise<Refusals>;
   readRows(held: Held, range: RowRange): FoundRows | 'fenced';
   /** Returns the bytes of each receipt, or undefined. */
   findReceipts(key: string, ids: readonly string[]): unknown[];
@@ -156,25 +132,8 @@ export interface StoreRequests extends IndexRequests, SweepRequests {
 
 const NO_PARTS: Parts = {};
 
+/** The `needsSync` of work that a power failure may undo. */
 const never = (): boolean => false;
-
-/** SQLite copies what is bound, so all statements share these. `TO` is above each checksum of its token. */
-const FROM = Buffer.alloc(TOKEN_BYTES);
-const TO = Buffer.alloc(TOKEN_BYTES + CHECKSUM_BYTES, 0xff);
-const NEXT = Buffer.alloc(TOKEN_BYTES + CHECKSUM_BYTES);
-
-function tokenOf(id: string, count: number, token: Buffer = FROM): Buffer {
-  token.write(id, 'hex');
-  token.writeUIntBE(count, ID_BYTES, COUNT_BYTES);
-  return token;
-}
-
-/** Returns the token that a save with the range up to `TO` stores. */
-function nextToken(text: string, state: Uint8Array): Buffer {
-  NEXT.set(TO);
-  NEXT.writeUInt32BE(checksumOf(text, state), TOKEN_BYTES);
-  return NEXT;
-}
 
 /** The storages that have had their database. A setup of `sqlite()` outlasts its sessions. */
 const used = new WeakSet<StoreSetup>();
@@ -188,6 +147,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
   const sharing = new Sharing(file);
   /** Whether an `open` has committed on this connection. */
   let hasOpened = false;
+  /** Whether this session has changed a key, or swept something, since the last `makeAllDue`. */
   let hasWritten = false;
   const forgetTables = (database: DatabaseSync): void => {
     rows = new AppendedRows(database);
@@ -201,7 +161,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
     connected: (database) => {
       if (isLocal) endCreation(file);
       // A database in memory has no file that it could lose.
-      else if (placeOf(file) !== '') used.add(setup);
+      else if (fileIdOf(file) !== '') used.add(setup);
       statements = prepareAll(database, STATEMENTS);
       forgetTables(database);
       sharing.connected(versionOf(database));
@@ -211,7 +171,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
   });
   const transactions = new Transactions(file, connection, {
     began: () => {
-      const text = sharing.writes(connection.place, () => statements.dataVersion.get()!.data_version);
+      const text = sharing.writes(connection.fileId, () => statements.dataVersion.get()!.data_version);
       if (text !== undefined) warn({ code: 'SQLITE_VERSION_UNSAFE', text });
     },
     // A rollback may have undone the creation of tables.
@@ -222,22 +182,17 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
     | Refusal
     | undefined => {
     const { clears, lists, tables, entry } = parts;
-    const [text, from, to] = [toText(key), tokenOf(id, saved), tokenOf(id, sent, TO)];
+    const text = toText(key);
+    const from = tokenOf(id, saved);
+    const to = tokenOf(id, sent, TO);
     if (tables && !tableRows.has(text, tables.needed))
       return statements.hasToken.get(text, from, to) === undefined ? 'fenced' : 'damaged';
     const bytes = state === undefined ? undefined : received(state);
+    const { save } = entry ? termRows.sql : statements;
     const { changes } =
       bytes === undefined
         ? statements.remove.run(text, from, to)
-        : (entry ? termRows.sql : statements).save.run(
-            bytes,
-            shard!,
-            alarm,
-            nextToken(text, bytes),
-            text,
-            from,
-            to,
-          );
+        : save.run(bytes, shard!, alarm, nextToken(text, bytes), text, from, to);
     if (Number(changes) === 0) return 'fenced';
     hasWritten = true;
     if (clears) rows.clear(text);
@@ -284,7 +239,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
           const { id, state, shard, checksum, alarm } = statements.open.get(text, nowMs)!;
           if (state === null && alarm !== nowMs) statements.date.run(nowMs, text);
           return {
-            place: connection.place,
+            fileId: connection.fileId,
             id: id as string,
             state,
             shard,
@@ -297,21 +252,21 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       hasOpened = true;
       return opened;
     },
-    write: (place, fields) =>
+    write: (fileId, fields) =>
       transactions.run(() => {
         const refusals = new Map<number, Refusal>();
         for (let at = 0; at < fields.length; at += WRITE_LENGTH) {
           const one = fields.slice(at, at + WRITE_LENGTH) as unknown as Write;
-          const refusal = place === connection.place ? write(one) : 'replaced';
+          const refusal = fileId === connection.fileId ? write(one) : 'replaced';
           if (refusal !== undefined) refusals.set(at, refusal);
         }
         return refusals;
       }),
     // If the token is still valid after the read, nobody else has written before.
-    readRows: ([key, place, id, saved, sent], range) =>
+    readRows: ([key, fileId, id, saved, sent], range) =>
       reading(() => {
         const found = tableRows.read(toText(key), range);
-        if (connection.place !== place) return 'fenced';
+        if (connection.fileId !== fileId) return 'fenced';
         return statements.hasToken.get(toText(key), tokenOf(id, saved), tokenOf(id, sent, TO))
           ? found
           : 'fenced';
@@ -333,18 +288,18 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       }),
     release: (blanks) =>
       transactions.run(() => {
-        for (const [key, place, id, saved] of blanks)
-          if (place === connection.place) statements.release.run(toText(key), tokenOf(id, saved));
+        for (const [key, fileId, id, saved] of blanks)
+          if (fileId === connection.fileId) statements.release.run(toText(key), tokenOf(id, saved));
       }, never),
-    restore: ([key, place, id, saved], nowMs) =>
+    restore: ([key, fileId, id, saved], nowMs) =>
       transactions.run(() => {
-        if (place === connection.place) statements.restore.run(toText(key), tokenOf(id, saved), nowMs);
+        if (fileId === connection.fileId) statements.restore.run(toText(key), tokenOf(id, saved), nowMs);
       }),
     rewrite: async (nowMs, busyMs) => {
       const alone = { pragmas: REWRITE_PRAGMAS, busyMs };
       // A database in memory has no file that could keep anything.
       const step = (database: DatabaseSync): boolean =>
-        connection.place !== '' && rewriteStep(database, file, nowMs);
+        connection.fileId !== '' && rewriteStep(database, file, nowMs);
       try {
         return await transactions.run(step, never, alone);
       } catch (error) {

@@ -8,6 +8,7 @@ import type { DatabaseSync } from 'node:sqlite';
 import { deleteUndatedBlanks } from '../../earlier/sqlite-blanks.ts';
 import { createIndex } from './rewrite-names.ts';
 import { sweepRows } from './rows.ts';
+import { exists } from './sql.ts';
 
 export const IS_BLANK = 'state IS NULL AND shard IS NULL';
 
@@ -18,7 +19,6 @@ const READ_BATCH = 2_000;
 const SQL = {
   blanks: `DELETE FROM entities WHERE rowid IN
     (SELECT rowid FROM entities WHERE ${IS_BLANK} AND alarm < ? LIMIT ${BATCH})`,
-  hasReceipts: "SELECT 1 FROM sqlite_master WHERE name = 'entity_receipts'",
   expired: 'SELECT 1 FROM entity_receipts WHERE until <= ? LIMIT 1',
   receipts: `DELETE FROM entity_receipts WHERE rowid IN
     (SELECT rowid FROM entity_receipts WHERE until <= ? LIMIT ${BATCH})`,
@@ -38,7 +38,7 @@ export interface SweepRequests {
 export const sweepRequests = (run: Run): SweepRequests => ({
   hasExpiredReceipts: (nowMs) =>
     run((database) => {
-      if (database.prepare(SQL.hasReceipts).get() === undefined) return false;
+      if (!exists(database, 'entity_receipts')) return false;
       // Not a part of the schema, which connections that cannot write also ask for.
       createIndex(database, 'entity_receipts_expiry', 'entity_receipts (until)');
       return database.prepare(SQL.expired).get(nowMs) !== undefined;

@@ -1,21 +1,22 @@
 /**
- * The index of `sqlite()` (`../../contract/term-index.ts`). Its columns, table and triggers are created when
- * they are first needed.
+ * The SQL of the index (`../../contract/term-index.ts`), which runs in the `Service`. `search.ts` sends the
+ * queries, and `store.ts` sets the entries. Columns, tables and triggers are created when they are first
+ * needed.
  *
  * The row of a key has its signature and its terms, and triggers copy the terms to `entity_terms`. A save
- * that knows its terms raises `indexed_saves`. After any other save, a trigger empties the signature and
- * the terms. Places are copied to `entity_places` in the same way.
+ * that knows its terms raises `indexed_saves`. After any other save, a trigger empties the signature and the
+ * terms. Sort keys, which the SQL calls *places*, are copied to `entity_places` in the same way.
  */
 
 import type { DatabaseSync, SQLInputValue } from 'node:sqlite';
 import { fullKey } from '../../contract/shards.ts';
 import type { RangeQuery, TermCount, TermQuery } from '../../contract/term-index.ts';
 import { type IndexEntry, SORT_KEY_MARK, type Term } from '../../formats/index-entry.ts';
-import { type Prepared, prepareAll } from './appends.ts';
 import { HEAD_COLUMNS, type HeadRow } from './checksums.ts';
 import { KEY_STATEMENTS, pageOfKeys, type SentPage } from './key-pages.ts';
 import { toText } from './key-text.ts';
 import { createIndex } from './rewrite-names.ts';
+import { exists, type Prepared, prepareAll } from './sql.ts';
 
 const TERMS_TABLE = 'entity_terms';
 const PLACES_TABLE = 'entity_places';
@@ -101,7 +102,7 @@ const toColumn = (list: readonly string[] = []): string | null =>
   list.length === 0 ? null : JSON.stringify(list);
 const fromColumn = (column: unknown): string[] => JSON.parse(String(column ?? '[]'));
 
-/** It lasts as long as one connection, or until a transaction fails. Its methods need a transaction. */
+/** Use it inside a transaction. Make a new one after a rollback, which may undo the creation of tables. */
 export class TermRows {
   readonly #database: DatabaseSync;
   #sql: Statements | undefined;
@@ -111,18 +112,14 @@ export class TermRows {
     this.#database = database;
   }
 
-  #has(table: string): boolean {
-    return this.#database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(table) !== undefined;
-  }
-
   get exists(): boolean {
-    return this.#sql !== undefined || this.#has(TERMS_TABLE);
+    return this.#sql !== undefined || exists(this.#database, TERMS_TABLE);
   }
 
   get sql(): Statements {
     if (this.#sql !== undefined) return this.#sql;
-    if (!this.#has(TERMS_TABLE)) this.#database.exec(SCHEMA);
-    if (!this.#has(PLACES_TABLE)) this.#database.exec(PLACES_SCHEMA);
+    if (!exists(this.#database, TERMS_TABLE)) this.#database.exec(SCHEMA);
+    if (!exists(this.#database, PLACES_TABLE)) this.#database.exec(PLACES_SCHEMA);
     this.#sql = prepareAll(this.#database, TERM_STATEMENTS);
     return this.#sql;
   }
@@ -208,15 +205,13 @@ export function indexRequests(run: <T>(work: (rows: TermRows) => T) => Promise<T
         }
         return { found, next: texts[PAGE - 1] };
       });
-      const rows = found.map(([text, { state, shard, checksum, terms, places }]) => {
-        return {
-          text,
-          state,
-          shard,
-          checksum,
-          entry: { signature, terms: fromColumn(terms), sortKeys: fromColumn(places) },
-        };
-      });
+      const rows = found.map(([text, { state, shard, checksum, terms, places }]) => ({
+        text,
+        state,
+        shard,
+        checksum,
+        entry: { signature, terms: fromColumn(terms), sortKeys: fromColumn(places) },
+      }));
       return { rows, next };
     },
     setEntries: (signature, entries) =>

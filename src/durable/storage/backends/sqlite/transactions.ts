@@ -7,7 +7,7 @@
 import type { DatabaseSync } from 'node:sqlite';
 import { setImmediate } from 'node:timers';
 import { type Connection, RepairPendingError } from './connection.ts';
-import { explained, isCorrupt, isLocked } from './file.ts';
+import { explained, isCorrupt, isLocked } from './errors.ts';
 
 /**
  * How long to wait while another program has locked the database. A lock lasts only for one write, unless
@@ -35,7 +35,7 @@ interface Step {
   failed(error: unknown): void;
 }
 
-export interface TransactionHooks {
+interface TransactionHooks {
   began(): void;
   rolledBack(database: DatabaseSync): void;
 }

@@ -6,7 +6,8 @@
  */
 import { statSync } from 'node:fs';
 import type { DatabaseSync } from 'node:sqlite';
-import { isDiskFailure, isLocked, placeOf } from './file.ts';
+import { isDiskFailure, isLocked } from './errors.ts';
+import { fileIdOf } from './file.ts';
 import { type LockWatch, openLockWatch } from './locks.ts';
 
 export type Loss = 'log' | 'index' | 'locks';
@@ -97,6 +98,6 @@ export class WriteAheadLog {
 
 /** Returns a function that tells whether the path still leads to the same file. */
 function fileWatch(path: string): () => boolean {
-  const place = placeOf(path);
-  return () => place !== '' && placeOf(path) === place;
+  const fileId = fileIdOf(path);
+  return () => fileId !== '' && fileIdOf(path) === fileId;
 }

@@ -7,8 +7,8 @@ import type { Session } from './channel.ts';
 import type { Home } from './home.ts';
 import type { Refusals } from './store.ts';
 
-export interface WriteGroup {
-  readonly place: string;
+interface WriteGroup {
+  readonly fileId: string;
   /** The fields of each `Write`, one after the other. */
   readonly fields: unknown[];
   readonly refusals: Promise<Refusals>;
@@ -25,22 +25,22 @@ export class Writes {
     this.#session = session;
   }
 
-  /** Returns the group to which the caller adds a write. @param place - that of the write's token */
-  groupFor(place: string): WriteGroup {
+  /** Returns the group to which the caller adds a write. @param fileId - that of the write's token */
+  groupFor(fileId: string): WriteGroup {
     const channel = this.#home.channel();
-    if (this.#open !== undefined && this.#open.place === place) {
+    if (this.#open !== undefined && this.#open.fileId === fileId) {
       channel.grew();
       return this.#open;
     }
     const fields: unknown[] = [];
     const leave = (): readonly unknown[] => {
       if (this.#open?.fields === fields) this.seal();
-      return [place, fields];
+      return [fileId, fields];
     };
     const refusals = channel.ask(this.#session, 'write', leave) as Promise<Refusals>;
     // The thread may end before the group leaves.
     refusals.catch(leave);
-    this.#open = { place, fields, refusals };
+    this.#open = { fileId, fields, refusals };
     return this.#open;
   }
 

@@ -14,7 +14,7 @@ export const FIELD_RECORDS = 'beamish.fields';
 
 export const isFieldRecord = (key: string): boolean => key.startsWith(`${FIELD_RECORDS}/`);
 
-export interface OpenRecord {
+interface OpenRecord {
   readonly text: string | undefined;
   /** @throws FencedError if somebody has opened the record since */
   replace(text: string | undefined): Promise<void>;

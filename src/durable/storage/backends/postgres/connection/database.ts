@@ -1,4 +1,13 @@
-/** One schema in one PostgreSQL database: its settings, its connections, and statements with time limits. */
+/**
+ * One schema in one PostgreSQL database. All other files of the backend send their statements through it. It
+ * checks the options, migrates the schema before the first statement, and gives each transaction our
+ * settings, the check of the schema's version, and a time limit. `connections.ts` has the pools.
+ *
+ * A statement on a connection that turns out to be closed is sent again, so make each statement idempotent.
+ * Use `query` by default, `call` for loads and saves, and `look` if nothing may be migrated. Work that must
+ * not wait for the pool has its own connection: `ownConnection` for leases, `sideConnection` for locks, and
+ * `snapshots` for tools.
+ */
 
 import pg from 'pg';
 import { checkInteger, checkNumber, checkOptions } from '../../../../../core/checks.ts';
@@ -8,8 +17,9 @@ import type { StorageWarning } from '../../../contract/abilities.ts';
 import { MAX_GRANT_MS, MIN_GRANT_MS } from '../../../contract/arbiter.ts';
 import type { PostgresOptions, PostgresPool } from '../options.ts';
 import { finishIndexes } from '../schema/late-index.ts';
+import { checkName, quoted } from '../schema/names.ts';
 import { Preparation } from '../schema/prepare.ts';
-import { checkName, quoted, versionCheck } from '../schema/schema.ts';
+import { versionCheck } from '../schema/schema.ts';
 import { Connections, ignore } from './connections.ts';
 import { Failure, isOfRowSecurity, NOT_SERIALIZABLE } from './failure.ts';
 import { followParameters } from './parameters.ts';

@@ -1,5 +1,7 @@
 /** The settings of our transactions. They hold whatever the defaults of the server and the role are. */
-import { literal, TABLES } from '../schema/schema.ts';
+
+import { literal } from '../schema/names.ts';
+import { TABLES } from '../schema/schema.ts';
 import type { Statement } from './statement.ts';
 
 export const ISOLATION: Statement = ["SET transaction_isolation = 'read committed'"];

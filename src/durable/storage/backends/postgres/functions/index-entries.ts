@@ -2,8 +2,7 @@
  * The statements that copy changes of `states.terms` to `index_terms`, and of `states.places` to
  * `index_places`. `write` runs them for a whole batch, and the triggers for one row that others change.
  *
- * A *term* is the hash of one fact about a key, such as "status is 'waiting'". A *place* is a sort key in
- * bytes, and a key has one for each order that it can be listed in.
+ * `../../../formats/index-entry.ts` defines terms and sort keys. In SQL, a sort key is a *place*.
  *
  * `changes` is a query with a row for each key: its `id`, `key` and `shard`, and the arrays that it `had` and
  * now `has`. Both may be NULL. `OFFSET 0` keeps PostgreSQL from computing an array once for each element.

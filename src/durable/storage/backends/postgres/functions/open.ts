@@ -1,12 +1,6 @@
 /**
- * The SQL function `open`, which loads keys and gives them a new *token*. A write needs the latest token of
- * its key, so this fences off earlier openers. `number` counts the writes with that token.
- *
- * A key that exists has a row in `states`. Any other key gets a row in `absent`, to hold its token. `id` is
- * the hash of the key. The column `bytes` has the key's *head*: its stored value, without the *lists* that
- * are rows (`../states/inline.ts`). The lists are the events of its feeds and its *receipts* (the records of
- * calls with an idempotency key). A row of `absent` has `bytes` only while the key still has receipts or an
- * outbox.
+ * The SQL function `open`, which loads keys and gives them a new token. A write needs the latest token of its
+ * key, so this fences off earlier openers. A key without a row gets a blank one, to hold its token.
  */
 import { INLINE_EVENTS, INLINE_RECEIPTS } from '../states/inline.ts';
 import { exactHead } from '../states/steady-head.ts';

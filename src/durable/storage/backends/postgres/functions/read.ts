@@ -1,6 +1,5 @@
 /**
- * The SQL functions that read pages of what belongs to one key: the events of its feeds, its *receipts* (the
- * records of calls with an idempotency key), and the rows of its tables. `key_id` is the hash of the key.
+ * The SQL functions that read pages of the lists and tables of one key. `key_id` is the hash of the key.
  *
  * Both functions are STABLE, so they see the snapshot of the calling statement. Their loops stop when a page
  * is full. `enable_sort = off` makes them follow the index, because a sort would first read all rows.

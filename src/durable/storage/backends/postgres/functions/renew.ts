@@ -1,6 +1,5 @@
 /**
- * The SQL function `renew`, which makes the database the *arbiter*: it decides which host (a node that runs
- * entities) owns which shard (a group of keys).
+ * The SQL function `renew`, which makes the database the arbiter. `../hosts/host-session.ts` calls it.
  *
  * Each *run* of a host has a row in `hosts`, and renews it to keep its lease. `shards` has the owner of each
  * shard. Deleting a row of `hosts` frees its shards, by ON DELETE CASCADE.

@@ -1,6 +1,11 @@
 /**
- * The SQL functions of the table `entity_sends`, whose columns `../schema/tables.ts` explains. All of them
- * run with the rights of their caller. The sends to one key are a *lane*, and its first send is its *head*.
+ * The SQL functions of the table `entity_sends`. All of them run with the rights of their caller. Programs
+ * call `send`, and `../sends/inbox.ts` calls the others. `../../../contract/inbox.ts` defines lanes and their
+ * heads, and `../schema/tables.ts` has the columns and states of a send. Three of them sound alike:
+ *
+ * - A *held* send waits behind the head of its lane, and no search sees it.
+ * - A head that is `held_back` waits until its job can get a slot.
+ * - `is_held` is not about the send: it says that the receiver holds the send's receipt.
  *
  * **Who delivers.** The owner of a key's shard does, if its renewals say that it `delivers`. A host that
  * drains does not. The *lead* delivers for such a host, and for shards and entities without an owner. It is

@@ -2,14 +2,6 @@
  * The trigger functions, each with its triggers. They keep the other tables consistent with `states` and
  * `absent` if a person, a tool or a reindex changes those two. `write` does the same for a whole batch.
  *
- * A key has a row in at most one of the two. `id` is the hash of the key, and `bytes` is its stored value.
- *
- * | row | the key |
- * |---|---|
- * | in `states` | exists |
- * | in `absent`, with `bytes` | does not exist, but still has an outbox or receipts (idempotency keys) |
- * | in `absent`, without `bytes` (*blank*) | has nothing but a fencing token. A sweep deletes the row |
- *
  * `events`, `receipts` and `entity_tables` refer to a key by its `id`. Setting `entity_tables.id` to NULL
  * *drops* that table of the key: a periodic sweep (`../states/sweep.ts`) then deletes its rows in batches.
  *

@@ -1,13 +1,9 @@
 /**
- * The SQL function `write`, which saves and removes keys.
+ * The SQL function `write`, which saves and removes keys. `../states/writes.ts` calls it.
  *
- * A key that exists has a row in `states`. A key that was only opened, or has only an outbox or *receipts*
- * (the records of calls with an idempotency key), has a row in `absent`. The row holds the fencing *token* of
- * the last `open`, the `number` of the last write with that token, and in `bytes` the *head*: the stored
- * value without its table rows, and without long lists of events and receipts (`../states/inline.ts`). A
- * removal leaves a *blank* row in `absent`, which has no head and a token that nobody knows. A key that a
- * host has only read has no row until its first write, which names the claim of its shard (`open-owned.ts`).
- * If that write is a removal, it leaves no row, because no earlier write can be on its way.
+ * A removal leaves a blank row, with a token that nobody knows. A key that a host has only read has no row
+ * until its first write, which names the claim of its shard (`open-owned.ts`). If that write is a removal, it
+ * leaves no row, because no earlier write can be on its way.
  *
  * `open` and `write` serve many keys in one transaction, and run each statement at most once. So `write` also
  * does the work of the row triggers (`triggers.ts`), and tells them so.
@@ -219,11 +215,9 @@ const writeKeys = `
  * - `shard_list`, `alarms`: the key's shard, and the time of its next alarm.
  * - `list_changes`: NULL, or JSON with the changes of events, receipts and tables (`ListChange` in
  *   `../states/states.ts`). For a removal, NULL deletes all three.
- * - `signatures`, `term_lists`: the key's index entry. The signature says which fields are indexed. An
- *   element of `term_lists` has the *terms* (hashes of facts that queries look for) and, after a space, the
- *   *places* (sort keys). After further spaces it has the columns of `SUMMARY`, and for a key that was
- *   only read what `open_owned` has returned as its claim. Both arguments are optional, because the health
- *   check of 0.3.0 omits them.
+ * - `signatures`, `term_lists`: the key's index entry, and the columns of `SUMMARY`. `rowText` in
+ *   `../states/columns.ts` lists the parts of an element of `term_lists`. Both arguments are optional,
+ *   because the health check of 0.3.0 omits them.
  *
  * The function returns a row for each write that it has not applied. `n` is its position, from 1. `refusal`
  * is `locked` (try again), `fenced` (the token, the number or the claim does not match) or `missing` (the

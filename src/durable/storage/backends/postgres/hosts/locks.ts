@@ -1,7 +1,7 @@
 /**
- * The rows of one node's locks (`platform/lock-rows.ts`). Requests wait in a queue, and go to the SQL
- * function `keep_locks` in batches, one at a time. They have a connection of their own, so they neither wait
- * for the pool nor delay the lease of a host.
+ * The rows of one node's locks (`src/core/platform/lock-rows.ts`). Requests wait in a queue, and go to the
+ * SQL function `keep_locks` in batches, one at a time. They have a connection of their own, so they neither
+ * wait for the pool nor delay the lease of a host.
  */
 import type { LockRow, LockRows } from '../../../../../core/platform/lock-rows.ts';
 import type { Database, SideConnection } from '../connection/database.ts';

@@ -1,10 +1,11 @@
 /**
- * The indexes whose definitions queries must repeat. An index cannot hold long values, so it holds a *prefix*
- * or a *stem*. Of two values, the lower one never has the higher stem. A query reads all rows with the stems
- * at its ends, and sorts them itself.
+ * The indexes whose definitions queries must repeat, or that `late-index.ts` may have to build. An index
+ * cannot hold long values, so it holds a *prefix* or a *stem*. Of two values, the lower one never has the
+ * higher stem. A query reads all rows with the stems at its ends, and sorts them itself.
  *
  * Databases have these indexes, so a change needs a new version in `schema.ts`.
  */
+import { literal, quoted } from './names.ts';
 
 /** Keys that agree in so many characters are sorted by their `id`. */
 export const PREFIX_LENGTH = 200;
@@ -67,3 +68,64 @@ export const STEM_OF_KEY = `(${utf8("entity || '/'")} || CASE WHEN strpos(key, c
   THEN decode('${HALVES}', 'hex') ELSE substr(${utf8(UNESCAPED)}, 1, ${KEY_BYTES}) END)`;
 
 export const keyIndex = (schema: string): string => `states_order ON ${schema}.states (${STEM_OF_KEY})`;
+
+const indexNamed = (name: string, index: string): string =>
+  `SELECT FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
+    WHERE nspname = ${literal(name)} AND relname = '${index}'`;
+
+/** An SQL condition. */
+export const isValidIndex = (name: string, index: string): string =>
+  `EXISTS (${indexNamed(name, index)} AND indisvalid)`;
+
+/** An index that a migration leaves to `late-index.ts` if its table has rows. */
+export interface LateIndex {
+  readonly table: string;
+  /** What is slow without it. */
+  readonly serves: string;
+  /** SQL conditions: it is ready; a step of its build is left. */
+  readonly built: string;
+  readonly lacks: string;
+  readonly steps: readonly string[];
+}
+
+export function lateIndexes(name: string): readonly LateIndex[] {
+  const schema = quoted(name);
+  const isValid = (index: string): string => isValidIndex(name, index);
+  const added = (index: string, definition: string) => ({
+    built: isValid(index),
+    lacks: `(NOT ${isValid(index)})`,
+    steps: [
+      `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.${index}`,
+      `CREATE INDEX CONCURRENTLY ${definition}`,
+    ],
+  });
+  const byEntity = added('states_entity', entityIndex(schema));
+  return [
+    {
+      table: 'states',
+      serves: 'queries for keys',
+      built: byEntity.built,
+      // A migration gives this name to the index that serves the queries meanwhile.
+      lacks: `(NOT ${isValid('states_entity')} OR EXISTS (${indexNamed(name, 'states_entity_1')}))`,
+      steps: [...byEntity.steps, `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.states_entity_1`],
+    },
+    {
+      table: 'receipts',
+      serves: 'searches for expired idempotency keys',
+      ...added('receipts_expiry', expiryIndex(schema)),
+    },
+    { table: 'states', serves: 'pages of keys', ...added('states_order', keyIndex(schema)) },
+    ...['states', 'absent'].map((table) => ({
+      table,
+      serves: 'searches for expired idempotency keys',
+      ...added(`${table}_expiry`, inlineExpiryIndex(schema, table)),
+    })),
+    { table: 'states', serves: 'lists and counts of tasks', ...added('states_due', dueIndex(schema)) },
+  ];
+}
+
+/** An SQL condition. */
+export const lacksLateIndex = (name: string): string =>
+  `(${lateIndexes(name)
+    .map(({ lacks }) => lacks)
+    .join(' OR ')})`;

@@ -10,7 +10,9 @@
 import { messageOf } from '../../../../../core/errors.ts';
 import type { WarningCode } from '../../../../../core/platform/logger.ts';
 import type { Row } from '../connection/statement.ts';
-import { type LateIndex, lateIndexes, literal, quoted, versionCheck } from './schema.ts';
+import { type LateIndex, lateIndexes } from './indexes.ts';
+import { literal, quoted } from './names.ts';
+import { versionCheck } from './schema.ts';
 
 const PAUSE_MS = 1_000;
 /** Nodes that begin at the same moment fail each other, so each tries a few times. */

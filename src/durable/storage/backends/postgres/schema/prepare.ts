@@ -9,14 +9,14 @@ import { OptionsError } from '../../../../../core/errors.ts';
 import { backoffMs } from '../../../../../core/platform/wait.ts';
 import { CANCELED, DEADLOCK, Failure, LOCKED } from '../connection/failure.ts';
 import type { Row, Statement } from '../connection/statement.ts';
+import { lacksLateIndex } from './indexes.ts';
+import { quoted } from './names.ts';
 import {
   hasVersion,
   LAST_ALTERED,
-  lacksLateIndex,
   migrationLocks,
   migrationScript,
   OLDEST_SERVER,
-  quoted,
   VACUUM_WAIT_MS,
   VERSION,
 } from './schema.ts';

@@ -3,13 +3,16 @@
  * one gets the migrations that it lacks, which change tables, indexes and data. Then both get today's
  * functions (`functions/`).
  *
+ * To change the schema, add a version to `MIGRATIONS`, and make the same change in `tables.ts`. Raise
+ * `COMPATIBLE_WITH` only if running nodes of the release before could not work with the result.
+ *
  * `prepare.ts` runs this SQL for a node. `beamish schema` prints it, so this file must not load `pg`.
  */
-import { hasPassword, show, wrongOption } from '../../../../../core/checks.ts';
-import { tidy } from '../../../../../core/settings.ts';
+
 import { EARLIER_MIGRATIONS } from '../../../earlier/postgres/migrations.ts';
 import { ALL_FUNCTIONS, FUNCTIONS, installFunctions, SEND_TYPES, SIGNATURES } from '../functions/index.ts';
-import { dueIndex, entityIndex, expiryIndex, inlineExpiryIndex, keyIndex } from './indexes.ts';
+import { lateIndexes } from './indexes.ts';
+import { literal, quoted } from './names.ts';
 import { createTables, LASTVAL, SENT_COLUMNS } from './tables.ts';
 
 interface Migration {
@@ -56,19 +59,6 @@ export const LAST_ALTERED = new Map(
   MIGRATIONS.flatMap(({ version, alters }) => alters.map((table) => [table, version] as const)),
 );
 
-/** PostgreSQL would cut a longer name. A `$` could end the body of a function. */
-export function checkName(option: string, given: string): string {
-  // A name that is valid with its spaces keeps them, because states may be stored under it.
-  const name = /\p{Cc}/u.test(given) ? tidy(given) : given;
-  if (hasPassword(name)) throw wrongOption(option, 'a name', 'a connection string');
-  if (typeof name === 'string' && /^[^$\\\p{Cc}\p{Cs}]+$/u.test(name) && Buffer.byteLength(name) <= 63)
-    return name;
-  throw wrongOption(option, 'a name of 1 to 63 bytes, without $, \\ and control characters', show(name));
-}
-
-export const quoted = (name: string): string => `"${name.replaceAll('"', '""')}"`;
-export const literal = (name: string): string => `'${name.replaceAll("'", "''")}'`;
-
 /**
  * A query that stops a running node after a migration that it cannot follow. Each transaction of a node runs
  * it before its work, with the isolation level READ COMMITTED.
@@ -85,67 +75,6 @@ export const versionCheck = (name: string): string =>
 /** An SQL condition. */
 export const hasVersion = (name: string): string =>
   `EXISTS (SELECT FROM pg_tables WHERE schemaname = ${literal(name)} AND tablename = 'beamish_version')`;
-
-const indexNamed = (name: string, index: string): string =>
-  `SELECT FROM pg_index JOIN pg_class c ON c.oid = indexrelid JOIN pg_namespace n ON n.oid = relnamespace
-    WHERE nspname = ${literal(name)} AND relname = '${index}'`;
-
-/** An SQL condition. */
-export const isValidIndex = (name: string, index: string): string =>
-  `EXISTS (${indexNamed(name, index)} AND indisvalid)`;
-
-/** An index that a migration leaves to `late-index.ts` if its table has rows. */
-export interface LateIndex {
-  readonly table: string;
-  /** What is slow without it. */
-  readonly serves: string;
-  /** SQL conditions: it is ready; a step of its build is left. */
-  readonly built: string;
-  readonly lacks: string;
-  readonly steps: readonly string[];
-}
-
-export function lateIndexes(name: string): readonly LateIndex[] {
-  const schema = quoted(name);
-  const isValid = (index: string): string => isValidIndex(name, index);
-  const added = (index: string, definition: string) => ({
-    built: isValid(index),
-    lacks: `(NOT ${isValid(index)})`,
-    steps: [
-      `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.${index}`,
-      `CREATE INDEX CONCURRENTLY ${definition}`,
-    ],
-  });
-  const byEntity = added('states_entity', entityIndex(schema));
-  return [
-    {
-      table: 'states',
-      serves: 'queries for keys',
-      built: byEntity.built,
-      // A migration gives this name to the index that serves the queries meanwhile.
-      lacks: `(NOT ${isValid('states_entity')} OR EXISTS (${indexNamed(name, 'states_entity_1')}))`,
-      steps: [...byEntity.steps, `DROP INDEX CONCURRENTLY IF EXISTS ${schema}.states_entity_1`],
-    },
-    {
-      table: 'receipts',
-      serves: 'searches for expired idempotency keys',
-      ...added('receipts_expiry', expiryIndex(schema)),
-    },
-    { table: 'states', serves: 'pages of keys', ...added('states_order', keyIndex(schema)) },
-    ...['states', 'absent'].map((table) => ({
-      table,
-      serves: 'searches for expired idempotency keys',
-      ...added(`${table}_expiry`, inlineExpiryIndex(schema, table)),
-    })),
-    { table: 'states', serves: 'lists and counts of tasks', ...added('states_due', dueIndex(schema)) },
-  ];
-}
-
-/** An SQL condition. */
-export const lacksLateIndex = (name: string): string =>
-  `(${lateIndexes(name)
-    .map(({ lacks }) => lacks)
-    .join(' OR ')})`;
 
 /**
  * What a migration creates belongs to the role that runs it. This gives it to the owner of `states`, whose

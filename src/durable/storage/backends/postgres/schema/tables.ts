@@ -5,10 +5,8 @@
 import { dueIndex, entityIndex, expiryIndex, inlineExpiryIndex, keyIndex, PREFIX_LENGTH } from './indexes.ts';
 
 /**
- * A key has a row in `states` if it exists, and in `absent` if it was only opened or has only receipts. It
- * never has both. `id` is the SHA-256 of the key, because an index cannot hold long keys. `token` is that of
- * the last `open`, and `number` counts the writes with it. `bytes` is the *head*: the stored value,
- * without the events and receipts that are rows.
+ * A key has a row in `states` or in `absent`, and never in both (`../index.ts`). `id` is the SHA-256 of the
+ * key, because an index cannot hold long keys.
  *
  * The server cannot decode a head, so the last columns repeat parts of it. `inline` and `expiry` describe the
  * lists in the head (`../states/inline.ts`), and the three after them its due runs (`../search/due-runs.ts`).

@@ -1,4 +1,4 @@
-/** Finds keys by their alarm or their entity. */
+/** The methods of `Storage` that find keys by their alarm or their entity. */
 
 import { shardsOf } from '../../../contract/shards.ts';
 import type { Storage } from '../../../index.ts';

@@ -1,10 +1,12 @@
-/** The queries of the table `index_places` and of the index of keys (`../schema/indexes.ts`). */
+/**
+ * Lists keys in order, for `terms.ts`: by their sort keys, from the table `index_places`, or by their names.
+ * Both indexes hold only the *stem* of a long value (`../schema/indexes.ts`).
+ */
 
 import type { KeyPage, Listed, TermIndex } from '../../../contract/term-index.ts';
 import { ALL, type Bounds, beyond, escaped, narrowed, type Ordered } from '../../../formats/key-order.ts';
 import type { Database } from '../connection/database.ts';
-import { HALVES, KEY_BYTES, STEM_OF_KEY, stemOfPlace } from '../schema/indexes.ts';
-import { isValidIndex } from '../schema/schema.ts';
+import { HALVES, isValidIndex, KEY_BYTES, STEM_OF_KEY, stemOfPlace } from '../schema/indexes.ts';
 import { toText } from '../states/columns.ts';
 
 export interface KeyRow {
@@ -71,11 +73,10 @@ function stemAt(key: string, isByUnit: boolean): Ordered {
 function swappedAlong(stem: Ordered, ranges: readonly Bounds[]): readonly Bounds[] {
   for (let at = 0; at < stem.length; at += 2) {
     if (stem.slice(at, at + 2) < 'ee') continue;
-    const [ee, f0, ff] = ['ee', 'f0', 'ff'].map((byte) => stem.slice(0, at) + byte) as [
-      string,
-      string,
-      string,
-    ];
+    const start = stem.slice(0, at);
+    const ee = `${start}ee`;
+    const f0 = `${start}f0`;
+    const ff = `${start}ff`;
     const parts = [{ to: ee }, { from: f0, to: ff }, { from: ee, to: f0 }, { from: ff }];
     ranges = ranges.flatMap((range) =>
       range.from < f0 && f0 < range.to ? parts.map((part) => narrowed(range, part)) : range,

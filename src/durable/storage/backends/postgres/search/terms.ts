@@ -1,6 +1,7 @@
 /**
- * The queries of the table `index_terms`. Each statement reads a bounded number of rows, except `count`.
- * Runs that are due have no terms, so `find` and `count` add the rows of `due-runs.ts`.
+ * The `TermIndex` of `postgres()` (`../../../contract/term-index.ts`), with the queries of the table
+ * `index_terms`. `order.ts` adds those for sort keys. Each statement reads a bounded number of rows, except
+ * `count`. Runs that are due have no terms, so `find` and `count` add the rows of `due-runs.ts`.
  */
 
 import { DamagedError } from '../../../contract/reader.ts';
@@ -15,7 +16,7 @@ import { idArray } from '../connection/statement.ts';
 import { placesIn, termsIn } from '../functions/write.ts';
 import { IS_DUE, PREFIX_LENGTH, PREFIX_OF_KEY } from '../schema/indexes.ts';
 import { entryText, fromText, idOf, toText } from '../states/columns.ts';
-import type { States } from '../states/states.ts';
+import { ValueCodec } from '../states/value-codec.ts';
 import { dueCounts, dueKeys } from './due-runs.ts';
 import { type KeyRow, orderIn, withSignatures } from './order.ts';
 
@@ -78,7 +79,8 @@ const startOf = (slice: number): Buffer =>
 const keyOf = ({ key }: KeyRow): string => fromText(key ?? '');
 const bytesOf = (id: string): Buffer => Buffer.from(id, 'base64');
 
-export function termIndexIn(database: Database, states: () => States): TermIndex {
+export function termIndexIn(database: Database): TermIndex {
+  const codec = new ValueCodec(database.place);
   const { schema } = database;
   const heads = new Batcher<Request, Answer & { readonly head: string | null }>(database, {
     sql: `SELECT n, (SELECT encode(bytes, 'base64') FROM ${schema}.states WHERE id = k.id) AS head
@@ -89,7 +91,7 @@ export function termIndexIn(database: Database, states: () => States): TermIndex
   const read = async (entity: string, row: KeyRow): Promise<unknown> => {
     const key = fullKey(entity, keyOf(row));
     const { head } = (await heads.add({ subject: idOf(key), size: row.size }))!;
-    return states().valueIn(key, { head, event_list: null, receipt_list: null });
+    return codec.decodeAll(key, { head, event_list: null, receipt_list: null }, true).value;
   };
 
   const page = `SELECT key, length(bytes) AS size, encode(id, 'base64') AS id64, token, number, to_json(terms) AS terms,

@@ -3,41 +3,35 @@
  * most of its SQL.
  *
  * Each renewal of the lease also looks for due sends, because `LISTEN` fails behind PgBouncer. If that look
- * fails or is slow, it moves to the pool, where it delays no lease, until it works again.
+ * fails or is slow, it moves to the pool, where it delays no lease, until it works again. The listener then
+ * calls `take` for each entity that the look has found.
+ *
+ * After a claim of shards, the next `take` of each entity also *revives* the sends that another start of a
+ * node has given up. After each look, it *holds* some sends behind failed heads, so that searches skip them.
  */
-import { hash } from 'node:crypto';
-import { LimitError, messageOf } from '../../../../../core/errors.ts';
-import type { Heap } from '../../../../../core/platform/index.ts';
-import { heapOfJson } from '../../../../../core/term/guarded-json.ts';
-import { GUARDED_BYTES, HeapGuard } from '../../../../../core/term/heap-guard.ts';
+
 import {
-  type BacklogResult,
   type FailedQuery,
   type FailedSend,
-  flawError,
   type HeldMethod,
   type InboxChange,
   type InboxCounts,
   type InboxListener,
-  type InboxSend,
   type InboxTable,
   MAX_COUNTED_SENDS,
   type SendPlace,
   type Take,
-  type TakenSend,
 } from '../../../contract/inbox.ts';
-import { fullKey, shardOfFullKey } from '../../../contract/shards.ts';
+import { fullKey } from '../../../contract/shards.ts';
 import type { Database } from '../connection/database.ts';
 import { type Failure, LOCKED } from '../connection/failure.ts';
 import { leadIn, SEND_JSON, sentText } from '../functions/sends.ts';
 import { PREFIX_LENGTH } from '../schema/indexes.ts';
 import { toText } from '../states/columns.ts';
-import { argsIn, changedNumberIn } from './send.ts';
+import { changeOf, laneOf, type SendRow, sendOf, type TakenRows, takenOf } from './send-rows.ts';
 
 /** How many sends behind failed ones are held after each renewal. */
 const HOLDS = 2_000;
-/** Longer arguments stay text until their attempt begins. */
-const SHORT_ARGS = 256;
 /** A sender can invent any number of entities. The tools and the metrics show this many. */
 const MAX_ENTITIES = 1_000;
 
@@ -46,105 +40,6 @@ export interface Look {
   readonly entities: readonly string[];
   readonly heldBack?: readonly HeldMethod[];
   readonly isSlow: boolean;
-}
-
-/** A row as `SEND_JSON` gives it. */
-interface SendRow
-  extends Pick<InboxSend, 'method' | 'id' | 'lane' | 'number' | 'sinceMs' | 'isHeld' | 'failures' | 'error'> {
-  readonly entity: string;
-  readonly key: string;
-  readonly sentMs: string;
-  readonly dueMs?: string;
-  readonly atMs?: string;
-  readonly host?: string;
-  readonly needsForce?: boolean;
-}
-
-interface Taken {
-  readonly sends: readonly (Omit<SendRow, 'isHeld'> &
-    Pick<TakenSend, 'marks' | 'wasHeldBack'> & {
-      readonly args: string;
-      readonly context: string;
-      readonly isHeld?: boolean;
-    })[];
-  readonly after: string | null;
-  readonly revives: boolean;
-  readonly backlog?: BacklogResult;
-}
-
-function sendOf({ entity, key, sentMs, dueMs, atMs, host, needsForce, ...row }: SendRow): InboxSend {
-  return {
-    ...row,
-    to: fullKey(entity, key),
-    args: [],
-    sentMs: Date.parse(sentMs),
-    ...(dueMs && { dueMs: Date.parse(dueMs) }),
-    ...(atMs && {
-      stuck: {
-        atMs: Date.parse(atMs),
-        ...(host && { host }),
-        ...(needsForce !== undefined && { needsForce }),
-      },
-    }),
-  };
-}
-
-/** In hexadecimal digits, as `check_send` computes it. */
-const laneOf = (entity: string, key: string): string =>
-  shardOfFullKey(fullKey(entity, key)).toString(16).padStart(4, '0') +
-  hash('sha256', `${entity}/${key}`).slice(0, 28);
-
-const malformed = (error: unknown): string => `its arguments are malformed: ${messageOf(error)}`;
-
-function readLong(args: string, heap: Heap): unknown[] {
-  const guard = args.length < GUARDED_BYTES ? undefined : new HeapGuard(heap, args.length);
-  try {
-    return argsIn(args, guard);
-  } catch (error) {
-    throw error instanceof LimitError ? error : flawError(malformed(error));
-  } finally {
-    guard?.stop();
-  }
-}
-
-/** Returns the arguments of a send, or why it cannot be delivered. */
-function contentOf(args: string, context: string): Pick<TakenSend, 'args' | 'longArgs' | 'flaw'> {
-  const changed = changedNumberIn(args) ?? changedNumberIn(context);
-  const flaw =
-    changed && `JavaScript would change the number ${changed.slice(0, 80)}, so it must be cast to text`;
-  if (args.length > SHORT_ARGS) {
-    // The tags are in a string, whose characters may all be brackets.
-    const heapBytes = args.startsWith('{') ? 64 * args.length : heapOfJson(args);
-    return { args: [], longArgs: { heapBytes, read: (heap) => readLong(args, heap) }, flaw };
-  }
-  try {
-    return { args: argsIn(args), flaw };
-  } catch (error) {
-    return { args: [], flaw: malformed(error) };
-  }
-}
-
-function takenOf({ args, context, isHeld, ...row }: Taken['sends'][number], nowMs: number): TakenSend {
-  return {
-    ...sendOf(row),
-    ...contentOf(args, context),
-    ...(context !== '{}' && { context }),
-    ...(isHeld && { isHeld }),
-    sinceMs: row.sinceMs ?? nowMs,
-    isFirst: row.sinceMs === undefined,
-    bytes: row.key.length + args.length + context.length,
-  };
-}
-
-/** Returns an argument of `settle_sends`. A pause counts on the server's clock, which a renewal reads. */
-function changeOf([{ lane, number, id }, next]: InboxChange, ready: boolean, nowMs = 0): object {
-  if (next === undefined) return { lane, number, id, ready };
-  const { sinceMs, failures = 0, error, dueMs, stuck } = next;
-  return {
-    ...{ lane, number, id, ready, nextId: next.id, sinceMs, failures, error: error && toText(error) },
-    ...{ pauseMs: dueMs && dueMs - nowMs, isStuck: stuck !== undefined, host: stuck?.host },
-    needsForce: stuck?.needsForce,
-  };
 }
 
 /** The first failed send of each lane, as `s`, with its `status`. */
@@ -158,7 +53,9 @@ export class SendsTable implements InboxTable {
   readonly #listener: InboxListener;
   /** Of the last renewal. */
   #run = '';
+  /** Whether the next renewal leaves the look for due sends to `#lookInPool`. */
   #looksInPool = false;
+  /** Whether `#lookInPool` is running. */
   #isLooking = false;
   /** How often the host has claimed shards, and how many of these claims a look has covered. */
   #claims = 0;
@@ -242,7 +139,7 @@ export class SendsTable implements InboxTable {
       revives: this.#reviving.delete(entity),
       holds: this.#holding.delete(entity) ? HOLDS : 0,
     };
-    const { sends, after, revives, backlog } = await this.#call<Taken>('take_sends($1)', request).catch(
+    const { sends, after, revives, backlog } = await this.#call<TakenRows>('take_sends($1)', request).catch(
       (error) => {
         if (request.revives) this.#reviving.add(entity);
         throw error;
@@ -277,7 +174,7 @@ export class SendsTable implements InboxTable {
   }
 
   async failed({ entity, key, statuses, after, limit }: FailedQuery): Promise<FailedSend[]> {
-    const [{ schema }, place] = [this.#database, key ?? after];
+    const { schema } = this.#database;
     const prefix = (text: string): string => `left(${text}, ${PREFIX_LENGTH})`;
     const compare = key !== undefined ? '=' : after === undefined ? '>=' : '>';
     const rows = await this.#database.byIndex<{ send: SendRow; queued: number; argsText: string }>(
@@ -287,7 +184,7 @@ export class SendsTable implements InboxTable {
       FROM (SELECT s.* FROM ${failedIn(schema)} AND entity = $1 AND status = ANY ($2)
         AND (${prefix('key')}, key) ${compare} (${prefix('$3')}, $3) ORDER BY ${prefix('key')}, key LIMIT $4) s`,
       // No row has a character that PostgreSQL lacks.
-      [entity, statuses, (place ?? '').replaceAll('\0', '\x01'), limit],
+      [entity, statuses, (key ?? after ?? '').replaceAll('\0', '\x01'), limit],
     );
     return rows.map(({ send, ...more }) => ({ ...sendOf(send), ...more }));
   }

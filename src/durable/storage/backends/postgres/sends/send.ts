@@ -29,7 +29,8 @@ function numberText(number: number): string {
   const sign = number < 0 || Object.is(number, -0) ? '-' : '';
   const [mantissa = '', exponent] = String(Math.abs(number)).split('e');
   if (exponent === undefined) return sign + mantissa;
-  const [digits, power] = [mantissa.replace('.', ''), Number(exponent)];
+  const digits = mantissa.replace('.', '');
+  const power = Number(exponent);
   return sign + (power > 0 ? digits.padEnd(power + 1, '0') : `0.${'0'.repeat(-power - 1)}${digits}`);
 }
 
@@ -82,12 +83,12 @@ export function sendQueries(schema: string, to: unknown): object {
   // Some drivers would encode a string once more for a parameter of the type jsonb.
   const text = `SELECT ${schema}.send($1, $2, $3, $4::text::jsonb, $5::text::jsonb)`;
   return methodsAt(to, ({ to: address, method, args }): SendQuery => {
-    const [{ entity, key }, context] = [addressOf(address), activeContext()];
+    const { entity, key } = addressOf(address);
     if (!isStorable(key)) refuse('send.key');
     const argsText = jsonbOf(args) ?? JSON.stringify({ [TAGGED]: JSON.stringify(toJson(args)) });
     return {
       text,
-      values: [entity, key, method, argsText, jsonbOf({ ...context }) ?? refuse('send.context')],
+      values: [entity, key, method, argsText, jsonbOf({ ...activeContext() }) ?? refuse('send.context')],
     };
   });
 }

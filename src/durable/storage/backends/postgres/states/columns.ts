@@ -1,4 +1,7 @@
-/** How keys and states appear in the columns that people read: `entity`, `key` and `state`. */
+/**
+ * Turns keys, index entries and states into the texts of their columns. People read `entity`, `key` and
+ * `state`. Databases have these ids and escapes, so never change them.
+ */
 import { hash } from 'node:crypto';
 import { isPlain } from '../../../../../core/checks.ts';
 import { isDate, isMap, isSet, isUint8Array } from '../../../../../core/term/built-ins.ts';
@@ -37,7 +40,7 @@ export function columnsOf(fullKey: string): KeyColumns {
 export const fullKeyOf = ({ entity, key }: KeyColumns): string =>
   fromText(key === null ? entity : `${entity}/${key}`);
 
-/** The text of a `uuid[]`, and with places a space and the text of a `bytea[]`. Undefined without both. */
+/** The text of a `uuid[]`, and with sort keys a space and the text of a `bytea[]`. Undefined without both. */
 export function entryText(terms: readonly string[], places: readonly string[] = []): string | undefined {
   if (places.length > 0) return `{${terms.join()}} {${places.map((place) => `\\\\x${place}`).join()}}`;
   return terms.length === 0 ? undefined : `{${terms.join()}}`;
@@ -51,7 +54,9 @@ export interface Summary {
 }
 
 /**
- * Returns an element of the argument `term_lists` of `write`.
+ * Returns an element of the argument `term_lists` of the SQL function `write`. That function splits it at the
+ * spaces, and reads the parts by position: terms, sort keys, `inline`, `expiry`, `running`, `queued` and
+ * `has_slot`. `withClaim` adds the parts 8 and 9: the claim and its time.
  * @param entry - from `entryText`
  */
 export function rowText(entry = '', { inline, expiry, due }: Summary): string {

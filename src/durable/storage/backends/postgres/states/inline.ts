@@ -25,7 +25,7 @@ export const INLINE_EVENTS = 1;
 export const INLINE_RECEIPTS = 2;
 const BOTH = INLINE_EVENTS | INLINE_RECEIPTS;
 
-export type EncodedReceipt = readonly [id: string, untilMs: number, base64: string];
+type EncodedReceipt = readonly [id: string, untilMs: number, base64: string];
 
 /** A list that is undefined is in rows. */
 export interface Lists {

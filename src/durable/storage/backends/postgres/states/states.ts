@@ -1,7 +1,19 @@
-/** Opens and writes keys with the SQL functions `open` and `write`, and keeps their tokens. */
+/**
+ * Opens, saves and removes keys for `../index.ts`. It keeps the tokens, and `value-codec.ts` makes the bytes.
+ *
+ * `open` returns a `Token`, in which each later call records what the database has for the key. From that,
+ * `save` works out the smallest write. Each write gets the next number of its token, and the SQL function
+ * `write` applies it if the row has a number from the last acknowledged one up to its own.
+ *
+ * A write that has failed may still commit. So before the `await`, `save` changes the token to what holds in
+ * both cases, and only an acknowledgement makes the token exact again. Keep that order for each new field.
+ *
+ * The token of a new key is stored nowhere until its first write (`../../../contract/new-keys.ts`). For the
+ * sweeper, `release`, `restore` and `keep` handle the tokens that have written nothing.
+ */
 
 import { randomUUID } from 'node:crypto';
-import { FencedError, messageOf } from '../../../../../core/errors.ts';
+import { FencedError } from '../../../../../core/errors.ts';
 import type { AppendDetails, FindReceipt, OpenedToAppend } from '../../../contract/appending.ts';
 import { NewKeys, type Opening, type Owner } from '../../../contract/new-keys.ts';
 import {
@@ -11,25 +23,10 @@ import {
   SMALL_LISTS_BYTES,
   withoutLists,
 } from '../../../contract/reader.ts';
-import {
-  damagedRow,
-  missingTable,
-  type RowPage,
-  type RowRange,
-  withAllRows,
-} from '../../../contract/rows.ts';
+import { missingTable, type RowPage, type RowRange, withAllRows } from '../../../contract/rows.ts';
 import { FINISHED_GRACE_MS, isFinished } from '../../../contract/sweeper.ts';
-import {
-  type Appended,
-  headOf,
-  isAbsent,
-  isAppended,
-  partsOf,
-  type StoredEvent,
-  tablesApart,
-} from '../../../formats/appended.ts';
-import { StateCodec } from '../../../formats/state-codec.ts';
-import { idsOf, isDeletion } from '../../../formats/stored-rows.ts';
+import { type Appended, isAbsent, isAppended, partsOf, tablesApart } from '../../../formats/appended.ts';
+import { idsAmong, idsOf, isDeletion } from '../../../formats/stored-rows.ts';
 import { termsOf } from '../../../formats/task-terms.ts';
 import type { Batcher } from '../connection/batcher.ts';
 import type { Database } from '../connection/database.ts';
@@ -42,27 +39,20 @@ import { columnsOf, copyOf, entryText, idOf, rowText, toText } from './columns.t
 import {
   appended,
   bitsOf,
-  encodedReceipt,
   expiryOf,
-  type Given,
-  inlineEvents,
-  inlineField,
-  inlineOf,
-  inlineReceipts,
   type KnownLists,
   knownAtOpen,
   type ListRows,
-  type Lists,
   listRows,
   NO_LISTS,
-  type StoredHead,
 } from './inline.ts';
 import { Lookups } from './lookups.ts';
 import { type Opened, Opens, type OwnedKey } from './opens.ts';
-import { Reads, type Stored } from './reads.ts';
-import { type FoundRows, RowReads } from './row-reads.ts';
-import { receiptIn, shortReceipt, withLongNames, withShortNames } from './short-names.ts';
-import { type EncodedEvent, LARGE_BYTES, steadyHead } from './steady-head.ts';
+import { Reads } from './reads.ts';
+import { RowReads } from './row-reads.ts';
+import { receiptIn } from './short-names.ts';
+import { LARGE_BYTES } from './steady-head.ts';
+import { ValueCodec } from './value-codec.ts';
 import { type Content, type Refused, type Write, writesTo } from './writes.ts';
 
 interface Token {
@@ -83,11 +73,11 @@ interface Token {
   lists: KnownLists;
   /** The ids of the tables that are kept apart, as of the last acknowledged write. */
   tables: string;
-  /** Whether a later write may have changed them. */
+  /** Whether a write that was not acknowledged may have changed the tables. */
   hasOtherTables: boolean;
-  /** When it was opened, if nothing was stored. */
+  /** When the key was opened, if nothing was stored. `restore` sets -Infinity, so `#openAgain` applies. */
   emptySinceMs: number | undefined;
-  /** The terms and places of the last acknowledged write. */
+  /** The terms and sort keys of the last acknowledged write. */
   terms: string | undefined;
   /** Whether its last write had a run that was about to start (`../search/due-runs.ts`). */
   isNext: boolean;
@@ -118,7 +108,7 @@ const SWEPT_MS = (UNUSED_HOURS * 3_600_000) / 2;
 
 export class States {
   readonly #place: string;
-  readonly #codec = new StateCodec();
+  readonly #values: ValueCodec;
   readonly #reads: Reads;
   readonly #opens: Opens;
   readonly #newKeys = new NewKeys(() => performance.now());
@@ -128,10 +118,11 @@ export class States {
 
   constructor(database: Database, health: Health) {
     this.#place = database.place;
+    this.#values = new ValueCodec(database.place);
     this.#reads = new Reads(database);
     this.#opens = new Opens(database, health);
     this.#writes = writesTo(database, health);
-    this.#lookups = new Lookups(database, (bytes) => receiptIn(this.#decode(bytes)));
+    this.#lookups = new Lookups(database, (bytes) => receiptIn(this.#values.decode(bytes)));
     this.#rowReads = new RowReads(database);
   }
 
@@ -156,7 +147,7 @@ export class States {
         : await this.#reads.complete(id, { ...opened, version: `${opened.new_token}/0` }, !toAppend);
     if (stored === undefined)
       throw new FencedError(key, `${key} was opened again or deleted while this process loaded it`);
-    const { head, value: state } = this.#decodeAll(key, stored, !toAppend);
+    const { head, value: state } = this.#values.decodeAll(key, stored, !toAppend);
     const token: Token = {
       id,
       uuid: opened.new_token ?? randomUUID(),
@@ -164,7 +155,7 @@ export class States {
       unstored: hasWritten ? undefined : { opening, claim: opened.claim! },
       acknowledged: 0,
       sent: 0,
-      lists: knownAtOpen(this.#codec, head, stored.event_list !== null),
+      lists: knownAtOpen(this.#values.codec, head, stored.event_list !== null),
       tables: idsOf(tablesApart(state)),
       hasOtherTables: false,
       emptySinceMs: opened.head === null ? Date.now() : undefined,
@@ -178,7 +169,7 @@ export class States {
       const { receipts } = token.lists;
       if (receipts === undefined) return this.#lookups.find(id, one, ahead);
       const found = receipts.find(([known]) => known === one);
-      return found && receiptIn(this.#decode(found[2]));
+      return found && receiptIn(this.#values.decode(found[2]));
     };
     return { state, token, findReceipt, keepsApart: true };
   }
@@ -187,20 +178,7 @@ export class States {
     const { id, uuid, acknowledged } = given as Token;
     const found = await this.#rowReads.read(id, range);
     if (found.token !== uuid || found.number! < acknowledged) throw this.#fenced(key);
-    return this.pageIn(key, found);
-  }
-
-  pageIn(key: string, { row_list: list, is_last: isLast }: Pick<FoundRows, 'row_list' | 'is_last'>): RowPage {
-    if (list === null) throw new DamagedError(missingTable(key, this.#place));
-    try {
-      const rowAt = (_: unknown, at: number) => ({
-        key: list[2 * at]!,
-        value: this.#decode(list[2 * at + 1]!),
-      });
-      return { rows: Array.from({ length: list.length / 2 }, rowAt), isLast };
-    } catch (cause) {
-      throw new DamagedError(damagedRow(key, this.#place, cause), { cause });
-    }
+    return this.#values.pageIn(key, found);
   }
 
   /** Returns the stored value without its lists if they are long, and changes no token. */
@@ -208,36 +186,9 @@ export class States {
     const page = await reads.first(idOf(key), SMALL_LISTS_BYTES);
     const isWhole = page.rest === null;
     const stored = isWhole ? page : { ...page, event_list: null, receipt_list: null };
-    const { head, value } = this.#decodeAll(key, stored, true);
+    const { head, value } = this.#values.decodeAll(key, stored, true);
     const hasLists = isWhole || !isAppended(value);
     return { head, value: hasLists ? value : withoutLists(value), hasLists };
-  }
-
-  valueIn(key: string, stored: Stored): unknown {
-    return this.#decodeAll(key, stored, true).value;
-  }
-
-  /** Returns the decoded column `bytes`, and the value with its lists, wherever they are. */
-  #decodeAll(key: string, stored: Stored, withReceipts: boolean): { head: unknown; value: unknown } {
-    try {
-      const head = stored.head === null ? undefined : withLongNames(this.#decode(stored.head));
-      if (!isAppended(head)) return { head, value: head };
-      const { inline: _inline, ...value } = head as StoredHead;
-      const rows = <T>(list: readonly string[] | null) => (list ?? []).map((one) => this.#decode(one) as T);
-      // Beside a large head, 0.3.0 leaves events in the table that its feeds have dropped.
-      const events = (inlineEvents(this.#codec, head) ?? rows<StoredEvent>(stored.event_list)).filter(
-        ([feed, number]) => number >= (head.feeds[feed]?.first ?? 0),
-      );
-      const receipts = (inlineReceipts(this.#codec, head) ?? rows(stored.receipt_list).map(receiptIn))
-        .filter(({ untilMs }) => withReceipts && untilMs > head.savedMs)
-        .sort((one, other) => one.untilMs - other.untilMs);
-      return { head, value: { ...value, events, receipts } };
-    } catch (cause) {
-      throw new DamagedError(
-        `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or replace it with "npx beamish states put --repair"`,
-        { cause },
-      );
-    }
   }
 
   async save(key: string, state: unknown, given: unknown, details: AppendDetails): Promise<void> {
@@ -252,12 +203,12 @@ export class States {
         ? { head: state, tables: state.tables ?? [], rows: [] }
         : partsOf(state, appends);
     const isPresent = !isAbsent(state);
-    const added = hasLists ? this.#encodeLists(state) : NO_LISTS;
+    const added = hasLists ? this.#values.encodeLists(state) : NO_LISTS;
     const whole = hasLists && appends ? appended(token.lists, added) : added;
     const isSteady = appends === true && isPresent && token.headBytes > LARGE_BYTES;
     const { head, inline, tail } = hasLists
-      ? this.#encodeHead(parts.head as Appended, whole, isSteady, appends)
-      : { head: this.#codec.encode(parts.head, appends), inline: NO_LISTS };
+      ? this.#values.encodeHead(parts.head as Appended, whole, isSteady, appends)
+      : { head: this.#values.codec.encode(parts.head, appends), inline: NO_LISTS };
     token.headBytes = head.length;
     const change: ListChange = {
       ...listRows(token.lists, added, whole, inline),
@@ -294,39 +245,6 @@ export class States {
     if (token.sent === number) token.lists = hasLists ? { ...inline, withoutRows: bits } : NO_LISTS;
     token.tables = idsOf(parts.tables);
     token.hasOtherTables = false;
-  }
-
-  #encodeLists({ feeds, savedMs, events, receipts }: Appended): Given {
-    const latest =
-      receipts.length > 1 ? [...new Map(receipts.map((one) => [one.id, one])).values()] : receipts;
-    return {
-      feeds,
-      savedMs,
-      events: events.map((event) => [event[0], event[1], this.#encode(event)]),
-      receipts: latest.map((one) => encodedReceipt(one, this.#encode(shortReceipt(one)))),
-    };
-  }
-
-  /** Also returns the lists that have gone into the head. */
-  #encodeHead(
-    head: Appended,
-    whole: Lists,
-    isSteady: boolean,
-    isChecked: boolean | undefined,
-  ): { head: Buffer; inline: Lists; tail?: EncodedEvent } {
-    if (isSteady) {
-      // The tail is a row of `events`.
-      const inline = { ...inlineOf(whole, true), events: undefined };
-      const { bytes, tail } = steadyHead(this.#codec, { ...headOf(head), inline: inlineField(inline) });
-      return { head: bytes, inline, tail };
-    }
-    let inline = inlineOf(whole, false);
-    const encode = (): Buffer => this.#codec.encode(withShortNames(head, inlineField(inline)), isChecked);
-    const bytes = encode();
-    if (bytes.length <= LARGE_BYTES || !(inline.events?.length || inline.receipts?.length))
-      return { head: bytes, inline };
-    inline = inlineOf(whole, true);
-    return { head: encode(), inline };
   }
 
   remove(key: string, given: unknown): Promise<void> {
@@ -424,23 +342,14 @@ export class States {
   #rowsOf({ tables, rows }: ReturnType<typeof partsOf>, token: Token): RowChange {
     const changesTables = token.hasOtherTables || idsOf(tables) !== token.tables;
     if (!changesTables && rows.length === 0) return {};
-    const [ids, known] = [tables.map(({ id }) => id), new Set(token.tables.split(','))];
     return {
-      needs: ids.filter((id) => known.has(id)),
-      ...(changesTables && { tables: ids }),
+      needs: idsAmong(tables, token.tables),
+      ...(changesTables && { tables: tables.map(({ id }) => id) }),
       ...(rows.length > 0 && {
         rows: rows.map((row) =>
-          isDeletion(row) ? [row[0], row[1]] : [row[0], row[1], this.#encode(row[2])],
+          isDeletion(row) ? [row[0], row[1]] : [row[0], row[1], this.#values.encode(row[2])],
         ),
       }),
     };
-  }
-
-  #encode(value: unknown): string {
-    return this.#codec.encode(value).toString('base64');
-  }
-
-  #decode(base64: string): unknown {
-    return this.#codec.decode(Buffer.from(base64, 'base64'));
   }
 }

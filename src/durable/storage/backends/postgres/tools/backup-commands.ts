@@ -3,7 +3,8 @@ import type pg from 'pg';
 import type { BackupCommands } from '../../../contract/reader.ts';
 import { configOf, serverOf } from '../connection/source.ts';
 import { ALL_FUNCTIONS, FUNCTIONS, SIGNATURES } from '../functions/index.ts';
-import { quoted, TABLES } from '../schema/schema.ts';
+import { quoted } from '../schema/names.ts';
+import { TABLES } from '../schema/schema.ts';
 import { LASTVAL } from '../schema/tables.ts';
 
 /** The parameters of a URL that PostgreSQL's own programs know too, and that are not secret. */

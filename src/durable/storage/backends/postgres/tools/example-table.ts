@@ -10,7 +10,7 @@ import type { Storage } from '../../../index.ts';
 import { fromText, toText } from '../../sqlite/key-text.ts';
 import { Database } from '../connection/database.ts';
 import { Failure } from '../connection/failure.ts';
-import { checkName, quoted } from '../schema/schema.ts';
+import { checkName, quoted } from '../schema/names.ts';
 
 const PAGE = 5_000;
 /** A hundred reads share ten connections, and each may be large. */

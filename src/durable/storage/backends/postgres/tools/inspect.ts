@@ -22,12 +22,14 @@ import type { StoredHead } from '../states/inline.ts';
 import { Reads } from '../states/reads.ts';
 import type { FoundRows } from '../states/row-reads.ts';
 import type { States } from '../states/states.ts';
+import { ValueCodec } from '../states/value-codec.ts';
 import { COUNTED, listReads } from './list-reads.ts';
 
 const bytesOf = (key: string): Buffer => Buffer.from(idOf(key), 'base64');
 
 export function inspectionIn(database: Database, states: () => States): Inspection {
   const { schema } = database;
+  const codec = new ValueCodec(database.place);
 
   /** The usual advice would let a reader change all states. */
   const adviseGrants = (error: unknown): never => {
@@ -76,7 +78,7 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
       `SELECT * FROM ${schema}.read_rows($1, $2, $3, $4, $5, $6)`,
       values,
     );
-    return states().pageIn(key, found!);
+    return codec.pageIn(key, found!);
   };
 
   const count = async (query: Query, key: string, table: string): Promise<number> => {
@@ -84,11 +86,13 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
         SELECT count(*) AS count, max(encode(key, 'hex') COLLATE "C") AS last FROM (
           SELECT key FROM ${schema}.entity_rows WHERE number = t.number AND key > $3 ORDER BY key LIMIT ${COUNTED}) r
       ) page WHERE id = $1 AND table_id = $2`;
-    for (let [total, after] = [0, '']; ;) {
+    let total = 0;
+    for (let after = ''; ;) {
       const values = [bytesOf(key), table, Buffer.from(after, 'hex')];
       const [page] = await query<{ count: number; last: string }>(sql, values);
       if (page === undefined) throw new DamagedError(missingTable(key, database.place));
-      [total, after] = [total + page.count, page.last];
+      total += page.count;
+      after = page.last;
       if (page.count < COUNTED) return total;
     }
   };
@@ -134,7 +138,7 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
   };
 
   return {
-    index: termIndexIn(database, states),
+    index: termIndexIn(database),
     reader,
     // Triggers delete the events and receipts.
     discard: async (key) => {

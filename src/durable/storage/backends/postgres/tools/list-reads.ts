@@ -37,7 +37,8 @@ export function listReads(
     let total = 0;
     for (let after = before; after !== null;) {
       const [page] = await query<{ count: number; last: unknown }>(sql, [id, after, value]);
-      [total, after] = [total + page!.count, page!.last];
+      total += page!.count;
+      after = page!.last;
     }
     return total;
   };
