@@ -5,13 +5,15 @@ import type { Mutant } from './list.ts';
 const ACTOR = 'durable/entity/stateful/state-actor.ts';
 const API = 'durable/entity/tasks/task-api.ts';
 const ATTEMPTS = 'durable/entity/tasks/steps/attempts.ts';
-const CALLERS = 'durable/entity/tasks/children/callers.ts';
+const CALLERS = 'durable/entity/tasks/callers/callers.ts';
 const CANCELLED = 'durable/entity/tasks/scopes/cancelled-steps.ts';
 const CHILD_MESSAGES = 'durable/entity/tasks/children/child-messages.ts';
 const CHILDREN = 'durable/entity/tasks/children/children.ts';
+const FAILURES = 'durable/entity/tasks/steps/failures.ts';
 const LANES = 'durable/entity/outbox/lanes.ts';
 const MESSAGE_CHANGES = 'durable/entity/outbox/message-changes.ts';
 const OUTBOX = 'durable/entity/outbox/outbox.ts';
+const STREAMS = 'durable/entity/tasks/callers/result-streams.ts';
 const TASK = 'durable/entity/tasks/task.ts';
 
 /** @param by - a rule, or a seed with which `tasksCompose` has found the bug */
@@ -89,8 +91,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'the caller of a stuck run goes on waiting',
-    CALLERS,
-    'for (const callId of this.#waiters.keys()) this.#failIfStuck(callId);',
+    STREAMS,
+    'for (const callId of this.#streams.keys()) this.#failIfStuck(callId);',
     '',
     'a stuck run fails its caller, and a skip behind it is logged',
   ),
@@ -201,14 +203,14 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'onExhausted is ignored',
-    ATTEMPTS,
+    FAILURES,
     "plan.retry.onExhausted === 'stuck' ||",
     'true ||',
     'a step chooses its next delay, and its exhaustion fails the run',
   ),
   mutant(
     'a RetryAfterError has the usual backoff',
-    'durable/entity/tasks/steps/failures.ts',
+    FAILURES,
     'if (error instanceof RetryAfterError &&',
     'if (false &&',
     'a step chooses its next delay, and its exhaustion fails the run',
@@ -378,7 +380,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a call that is given up leaves its child running',
-    ATTEMPTS,
+    FAILURES,
     'if (mayHaveRun) cancelChild(',
     'if (false) cancelChild(',
     'a call that is given up cancels its child at once',
@@ -420,8 +422,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a stale process says that a run is forgotten',
-    CALLERS,
-    'if (receipt === undefined) this.confirmUnknown();',
+    STREAMS,
+    'if (receipt === undefined) this.#callers.confirmUnknown();',
     '',
     'without an arbiter, a stale process does not tell a caller that its run is forgotten',
   ),

@@ -98,7 +98,7 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a timeout does not reach a stuck step',
-    'task',
+    'recovery/stuck',
     'exhausted && deadlineOf(run, exhausted)',
     'undefined',
     250,
@@ -113,13 +113,13 @@ export const SCOPE_MUTANTS: readonly Mutant[] = [
   mutant(
     'a result overtakes a scope that leaves',
     'body/body',
-    'if (scope !== undefined) this.#leave(scope);',
-    'if (scope !== undefined && !this.#order.hasNext(this.unvisited)) this.#leave(scope);',
+    'if (scope !== undefined) this.results.leave(scope);',
+    'if (scope !== undefined && !this.replay.hasResult) this.results.leave(scope);',
     2,
   ),
   mutant(
     'a call gives up without asking its receiver',
-    'steps/attempts',
+    'steps/failures',
     'if (mayHaveRun) cancelChild(',
     'if (false) cancelChild(',
     6,

@@ -1,5 +1,5 @@
 /**
- * The caller's side of a method that returns `task.run()`. `entity/tasks/children/callers.ts` is the other
+ * The caller's side of a method that returns `task.run()`. `entity/tasks/callers/callers.ts` is the other
  * side.
  *
  * The answer is the handle of a stream that resumes (`streams/`), whose position is `run:` and a *ticket*.

@@ -44,7 +44,7 @@ import type { Output } from '../state/gate.ts';
 import type { Handler } from '../state/handlers.ts';
 import { type Keyed, type Outcome, RESULT_MS, type Unanswered } from '../state/keyed-calls.ts';
 import { capture, isEqual, type Shadow } from '../state/shadow.ts';
-import { type MethodCall, StartedRun } from '../tasks/children/callers.ts';
+import { type MethodCall, StartedRun } from '../tasks/callers/started-run.ts';
 import { STARTED } from '../tasks/children/children.ts';
 import { copyAnswer } from './answer-check.ts';
 import type { OwnParts } from './own-methods.ts';
@@ -273,7 +273,7 @@ export class Call implements MethodCall {
     // A parent gets the outcome later, through the outbox. A client reads it from a stream. Without a
     // `callId`, nobody waits for it.
     if (this.#sender === 'parent') return STARTED;
-    return callId && callers.follow(callId);
+    return callId && callers.streams.follow(callId);
   }
 
   /** Called after the undo. A `ReplyError` is a deliberate answer, and any other error is a failure. */

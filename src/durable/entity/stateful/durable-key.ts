@@ -35,7 +35,7 @@ import { Receipts } from '../state/receipts.ts';
 import { Rows } from '../state/rows.ts';
 import { type TableWatcher, tableIn } from '../state/table.ts';
 import { Transaction, type TransactionOwner } from '../state/transaction.ts';
-import { Callers } from '../tasks/children/callers.ts';
+import { Callers } from '../tasks/callers/callers.ts';
 import { declareTask, type TaskCode, Tasks } from '../tasks/index.ts';
 import type { Task, TaskOptions } from '../tasks/interface.ts';
 import { DueQuestions, HeldReceipts } from './held-receipts.ts';

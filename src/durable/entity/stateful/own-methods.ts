@@ -10,10 +10,10 @@ import type { Question } from '../../storage/formats/stored-sends.ts';
 import { GRANTED, LIMITER_MESSAGES } from '../limiters/index.ts';
 import type { Outbox, SystemMessages } from '../outbox/index.ts';
 import type { Writer } from '../state/writer.ts';
+import { onGranted } from '../tasks/admission/grants.ts';
 import { CHILD_MESSAGES, CHILD_METHODS, isOpenCall } from '../tasks/children/child-messages.ts';
 import type { Tasks } from '../tasks/index.ts';
 import type { TaskParts } from '../tasks/owner.ts';
-import { onGranted } from '../tasks/steps/grants.ts';
 import { type DueQuestions, MAY_REPEAT } from './held-receipts.ts';
 
 /** The key on which these handlers work. */
@@ -58,7 +58,7 @@ export const SYSTEM_MESSAGES: SystemMessages = new Map(
  * The methods of a limiter are not here, because they need the limiter's setup.
  */
 const OWN_METHODS: Readonly<Record<string, (parts: OwnParts, ...args: never[]) => unknown>> = {
-  [AWAIT_RUN]: ({ callers }, callId: string) => callers.follow(String(callId)),
+  [AWAIT_RUN]: ({ callers }, callId: string) => callers.streams.follow(String(callId)),
   [GRANTED]: onGranted,
   [MAY_REPEAT]: mayRepeat,
   ...CHILD_METHODS,

@@ -6,7 +6,7 @@
  */
 import { hasEnded, type RunStatus } from '../../storage/formats/stored-tasks.ts';
 import type { Origin } from '../key/origins.ts';
-import type { StartedRun } from './children/callers.ts';
+import type { StartedRun } from './callers/started-run.ts';
 import type { Task } from './task.ts';
 
 export interface Start {

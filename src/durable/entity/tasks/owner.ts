@@ -11,9 +11,9 @@ import type { Work } from '../key/deaths/work.ts';
 import type { KeyWithSteps, TaskSlots } from '../key/steps.ts';
 import type { Permit } from '../limiters/index.ts';
 import type { SendingParts } from '../outbox/index.ts';
-import type { Callers } from './children/callers.ts';
+import type { Callers } from './callers/callers.ts';
 import type { TaskCode } from './definition.ts';
-import type { FailedWrites } from './failed-writes.ts';
+import type { FailedWrites } from './recovery/failed-writes.ts';
 import type { RowReads } from './rows/row-reads.ts';
 import type { Problem, Result } from './run/results.ts';
 import type { Run } from './run/run.ts';
@@ -51,6 +51,8 @@ export interface TaskOwner extends KeyWithSteps {
 /** The task of a run. `task.ts` implements this. */
 export interface RunningTask {
   readonly name: string;
+  readonly owner: TaskOwner;
+  readonly run: Run | undefined;
   readonly code: TaskCode | undefined;
   /** Undefined unless the code has the option `perNode`. */
   readonly slots: TaskSlots | undefined;
@@ -60,10 +62,14 @@ export interface RunningTask {
    */
   readonly lostWrites: (LostWrites & { readonly steps: number }) | undefined;
   endStep(index: number, result: Result, reads?: RowReads): void;
+  wrap(index: number, scope: number): void;
+  close(reason: () => Error): void;
   /** Stops the run until an operator or new code resumes it. `crashingWork` names a step in a crash loop. */
   markStuck(problem: Problem, crashingWork?: Work): void;
   /** Tells a simulation what has happened. */
   tell(type: TaskEvent['type'], step?: string, error?: string): void;
+  /** Shows a simulation the record of a step or scope. */
+  tellRecord(index: number): void;
   /** Counts an event for the metrics. */
   count(counter: `entity.${string}`): void;
 }

@@ -23,8 +23,8 @@ import { traceOf } from '../outbox/delivery.ts';
 import { newId } from '../state/ids.ts';
 import { hashOfCall } from '../state/keyed-calls.ts';
 import { SPARE_BYTES } from '../state/weight.ts';
+import { isCall, type MethodCall, type StartedRun } from './callers/started-run.ts';
 import type { TaskChanges } from './changes.ts';
-import { busyError, isCall, type MethodCall, type StartedRun } from './children/callers.ts';
 import { shortRunId } from './children/children.ts';
 import { codeOf, type TaskCode } from './definition.ts';
 import type { Task as TaskApi, TaskOptions } from './interface.ts';
@@ -259,7 +259,8 @@ function runForCaller(task: Task, changes: TaskChanges, input: Input): StartedRu
   if (task.code!.overlap === 'skip' && changes.isOpen(task)) {
     warnIfBlocked(task, changes);
     // The call must recognize this error, which it does not store as its answer to a client.
-    call.busyError = busyError(task.name, fullKey);
+    const text = `the task "${task.name}" of ${fullKey} has a run that has not ended. Try again later`;
+    call.busyError = new ReplyError(text, { code: 'TaskBusy' });
     throw call.busyError;
   }
   const started = addStart(task, changes, input, call)!;

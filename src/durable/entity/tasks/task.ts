@@ -1,64 +1,40 @@
 /**
- * One task of one key, in one process: how its runs begin, queue, are cancelled, become stuck and end. This
- * is the driver of `run-machine.ts`, and `index.ts` has the story.
+ * One task of one key, in one process: how its runs begin, queue, are cancelled and end. This is the driver
+ * of `run/run-machine.ts`. `index.ts` has the terms.
  *
- * A *run* is the stored record of one start: its steps, and a *head* with its status and all else. A task has
- * at most one *open* run, one that has not ended. Its *body* is the user's function, which goes on only in
- * *turns*: handlers that `turn.ts` runs. A *stuck* run keeps its record, and waits for an operator or for new
- * code. A run's *caller* waits for its outcome. A *child* is a run that a `call()` of this run has started,
- * and this run is then its *parent*. A step is *unstored* if it has succeeded with a result that is not plain
- * data. The run is stuck if its body uses that result.
- *
- * A member that reads `this.run!` must be used only while the task has an open run.
+ * A task has at most one open run. Use a member that reads `this.run!` only while there is such a run.
  *
  * No change here can be undone. So call the changing methods only during a commit, or in a handler that
  * cannot throw. The user's `start()` and `cancel()` wait in `changes.ts` until then.
  */
+
 import { strict as assert } from 'node:assert';
-import { describeThrown, type TaskEvent } from '../../../core/process/index.ts';
+import type { TaskEvent } from '../../../core/process/index.ts';
 import { type QueuedRun, queueOf } from '../../storage/formats/stored-sends.ts';
-import {
-  argsFeedOf,
-  feedOf,
-  hasEnded,
-  historyOf,
-  labelOf,
-  readsFeedOf,
-  type StepRecord,
-  type StoredArgs,
-  type TableRead,
-} from '../../storage/formats/stored-tasks.ts';
-import { taskIn, type Work, whyStuck as whyCrashLoop } from '../key/deaths/work.ts';
+import { argsFeedOf, feedOf, hasEnded, historyOf, readsFeedOf } from '../../storage/formats/stored-tasks.ts';
+import type { Work } from '../key/deaths/work.ts';
 import type { TaskSlots } from '../key/steps.ts';
-import { short } from '../outbox/retry.ts';
 import type { KeptList } from '../state/kept-lists.ts';
-import { bytesOf } from '../state/weight.ts';
+import { withdraw } from './admission/step-permits.ts';
 import { Body } from './body/body.ts';
-import { cancelled, type RunOutcome, type RunOwner } from './children/callers.ts';
-import { cancelChild, retryLostChildren } from './children/children.ts';
+import type { RunOwner } from './callers/callers.ts';
+import { cancelChild } from './children/children.ts';
 import type { TaskCode } from './definition.ts';
 import { type RunningTask, type TaskOwner, workOf } from './owner.ts';
+import { forgetCrashCounts, makeStuck, resumeByCommand, stepThatNeedsRetry } from './recovery/stuck.ts';
 import { RowReads } from './rows/row-reads.ts';
 import { remember } from './run/history.ts';
+import { cancelled, type RunOutcome, withoutRecipient } from './run/outcome.ts';
 import type { Problem, Result } from './run/results.ts';
 import { Run } from './run/run.ts';
+import { loadReads, storeLongArgs, storeOlderSteps, storeReads } from './run/run-feeds.ts';
 import { isActive, type RunEnd } from './run/run-machine.ts';
-import { textOfThrown } from './run/thrown.ts';
-import { interruptRun } from './scopes/cancelled-steps.ts';
-import { deadlineOf, isShielded, scopeAround } from './scopes/scope-machine.ts';
+import { interrupt, interruptRun } from './scopes/cancelled-steps.ts';
+import { isCancelled, isShielded } from './scopes/scope-machine.ts';
 import { OpenSteps } from './steps/open-steps.ts';
 import { stepKeyOf } from './steps/step-keys.ts';
-import { hasAttempts, isFailing, mayHaveChild, phaseOf } from './steps/step-machine.ts';
-import { withdraw } from './steps/step-permits.ts';
+import { awaitsPermit, hasAttempts, mayHaveChild } from './steps/step-machine.ts';
 import { resultOfRepeat } from './steps/unstored.ts';
-
-/** The feed of a run begins anew when it has this many records for each step, and some more. */
-const RECORDS_PER_STEP = 4;
-const SPARE_RECORDS = 64;
-/** Larger arguments are stored apart, so that the write of each step need not repeat them. */
-const HEAD_ARGS_BYTES = 1_000;
-
-const awaitsPermit = (step: StepRecord): boolean => phaseOf(step) === 'awaiting permit';
 
 export class Task implements RunOwner, RunningTask {
   readonly name: string;
@@ -95,8 +71,7 @@ export class Task implements RunOwner, RunningTask {
     this.name = name;
     this.owner = owner;
     this.run = run;
-    const log = run && (owner.parts.feeds.eventsOf(readsFeedOf(name)) as TableRead[][]);
-    if (log?.length) this.rowReads = new RowReads(log.flat());
+    this.rowReads = run && loadReads(owner.parts.feeds, name);
     // Register the callers of the stored run, and of the runs in its queue. `head.queued` counts the latter.
     const runs = [run?.head, ...(run?.head.queued ? this.#useQueue().entries.values() : [])];
     for (const one of runs) if (one?.caller !== undefined) owner.parts.callers.add(one.caller, this);
@@ -111,19 +86,16 @@ export class Task implements RunOwner, RunningTask {
     return this.run !== undefined && isActive(this.run.head);
   }
 
-  /** Tells a simulation what has happened. */
   tell(type: TaskEvent['type'], step?: string, error?: string): void {
     const { system, parts } = this.owner;
     system.calls.pending.listener?.task?.({ key: parts.fullKey, task: this.name, type, step, error });
   }
 
-  /** Shows a simulation the record of a step or scope. */
   tellRecord(index: number): void {
     const { system, parts } = this.owner;
     system.calls.pending.listener?.recorded?.(parts.life.definition.name, this.name, this.run!.steps[index]!);
   }
 
-  /** Counts an event for the metrics. */
   count(counter: `entity.${string}`): void {
     this.owner.system.telemetry.countOf(counter, this.owner.entity);
   }
@@ -141,10 +113,10 @@ export class Task implements RunOwner, RunningTask {
     return this.#steps;
   }
 
-  /** Names the `update` whose function runs. That is the last step that the body has begun. */
+  /** Names the `update` whose function runs. */
   get keyOfUpdate(): string | undefined {
-    const body = this.#steps?.body;
-    return body?.isUpdating ? stepKeyOf(this.run!.head, body.begun.at(-1)!.step) : undefined;
+    const update = this.#steps?.body.updates.running;
+    return update && stepKeyOf(this.run!.head, update);
   }
 
   /** When the task needs a turn at the latest. For a stuck run, that is the timeout of a scope. */
@@ -195,6 +167,18 @@ export class Task implements RunOwner, RunningTask {
     this.tellRecord(index);
   }
 
+  /** Records the new scope that a deploy has put around an open step or scope. */
+  wrap(index: number, scope: number): void {
+    const run = this.run!;
+    const isScope = run.openScopes.has(index);
+    if (isScope) run.changeScope(index, { type: 'wrap', scope });
+    else run.changeStep(index, { type: 'wrap', scope });
+    // The deploy may have widened a scope that is cancelled already.
+    const inside = isScope ? run.openStepsIn(index) : [run.steps[index]!];
+    const reached = inside.filter((step) => isCancelled(run, step));
+    interrupt(this.owner, run, this.#steps!.attempts, reached);
+  }
+
   // ---- The start, and the queue ----
 
   get queued(): number {
@@ -223,9 +207,8 @@ export class Task implements RunOwner, RunningTask {
   #begin(run: QueuedRun): void {
     assert(this.hasEnded && this.#steps === undefined, 'a task has one run at a time');
     const { feeds, nowMs } = this.owner.parts;
-    const hasArgsApart = bytesOf(run.args) > HEAD_ARGS_BYTES;
+    const hasArgsApart = storeLongArgs(feeds, this.name, run.args);
     this.run = Run.begin(this.name, { ...run, rules: 2, ...(hasArgsApart && { hasArgsApart }) }, nowMs);
-    if (hasArgsApart) feeds.append(argsFeedOf(this.name), { args: run.args } satisfies StoredArgs);
     this.#queueChanged();
     this.lostWrites = undefined;
     this.count('entity.task_started');
@@ -281,13 +264,13 @@ export class Task implements RunOwner, RunningTask {
   #cancelRun(): void {
     const { run } = this;
     if (run === undefined || this.hasEnded || run.cancelPhase !== 'none') return;
-    const stuckAt = this.#stepThatNeedsRetry();
+    const stuckAt = stepThatNeedsRetry(this);
     // No cancellation reaches a step in a shield, so that step would run again without an operator's retry.
     const staysStuck = stuckAt !== undefined && isShielded(run, stuckAt);
     run.changeHead({ type: 'cancel', steps: run.steps.length });
     interruptRun(this.owner, run, this.#steps?.attempts);
     this.tell('cancelled');
-    if (!staysStuck) this.#resumeByCommand();
+    if (!staysStuck) resumeByCommand(this);
   }
 
   /**
@@ -303,52 +286,18 @@ export class Task implements RunOwner, RunningTask {
     const queue = this.#useQueue();
     for (const [number, run] of queue.entries)
       if (run.caller?.ticket === callId) {
-        // `#unqueue` reads this entry, and sends no outcome to a `parent` of null.
-        if (!isAwaited) queue.set(number, { ...run, caller: { ...run.caller, parent: null } });
+        // `#unqueue` reads this entry.
+        if (!isAwaited) queue.set(number, { ...run, caller: withoutRecipient(run.caller) });
         this.#unqueue(number, 'was cancelled');
         return;
       }
   }
 
-  // ---- A stuck run ----
+  // ---- A stuck run: see `recovery/stuck.ts` ----
 
-  /**
-   * Stops an active run: aborts its attempts, and gives up its places in the queues of limiters.
-   * @param crashingWork - set if a step has ended its OS process too often
-   */
   markStuck(problem: Problem, crashingWork?: Work): void {
-    const run = this.run!;
-    const { parts, deathWatch } = this.owner;
-    const { text, step, cause, isExhausted, usesUnstored } = problem;
-    const error = short(cause === undefined ? text : `${text}: ${textOfThrown(cause)}`);
-    this.close(() => new Error(`the task "${this.name}" is stuck`));
-    for (const waiting of run.openSteps().filter(awaitsPermit)) {
-      withdraw(parts, run, waiting);
-      run.changeStep(waiting.index, { type: 'leave queue' });
-    }
-    const exhausted = isExhausted && run.findOpen(step);
-    run.changeHead({
-      type: 'get stuck',
-      nowMs: parts.nowMs,
-      host: deathWatch.mark,
-      error,
-      step,
-      isExhausted,
-      usesUnstored,
-      wakeMs: exhausted && deadlineOf(run, exhausted),
-    });
+    makeStuck(this, problem, crashingWork);
     this.#isNewlyStuck = true;
-    this.count('entity.task_stuck');
-    this.tell('stuck', step, error);
-    this.#logStuck(problem, crashingWork);
-  }
-
-  #logStuck({ text, step, cause, code = 'TASK_STUCK', per }: Problem, crashingWork: Work | undefined): void {
-    const { parts, system, deathWatch } = this.owner;
-    const why = cause === undefined ? text : `${text}: ${describeThrown(cause)}`;
-    const line = `the task "${this.name}" of ${parts.fullKey} is stuck, and \`beamish tasks\` can retry or cancel it: ${why}`;
-    if (crashingWork !== undefined) deathWatch.logStuck(crashingWork, parts.fullKey, line);
-    else system.logger.report(code, line, { key: parts.fullKey, task: this.name, step, thrown: cause, per });
   }
 
   /** Returns the error text for the caller of an open or queued run, if the open run is stuck. */
@@ -357,86 +306,6 @@ export class Task implements RunOwner, RunningTask {
     if (status !== 'stuck') return undefined;
     const what = caller?.ticket === callId ? 'its run' : 'the run before its own';
     return `${what} of the task "${this.name}" of ${this.owner.parts.fullKey} is stuck, and \`beamish tasks\` can retry or cancel it: ${error}`;
-  }
-
-  /** Lets a stuck run go on. This does nothing for other runs. */
-  resume(): void {
-    if (this.run!.head.status === 'stuck') this.run!.changeHead({ type: 'resume' });
-  }
-
-  /** A new node may have new code, so it resumes a stuck run, unless a step of that run ends OS processes. */
-  resumeOnNewNode(): void {
-    const run = this.run!;
-    const { deaths, parts } = this.owner;
-    const crashing = Array.from(run.open, (index) => workOf(run, index)).find((one) => deaths.holds(one));
-    if (crashing === undefined) this.resume();
-    else this.#logStuck({ text: whyCrashLoop(crashing, parts.fullKey), step: run.head.step }, crashing);
-  }
-
-  /**
-   * Resumes a stuck run for a retry or a cancellation, which also give a step in a crash loop a fresh count.
-   * Call it last: it clears `head.step` and `head.usesUnstored`, which say where and why the run was stuck.
-   */
-  #resumeByCommand(): void {
-    if (this.run!.head.status === 'stuck') this.#forgetCrashCounts();
-    this.resume();
-  }
-
-  #forgetCrashCounts(): void {
-    this.owner.deaths.forget((id) => taskIn(id) === this.name);
-  }
-
-  /** Whether `retry` would change something. */
-  get canRetry(): boolean {
-    const run = this.run!;
-    return (
-      run.head.status === 'stuck' || run.openSteps().some((step) => isFailing(step) || awaitsPermit(step))
-    );
-  }
-
-  /**
-   * Gives failing steps all their attempts again, the first one now. Steps ask their limiters again.
-   * @param isForced - whether the step at which the run is stuck is repeated even if it has had its effect
-   */
-  retry(isForced: boolean): void {
-    const run = this.run!;
-    const { nowMs } = this.owner.parts;
-    if (isForced) {
-      this.#reopenUnstored();
-      retryLostChildren(run, nowMs);
-    }
-    for (const { index } of run.openSteps().filter(awaitsPermit))
-      run.changeStep(index, { type: 'retry permit', nowMs });
-    for (const step of run.openSteps().filter(isFailing))
-      run.changeStep(step.index, {
-        type: 'retry attempt',
-        nowMs,
-        isForced: isForced && labelOf(step) === run.head.step,
-      });
-    this.#resumeByCommand();
-  }
-
-  /** Returns the step at which the run is stuck, if that step has failed, or has an unstored result. */
-  #stepThatNeedsRetry(): StepRecord | undefined {
-    const { head, steps } = this.run!;
-    if (head.status !== 'stuck') return undefined;
-    const needsRetry = (step: StepRecord): boolean =>
-      head.usesUnstored ? step.kind === 'unstored' : isFailing(step);
-    return steps.find((step) => needsRetry(step) && labelOf(step) === head.step);
-  }
-
-  /** If the run is stuck because it uses the unstored result of a step, makes that step due again. */
-  #reopenUnstored(): void {
-    const run = this.run!;
-    const { nowMs } = this.owner.parts;
-    const step = run.head.usesUnstored && this.#stepThatNeedsRetry();
-    if (step === undefined) return;
-    let scope = scopeAround(run, step);
-    while (scope?.end !== undefined) scope = scopeAround(run, scope);
-    // Whether the body has begun further steps since it got that result. `order` numbers the results of the
-    // run from 0, and `given` is how many of them the body had got when it began a step.
-    const isPassed = run.steps.some(({ given }) => given > step.end!.order);
-    run.changeStep(step.index, { type: 'reopen', nowMs, isPassed, scope: scope?.index });
   }
 
   // ---- The end of a run ----
@@ -495,7 +364,7 @@ export class Task implements RunOwner, RunningTask {
     const { parts } = this.owner;
     const { run } = this;
     this.close(() => new Error(why));
-    this.#forgetCrashCounts();
+    forgetCrashCounts(this);
     if (run !== undefined) {
       const isAwaited = false;
       // Ended steps count too, because a stored call that has given up may still have a child.
@@ -530,34 +399,11 @@ export class Task implements RunOwner, RunningTask {
     const { run } = this;
     if (run === undefined) return false;
     this.#steps?.settle();
-    this.#moveRecordsToFeed(run);
-    if (this.rowReads !== undefined) this.#storeReads(this.rowReads);
+    storeOlderSteps(this.owner.parts.feeds, run);
+    if (this.rowReads !== undefined) storeReads(this.owner.parts.feeds, this.name, this.rowReads);
     const request = run.takeWriteRequest();
     if (request === 'soon') this.owner.parts.writeSoon();
     return request === 'now';
-  }
-
-  /** Moves older records of steps to the run's feed, an append-only list, so that each write stays small. */
-  #moveRecordsToFeed(run: Run): void {
-    const { feeds } = this.owner.parts;
-    const feed = feedOf(this.name);
-    let records: readonly StepRecord[] = run.takeOlder();
-    // Each failure of an open step adds a record, so the feed would grow without a bound.
-    if (records.length > 0 && feeds.lengthOf(feed) > RECORDS_PER_STEP * run.steps.length + SPARE_RECORDS) {
-      feeds.clear(feed);
-      records = run.takeAll();
-    }
-    for (const step of records) feeds.append(feed, step);
-  }
-
-  #storeReads(reads: RowReads): void {
-    const { feeds } = this.owner.parts;
-    const feed = readsFeedOf(this.name);
-    const news = reads.takeUnwritten();
-    if (news.length === 0) return;
-    const beginsAnew = reads.logged > RECORDS_PER_STEP * reads.size + SPARE_RECORDS;
-    if (beginsAnew) feeds.clear(feed);
-    feeds.append(feed, beginsAnew ? reads.restartLog() : news);
   }
 
   /** Called after each commit, when `whenDurable` can wait for it. */
@@ -565,7 +411,7 @@ export class Task implements RunOwner, RunningTask {
     this.#steps?.attempts.launch();
     if (this.slots !== undefined) this.#updatePlace(this.slots);
     if (this.#probing === 'asked') this.#awaitProbe(this.run?.head.run ?? '');
-    if (this.#isNewlyStuck) this.owner.parts.callers.checkStuck();
+    if (this.#isNewlyStuck) this.owner.parts.callers.streams.checkStuck();
     this.#isNewlyStuck = false;
   }
 

@@ -15,6 +15,7 @@
  * - The *gate* holds the key's outputs back until the commit points before them are durable.
  * - A *stuck* run waits for an operator, or for new code.
  */
+
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { queueMicrotask } from '../../../core/platform/microtasks.ts';
 import { atMost } from '../../../core/platform/wait.ts';
@@ -33,11 +34,12 @@ import { RUN_BYTES, TASKS_BYTES } from '../state/weight.ts';
 import { takeTurn } from './body/turn.ts';
 import { TaskChanges } from './changes.ts';
 import type { TaskCode } from './definition.ts';
-import { FailedWrites } from './failed-writes.ts';
 import type { Task as TaskApi } from './interface.ts';
 import type { TaskOwner, TaskParts } from './owner.ts';
 import { addCommand } from './recovery/commands.ts';
+import { FailedWrites } from './recovery/failed-writes.ts';
 import { addRerun } from './recovery/rerun.ts';
+import { resumeOnNewNode } from './recovery/stuck.ts';
 import { RowGuard } from './rows/row-guard.ts';
 import { Run } from './run/run.ts';
 import { refuseRemovedStarts, warnOfResumingStart } from './start-warnings.ts';
@@ -103,7 +105,7 @@ export class Tasks implements TaskOwner, WorkingPart {
     // Only the steps that the run has by now can have caused the failed writes of earlier processes.
     task.lostWrites = earlierFailures && { ...earlierFailures, steps: run.steps.length };
     // `mark` names this start of the node. A run that got stuck on another start may find a fix in this code.
-    if (stored.status === 'stuck' && stored.stuckOn !== this.deathWatch.mark) task.resumeOnNewNode();
+    if (stored.status === 'stuck' && stored.stuckOn !== this.deathWatch.mark) resumeOnNewNode(task);
   }
 
   /** Gives a stored task its code, or adds a task. */
@@ -316,11 +318,11 @@ export class Tasks implements TaskOwner, WorkingPart {
     // would then abort a step that begins now.
     const mayBeLast = life.order === 'moved' && (gate.held > 0 || gate.length > 0);
     if (life.holdsShard && !mayBeLast) return 'reply';
-    return usedCallers?.isAnyWaiting ? 'result' : 'nobody';
+    return usedCallers?.awaited.isAnyWaiting ? 'result' : 'nobody';
   }
 
   get waitedMs(): number {
-    return this.parts.usedCallers?.waitedMs ?? 0;
+    return this.parts.usedCallers?.awaited.waitedMs ?? 0;
   }
 
   /** If the host says no, it calls `wake` as soon as steps may begin. */

@@ -46,10 +46,13 @@ export class ResultOrder {
     return this.#run.steps[index]!.end!.order;
   }
 
-  /** Called when the body waits for an inserted step. */
-  addInserted(index: number, kind: StepKind): void {
-    this.#inserted.splice(this.#fresh.at + this.#fresh.count, 0, { index, kind });
-    this.#fresh.count += 1;
+  /** Called when the body begins to wait for a step. */
+  addWait({ index, isInserted, end }: StepRecord, kind: StepKind): void {
+    if (isInserted) {
+      this.#inserted.splice(this.#fresh.at + this.#fresh.count, 0, { index, kind });
+      this.#fresh.count += 1;
+    }
+    if (end !== undefined) this.addReady(index);
   }
 
   /** Called when the body waits for a step, and that step has ended. */
@@ -84,7 +87,7 @@ export class ResultOrder {
     // To splice the first of 100,000 entries would move all others.
     if (place === this.#first) this.#first += 1;
     else this.#ready.splice(place, 1);
-    if (this.#first === this.#ready.length) [this.#ready, this.#first] = [[], 0];
+    if (this.#first === this.#ready.length) this.#setReady([]);
     return index;
   }
 
@@ -111,9 +114,13 @@ export class ResultOrder {
   }
 
   #sort(): void {
-    this.#ready = this.#ready
-      .slice(this.#first)
-      .sort((one, other) => this.#orderOf(one) - this.#orderOf(other));
-    [this.#first, this.#isSorted] = [0, true];
+    const ready = this.#ready.slice(this.#first);
+    this.#setReady(ready.sort((one, other) => this.#orderOf(one) - this.#orderOf(other)));
+    this.#isSorted = true;
+  }
+
+  #setReady(ready: number[]): void {
+    this.#ready = ready;
+    this.#first = 0;
   }
 }

@@ -8,20 +8,21 @@
  * rule instead, the turn is undone, and the commit point only marks the run as *stuck*: it then waits for an
  * operator or for new code.
  */
+
 import { LimitError, ReplyError, StepFailedError } from '../../../../core/errors.ts';
 import { methodError, partsOfReply } from '../../../../core/process/index.ts';
 import { argsFeedOf, feedOf } from '../../../storage/formats/stored-tasks.ts';
 import { strictChecksOf } from '../../key/strict-hooks.ts';
 import { RECORD_BYTES, SPARE_BYTES } from '../../state/weight.ts';
 import type { TaskChanges } from '../changes.ts';
-import { cancelled, type RunOutcome } from '../children/callers.ts';
-import { NOT_STORED, writesKeepFailing } from '../failed-writes.ts';
+import { NOT_STORED, writesKeepFailing } from '../recovery/failed-writes.ts';
+import { resume } from '../recovery/stuck.ts';
+import { cancelled, type RunOutcome } from '../run/outcome.ts';
 import { checkRoom, type Problem, refused, returned } from '../run/results.ts';
 import { logEnd, logLostResult, logStaleCondition } from '../run/run-warnings.ts';
 import { failureOf } from '../run/thrown.ts';
 import { cancellation } from '../scopes/cancellation.ts';
-import { interrupt, interruptRun } from '../scopes/cancelled-steps.ts';
-import { isCancelled } from '../scopes/scope-machine.ts';
+import { interruptRun } from '../scopes/cancelled-steps.ts';
 import { hasAttempts } from '../steps/step-machine.ts';
 import { drop } from '../steps/unstored.ts';
 import type { Task } from '../task.ts';
@@ -98,7 +99,7 @@ async function play(task: Task): Promise<Verdict> {
     body.goOn();
     // The body runs in microtasks, so it has come to rest when none is left.
     await new Promise<void>(clock.afterMicrotasks ?? ((resolve) => clock.setImmediate(resolve)));
-    body.scopes?.advance(body.unvisited);
+    body.scopes?.advance(body.replay.unvisited);
   }
   // `rest` checks the rules for the place where the body has stopped, and so may set `body.problem`.
   body.rest();
@@ -116,9 +117,9 @@ const weightOfRun = ({ name, owner: { parts } }: Task): number =>
 function growthOf({ run, owner }: Task, body: Body): number {
   const { scale } = owner.parts.transaction;
   const { newWeight, cancelPhase } = run!;
-  const records = RECORD_BYTES * body.begun.length;
+  const records = RECORD_BYTES * body.replay.begun.length;
   if (cancelPhase !== 'none') return records;
-  if (body.begun.some(({ result }) => result === undefined)) return newWeight + records;
+  if (body.replay.begun.some(({ result }) => result === undefined)) return newWeight + records;
   const isFarOver = scale.weight + newWeight > FAR_OVER * scale.maxWeight;
   return isFarOver && run!.openSteps().some(({ kind }) => hasAttempts(kind)) ? newWeight + RECORD_BYTES : 0;
 }
@@ -162,7 +163,7 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
  */
 function withoutOutcome(task: Task, body: Body, problem: Problem, value?: unknown): Verdict {
   if (task.run!.cancelPhase === 'none') return stuck(problem);
-  const hasSucceeded = body.end!.error === undefined && !body.wasCancelled;
+  const hasSucceeded = body.end!.error === undefined && !body.results.wasCancelled;
   const why = `the log of its child in ${task.owner.parts.fullKey} says why`;
   const outcome = { ...cancelledOutcome(task), ...(hasSucceeded && { dropped: drop(value, why) }) };
   return { type: 'finish as cancelled', body, outcome, problem };
@@ -172,7 +173,7 @@ const cancelledOutcome = ({ name, owner }: Task): RunOutcome =>
   cancelled(`the task "${name}" of ${owner.parts.fullKey} was cancelled`);
 
 /** Returns what the run's caller gets. Without a caller, the body may return anything. @throws EncodeError */
-function outcomeOf(task: Task, { end, wasCancelled }: Body): RunOutcome {
+function outcomeOf(task: Task, { end, results: { wasCancelled } }: Body): RunOutcome {
   const { error, value } = end!;
   if (task.run!.head.caller === undefined) return { outcome: 'value' };
   const { scale } = task.owner.parts.transaction;
@@ -193,51 +194,20 @@ function apply(task: Task, verdict: Verdict): void {
   if (verdict.type === 'probe') task.probe();
   else if (verdict.type === 'resume') {
     task.run!.resumesForTimeout = true;
-    task.resume();
+    resume(task);
   } else if (verdict.type === 'stuck') {
     if (task.isActive) task.markStuck(verdict.problem);
   }
   // An update of this turn may have removed the key, which has deleted the run.
   else if (task.steps?.body === verdict.body) {
-    logStaleCondition(task.owner, task.run!, verdict.body);
-    if (verdict.body.cancelPhase !== task.run!.cancelPhase)
+    const { body } = verdict;
+    if (body.results.cancelPhase !== task.run!.cancelPhase)
       task.run!.changeHead({ type: 'throw cancellation' });
-    recordNewSteps(task, verdict.body);
-    recordWrapped(task, verdict.body);
-    if (verdict.type === 'continue' && verdict.body.mustClose) close(task);
-    if (verdict.type === 'finish') finish(task, verdict.body, verdict.outcome);
+    const begun = body.replay.store(task);
+    logStaleCondition(task.owner, task.run!, body.staleCondition, begun);
+    if (verdict.type === 'continue' && body.mustClose) close(task);
+    if (verdict.type === 'finish') finish(task, body, verdict.outcome);
     if (verdict.type === 'finish as cancelled') finishAsCancelled(task, verdict.outcome, verdict.problem);
-  }
-}
-
-function recordNewSteps(task: Task, body: Body): void {
-  const run = task.run!;
-  for (const { step, result } of body.takeBegun()) {
-    // The plan is what the body has asked for. A call records its receiver, which a replay compares.
-    const plan = body.waits.get(step.index)?.plan;
-    run.addStep(plan?.kind === 'call' ? { ...step, to: plan.to } : step);
-    if (step.kind !== 'scope') task.tell('began', step.name);
-    task.tellRecord(step.index);
-    // An update or a skipped step has its result already.
-    if (result !== undefined) task.endStep(step.index, result);
-  }
-}
-
-/** Records the new scopes that a deploy has put around open steps and scopes. */
-function recordWrapped(task: Task, body: Body): void {
-  const run = task.run!;
-  for (const { index, scope } of body.wrapped.splice(0)) {
-    const isScope = run.openScopes.has(index);
-    if (isScope) run.changeScope(index, { type: 'wrap', scope });
-    else run.changeStep(index, { type: 'wrap', scope });
-    // The deploy may have widened a scope that is cancelled already.
-    const steps = isScope ? run.openStepsIn(index) : [run.steps[index]!];
-    interrupt(
-      task.owner,
-      run,
-      task.steps!.attempts,
-      steps.filter((step) => isCancelled(run, step)),
-    );
   }
 }
 
@@ -249,7 +219,7 @@ function close({ run, owner, steps }: Task): void {
 function finish(task: Task, body: Body, outcome: RunOutcome): void {
   const { error } = body.end!;
   logEnd(task.owner, task.run!, body);
-  task.finish(outcome, error && failureOf(task.run!, error, body.thrownBy));
+  task.finish(outcome, error && failureOf(task.run!, error, body.results.thrownBy));
 }
 
 function finishAsCancelled(task: Task, outcome: RunOutcome, problem: Problem): void {

@@ -3,13 +3,15 @@
  * changes the state nowhere else. The body runs only in a *turn*, a handler of its entity. Each update is a
  * part of that handler, and begins at a *savepoint*, to which a `ReplyError` undoes it.
  */
+
 import { types } from 'node:util';
 import { ReplyError } from '../../../../core/errors.ts';
 import { isPromise } from '../../../../core/platform/listeners.ts';
+import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { countCausedIds } from '../../state/ids.ts';
 import type { Savepoint } from '../../state/transaction.ts';
 import type { TaskOwner } from '../owner.ts';
-import { type Result, refused, returned } from '../run/results.ts';
+import { type Result, type RuleBreaker, refused, returned } from '../run/results.ts';
 import { UpdateCopies } from './update-copies.ts';
 
 const CHANGED_ORIGINAL =
@@ -21,23 +23,20 @@ const CHANGED_STATE =
 const asynchronous = (): Error =>
   new TypeError('its function must be synchronous. Await a step first, and then update with its result');
 
-/** Makes the run stuck when the turn ends, which undoes that turn. Only the first call counts. */
-type Fail = (text: string, step?: string, cause?: unknown) => void;
-
 export class Updates {
-  /** The label of the update whose function is on the stack. */
-  running: string | undefined;
+  /** The update whose function is on the stack. */
+  running: StepRecord | undefined;
   readonly #owner: TaskOwner;
   /** Undefined until the first update. */
   #copies: UpdateCopies | undefined;
-  readonly #fail: Fail;
+  readonly #body: RuleBreaker;
   #cancellation: Error | undefined;
   /** The entity's data after the last update, or else at the start of the turn. Undefined between turns. */
   #savepoint: Savepoint | undefined;
 
-  constructor(owner: TaskOwner, fail: Fail) {
+  constructor(owner: TaskOwner, body: RuleBreaker) {
     this.#owner = owner;
-    this.#fail = fail;
+    this.#body = body;
   }
 
   /** Whether code of the body may run now. */
@@ -54,7 +53,7 @@ export class Updates {
     // A turn that has run no code of the body has no savepoint.
     if (this.#savepoint === undefined) return;
     this.#checkStateUntouched();
-    if (this.#copies?.hasChangedOriginal(this.#savepoint.shadow)) this.#fail(CHANGED_ORIGINAL);
+    if (this.#copies?.hasChangedOriginal(this.#savepoint.shadow)) this.#body.fail(CHANGED_ORIGINAL);
     this.#savepoint = undefined;
   }
 
@@ -64,21 +63,21 @@ export class Updates {
   }
 
   #checkStateUntouched(): void {
-    if (this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow)) this.#fail(CHANGED_STATE);
+    if (this.#owner.parts.transaction.isDirty(this.#savepoint!.shadow)) this.#body.fail(CHANGED_STATE);
   }
 
   /** Call this only in a turn. */
-  run(label: string, change: (state: object) => unknown): Result {
+  run(step: StepRecord, change: (state: object) => unknown): Result {
     this.#checkStateUntouched();
     this.#copies ??= new UpdateCopies(this.#owner.parts.transaction.originals);
     this.#copies.beforeUpdate();
-    this.running = label;
+    this.running = step;
     try {
       const result = this.#changeState(change);
       this.#savepoint = this.#owner.parts.transaction.savepoint(this.#savepoint);
       return result;
     } catch (error) {
-      this.#fail(`the update "${label}" has thrown`, label, error);
+      this.#body.fail(`the update "${labelOf(step)}" has thrown`, labelOf(step), error);
       // The run is stuck, and its turn is undone, so this result is never stored.
       return { outcome: 'skipped' };
     } finally {

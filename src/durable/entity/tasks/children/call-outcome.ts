@@ -1,12 +1,14 @@
 /** Ends a `call()` with an outcome that is no answer to an attempt: a child's, or an operator's. */
+
 import { ReplyError } from '../../../../core/errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
+import { resume } from '../recovery/stuck.ts';
+import type { RunOutcome } from '../run/outcome.ts';
 import { checkRoom, type Result } from '../run/results.ts';
 import { isCancelled } from '../scopes/scope-machine.ts';
 import { awaitsChild } from '../steps/step-machine.ts';
 import { resultWithout, unstoredResult, whyUnstorable } from '../steps/unstored.ts';
 import type { Task } from '../task.ts';
-import type { RunOutcome } from './callers.ts';
 
 /**
  * An outcome for which the key has no room stays in the child's outbox, and the run is stuck. Only a
@@ -49,7 +51,7 @@ export function takeOutcome(task: Task, step: StepRecord, outcome: RunOutcome): 
   if (isConfirmation && isCancelled(run, step)) run.changeStep(index, { type: 'child cancelled' });
   else task.endStep(index, result);
   // The run may be stuck because of this very step. `resume` then makes it active again: open, and not stuck.
-  if (run.head.step === labelOf(step)) task.resume();
+  if (run.head.step === labelOf(step)) resume(task);
   // Without a body in this process, no commit point would notice that the run can go on.
   if (task.isActive) run.changeHead({ type: 'run' });
 }

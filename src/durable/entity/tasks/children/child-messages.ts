@@ -19,7 +19,9 @@ import { textOf } from '../../outbox/retry.ts';
 import type { Asker, SystemSender } from '../../outbox/system-messages.ts';
 import type { KeyParts } from '../../state/index.ts';
 import { DAY_MS, Keyed } from '../../state/keyed-calls.ts';
+import { CHILD_ENDED, tellParent } from '../callers/callers.ts';
 import type { TaskParts } from '../owner.ts';
+import { cancelled, outcomeIn, type RunOutcome } from '../run/outcome.ts';
 import type { Problem } from '../run/results.ts';
 import type { Run } from '../run/run.ts';
 import { warnOfRun } from '../run/run-warnings.ts';
@@ -28,7 +30,6 @@ import { hasNamedKeys } from '../steps/step-keys.ts';
 import { awaitsChild, mayHaveChild } from '../steps/step-machine.ts';
 import type { Tasks } from '../tasks.ts';
 import { takeOutcome } from './call-outcome.ts';
-import { CHILD_ENDED, cancelled, outcomeIn, type RunOutcome } from './callers.ts';
 import { ASK_CHILD, CANCEL_CHILD, callIdOf } from './children.ts';
 
 /** To a parent's key: `(task, index, callId, loss)`. */
@@ -123,7 +124,7 @@ async function cancelByReceipt(
   // A receipt with an empty `call` is the refusal above, from an earlier copy of this message, and must not
   // reach the parent as an error of the method.
   const answer = receipt?.call ? outcomeIn(receipt) : undefined;
-  parts.callers.tell(parent, callId, answer ?? refusal);
+  tellParent(parts, parent, callId, answer ?? refusal);
 }
 
 // ---- At the parent's key ----

@@ -15,6 +15,7 @@
  * now and then. Only a receiver that cannot give an outcome answers. That child is then *lost*, and the run
  * is stuck. The body gets no error, not even a cancellation, because the child may have done its work.
  */
+
 import { ReplyError } from '../../../../core/errors.ts';
 import { OWN_METHOD } from '../../../../core/process/index.ts';
 import { atom } from '../../../../core/term/atom.ts';
@@ -71,10 +72,10 @@ export function attemptOfCall(
   step: StepRecord,
   plan: CallPlan,
 ): (context: StepContext) => Promise<unknown> {
-  const { system } = life.process;
+  const { system } = life;
   const ancestors = [...(head.caller?.parent?.ancestors ?? []), shortRunId(head.run)].slice(-MAX_ANCESTORS);
   // Until this time, a caller counts as waiting for the child, so no move of its key pauses its steps.
-  const awaitedUntilMs = callers.awaitedUntilMs();
+  const awaitedUntilMs = callers.awaited.awaitedUntilMs();
   const delivery = {
     id: idempotencyKeyOf(head, step),
     sinceMs: step.sinceMs!,

@@ -4,10 +4,12 @@ import { labelOf } from '../../../storage/formats/stored-tasks.ts';
 import type { TaskCommand } from '../../key/task-commands.ts';
 import type { TaskChanges } from '../changes.ts';
 import { takeOutcome } from '../children/call-outcome.ts';
-import { cancelled } from '../children/callers.ts';
-import { hasNoOutcome } from '../children/children.ts';
-import { isFailing, mayHaveChild } from '../steps/step-machine.ts';
+import { hasNoOutcome, retryLostChildren } from '../children/children.ts';
+import { cancelled } from '../run/outcome.ts';
+import { scopeAround } from '../scopes/scope-machine.ts';
+import { awaitsPermit, isFailing, mayHaveChild } from '../steps/step-machine.ts';
 import type { Task } from '../task.ts';
+import { resumeByCommand, stepThatNeedsRetry } from './stuck.ts';
 
 /** Whether the run is stuck at a call that only `--force` or `--committed` gets it past. */
 export function needsForce({ run }: Task, runId = run?.head.run): boolean {
@@ -26,8 +28,8 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
   switch (command) {
     case 'retry':
     case 'repeat':
-      if (!task.canRetry || (command === 'retry' && needsForce(task))) return false;
-      changes.add(task, () => task.retry(command === 'repeat'));
+      if (!canRetry(task) || (command === 'retry' && needsForce(task))) return false;
+      changes.add(task, () => retry(task, command === 'repeat'));
       return true;
     case 'confirm': {
       const step = task.run!.openSteps().find((one) => mayHaveChild(one) && labelOf(one) === head.step);
@@ -50,4 +52,45 @@ export function addCommand(task: Task, changes: TaskChanges, command: TaskComman
       return true;
     }
   }
+}
+
+/** Whether `retry` would change something. */
+function canRetry(task: Task): boolean {
+  const run = task.run!;
+  return run.head.status === 'stuck' || run.openSteps().some((step) => isFailing(step) || awaitsPermit(step));
+}
+
+/**
+ * Gives failing steps all their attempts again, the first one now. Steps ask their limiters again.
+ * @param isForced - whether the step at which the run is stuck is repeated even if it has had its effect
+ */
+function retry(task: Task, isForced: boolean): void {
+  const run = task.run!;
+  const { nowMs } = task.owner.parts;
+  if (isForced) {
+    reopenUnstored(task);
+    retryLostChildren(run, nowMs);
+  }
+  for (const { index } of run.openSteps().filter(awaitsPermit))
+    run.changeStep(index, { type: 'retry permit', nowMs });
+  for (const step of run.openSteps().filter(isFailing))
+    run.changeStep(step.index, {
+      type: 'retry attempt',
+      nowMs,
+      isForced: isForced && labelOf(step) === run.head.step,
+    });
+  resumeByCommand(task);
+}
+
+/** If the run is stuck because it uses the unstored result of a step, makes that step due again. */
+function reopenUnstored(task: Task): void {
+  const run = task.run!;
+  const { nowMs } = task.owner.parts;
+  const step = run.head.usesUnstored && stepThatNeedsRetry(task);
+  if (step === undefined) return;
+  let scope = scopeAround(run, step);
+  while (scope?.end !== undefined) scope = scopeAround(run, scope);
+  // Whether the body has begun further steps since it got that result.
+  const isPassed = run.steps.some(({ given }) => given > step.end!.order);
+  run.changeStep(step.index, { type: 'reopen', nowMs, isPassed, scope: scope?.index });
 }

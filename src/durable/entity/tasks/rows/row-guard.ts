@@ -14,7 +14,7 @@ import { ReadOnlyError } from '../../state/access/read-only.ts';
 import type { KeyParts, Part } from '../../state/index.ts';
 import type { Listing, Row } from '../../state/row-pages.ts';
 import type { RowChange, TableWatcher } from '../../state/table.ts';
-import { isCall } from '../children/callers.ts';
+import { isCall } from '../callers/started-run.ts';
 import { AttemptScope } from '../steps/attempt-scope.ts';
 import type { Task } from '../task.ts';
 import { RowReads } from './row-reads.ts';

@@ -49,6 +49,12 @@ export interface Problem {
   readonly per?: string;
 }
 
+/** A body, for the code that checks its rules. */
+export interface RuleBreaker {
+  /** Makes the run stuck when the turn ends, which undoes that turn. Only the first call counts. */
+  fail(text: string, step?: string, cause?: unknown): void;
+}
+
 /** Makes an attempt of a `call()` fail, even if the cause is a `ReplyError`, which is otherwise a result. */
 export class Undelivered extends Error {
   readonly kind: Failure['kind'];

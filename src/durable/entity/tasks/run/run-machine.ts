@@ -24,9 +24,11 @@
  * If the body ends while scopes are open, the run is *closing*. Like a scope, it then cancels all steps
  * outside of shields, including later ones, and awaits them. That does not change the run's outcome.
  */
+
 import { strict as assert } from 'node:assert';
 import type { QueuedRun } from '../../../storage/formats/stored-sends.ts';
 import type { RunStatus, StoredTask } from '../../../storage/formats/stored-tasks.ts';
+import { withoutRecipient } from './outcome.ts';
 
 export type Head = Omit<StoredTask, 'steps'>;
 
@@ -163,8 +165,7 @@ export function nextHead(head: Head, event: RunEvent): Head {
       return changed(head, { queued: event.length || undefined });
     case 'lose parent':
       assert(head.caller !== undefined, 'only a run with a caller has a parent');
-      // Null says that the parent no longer waits. Undefined would say that the caller is not a run.
-      return changed(head, { caller: { ...head.caller, parent: null } });
+      return changed(head, { caller: withoutRecipient(head.caller) });
     case 'allow start': {
       const others = head.cancelledTasks?.filter((name) => name !== event.task);
       return changed(head, { cancelledTasks: others?.length ? others : undefined });

@@ -11,11 +11,13 @@
  * has tested that error's class or code. A *child* is a run that a `call()` has started. A *shield* is a
  * scope that no cancellation reaches, and in which a body cleans up.
  */
+
 import { messageOf, ReplyError, StepFailedError } from '../../../../core/errors.ts';
 import type { WarningCode } from '../../../../core/platform/logger.ts';
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { short } from '../../outbox/retry.ts';
 import type { Body } from '../body/body.ts';
+import type { NewStep } from '../body/replay.ts';
 import type { TaskOwner } from '../owner.ts';
 import { hidingOf } from '../scopes/cancellation.ts';
 import { isShielded } from '../scopes/scope-machine.ts';
@@ -54,7 +56,7 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
   const { error } = body.end!;
   if (error === undefined) logDone(owner, run, body);
   else if (error instanceof ReplyError || error instanceof StepFailedError)
-    logFailed(owner, run, error, body.thrownBy);
+    logFailed(owner, run, error, body.results.thrownBy);
   else if (body.scopes !== undefined && run.cancelPhase === 'none') logEscaped(owner, run, error);
   else logCancelled(owner, run, body);
   logOpenChild(owner, run);
@@ -107,8 +109,13 @@ export function logAborted(owner: TaskOwner, run: Run, index: number): void {
   );
 }
 
-/** Warns if the body acts on a condition that no longer holds. Call this before `begun` is recorded. */
-export function logStaleCondition(owner: TaskOwner, run: Run, { staleCondition: stale, begun }: Body): void {
+/** Warns if the body acts on a condition that no longer holds. */
+export function logStaleCondition(
+  owner: TaskOwner,
+  run: Run,
+  stale: StepRecord | undefined,
+  begun: readonly NewStep[],
+): void {
   if (stale === undefined) return;
   const acts = begun.some(({ step }) => step.kind === 'update' || hasAttempts(step.kind));
   // A body that has noticed the change waits again.
@@ -121,7 +128,8 @@ export function logStaleCondition(owner: TaskOwner, run: Run, { staleCondition: 
 const endsWithCleanup = (run: Run): boolean =>
   isShielded(run, run.steps.findLast(({ kind }) => kind !== 'update')!);
 
-function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, unawaited }: Body): void {
+function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, results }: Body): void {
+  const [unawaited] = results.unawaited.waits;
   if (unawaited !== undefined) {
     const text = `is done, but has never waited for "${labelOf(unawaited)}". Write await ${unawaited.kind}(…), or call it only where it is needed`;
     warnOfRun(owner, run, 'STEP_NOT_AWAITED', text, unawaited, 'wait');
@@ -145,7 +153,11 @@ function logEscaped({ system, parts }: TaskOwner, { head }: Run, error: Error): 
 /**
  * A cancellation is ordinary. But if it has hit a step that began after an error, it may have cut a cleanup.
  */
-function logCancelled(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, thrownBy }: Body): void {
+function logCancelled(
+  owner: TaskOwner,
+  run: Run,
+  { cancelled: { hiddenAt }, results: { thrownBy } }: Body,
+): void {
   const ended = `has ended by cancel()${thrownBy === undefined ? '' : ` at "${thrownBy}"`}`;
   // Only a `step` or a `call` can be a cleanup. A body with shields has said where it cleans up, and a scope
   // without a shield says that its steps may be cancelled.

@@ -74,8 +74,10 @@ export class Attempt {
   hasBegun = false;
   /** The piece of background work in which its function begins. 0 for a call. */
   piece = 0;
-  /** Set by `attempts.ts` if no earlier attempt was interrupted or, for a `call()`, may have committed. */
-  isFirst = false;
+  /** For a `step()`: whether the attempt before this one has no recorded outcome, as after a crash. */
+  followsInterruption = false;
+  /** For a `call()`: whether the receiver may have committed an earlier attempt. */
+  mayBeDuplicate = false;
   /** Set by `attempts.ts` for a `step()`: its entry among the running steps of this node. */
   hosted: RunningStep | undefined;
   /** Set by `attempts.ts` under the option `perNode`. It is released when the function ends. */

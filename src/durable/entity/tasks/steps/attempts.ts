@@ -1,58 +1,40 @@
 /**
- * The attempts of one run's steps and calls, in one process. An *attempt* (`attempt.ts`) is one call of a
- * step's function, or one delivery of a `call()`. `open-steps.ts` says when a step is due. An attempt goes
- * through these calls:
+ * Runs the attempts of one run's steps and calls, in one process. `open-steps.ts` says when a step is due.
+ * Its attempt then goes through three stages, in the order of this file:
  *
- * 1. `#prepare`, during a commit, records that the step is `running`. It asks the crash counts (`deaths`) for
- *    admission, because a step that has crashed the OS process before must wait, or may not run at all.
- * 2. `launch`, after that commit, lets the function begin when the commit is durable, in a time slice of
- *    the node's background work.
- * 3. The function ends beside the handlers. Its attempt notes the outcome, and asks for a *turn*: a handler
- *    in which the task's body goes on.
- * 4. `recordOutcomes`, at the start of that turn, ends the step, or schedules a retry.
+ * 1. **Prepare**, during a commit. This records that the step is `running`. It asks the crash counts
+ *    (`deaths`) for admission, because a step that has crashed the OS process before must wait, or may not
+ *    run at all.
+ * 2. **Run**, when that commit is durable, in a time slice of the node's background work. The function runs
+ *    beside the handlers (`attempt.ts`). At its end, the attempt notes its outcome, and asks for a turn.
+ * 3. **Record**, at the start of that turn. A result ends the step, and a failure goes to `failures.ts`.
  *
  * Other changes of a run wait for the commit at the end of their handler, so that an undo need not touch the
  * run. Outcomes are recorded earlier, because they are facts, whatever the body does with them.
- *
- * What follows a failure depends on its kind. A *stuck* run waits for an operator or for new code.
- *
- * | Kind | Cause | What follows |
- * |---|---|---|
- * | transient | an error or a timeout | a retry. With none left, `onExhausted` says: stuck, or throw |
- * | final | a retry would fail alike | stuck |
- * | lost | the result was not stored | a retry, always for the first in a row. With none left, stuck |
- * | revoked | the limiter's permit is lost | repeated for free the first time, then as `transient` |
  */
+
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { whyStuck } from '../../key/deaths/work.ts';
 import type { Slot } from '../../key/steps.ts';
 import { beforeAttempt } from '../../outbox/delivery.ts';
-import { mayBeCommitted, short, sinceAfter } from '../../outbox/retry.ts';
-import { attemptOfCall, cancelChild, otherReceiver, STARTED } from '../children/children.ts';
+import { short } from '../../outbox/retry.ts';
+import { HeldSteps } from '../admission/held-steps.ts';
+import { StepPermits } from '../admission/step-permits.ts';
+import { StepSlots } from '../admission/step-slots.ts';
+import { attemptOfCall, otherReceiver, STARTED } from '../children/children.ts';
 import type { AttemptPlan } from '../definition.ts';
-import { NOT_STORED, writesKeepFailing } from '../failed-writes.ts';
 import type { StepContext } from '../interface.ts';
 import { type RunningTask, type TaskOwner, workOf } from '../owner.ts';
-import {
-  exhaustionOf,
-  type Failure,
-  type Problem,
-  type Result,
-  type Room,
-  weightOfResult,
-} from '../run/results.ts';
+import { NOT_STORED, writesKeepFailing } from '../recovery/failed-writes.ts';
+import { type Problem, type Result, type Room, weightOfResult } from '../run/results.ts';
 import type { Run } from '../run/run.ts';
 import { logAborted, warnOfRun } from '../run/run-warnings.ts';
-import { textOfThrown, thrownOf } from '../run/thrown.ts';
 import { cancellation } from '../scopes/cancellation.ts';
-import { cancellerOf, isCancelled } from '../scopes/scope-machine.ts';
+import { cancellerOf } from '../scopes/scope-machine.ts';
 import { Attempt } from './attempt.ts';
-import { logFailure, pauseBeforeRetry } from './failures.ts';
-import { HeldSteps } from './held-steps.ts';
+import { recordFailure } from './failures.ts';
 import { stepKeyOf } from './step-keys.ts';
 import { mayBeInterrupted, mayHaveChild, phaseOf } from './step-machine.ts';
-import { StepPermits } from './step-permits.ts';
-import { StepSlots } from './step-slots.ts';
 
 const ADD_CONTEXT = 'To give steps the context of start(), write self.task(name, body, { context: true })';
 const STARTED_WITHOUT =
@@ -107,86 +89,7 @@ export class Attempts implements Room {
     );
   }
 
-  /** Returns for how long a `step` has had its open attempt, or 0. */
-  runningMs(index: number): number {
-    const sinceMs = this.#open.get(index)?.hosted?.sinceMs;
-    return sinceMs === undefined ? 0 : this.#owner.system.clock.nowMs() - sinceMs;
-  }
-
-  checkResults(bytes: number): void {
-    this.#owner.parts.transaction.scale.checkResults(this.#endedWeight + this.#run.newWeight + bytes);
-  }
-
-  usePermits(): StepPermits {
-    this.permits ??= new StepPermits(this.#owner, this.#run, this.#open);
-    return this.permits;
-  }
-
-  /** Gives back the permits that have arrived for steps which are paused. */
-  returnPermits(): void {
-    if (this.permits !== undefined) for (const index of this.held.paused) this.permits.drop(index);
-  }
-
-  /** Lets the held steps that may begin now come up again in `open-steps.ts`. */
-  releaseHeld(): void {
-    this.slots?.release();
-    if (!this.held.isAny) return;
-    const { isPauseOver } = this.held;
-    // A step may have ended during its pause, and nothing else would return its permit.
-    if (isPauseOver) this.returnPermits();
-    this.held.release(isPauseOver);
-  }
-
-  /** Called for a cancelled step, which needs no attempt. */
-  forgetWaiting(index: number): void {
-    this.held.forgetCall(index);
-    if (this.slots?.forget(index)) this.permits?.drop(index);
-  }
-
-  /**
-   * Whether a step that is due keeps its permit without an attempt. The host ends a pause or a slot's wait.
-   */
-  keepsPermit(index: number): boolean {
-    return this.held.paused.has(index) || this.slots?.first.has(index) === true;
-  }
-
-  /** Opens an attempt. A call counts against the run's limit, and the host lists a step as running. */
-  #add(step: StepRecord, attempt: Attempt): void {
-    const { kind, retry } = attempt.plan;
-    const owner = this.#owner;
-    this.#open.set(step.index, attempt);
-    if (kind === 'call') this.held.openCalls += 1;
-    else {
-      const sinceMs = owner.system.clock.nowMs();
-      const hasTimeout = Number.isFinite(retry.timeout);
-      attempt.hosted = { key: owner, task: this.#task.name, step: labelOf(step), sinceMs, hasTimeout };
-      owner.parts.owner.steps.running.add(attempt.hosted);
-    }
-  }
-
-  #delete(index: number): void {
-    const attempt = this.#open.get(index);
-    if (attempt?.plan.kind === 'call') this.held.openCalls -= 1;
-    if (attempt?.hosted !== undefined) this.#owner.parts.owner.steps.running.delete(attempt.hosted);
-    this.#open.delete(index);
-    this.#ended.delete(index);
-    this.permits?.drop(index);
-    if (attempt?.slot !== undefined) this.#leaveSlot(index, attempt, attempt.slot);
-  }
-
-  /** An attempt that has begun releases its slot itself, when its function ends. */
-  #leaveSlot(index: number, { hasBegun }: Attempt, slot: Slot): void {
-    const run = this.#run;
-    const step = this.#run.steps[index]!;
-    const warn = (): void => {
-      const text = `still runs the function of "${labelOf(step)}" a minute after that attempt was aborted, and so keeps a slot of perNode. Pass on the step's signal`;
-      warnOfRun(this.#owner, run, 'STEP_IGNORES_CANCELLATION', text, step, 'slot');
-    };
-    if (hasBegun) slot.overstay(warn);
-    else slot.release();
-  }
-
-  // ---- The start ----
+  // ---- 1. Prepare ----
 
   /** Prepares an attempt for a step that is due, or lets the step wait for a slot. Only during a commit. */
   prepareOrQueue(index: number, plan: AttemptPlan): void {
@@ -218,22 +121,10 @@ export class Attempts implements Room {
     });
     attempt.slot = slot;
     this.#add(step, attempt);
-    if (plan.kind === 'call') {
-      // The recorded receiver may have committed the call, so new code must not send it to another one.
-      if (mayHaveChild(step) && plan.to !== step.to) {
-        this.#task.markStuck({ text: otherReceiver(step, plan.to), step: labelOf(step) });
-        return;
-      }
-      attempt.isFirst = !mayHaveChild(step);
-      run.changeStep(index, {
-        type: 'call',
-        to: plan.to,
-        attempted: beforeAttempt(this.#owner.system, step),
-      });
-    } else {
-      attempt.isFirst = !wasRunning || this.held.isNew(step);
+    if (plan.kind === 'step') {
+      attempt.followsInterruption = wasRunning && !this.held.isNew(step);
       if (phaseOf(step) === 'scheduled') run.changeStep(index, { type: 'attempt' });
-    }
+    } else if (!this.#prepareCall(step, attempt, plan.to)) return;
     const { lostWrites } = this.#task;
     // The first `lostWrites.steps` steps come from earlier processes, which ended because their writes
     // failed. The result of one that was running may be the cause. So it fails without running again.
@@ -241,6 +132,20 @@ export class Attempts implements Room {
       attempt.outcome = { error: new Error(NOT_STORED, { cause: lostWrites.error }), kind: 'lost' };
       this.#ended.add(index);
     } else this.#askCrashCounts(index, attempt);
+  }
+
+  /** Opens an attempt. A call counts against the run's limit, and the host lists a step as running. */
+  #add(step: StepRecord, attempt: Attempt): void {
+    const { kind, retry } = attempt.plan;
+    const owner = this.#owner;
+    this.#open.set(step.index, attempt);
+    if (kind === 'call') this.held.openCalls += 1;
+    else {
+      const sinceMs = owner.system.clock.nowMs();
+      const hasTimeout = Number.isFinite(retry.timeout);
+      attempt.hosted = { key: owner, task: this.#task.name, step: labelOf(step), sinceMs, hasTimeout };
+      owner.parts.owner.steps.running.add(attempt.hosted);
+    }
   }
 
   /**
@@ -271,6 +176,8 @@ export class Attempts implements Room {
     }
   }
 
+  // ---- 2. Run ----
+
   /** Lets the prepared attempts begin when the last commit is durable. Call this after each commit. */
   launch(): void {
     this.permits?.committed();
@@ -295,17 +202,6 @@ export class Attempts implements Room {
       // A call only sends a message, which waits for its time slice at the receiver.
       if (plan.kind === 'call' || background.begin()) begin();
       else this.#awaitSlice(step.index, attempt, begin);
-    });
-  }
-
-  /** During the wait, the key may lose its lease, or get an order to leave. */
-  #awaitSlice(index: number, attempt: Attempt, begin: () => void): void {
-    const { system, entity, parts, waiter } = this.#owner;
-    const { life, gate } = parts;
-    system.scheduler.background.add(waiter === 'nobody' ? entity : AWAITED, () => {
-      if (this.#open.get(index) !== attempt || !life.process.alive || gate.phase === 'failed') return;
-      if (life.runsTasks && life.beginsHandler()) life.process.ownScope.run(begin);
-      else system.clock.setTimeout(() => this.#awaitSlice(index, attempt, begin), PAUSED_MS);
     });
   }
 
@@ -349,7 +245,12 @@ export class Attempts implements Room {
     });
   }
 
-  // ---- Outcomes ----
+  // ---- 3. Record ----
+
+  /** For the result of an attempt that ends now. */
+  checkResults(bytes: number): void {
+    this.#owner.parts.transaction.scale.checkResults(this.#endedWeight + this.#run.newWeight + bytes);
+  }
 
   /** Records the outcomes of the attempts that have ended. Returns a problem if the run must become stuck. */
   recordOutcomes(): Problem | undefined {
@@ -365,14 +266,12 @@ export class Attempts implements Room {
       // The next commit looks at this step again, and plans another attempt if the step is still open.
       this.#run.touched.add(index);
       if (!('error' in outcome)) this.#recordResult(index, attempt, outcome);
-      else if (outcome.kind === 'revoked')
-        problem = this.#recordLostPermit(index, attempt, outcome) ?? problem;
-      else problem = this.#recordFailure(index, attempt, outcome) ?? problem;
+      else problem = recordFailure(this.#task, index, attempt, outcome) ?? problem;
     }
     return problem;
   }
 
-  #recordResult(index: number, { plan, scope, isFirst }: Attempt, result: Result): void {
+  #recordResult(index: number, { plan, scope, followsInterruption }: Attempt, result: Result): void {
     const run = this.#run;
     const owner = this.#owner;
     this.#task.count('entity.step_done');
@@ -381,62 +280,100 @@ export class Attempts implements Room {
       run.awaitChild(index);
       owner.deaths.clear(workOf(run, index));
     } else {
-      const isDoubtful = plan.kind === 'step' && result.outcome === 'error' && !isFirst;
+      const isDoubtful = result.outcome === 'error' && followsInterruption;
       this.#task.endStep(index, isDoubtful ? { ...result, wasInterrupted: true } : result, scope.reads);
     }
     owner.failedWrites.forgetAfterNextWrite();
   }
 
-  /** A function that blocks its thread loses its permit in each attempt, so only the first loss is free. */
-  #recordLostPermit(index: number, attempt: Attempt, { error }: Failure): Problem | undefined {
-    if (!attempt.hasBegun) {
-      // Nothing has run, so this loss does not count. The step asks for a new permit. If it stayed `running`,
-      // a cancellation would take it for an interrupted step, and would wait for that permit to run it.
-      if (attempt.isFirst) this.#run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
-      return undefined;
-    }
-    if (this.#run.steps[index]!.wasRevoked)
-      return this.#recordFailure(index, attempt, { error, kind: 'transient' });
-    this.#run.changeStep(index, { type: 'revoked' });
-    return undefined;
+  #delete(index: number): void {
+    const attempt = this.#open.get(index);
+    if (attempt?.plan.kind === 'call') this.held.openCalls -= 1;
+    if (attempt?.hosted !== undefined) this.#owner.parts.owner.steps.running.delete(attempt.hosted);
+    this.#open.delete(index);
+    this.#ended.delete(index);
+    this.permits?.drop(index);
+    if (attempt?.slot !== undefined) this.#leaveSlot(index, attempt, attempt.slot);
   }
 
-  #recordFailure(index: number, { plan, isFirst }: Attempt, failure: Failure): Problem | undefined {
-    const run = this.#run;
-    const { parts } = this.#owner;
-    const { error, kind } = failure;
-    const before = run.steps[index]!;
-    const pauseMs = pauseBeforeRetry(before, plan, failure, parts.nowMs);
-    const wasLastAttempt = pauseMs === undefined;
-    this.#task.count('entity.step_failed');
-    // Only for a call: whether its receiver may have committed it, in this attempt or an earlier one.
-    // `mayHaveChild` means that the step has a `sinceMs`.
-    const mayHaveRun = mayHaveChild(before) && mayBeCommitted(error, isFirst);
-    const step = run.changeStep(index, {
-      type: 'failure',
-      error: textOfThrown(error),
-      thrown: thrownOf(error, plan),
-      retryAtMs: parts.nowMs + (pauseMs ?? 0),
-      isLost: kind === 'lost',
-      isRefused: kind === 'final' && plan.kind === 'call',
-      // Since when the receiver may have the call. `sinceAfter` keeps that time, unless the receiver has
-      // refused the call as too old: it must then stay too old, even with a longer `idempotencyTtl`.
-      sinceMs: mayHaveRun ? sinceAfter(error, before.sinceMs!) : undefined,
+  // ---- Beside the way: calls, time slices, and the steps that wait in `../admission/` ----
+
+  /** Records the attempt of a call. Returns false if the run is stuck instead. */
+  #prepareCall(step: StepRecord, attempt: Attempt, to: string): boolean {
+    // The recorded receiver may have committed the call, so new code must not send it to another one.
+    if (mayHaveChild(step) && to !== step.to) {
+      this.#task.markStuck({ text: otherReceiver(step, to), step: labelOf(step) });
+      return false;
+    }
+    attempt.mayBeDuplicate = mayHaveChild(step);
+    this.#run.changeStep(step.index, {
+      type: 'call',
+      to,
+      attempted: beforeAttempt(this.#owner.system, step),
     });
-    this.#task.tell('failure', step.name, step.error);
-    // The cancellation will end this step anyway.
-    if (isCancelled(run, step)) return undefined;
-    // A repeat for an unstored result ends with that result: see `resultOfRepeat`.
-    const isRepeat = step.unstored !== undefined;
-    if (wasLastAttempt && !isRepeat && (plan.retry.onExhausted === 'stuck' || kind !== 'transient'))
-      return { text: exhaustionOf(step), step: labelOf(step), cause: error, isExhausted: true };
-    logFailure(this.#owner, run, step, failure, pauseMs);
-    if (!wasLastAttempt) return undefined;
-    // The body would undo a call that has committed. So the receiver must first cancel it, or give its
-    // result.
-    if (mayHaveRun) cancelChild(parts, run.head, run.changeStep(index, { type: 'give up' }), true);
-    else this.#task.endStep(index, { outcome: 'exhausted' });
-    return undefined;
+    return true;
+  }
+
+  /** During the wait, the key may lose its lease, or get an order to leave. */
+  #awaitSlice(index: number, attempt: Attempt, begin: () => void): void {
+    const { system, entity, parts, waiter } = this.#owner;
+    const { life, gate } = parts;
+    system.scheduler.background.add(waiter === 'nobody' ? entity : AWAITED, () => {
+      if (this.#open.get(index) !== attempt || !life.process.alive || gate.phase === 'failed') return;
+      if (life.runsTasks && life.beginsHandler()) life.process.ownScope.run(begin);
+      else system.clock.setTimeout(() => this.#awaitSlice(index, attempt, begin), PAUSED_MS);
+    });
+  }
+
+  /** Returns for how long a `step` has had its open attempt, or 0. */
+  runningMs(index: number): number {
+    const sinceMs = this.#open.get(index)?.hosted?.sinceMs;
+    return sinceMs === undefined ? 0 : this.#owner.system.clock.nowMs() - sinceMs;
+  }
+
+  usePermits(): StepPermits {
+    this.permits ??= new StepPermits(this.#owner, this.#run, this.#open);
+    return this.permits;
+  }
+
+  /** Gives back the permits that have arrived for steps which are paused. */
+  returnPermits(): void {
+    if (this.permits !== undefined) for (const index of this.held.paused) this.permits.drop(index);
+  }
+
+  /** Lets the held steps that may begin now come up again in `open-steps.ts`. */
+  releaseHeld(): void {
+    this.slots?.release();
+    if (!this.held.isAny) return;
+    const { isPauseOver } = this.held;
+    // A step may have ended during its pause, and nothing else would return its permit.
+    if (isPauseOver) this.returnPermits();
+    this.held.release(isPauseOver);
+  }
+
+  /** Called for a cancelled step, which needs no attempt. */
+  forgetWaiting(index: number): void {
+    this.held.forgetCall(index);
+    if (this.slots?.forget(index)) this.permits?.drop(index);
+  }
+
+  /**
+   * Whether a step that is due keeps its permit without an attempt. The host ends a pause or a slot's wait.
+   */
+  keepsPermit(index: number): boolean {
+    return this.held.paused.has(index) || this.slots?.first.has(index) === true;
+  }
+
+  /** An attempt that has begun releases its slot itself, when its function ends. */
+  #leaveSlot(index: number, { hasBegun }: Attempt, slot: Slot): void {
+    const run = this.#run;
+    const step = this.#run.steps[index]!;
+    const warn = (): void => {
+      const text = `still runs the function of "${labelOf(step)}" a minute after that attempt was aborted, and so keeps a slot of perNode. Pass on the step's signal`;
+      warnOfRun(this.#owner, run, 'STEP_IGNORES_CANCELLATION', text, step, 'slot');
+    };
+    if (hasBegun) slot.overstay(warn);
+    else slot.release();
   }
 
   // ---- The end ----

@@ -1,26 +1,23 @@
 /**
- * Decides at each commit point (the end of each handler) what the *open* steps of one run, those that have
- * not ended, do next: which waits are over, and which attempts are due. The object lives as long as the run's
- * *body*, the user's function, does in this process. Only the steps that the body has *reached* count,
- * because only for those has it given a *plan*: the function, the call or the condition. `body.waits` has
- * them. A *child* is a run that a `call()` has started. A *stuck* run waits for an operator or for new code.
+ * Decides at each commit point what the open steps of one run do next: which waits are over, and which
+ * attempts are due. `../task.ts` calls `settle`. The object lives as long as the run's body does in this
+ * process. Only the steps that the body has reached count, because only those have a plan, in `body.waits`.
  *
- * A step that is due may have to wait for a *permit* of its limiter. Or it is *held*: its run has too many
- * open calls, or the host has *paused* the key's steps because the key is about to move. Last, it may have to
- * wait for a *slot*, if its task has the option `perNode`. Before all that, a compensation waits
- * for the other steps of its run (`compensations.ts`). No such delay uses up a shield's time
- * (`shield-timeouts.ts`).
+ * The *agenda* names the few steps that need a look, and forgets each one that it hands out. A step that goes
+ * on waiting for a time, a condition or a permit must be given back with `keep`. Any other step returns when
+ * its index is added to `run.touched`: by a change of its record, the end of its attempt, the release of a
+ * held step, or the body reaching it.
  *
- * Usually the *agenda* names the few steps that need a look, and forgets each one that it hands out. A step
- * that goes on waiting for a time, a condition or a permit must be given back with `keep`. Any other step
- * returns when its index is added to `run.touched`: by a change of its record, the end of its attempt, the
- * release of a held step, or the body reaching it.
+ * A plain step that is due goes from `#lookAt` down to `#attempt`, and then to `attempts.ts`. The other
+ * cases:
  *
- * A step that a cancellation has reached goes to `cancelled-steps.ts`, and so does a scope at its deadline.
- *
- * The body is *behind* its record (`body.unvisited`) if a deploy has inserted a step before recorded ones.
- * Each commit point then looks at all open steps, and lets only the inserted ones go on. Otherwise other
- * branches would begin new steps before the body has caught up.
+ * - A step may be held, or wait for a permit or a slot (`../admission/`). A compensation waits for the other
+ *   steps of its run (`../scopes/compensations.ts`). No such delay uses up a shield's time.
+ * - A step that a cancellation has reached goes to `../scopes/cancelled-steps.ts`, and so does a scope at its
+ *   deadline.
+ * - The body is *behind* its record if a deploy has inserted a step before recorded ones. Each commit point
+ *   then looks at all open steps, and lets only the inserted ones go on. Otherwise other branches would begin
+ *   new steps before the body has caught up.
  */
 import { isPromise } from '../../../../core/platform/listeners.ts';
 import { earliest, labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
@@ -86,12 +83,6 @@ export class OpenSteps {
     return isDue || held.canRelease || slots?.hasNews === true;
   }
 
-  close(reason: () => Error): void {
-    this.#isClosed = true;
-    this.attempts.dropAll(reason);
-    this.body.close();
-  }
-
   /** Ends the waits that are over, prepares the attempts that are due, and sets the status of the run. */
   settle(): void {
     const run = this.#run;
@@ -105,17 +96,12 @@ export class OpenSteps {
       run.changeHead(attempts.slots?.isAny ? { type: 'await slot' } : { type: 'wait', wakeMs: this.dueMs });
   }
 
-  #useCancelled(): CancelledSteps {
-    this.#cancelled ??= new CancelledSteps(this.#task, this.#owner, this.#run, this.body, this.attempts);
-    return this.#cancelled;
-  }
-
   #lookAtSteps(): void {
     const run = this.#run;
     const { body } = this;
     const { parts } = this.#owner;
     const { nowMs } = parts;
-    const isBehind = body.unvisited !== undefined;
+    const isBehind = body.replay.unvisited !== undefined;
     if (run.openShields > 0) this.#watchShields(nowMs);
     this.#isFirstLook = false;
     run.resumesForTimeout = false;
@@ -144,20 +130,6 @@ export class OpenSteps {
       asksChildren ? askChildren(parts, run) : undefined,
       watchCancellation(this.#owner, run, body),
     );
-  }
-
-  #watchShields(nowMs: number): void {
-    const run = this.#run;
-    this.#compensations ??= new Compensations(this.#task, run, this.body, this.attempts);
-    this.#shieldTimeouts ??= new ShieldTimeouts(run, (scope) => this.#agenda.keep(scope));
-    if (this.#isFirstLook) this.#shieldTimeouts.afterReplay(nowMs);
-  }
-
-  #beginCompensations(compensations: Compensations, nowMs: number): void {
-    for (const index of compensations.release()) {
-      this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
-      this.#task.endStep(index, { outcome: 'value' });
-    }
   }
 
   /** Takes an index, because the look at a scope may have replaced the record of a step inside. */
@@ -247,7 +219,32 @@ export class OpenSteps {
     return scopes.concat(inserted.length > 0 ? inserted : reached);
   }
 
-  // ---- Cancellations ----
+  close(reason: () => Error): void {
+    this.#isClosed = true;
+    this.attempts.dropAll(reason);
+    this.body.close();
+  }
+
+  // ---- Beside the way: scopes, shields and cancellations ----
+
+  #useCancelled(): CancelledSteps {
+    this.#cancelled ??= new CancelledSteps(this.#task, this.#owner, this.#run, this.body, this.attempts);
+    return this.#cancelled;
+  }
+
+  #watchShields(nowMs: number): void {
+    const run = this.#run;
+    this.#compensations ??= new Compensations(this.#task, run, this.body, this.attempts);
+    this.#shieldTimeouts ??= new ShieldTimeouts(run, (scope) => this.#agenda.keep(scope));
+    if (this.#isFirstLook) this.#shieldTimeouts.afterReplay(nowMs);
+  }
+
+  #beginCompensations(compensations: Compensations, nowMs: number): void {
+    for (const index of compensations.release()) {
+      this.#shieldTimeouts!.endDelay(this.#run.steps[index]!, nowMs);
+      this.#task.endStep(index, { outcome: 'value' });
+    }
+  }
 
   #lookAtScope(scope: StepRecord, nowMs: number): void {
     if ((scope.dueMs ?? Infinity) > nowMs) {
@@ -281,7 +278,7 @@ export class OpenSteps {
     else if (hasUnknownOutcome(run, step, by)) return false;
     this.#agenda.forget(step);
     this.attempts.forgetWaiting(index);
-    if (!step.isInserted || this.body.unvisited === undefined) this.#useCancelled().park(index, by);
+    if (!step.isInserted || this.body.replay.unvisited === undefined) this.#useCancelled().park(index, by);
     // An inserted step is skipped, because the body must get the cancellation where its record ends.
     else if (by === 'run' || !run.steps[by]!.isInserted) this.#task.endStep(index, { outcome: 'skipped' });
     // But an inserted scope ends before that place. Parking could deadlock, because inserted steps get their
@@ -292,6 +289,6 @@ export class OpenSteps {
 
   #throwCancellations(): void {
     // A body that is still catching up may reach further open steps.
-    if (this.body.unvisited === undefined || !this.body.canGoOn) this.#cancelled?.throwWhereIdle();
+    if (this.body.replay.unvisited === undefined || !this.body.canGoOn) this.#cancelled?.throwWhereIdle();
   }
 }

@@ -53,6 +53,8 @@ export function phaseOf(step: StepRecord): StepPhase {
 /** In the phases `awaiting child` and `child lost`. */
 export const awaitsChild = (step: StepRecord): boolean => step.awaits === true;
 
+export const awaitsPermit = (step: StepRecord): boolean => phaseOf(step) === 'awaiting permit';
+
 /** Whether the receiver of a `call` may have committed it. Then a child may exist, whatever the phase. */
 export const mayHaveChild = (step: StepRecord): boolean => step.sinceMs !== undefined;
 
@@ -68,7 +70,7 @@ export const isFailing = (step: StepRecord): boolean =>
   step.failures !== undefined && step.dueMs !== undefined;
 
 export const isQueuedAt = (step: StepRecord, limiter: string | undefined): boolean =>
-  phaseOf(step) === 'awaiting permit' && step.limiter === limiter;
+  awaitsPermit(step) && step.limiter === limiter;
 
 /** The name of the sleep in which a compensation waits for its siblings (`compensations.ts`). */
 export const GATE = '(other steps)';

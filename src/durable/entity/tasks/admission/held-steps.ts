@@ -13,7 +13,7 @@ import type { StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { Line } from '../../key/line.ts';
 import type { TaskOwner } from '../owner.ts';
 import type { Run } from '../run/run.ts';
-import { phaseOf } from './step-machine.ts';
+import { phaseOf } from '../steps/step-machine.ts';
 
 const CALL_WINDOW = 1_000;
 

@@ -5,9 +5,9 @@
  */
 import { type Grant, type Holder, releaseUnwanted } from '../../limiters/index.ts';
 import type { TaskParts } from '../owner.ts';
+import { phaseOf } from '../steps/step-machine.ts';
 import type { Task } from '../task.ts';
 import type { Tasks } from '../tasks.ts';
-import { phaseOf } from './step-machine.ts';
 import { withdraw } from './step-permits.ts';
 
 /**

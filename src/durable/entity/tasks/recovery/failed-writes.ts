@@ -9,9 +9,9 @@
  * - The end of a run first *probes* the storage, with a write that lacks only that end (`turn.ts`). If that
  *   write succeeds and the next ones fail again, the storage is not down, and the run is stuck.
  */
-import { backoffMs } from '../../../core/platform/wait.ts';
-import type { LostWrites } from '../key/alarm-starts.ts';
-import type { KeyParts } from '../state/index.ts';
+import { backoffMs } from '../../../../core/platform/wait.ts';
+import type { LostWrites } from '../../key/alarm-starts.ts';
+import type { KeyParts } from '../../state/index.ts';
 
 export const NOT_STORED = 'its result could not be stored';
 

@@ -24,8 +24,8 @@ import type { TaskOwner } from '../owner.ts';
 import type { Run } from '../run/run.ts';
 import { warnOfRun } from '../run/run-warnings.ts';
 import { isCancelled } from '../scopes/scope-machine.ts';
-import type { Attempt } from './attempt.ts';
-import { isQueuedAt, phaseOf } from './step-machine.ts';
+import type { Attempt } from '../steps/attempt.ts';
+import { isQueuedAt, phaseOf } from '../steps/step-machine.ts';
 
 /** Tells the limiter that a step in the phase `awaiting permit` gives up. Call this only during a commit. */
 export function withdraw({ outbox }: SendingParts, { head }: Run, step: StepRecord): void {

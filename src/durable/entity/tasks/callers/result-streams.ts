@@ -1,0 +1,139 @@
+/**
+ * Lets clients wait for the outcomes of one key's runs. Each client reads a stream whose only item is the
+ * outcome, and opens that stream again if the key moves. `callers.ts` says when a run has ended.
+ *
+ * A stream ends only through `#give`, so no client learns of an outcome before its receipt is durable.
+ */
+
+import { ExitError } from '../../../../core/errors.ts';
+import {
+  FORGOTTEN,
+  Follower,
+  RESUMES,
+  type ReplyParts,
+  type Resumable,
+  RUN_POSITION,
+  replyFrom,
+  STUCK,
+} from '../../../../core/process/index.ts';
+import { copyOf } from '../../../../core/term/copy.ts';
+import { tuple } from '../../../../core/term/tuple.ts';
+import type { KeyParts } from '../../state/index.ts';
+import { outcomeIn, type RunOutcome } from '../run/outcome.ts';
+
+type Ending = { readonly value: unknown } | { readonly error: unknown };
+
+/** The stream that one client reads. */
+class ResultStream extends Follower<unknown> implements Resumable {
+  readonly [RESUMES]: string;
+  /** The reader opens the stream again even after `self.remove()`, because the receipt outlasts that. */
+  readonly outlivesRemoval = true;
+  readonly position: string;
+  readonly #closed: () => void;
+  #ending: Ending | undefined;
+
+  constructor(address: string, callId: string, closed: () => void) {
+    super();
+    this[RESUMES] = address;
+    this.position = RUN_POSITION + callId;
+    this.#closed = closed;
+  }
+
+  give(ending: Ending): void {
+    this.#ending ??= ending;
+    this.wake();
+  }
+
+  protected take(): IteratorResult<unknown> | undefined {
+    const ending = this.#ending;
+    if (ending === undefined) return undefined;
+    this.close();
+    if ('error' in ending) throw ending.error;
+    return { value: ending.value };
+  }
+
+  protected closed(): void {
+    this.#closed();
+  }
+}
+
+const endingOf = ({ outcome, value }: RunOutcome): Ending =>
+  outcome === 'value' ? { value: copyOf(value) } : { error: replyFrom(copyOf(value as ReplyParts)) };
+
+/** `callers.ts` implements this. */
+interface OpenRuns {
+  find(callId: string): { readonly owner: { whyStuck(callId: string): string | undefined } } | undefined;
+  confirmUnknown(): void;
+}
+
+export class ResultStreams {
+  /** When a client last began to wait. */
+  followedMs = 0;
+  readonly #parts: KeyParts;
+  readonly #callers: OpenRuns;
+  /** By call id. The run of such a call may have ended, or be unknown. */
+  readonly #streams = new Map<string, Set<ResultStream>>();
+
+  constructor(parts: KeyParts, callers: OpenRuns) {
+    this.#parts = parts;
+    this.#callers = callers;
+  }
+
+  /** Whether a client waits for a run that is open or queued. */
+  get hasClient(): boolean {
+    for (const callId of this.#streams.keys()) if (this.#callers.find(callId) !== undefined) return true;
+    return false;
+  }
+
+  /** Returns the stream whose only item is the result of a run. */
+  follow(callId: string): ResultStream {
+    const streams = this.#streams.get(callId) ?? new Set();
+    const stream: ResultStream = new ResultStream(this.#parts.fullKey, callId, () => {
+      if (streams.delete(stream) && streams.size === 0) this.#streams.delete(callId);
+    });
+    this.#streams.set(callId, streams.add(stream));
+    this.followedMs = this.#parts.nowMs;
+    if (this.#callers.find(callId) !== undefined) this.#failIfStuck(callId);
+    else void this.#lookUp(callId);
+    return stream;
+  }
+
+  async #lookUp(callId: string): Promise<void> {
+    // Null: the storage has failed, so the process ends, and the caller asks the next one.
+    // Undefined: the call has no receipt.
+    const receipt = await this.#parts.receiptOf(callId).catch(() => null);
+    if (receipt === null) return;
+    if (receipt === undefined) this.#callers.confirmUnknown();
+    const outcome = receipt && outcomeIn(receipt);
+    const why = `its run in ${this.#parts.fullKey} has ended, and the result is no longer kept. Without an idempotencyKey, it stays for ten minutes`;
+    this.#give(callId, () => (outcome === undefined ? this.#failure(FORGOTTEN, why) : endingOf(outcome)));
+  }
+
+  /** Call this after the run's receipt has been added to the next write. */
+  ended(callId: string, outcome: RunOutcome): void {
+    this.#give(callId, () => endingOf(outcome));
+  }
+
+  /** Called at the commit point at which a task has become stuck. */
+  checkStuck(): void {
+    for (const callId of this.#streams.keys()) this.#failIfStuck(callId);
+  }
+
+  #failIfStuck(callId: string): void {
+    const why = this.#callers.find(callId)?.owner.whyStuck(callId);
+    if (why !== undefined) this.#give(callId, () => this.#failure(STUCK, why));
+  }
+
+  #failure(kind: unknown, why: string): Ending {
+    return { error: new ExitError(tuple(kind, why), this.#parts.fullKey, why) };
+  }
+
+  /** Ends the streams of a call when the last commit point is durable. Each gets its own `ending()`. */
+  #give(callId: string, ending: () => Ending): void {
+    const streams = [...(this.#streams.get(callId) ?? [])];
+    const send = (): void => {
+      for (const stream of streams) stream.give(ending());
+    };
+    if (streams.length > 0) this.#parts.gate.pass({ send });
+  }
+}
