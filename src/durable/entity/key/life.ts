@@ -19,7 +19,7 @@ export interface Lease {
   leased(): Promise<boolean>;
 }
 
-/** The entity of a key on its host. `../host/hosted-entity.ts` implements this. */
+/** The entity of a key on its host: `../host/hosted-entity.ts`. */
 export interface StateOwner {
   readonly definition: Definition;
   /** The storage of this node. With the option `storage: copies()`, each node has its own. */

@@ -1,18 +1,18 @@
 /**
- * Keeps a removed key removed. From `self.remove()` on, each write of the process waits here for the outcome
- * of the removal. If the key is gone, only the handler that removed it can create it again. The writes of
- * `onStop`, timers and streams resolve without effect: a rejection would end the program or skip a cleanup.
+ * Keeps a removed key removed. From `self.remove()` on, `saved-key.ts` passes each write to `create` or
+ * `update`, where it waits for the outcome of the removal. If the key is gone, only the *remover*, the
+ * handler that removed it, can create it again. The writes of `onStop`, timers and streams resolve without
+ * effect: a rejection would end the program or skip a cleanup.
  *
- * A timer can save while that handler still runs. Their origins (`../key/origins.ts`) tell them apart, and
- * `remove()` marks the code after it:
+ * A timer can save while the remover still runs, and even with its origin. So `remove()` puts a *label* into
+ * the async context of the code after it. Whether a write is the remover's depends on where the removal was:
  *
- * - Before the handler's first `await`, that is all the rest of the handler.
- * - Later, it misses the caller of a function that awaits and then removes. So the handler's origin counts
- *   too.
- * - The callback of a pool has no origin of this key, and may work for the handler. Its removal counts as the
- *   handler's.
+ * - Before the handler's first `await`: all the rest of the handler has the label, so only the label counts.
+ * - Later: the caller of a function that awaits and then removes lacks the label, so the origin counts too.
+ * - In code without an origin of this key, such as the callback of a pool: the running handler is the
+ *   remover.
  *
- * A write that may be the handler's, and cannot prove it, has no effect and is logged.
+ * A write that may be the remover's, and cannot prove it, has no effect and is logged.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import type { Life } from '../key/life.ts';
@@ -22,7 +22,7 @@ import { here, warn } from '../key/warnings.ts';
 type Write = () => Promise<void>;
 
 /** Not the storage of origins, because a handler of another key may be the caller of `remove()`. */
-const marks = new AsyncLocalStorage<object>();
+const currentLabel = new AsyncLocalStorage<object>();
 
 export interface RemovalOwner {
   readonly life: Life;
@@ -39,11 +39,11 @@ export interface RemovalOwner {
 interface Request {
   /** Undefined unless a handler has made the call. */
   readonly handler: Origin | undefined;
-  /** The marks of the code after each removal of that handler. */
-  readonly after: readonly object[];
-  /** Whether the first of them came before its first `await`. */
+  /** The labels of the code after each removal of that handler. */
+  readonly labels: readonly object[];
+  /** Whether the handler's first removal came before its first `await`. */
   readonly wasBeginning: boolean;
-  /** Of the code that has made the call. Later handlers, such as `onStop`, may inherit its mark. */
+  /** The origin of the call. Later handlers, such as `onStop`, may inherit its label, but not its origin. */
   readonly origin: Origin | undefined;
 }
 
@@ -78,7 +78,7 @@ export class Removal {
     return (
       last?.handler !== undefined &&
       last.handler === this.#owner.handler &&
-      last.after.includes(marks.getStore()!)
+      last.labels.includes(currentLabel.getStore()!)
     );
   }
 
@@ -91,11 +91,11 @@ export class Removal {
     const owner = this.#owner;
     const handler = owner.isInHandler() || this.#isForeign ? owner.handler : undefined;
     const earlier = handler !== undefined && this.#last?.handler === handler ? this.#last : undefined;
-    const after = [...(earlier?.after ?? []), {}];
-    marks.enterWith(after.at(-1)!);
+    const own = [...(earlier?.labels ?? []), {}];
+    currentLabel.enterWith(own.at(-1)!);
     this.#last = {
       handler,
-      after,
+      labels: own,
       origin: currentOrigin(),
       wasBeginning: earlier?.wasBeginning ?? owner.isBeginning,
     };
@@ -105,13 +105,12 @@ export class Removal {
     });
   }
 
-  /** Writes if the key exists, or if the handler that removed it asks. */
+  /** Writes if the key exists, or if the remover asks. Call this only after `remove`. */
   async create(write: Write): Promise<void> {
     const owner = this.#owner;
-    const { handler, after, wasBeginning, origin } = this.#last!;
+    const { handler, labels: own, wasBeginning, origin } = this.#last!;
     const isRunning = handler !== undefined && handler === owner.handler;
-    // After such a removal, the handler has the mark. So code of its origin without it is a timer or a
-    // branch.
+    // After a removal before the first `await`, code of this origin without the label is a timer or a branch.
     const isEarlierWork =
       isRunning && wasBeginning && handler.isCurrent && !this.followsRemoval && !owner.isBeginning;
     if (isRunning && owner.isInHandler() && !isEarlierWork)
@@ -121,7 +120,7 @@ export class Removal {
       });
     const mayBeOfHandler = isEarlierWork || (isRunning && this.#isForeign);
     const site = mayBeOfHandler ? here() : undefined;
-    const isRemover = after.at(-1) === marks.getStore() && origin === currentOrigin();
+    const isRemover = own.at(-1) === currentLabel.getStore() && origin === currentOrigin();
     await this.update(write);
     if (!this.isRemoved) return;
     // The code that has removed the key would tell its caller that the new state is saved.

@@ -97,12 +97,14 @@ export class Keyed {
   readonly #once: Once;
   readonly #hash: string;
   readonly #clock: Clock;
+  /** For how long the receipt answers repetitions. */
   readonly #keepMs: number;
   /** For how long the receipt stays after it has expired. */
   readonly #lingerMs: number;
   /** For how long the receipt of an earlier attempt has surely stayed. */
   readonly #knownMs: number;
 
+  /** @param callHash - stored in the receipt, to detect that another call reuses the idempotency key */
   constructor(once: Once, callHash: string, clock: Clock, ttlMs = DAY_MS) {
     this.id = once.id;
     this.#once = once;

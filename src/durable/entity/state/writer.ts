@@ -207,8 +207,9 @@ export class Writer {
   }
 
   /**
-   * Begins the next write to a database server. Callers that call again as soon as they have their answers
-   * should share it. For others it goes first, so that the server works while this node sends the answers.
+   * Begins the next write to a database server, after the write of `committed`. If callers call again as soon
+   * as they have their answers, the answers go first, so that those calls share the next write. For far
+   * callers the write goes first, so that the server works while this node sends the answers.
    */
   #overlap(committed: number): void {
     const { clock } = this.#life;

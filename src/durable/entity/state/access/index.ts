@@ -38,9 +38,9 @@ export class Access implements HandlerWatcher {
   /** Most keys never need these two, so they are made at their first use. */
   #commits: Commits | undefined;
   #readOnly: ReadOnlyViews | undefined;
-  /** The other code that has read the running handler's data, and its outputs that were held since. */
+  /** By origin: other code that has read the running handler's changes, and its outputs held since then. */
   #readers: Map<Origin | undefined, Set<Output>> | undefined;
-  /** Whether the last handler has got the state, and whether it has then failed. */
+  /** `got`: the last handler has got the state's objects. `failed`: it was undone afterwards. */
   #stateUse: 'none' | 'got' | 'failed' = 'none';
 
   constructor(owner: AccessOwner) {

@@ -59,15 +59,15 @@ export class ReadOnlyViews implements Viewer {
   readonly #owner: ViewsOwner;
   /** By source. */
   readonly #entries = new WeakMap<object, Entry>();
-  /** The committed states that code has read while a handler ran. */
+  /** Copies of committed states, which steps and streams read while a handler runs. */
   readonly #copies = new WeakMap<Shadow, object>();
-  /** The objects of the state, by their copies in those. */
+  /** The objects of the state, by their counterparts in `#copies`. */
   readonly #originals = new WeakMap<object, object>();
   /** The objects of the state that have a view, or whose copy has one. */
   readonly #viewed = new WeakSet<object>();
   /** The bytes that the current run of synchronous code has read, by source. */
   readonly #lent = new Map<object, BytesView>();
-  /** Those that earlier code has read. It may still write to them, so the next handler looks once more. */
+  /** The bytes that earlier code has read. That code may still write to them, so `outdate` looks again. */
   readonly #held = new Map<object, BytesView>();
   /** Rises whenever the state may have changed. It keeps a loop of reads from comparing a map each time. */
   #version = 0;
