@@ -151,9 +151,8 @@ export {
 export type { Io } from './core/process/io.ts';
 export { type SubscribeOptions, type Subscription, type Topic, topic } from './core/process/topics.ts';
 export type { WatchOptions } from './core/process/watch.ts';
-export type { NodesKind } from './core/runtime/index.ts';
 export type { EpmdOptions, ListenOptions } from './core/runtime/options.ts';
-export type { ConnectOptions } from './core/runtime/reach.ts';
+export type { ConnectOptions, NodesKind } from './core/runtime/reach.ts';
 export { DEFAULT_OPTIONS } from './core/runtime/resolve-options.ts';
 export type { StopOptions } from './core/runtime/stop-options.ts';
 export type { DecodeOptions, EncodeOptions } from './core/term/index.ts';

@@ -57,6 +57,7 @@ export interface NodeSnapshot {
   readonly counters: Readonly<Record<string, number>>;
 }
 
+/** @internal */
 export function snapshotOf(runtime: Runtime): NodeSnapshot {
   const { hidden, epmd } = runtime.options;
   return {

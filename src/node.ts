@@ -51,8 +51,7 @@ import {
   type Topic,
 } from './core/process/topics.ts';
 import { type WatchOptions, watch } from './core/process/watch.ts';
-import type { NodesKind } from './core/runtime/index.ts';
-import { type ConnectOptions, ping, resolveAddress } from './core/runtime/reach.ts';
+import { type ConnectOptions, type NodesKind, ping, resolveAddress } from './core/runtime/reach.ts';
 import { resolveDrain, type StopOptions } from './core/runtime/stop-options.ts';
 import type { Pid, Ref } from './core/term/identifiers.ts';
 import {

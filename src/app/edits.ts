@@ -22,7 +22,8 @@ const namesIn = (options: NodeOptions): string[] =>
 
 /** Says what happens if `next` looks like another app. An edit keeps at least one of the entities. */
 export function clashOf(last: NodeOptions, next: NodeOptions, isProduction: boolean): string | undefined {
-  const [olds, nexts] = [namesIn(last), namesIn(next)];
+  const olds = namesIn(last);
+  const nexts = namesIn(next);
   const second = `a second appNode() with the entities [${nexts.join(', ')}]`;
   if (isProduction) return olds.join() === nexts.join() ? undefined : `${second} is ignored`;
   if (olds.length === 0 || olds.some((name) => nexts.includes(name))) return undefined;
@@ -54,7 +55,8 @@ export function takeEdits(
   const { entities, env } = runtime;
   const { entities: definitions } = resolveOptions(next, env);
   const refused = changedOptions(first, next);
-  const [before, given] = [definitionsOf(last), definitionsOf(next)];
+  const before = definitionsOf(last);
+  const given = definitionsOf(next);
   for (const [at, definition] of definitions.entries()) {
     const { name } = definition;
     const hosted = entities.hosted(name);
@@ -121,7 +123,8 @@ function isSame(old: unknown, next: unknown, isStrict: boolean, depth: number): 
   if (Object(old) !== old || Object(next) !== next) return false;
   if (old instanceof Uint8Array && next instanceof Uint8Array) return Buffer.compare(old, next) === 0;
   if (depth === 0 || ![old, next].every((one) => isPlain(one) || Array.isArray(one))) return !isStrict;
-  const [olds, nexts] = [old, next] as [Record<string, unknown>, Record<string, unknown>];
+  const olds = old as Record<string, unknown>;
+  const nexts = next as Record<string, unknown>;
   return Object.keys({ ...olds, ...nexts }).every((key) =>
     isSame(olds[key], nexts[key], isStrict, depth - 1),
   );

@@ -67,12 +67,10 @@ import {
   registryOf,
 } from './parts.ts';
 import { Ports } from './ports.ts';
+import type { NodesKind } from './reach.ts';
 import type { ResolvedCoreOptions } from './resolve-options.ts';
 import { Shutdown } from './shutdown.ts';
 import { viewOf } from './view.ts';
-
-/** Which connected nodes `node.nodes()` lists. */
-export type NodesKind = 'visible' | 'hidden' | 'connected';
 
 /** Connections of browsers: `beamish/web`. */
 export interface Pages {

@@ -1,4 +1,4 @@
-/** Reaches another node because the program asks for it: the address for `connect()`, and `ping()`. */
+/** What `connect()`, `nodes()` and `ping()` of a `Node` need in order to reach other nodes. */
 
 import { checkInteger, checkOptions, checkText } from '../checks.ts';
 import { BeamishError, ConnectionError, OptionsError } from '../errors.ts';
@@ -25,6 +25,9 @@ export interface ConnectOptions {
   readonly signal?: AbortSignal;
 }
 
+/** Which connected nodes `node.nodes()` lists. */
+export type NodesKind = 'visible' | 'hidden' | 'connected';
+
 export function resolveAddress(
   given: ConnectOptions,
 ): { readonly host?: string; readonly port: number } | undefined {
@@ -40,6 +43,7 @@ export function resolveAddress(
   return host === undefined ? { port } : { host: checkText('connect.host', host, 'an address'), port };
 }
 
+/** @internal */
 export async function ping(
   runtime: CoreRuntime,
   node: string,

@@ -135,6 +135,8 @@
  *   in `host.ts`.
  * - `host/`: carries out what the machines decide: the process of a key, moves, and the routing of calls.
  *   Its `index.ts` lists the parts.
- * - `entity.ts`: `entity()` and `singleton()`.
+ * - `entity.ts`: `entity()` and `singleton()`. `define.ts` checks their options.
+ *
+ * `../layer.ts` plugs all this into a node.
  */
 export { Entities } from './host/index.ts';
