@@ -2,6 +2,7 @@
 import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
+import { fragmentsNotIn } from './manual/pages.ts';
 import { writtenPages } from './support/guides.ts';
 import { brokenLinks, leadsSomewhere } from './support/links.ts';
 import { ROOT } from './support/suites.ts';
@@ -21,24 +22,17 @@ const read = (path: string): string => readFileSync(join(ROOT, path), 'utf8');
 const files = filesOf('.');
 const documents = files.filter((path) => path.endsWith('.md'));
 
-/** These specs take the `js` blocks from the page itself. */
+/** These specs, outside spec/manual, follow a page and run its `js` blocks as they go. */
 const RUN_FROM_THE_PAGE = {
   'docs/erlang-elixir/calls.md': 'spec/examples/following.system.spec.ts',
   'docs/erlang-elixir/entities.md': 'spec/elixir/entities-guide.deep.spec.ts',
   'docs/erlang-elixir/javascript.md': 'spec/elixir/guides.package.spec.ts',
-  'docs/erlang-elixir/phoenix-pubsub.md': 'spec/manual/phoenix-pubsub.system.spec.ts',
+  'docs/erlang-elixir/phoenix-pubsub.md': 'spec/interop/phoenix-presence.spec.ts',
   'docs/getting-started/development.md': 'spec/package/new.package.spec.ts',
   'docs/guides/nextjs.md': 'spec/examples/frameworks.deep.spec.ts',
   'docs/operations/processes.md': 'spec/package/processes.package.spec.ts',
   'docs/testing/actors.md': 'spec/package/new.package.spec.ts',
 };
-
-/** A blank line in a block separates fragments that stand in different places of a program. */
-const fragmentsOf = (markdown: string): string[] =>
-  [...markdown.matchAll(/^```js\n(.*?)^```/gms)].flatMap(([, code = '']) => code.split('\n\n'));
-/** Leaves out imports, comments, and what the formatter changes when code is indented. */
-const squeezed = (code: string): string =>
-  code.replace(/^import .*;$|(?<!:)\/\/.*$/gm, '').replace(/[\s,;]/g, '');
 
 describe('the manual', () => {
   it('has no link that leads nowhere', () => {
@@ -56,13 +50,10 @@ describe('the manual', () => {
     expect(named.filter(({ page }) => !leadsSomewhere(join(ROOT, page)))).toEqual([]);
   });
 
-  it('has each `js` fragment in a test of spec/manual, or on a page whose spec runs its blocks', () => {
-    const tests = files.filter((path) => path.startsWith('spec/manual/')).map((path) => squeezed(read(path)));
-    const fragments = ['README.md', ...writtenPages(ROOT)]
-      .filter((page) => !(page in RUN_FROM_THE_PAGE))
-      .flatMap((page) => fragmentsOf(read(page)).map((code) => ({ page, code })));
-    expect(fragments.length).toBeGreaterThan(100);
-    expect(fragments.filter(({ code }) => !tests.some((test) => test.includes(squeezed(code))))).toEqual([]);
+  it('has no `js` fragment that no test runs', () => {
+    const specs = files.filter((path) => /^spec\/manual\/.*\.spec\.ts$/.test(path)).map(read);
+    expect(fragmentsNotIn([]).length).toBeGreaterThan(100);
+    expect(fragmentsNotIn(specs).filter(({ page }) => !(page in RUN_FROM_THE_PAGE))).toEqual([]);
     for (const [page, spec] of Object.entries(RUN_FROM_THE_PAGE))
       expect(read(spec), `${spec} reads ${page}`).toContain(basename(page, '.md'));
   });

@@ -1,43 +1,24 @@
-/** Runs the fragments of docs/concepts/actors.md. */
-import { expect, it, onTestFinished } from 'vitest';
+/** Runs the manual's fragments about actors. */
+import { expect, it } from 'vitest';
 import { actor } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-function simulate() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 const Counter = actor('counter', (_self, count: number) => ({ add: (by: number) => (count += by) }));
 
 it('a cast and a call from another actor both run the method', async () => {
-  const Checkout = actor('checkout', (self, salesPid) => ({
-    pay: (amount) => self.client(Counter, salesPid).add(amount),
-  }));
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { Checkout } = runFragment('self.client(Counter, salesPid)', { Counter });
+  const { cluster, node } = await simulate();
   const pid = node.spawn(Counter, [10]);
 
-  node.cast(pid, 'add', 2);
+  runFragment("node.cast(pid, 'add'", { node, pid });
 
   expect(await cluster.run(node.client(Checkout, node.spawn(Checkout, [pid])).pay(5))).toBe(17);
 });
 
 it('an actor takes the next call while a reply is deferred', async () => {
-  const Kitchen = actor('kitchen', (self) => {
-    const guests = [];
-    return {
-      order() {
-        const guest = self.deferReply();
-        guests.push(guest);
-        return guest;
-      },
-      serve: (dish) => guests.shift()?.reply(dish),
-    };
-  });
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { Kitchen } = runFragment('self.deferReply()');
+  const { cluster, node } = await simulate();
   const kitchen = node.client(Kitchen, node.spawn(Kitchen));
 
   const order = kitchen.order();
@@ -47,12 +28,9 @@ it('an actor takes the next call while a reply is deferred', async () => {
 });
 
 it('a caller on the same node can change shared state, but not a copy', async () => {
-  const Cart = actor('cart', (_self, items) => ({
-    items: () => structuredClone(items),
-  }));
+  const { Cart } = runFragment('structuredClone(items)');
   const Shared = actor('shared', (_self, items) => ({ items: () => items }));
-  const cluster = simulate();
-  const node = await cluster.start('shop', { encodeLocal: false });
+  const { cluster, node } = await simulate({ encodeLocal: false });
   const afterChange = async (kind) => {
     const cart = node.client(kind, node.spawn(kind, [['tea']]));
     (await cluster.run(cart.items())).push('cake');
@@ -69,15 +47,12 @@ it('a timeout aborts the running method, and a cancelled call in the mailbox nev
     requests.push({ url, signal });
     return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
   };
-  const Reports = actor('reports', (self) => ({
-    load: async (url) => (await fetch(url, { signal: self.callSignal })).text(),
-  }));
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { Reports } = runFragment('signal: self.callSignal', { fetch });
+  const { cluster, node } = await simulate();
   const pid = node.spawn(Reports);
   const controller = new AbortController();
   const { signal } = controller;
-  const reports = node.client(Reports, pid, { timeout: 60_000, signal });
+  const { reports } = runFragment('node.client(Reports, pid', { node, Reports, pid, signal });
 
   const running = reports.load('/may').catch((error) => error);
   const waiting = node.call(pid, 'load', '/june').catch((error) => error);

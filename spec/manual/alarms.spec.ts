@@ -1,27 +1,17 @@
-/** Runs the fragments of docs/concepts/alarms.md. */
+/** Runs the manual's fragments about alarms. */
 import { expect, it } from 'vitest';
-import { entity, memory, singleton } from '../../src/index.ts';
+import { entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('a new time replaces an alarm, and undefined removes it', async () => {
   // Short hours keep the simulation fast.
   const HOUR = 1_000;
-  const Cart = entity('cart', { state: { items: [], reminded: false } }, (self) => {
-    self.onAlarm((name) => {
-      if (name === 'remind') self.state.reminded = true;
-      if (name === 'expire') self.state.items = [];
-    });
-    return {
-      add(item) {
-        self.state.items.push(item);
-        self.alarm({ in: HOUR }, 'remind');
-        self.alarm({ in: 24 * HOUR }, 'expire');
-      },
-      mute: () => self.alarm(undefined, 'remind'),
-    };
-  });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Cart], storage: memory() });
+  const Cart = entity('cart', { state: { items: [], reminded: false } }, (self) =>
+    runFragment("self.alarm(undefined, 'remind')", { self, HOUR }),
+  );
+  const { cluster, node } = await simulate({ entities: [Cart] });
   const [ada, ben] = [node.client(Cart('ada')), node.client(Cart('ben'))];
   const states = async () => (await cluster.run(node.entityStates(Cart))).map(({ state }) => state);
 
@@ -42,14 +32,7 @@ it('an interval is longer than the time between deploys', async () => {
   const HOUR = 5_000;
   let runs = 0;
   const cleanUp = async () => runs++;
-  const Cleanup = singleton('cleanup', { state: {} }, (self) => {
-    self.alarm({ in: 36 * HOUR });
-    self.onAlarm(async () => {
-      await cleanUp();
-      self.alarm({ in: 36 * HOUR });
-    });
-    return {};
-  });
+  const { Cleanup } = runFragment("singleton('cleanup'", { HOUR, cleanUp });
   await using cluster = new SimCluster({ seed: 1 });
   await cluster.start('shop@one.sim', { entities: [Cleanup], storage: memory() });
 
@@ -68,14 +51,10 @@ it('a failing alarm gives up after five attempts', async () => {
     throw new Error('the mail server is down');
   };
   const Cart = entity('cart', { state: {} }, (self) => {
-    self.onAlarm(async (_name, { attempt }) => {
-      if (attempt > 5) return;
-      await sendReminder(self.key);
-    });
+    runFragment('attempt > 5', { self, sendReminder });
     return { remind: () => self.alarm({ in: 0 }) };
   });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Cart], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Cart] });
 
   await cluster.run(node.client(Cart('ada')).remind());
   await cluster.advance(120_000);

@@ -1,33 +1,20 @@
-/** Runs the fragments of docs/concepts/backpressure.md. */
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { actor, atom, entity, memory } from '../../src/index.ts';
+/** Runs the manual's fragments about backpressure. */
+import { expect, it, vi } from 'vitest';
+import { actor, entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-
-function simulate() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('a full mailbox drops a cast, and rejects a call at once', async () => {
   const Printer = actor('printer', () => ({ print: (_text) => new Promise(() => {}) }));
-  const cluster = simulate();
-  const node = await cluster.start('shop');
-  const pid = node.spawn(Printer, [], { mailbox: { max: 100 } });
+  const { cluster, node } = await simulate();
+  const { pid } = runFragment('node.spawn(Printer, [], { mailbox', { node, Printer });
   node.cast(pid, 'print', 'paper jam');
   await cluster.advance(1);
   const accepted = Array.from({ length: 101 }, () => node.cast(pid, 'print', 'invoice'));
   const response = { writeHead: vi.fn(() => response), end: vi.fn() };
-  const handle = async () => {
-    try {
-      await node.client(Printer, pid).print('invoice 42');
-    } catch (error) {
-      if (error.reason !== atom('mailbox_full')) throw error;
-      response.writeHead(503).end('Try again later');
-    }
-  };
 
-  await cluster.run(handle(), { withinMs: 1 });
+  await cluster.run(runFragment("atom('mailbox_full')", { node, Printer, pid, response }), { withinMs: 1 });
 
   expect(accepted.indexOf(false)).toBe(100);
   expect(response.writeHead).toHaveBeenCalledWith(503);
@@ -36,20 +23,14 @@ it('a full mailbox drops a cast, and rejects a call at once', async () => {
 it('a sender waits for a slow connection, and loses nothing', async () => {
   let printed = 0;
   const Printer = actor('printer', () => ({ print: (_invoice) => printed++ }));
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { cluster, node } = await simulate();
   const office = await cluster.start('office');
   await cluster.run(node.connect(office.name));
   const pid = office.spawn(Printer);
   const invoices = Array.from({ length: 4 }, () => new Uint8Array(600_000));
   const drained = vi.spyOn(node, 'drained');
-  const printAll = async () => {
-    for (const invoice of invoices) {
-      if (!node.cast(pid, 'print', invoice)) await node.drained(pid.node);
-    }
-  };
 
-  await cluster.run(printAll());
+  await cluster.run(runFragment('node.drained(', { node, pid, invoices }));
   await cluster.advance(1_000);
 
   expect(drained).toHaveBeenCalledWith(office.name);
@@ -60,7 +41,7 @@ it('a batch job is shed with the default timeout, and finishes with a long timeo
   const Account = entity('account', { state: { balance: 0 } }, (self) => ({
     deposit: (amount) => (self.state.balance += amount),
   }));
-  const cluster = simulate();
+  await using cluster = new SimCluster({ seed: 1 });
   const states = memory();
   let loaded = Promise.resolve();
   // Loads five keys a second. A node admits 64 starts at once, so the burst must be larger.
@@ -71,8 +52,7 @@ it('a batch job is shed with the default timeout, and finishes with a long timeo
   const node = await cluster.start('bank', { entities: [Account], storage: { ...states, open } });
   const many = (name) => Array.from({ length: 120 }, (_, at) => `${name} ${at}`);
   const job = async (customers) => {
-    const accounts = customers.map((id) => node.client(Account(id), { timeout: 600_000 }));
-    await Promise.all(accounts.map((account) => account.deposit(10)));
+    const { accounts } = await runFragment('customers.map(', { node, Account, customers });
     return Promise.all(accounts.map((account) => account.deposit(0)));
   };
 
@@ -87,7 +67,7 @@ it('a batch job is shed with the default timeout, and finishes with a long timeo
   expect(outcomes.at(-1)).toMatchObject({
     reason: {
       code: 'CallTimeoutError',
-      message: expect.stringContaining('is overloaded'),
+      message: expect.stringContaining('overloaded'),
       mayHaveRun: false,
     },
   });

@@ -1,6 +1,5 @@
-/** Runs the fragments and the client of docs/guides/browsers.md. */
+/** Runs the manual's fragments and client about browsers. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { transformSync } from 'esbuild';
@@ -11,8 +10,7 @@ import { connect } from '../../src/bridges/browser/index.ts';
 import { serve } from '../../src/bridges/web/index.ts';
 import { entity, memory } from '../../src/index.ts';
 import { Nodes } from '../support/nodes.ts';
-
-const PAGE = readFileSync(new URL('../../docs/guides/browsers.md', import.meta.url), 'utf8');
+import { blockWith, runFragment } from './pages.ts';
 
 const List = entity('list', { state: { changes: [] as unknown[] } }, (self) => ({
   set: (text: string, done: boolean) => void self.state.changes.push([self.context.user, text, done]),
@@ -32,18 +30,9 @@ async function start() {
   const members = { has: (key: string, id: string) => id === 'ada' && ['groceries', 'tea'].includes(key) };
   const actors = {
     list: { actor: List, methods: { set: [z.string(), z.boolean()] } },
-    stock: {
-      actor: Stock,
-      methods: { sell: [z.number().int().positive(), z.string().optional()], left: [] },
-    },
-  } as const;
-  // biome-ignore-start lint/correctness/noUnusedFunctionParameters: the page shows all parameters
-  serve(node, server, {
-    actors,
-    authorize: (request, credentials) => sessions.userOf(credentials), // or of request.headers.cookie
-    allow: (user, actor, key, method, args) => members.has(key, user.id),
-  });
-  // biome-ignore-end lint/correctness/noUnusedFunctionParameters: the page shows all parameters
+    stock: { actor: Stock, ...runFragment('methods: { sell', { z }) },
+  };
+  runFragment('members.has(key', { serve, node, server, actors, sessions, members });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   vi.stubGlobal('location', { href: `http://127.0.0.1:${(server.address() as AddressInfo).port}/` });
   vi.stubGlobal('WebSocket', WebSocket);
@@ -64,7 +53,7 @@ async function start() {
 
 it('the client calls as the user of its token', async () => {
   const { node, open } = await start();
-  const { code } = transformSync(/^```tsx\n(.*?)^```/ms.exec(PAGE)![1]!, { loader: 'tsx' });
+  const { code } = transformSync(blockWith('tsx', 'sessionStorage.token'), { loader: 'tsx' });
   const run = new Function(
     'connect',
     'sessionStorage',

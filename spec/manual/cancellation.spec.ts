@@ -1,15 +1,8 @@
-/** Runs the fragments of docs/concepts/cancellation.md. */
-import { expect, it, onTestFinished } from 'vitest';
-import { entity, memory, ReplyError } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-const HOUR = 3_600_000;
-
-async function start(...entities) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return { cluster, node: await cluster.start('shop@one.sim', { entities, storage: memory() }) };
-}
+/** Runs the manual's fragments about cancellation. */
+import { expect, it } from 'vitest';
+import { entity, ReplyError } from '../../src/index.ts';
+import { bodyWith, HOUR, runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 /** Starts a node with a task that has this body. */
 async function jobOf(body, ...others) {
@@ -17,7 +10,7 @@ async function jobOf(body, ...others) {
     const work = self.task('work', body);
     return { run: () => work.run(), cancel: () => work.cancel() };
   });
-  const { cluster, node } = await start(Job, ...others);
+  const { cluster, node } = await simulate({ entities: [Job, ...others] });
   const job = node.client(Job('1'));
   const outcome = job.run().catch((error) => error.code);
   await cluster.advance(5_000);
@@ -36,9 +29,8 @@ const hang = (signal, onAbort = () => {}) =>
 it('a scope stops the loser of a race before it returns', async () => {
   const stopped: string[] = [];
   const quote = (shop, signal) => (shop === 'south' ? 12 : hang(signal, () => void stopped.push(shop)));
-  const { cluster, outcome } = await jobOf(async ({ scope, step }) => {
-    const ask = (shop) => step(`ask ${shop}`, ({ signal }) => quote(shop, signal));
-    const price = await scope('first quote', () => Promise.race([ask('north'), ask('south')]));
+  const { cluster, outcome } = await jobOf(async (context) => {
+    const { price } = await runFragment('Promise.race([ask(', { ...context, quote });
     return [price, ...stopped];
   });
 
@@ -59,15 +51,8 @@ it('the second supplier ships after the timeout, when the first one has cleaned 
     });
     return { ship: (order) => ship.run(order) };
   });
-  const order = 'tea';
-  const { cluster, outcome } = await jobOf(async ({ call, scope }) => {
-    try {
-      await scope('express', () => call('ship', Supplier('fast')).ship(order), { timeout: HOUR });
-    } catch (error) {
-      if (error.code !== 'ScopeTimeout' || error.data.scope !== 'express') throw error;
-      await call('ship instead', Supplier('slow')).ship(order);
-    }
-  }, Supplier);
+  const body = bodyWith("'ScopeTimeout'", { Supplier, order: 'tea' });
+  const { cluster, outcome } = await jobOf(body, Supplier);
 
   await cluster.advance(HOUR + 1_000);
 
@@ -76,23 +61,12 @@ it('the second supplier ships after the timeout, when the first one has cleaned 
 
 it('a shield cleans up in a scope that has timed out', async () => {
   const events: string[] = [];
-  const server = 'gpu';
   const cloud = {
     rent: (name) => events.push(`rent ${name}`),
     delete: (name) => events.push(`delete ${name}`),
   };
   const render = (_server, signal) => hang(signal);
-  const { cluster, outcome } = await jobOf(async ({ scope, step }) => {
-    const renderVideo = async () => {
-      try {
-        await step('rent', () => cloud.rent(server));
-        await step('render', ({ signal }) => render(server, signal));
-      } finally {
-        await scope('clean up', () => step('delete', () => cloud.delete(server)), { shield: true });
-      }
-    };
-    await scope('video', renderVideo, { timeout: HOUR });
-  });
+  const { cluster, outcome } = await jobOf(bodyWith('cloud.rent(', { cloud, render, server: 'gpu' }));
 
   await cluster.advance(HOUR + 1_000);
 
@@ -110,11 +84,7 @@ it('a cancellation during the debit waits for the credit', async () => {
   };
   const credit = () => void events.push('credit');
   const { cluster, job, outcome } = await jobOf(async ({ scope, step }) => {
-    const transfer = async () => {
-      await step('debit', debit);
-      await step('credit', credit);
-    };
-    await scope('transfer', transfer, { shield: true });
+    await runFragment("scope('transfer'", { scope, step, debit, credit });
     await step('mail', () => void events.push('mail'));
   });
 
@@ -127,14 +97,10 @@ it('a cancellation during the debit waits for the credit', async () => {
 it('a cancelled reminder fails, and sends no mail', async () => {
   let mails = 0;
   const sendReminder = () => ++mails;
-  const Cart = entity('cart', { state: {} }, (self) => {
-    const remind = self.task('remind', async ({ sleep, step }) => {
-      await sleep('wait', 24 * HOUR);
-      await step('mail', sendReminder);
-    });
-    return { schedule: () => remind.start(), cancel: () => remind.cancel(), status: () => remind.status };
-  });
-  const { cluster, node } = await start(Cart);
+  const Cart = entity('cart', { state: {} }, (self) =>
+    runFragment('remind.cancel()', { self, sendReminder }),
+  );
+  const { cluster, node } = await simulate({ entities: [Cart] });
   const cart = node.client(Cart('ada'));
 
   await cluster.run(cart.schedule());
@@ -154,14 +120,7 @@ it.each([
     const charge = () => ++charges;
     const redeem = ({ signal }) =>
       isCancelled ? hang(signal) : Promise.reject(new ReplyError('too late', { code: 'EXPIRED' }));
-    const { cluster, job, outcome } = await jobOf(async ({ step }) => {
-      try {
-        await step('redeem coupon', redeem);
-      } catch (error) {
-        if (error.code !== 'EXPIRED') throw error;
-      }
-      await step('charge', charge);
-    });
+    const { cluster, job, outcome } = await jobOf(bodyWith("step('redeem coupon'", { redeem, charge }));
 
     if (isCancelled) await cluster.run(job.cancel());
 

@@ -1,10 +1,10 @@
-/** Runs the commands in the `console` blocks of docs/operations/cli.md. */
+/** Runs the commands in the manual's `console` blocks. */
 import { expect, it } from 'vitest';
 import { memory } from '../../src/index.ts';
 import { collector } from '../support/nodes.ts';
 import { nodes, run, setUp, shop } from '../tools/cli/run-command.ts';
 import { storeOf } from '../tools/recovery-cases.ts';
-import { blocksOf } from './operations-blocks.ts';
+import { blocksIn } from './pages.ts';
 
 setUp();
 
@@ -25,7 +25,7 @@ it('each command prints tables with the columns that the page shows', async () =
   await host.client(store.Mail('1')).send('acme');
   await expect.poll(() => store.world.mailed).toEqual(['1']);
 
-  const blocks = blocksOf('cli', 'console').map((block) => block.split('\n'));
+  const blocks = blocksIn('console').map(({ code }) => code.split('\n'));
   expect(blocks).not.toEqual([]);
   for (const [command, ...shown] of blocks) {
     const args = command!.replace('$ npx beamish ', '').replace(/\S+@\S+/g, shop.name);

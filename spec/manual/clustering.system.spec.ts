@@ -1,4 +1,4 @@
-/** Runs the blocks of docs/erlang-elixir/clustering.md, with stand-ins for libcluster, Horde and Quantum. */
+/** Runs the manual's blocks about Elixir clusters, with stand-ins for libcluster, Horde and Quantum. */
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
@@ -7,9 +7,9 @@ import { freeGossipPort } from '../core/discovery/seeker.ts';
 import { ElixirCluster } from '../interop/elixir-cluster.ts';
 import { needs } from '../support/needs.ts';
 import { ROOT } from '../support/suites.ts';
-import { blockOf, mixProject } from './elixir-pages.ts';
+import { localBlockWith, mixProject } from './mix-project.ts';
 
-const block = (part: string) => blockOf('clustering', part);
+const elixir = (piece: string) => localBlockWith('elixir', piece);
 
 const LIBRARIES = `
   defmodule Horde.Cluster, do: def(set_members(name, members), do: {name, Enum.sort(members)})
@@ -23,10 +23,10 @@ describe('an Elixir cluster', { ...needs('Erlang', 'Elixir'), tags: 'slow' }, ()
     for (const name of ['ts-render', 'other'])
       await (await cluster.lab.node(name, { hidden: false })).connect('app@127.0.0.1');
     await cluster.run('until.(fn -> length(Node.list()) == 2 end)');
-    for (const code of [LIBRARIES, block('defmodule MyApp.Cluster'), block('defmodule MyApp.RandomNode')])
+    for (const code of [LIBRARIES, elixir('defmodule MyApp.Cluster'), elixir('defmodule MyApp.RandomNode')])
       expect(await cluster.run(code)).toMatch(/^{:module/);
 
-    expect(await cluster.run(block('Horde.Cluster.set_members'))).toBe(
+    expect(await cluster.run(elixir('Horde.Cluster.set_members'))).toBe(
       '{MyApp.Supervisor, [{MyApp.Supervisor, :"app@127.0.0.1"}, {MyApp.Supervisor, :"other@127.0.0.1"}]}',
     );
     expect(
@@ -39,7 +39,7 @@ describe('an Elixir cluster', { ...needs('Erlang', 'Elixir'), tags: 'slow' }, ()
   it('accepts a Beamish node if the release has a long name and the same cookie', async () => {
     const { lab, start } = await mixProject({});
     expect(await start('mix release --path .release').ended).toEqual([0, null]);
-    start(block('RELEASE_DISTRIBUTION').replace('bin/my_app', '.release/bin/my_app'));
+    start(localBlockWith('sh', 'RELEASE_DISTRIBUTION').replace('bin/my_app', '.release/bin/my_app'));
 
     const node = await lab.node('ts-render', { cookie: 'COOKIE' });
     await expect.poll(() => node.rpc('my_app@127.0.0.1', 'Elixir.String', 'upcase', ['tea'])).toBe('TEA');
@@ -48,7 +48,7 @@ describe('an Elixir cluster', { ...needs('Erlang', 'Elixir'), tags: 'slow' }, ()
   it("finds a Beamish node that has the secret of libcluster's configuration", async () => {
     const { port } = await freeGossipPort();
     const { lab, start } = await mixProject({
-      'config.exs': `import Config\n${block('config :libcluster')}`,
+      'config.exs': `import Config\n${elixir('secret: "SECRET"')}`,
       'gossiper.exs': `
         [main: topology] = Config.Reader.read!("config.exs")[:libcluster][:topologies]
         Cluster.Strategy.Gossip = topology[:strategy]

@@ -1,22 +1,17 @@
-/** Runs the fragments of docs/concepts/commits.md. */
+/** Runs the manual's fragments about commits. */
 import { AsyncResource } from 'node:async_hooks';
 import { EventEmitter, on } from 'node:events';
 import { expect, it } from 'vitest';
-import { entity, memory, ReplyError, topic } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+import { entity, topic } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('self.save() keeps a change although the method throws', async () => {
   const Card = entity('card', { state: { pin: 1234, failures: 0 } }, (self) => ({
-    async unlock(pin) {
-      if (pin === self.state.pin) return true;
-      self.state.failures += 1;
-      await self.save();
-      throw new ReplyError('wrong PIN');
-    },
+    ...runFragment('unlock(pin)', { self }),
     failures: () => self.state.failures,
   }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Card], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Card] });
   const card = node.client(Card('ada'));
 
   await expect(cluster.run(card.unlock(1))).rejects.toThrow('wrong PIN');
@@ -26,15 +21,10 @@ it('self.save() keeps a change although the method throws', async () => {
 
 it('nobody hears of a refused payment', async () => {
   const Payments = topic('payments');
-  const Account = entity('account', { state: { balance: 20 } }, (self) => ({
-    pay(amount) {
-      self.state.balance -= amount;
-      self.publish(Payments, amount);
-      if (self.state.balance < 0) throw new ReplyError('not enough money');
-    },
-  }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Account], storage: memory() });
+  const Account = entity('account', { state: { balance: 20 } }, (self) =>
+    runFragment('self.publish(Payments', { self, Payments }),
+  );
+  const { cluster, node } = await simulate({ entities: [Account] });
   const heard = node.subscribe(Payments).next();
   const ada = node.client(Account('ada'));
 
@@ -51,15 +41,10 @@ it('a change is stored before the call that reports it', async () => {
       stored = await self.entityStates(Order);
     },
   }));
-  const Order = entity('order', { state: { status: 'new' } }, (self) => ({
-    async ship() {
-      self.state.status = 'shipped';
-      await self.save();
-      await self.client(Customer('ada')).notify('Your order has shipped');
-    },
-  }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Customer, Order], storage: memory() });
+  const Order = entity('order', { state: { status: 'new' } }, (self) =>
+    runFragment("Customer('ada')).notify(", { self, Customer }),
+  );
+  const { cluster, node } = await simulate({ entities: [Customer, Order] });
 
   await cluster.run(node.client(Order('1')).ship());
 
@@ -69,11 +54,10 @@ it('a change is stored before the call that reports it', async () => {
 it('a listener stores its change with self.commit()', async () => {
   const socket = new EventEmitter();
   const Room = entity('room', { state: { messages: [] } }, (self) => {
-    socket.on('message', (text) => self.commit(() => self.state.messages.push(text)));
+    runFragment("socket.on('message'", { self, socket });
     return { open: () => true };
   });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Room], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Room] });
   await cluster.run(node.client(Room('tea')).open());
 
   socket.emit('message', 'hello');
@@ -94,13 +78,10 @@ it('a bound callback belongs to the handler that awaits it', async () => {
     );
     return {
       open: () => worker.start(),
-      async withdraw(amount) {
-        await queue.add(AsyncResource.bind(() => (self.state.balance -= amount)));
-      },
+      ...runFragment('AsyncResource.bind(', { self, queue, AsyncResource }),
     };
   });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Account], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Account] });
   const ada = node.client(Account('ada'));
   await cluster.run(ada.open());
   await cluster.until(() => jobs.listenerCount('job') === 1, { withinMs: 5_000 });

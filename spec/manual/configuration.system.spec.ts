@@ -1,10 +1,10 @@
-/** Uses the cluster name of docs/operations/configuration.md. `containers.package.spec.ts` runs the page's Compose file. */
+/** Uses the manual's cluster name. `containers.package.spec.ts` runs its Compose file. */
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it } from 'vitest';
 import { newShell } from '../durable/storage/backup/manual.ts';
 import { compiled } from '../support/compiled.ts';
-import { blocksOf } from './operations-blocks.ts';
+import { blockWith } from './pages.ts';
 
 /** Prints the exit code of `beamish ping` in the project's folder, and in a folder without a cluster name. */
 const PROGRAM = `
@@ -21,7 +21,7 @@ const PROGRAM = `
 it("a cluster name gives a project its own cookie, which the command line uses in the project's folder", async () => {
   const { cwd, run } = await newShell();
   await run('mkdir shop');
-  writeFileSync(join(cwd, 'shop/package.json'), `{ ${blocksOf('configuration', 'json')[0]} }`);
+  writeFileSync(join(cwd, 'shop/package.json'), `{ ${blockWith('json', '"cluster":')} }`);
   writeFileSync(join(cwd, 'shop/main.mjs'), PROGRAM);
 
   const script = `unset BEAMISH_COOKIE; export HOME="$PWD"; cd shop; ${process.execPath} main.mjs`;

@@ -1,24 +1,14 @@
-/** Runs the fragments of docs/concepts/context.md. */
+/** Runs the manual's fragments about context. */
 import { AsyncLocalStorage } from 'node:async_hooks';
-import { expect, it, onTestFinished } from 'vitest';
-import { actor, ReplyError, withContext } from '../../src/index.ts';
+import { expect, it } from 'vitest';
+import { actor, withContext } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-
-function simulate() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('middleware refuses a call without a user', async () => {
   const Orders = actor('orders', (self) => ({ cancel: () => `cancelled by ${self.context.user}` }));
-  const cluster = simulate();
-  const node = await cluster.start('shop', {
-    aroundCall: ({ method, context }, next) => {
-      if (context.user === undefined) throw new ReplyError(`${method} needs a user`);
-      return next();
-    },
-  });
+  const { cluster, node } = await simulate(runFragment('context.user === undefined'));
   const orders = node.client(Orders, node.spawn(Orders));
 
   await expect(cluster.run(orders.cancel())).rejects.toThrow('cancel needs a user');
@@ -26,12 +16,9 @@ it('middleware refuses a call without a user', async () => {
 });
 
 it("a method sees the store of the middleware, and never the caller's", async () => {
-  const cluster = simulate();
+  await using cluster = new SimCluster({ seed: 1 });
   const startNode = (options) => cluster.start('shop', options);
-  const tenants = new AsyncLocalStorage();
-  const node = await startNode({
-    aroundCall: ({ context }, next) => tenants.run(context.tenant, next),
-  });
+  const { tenants, node } = await runFragment('tenants.run(', { AsyncLocalStorage, startNode });
   const plain = await cluster.start('plain');
   const Orders = actor('orders', () => ({ tenant: () => tenants.getStore() }));
   const orders = node.client(Orders, node.spawn(Orders));

@@ -1,18 +1,11 @@
-/** Runs the fragments of docs/concepts/cron.md. */
+/** Runs the manual's fragments about cron. */
 import { expect, it, vi } from 'vitest';
-import { entity, singleton } from '../../src/index.ts';
-import { DAY, simulate } from './task-bodies.ts';
+import { DAY, runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('the nightly report starts by itself, runs once for all missed nights, and outlasts an outage', async () => {
   const sendReport = vi.fn();
-  const Nightly = singleton('nightly', { state: {} }, async (self) => {
-    const report = self.task('report', async ({ step }) => {
-      await step('send', ({ idempotencyKey }) => sendReport(idempotencyKey), { retries: Infinity });
-    });
-    self.onAlarm(() => void report.start());
-    await self.alarm({ cron: '0 3 * * *', timeZone: 'Europe/Berlin' }, 'report');
-    return {};
-  });
+  const { Nightly } = runFragment("singleton('nightly'", { sendReport });
 
   const { cluster, node, options } = await simulate({ entities: [Nightly] });
   await cluster.advance(5_000);
@@ -27,13 +20,7 @@ it('the nightly report starts by itself, runs once for all missed nights, and ou
 
 it('each key has its own schedule, until it unsubscribes', async () => {
   const sendDigest = vi.fn();
-  const Reader = entity('reader', { state: {} }, (self, email) => {
-    self.onAlarm(() => sendDigest(email));
-    return {
-      subscribe: () => self.alarm({ cron: '0 8 * * MON' }, 'digest'), // in UTC
-      unsubscribe: () => self.alarm(undefined, 'digest'),
-    };
-  });
+  const { Reader } = runFragment('sendDigest(', { sendDigest });
   const { cluster, node, options } = await simulate({ entities: [Reader] });
   const [ada, ben] = [node.client(Reader('ada')), node.client(Reader('ben'))];
   await cluster.run(Promise.all([ada.subscribe(), ben.subscribe()]));

@@ -1,8 +1,9 @@
-/** Runs the fragments of docs/operations/deploys.md. */
+/** Runs the manual's fragments about deploys. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { expect, it } from 'vitest';
 import { compiled } from '../support/compiled.ts';
+import { blockWith } from './pages.ts';
 
 it('SIGTERM lets the running step finish, begins no other, and ends the OS process', async () => {
   const program = `
@@ -23,7 +24,7 @@ it('SIGTERM lets the running step finish, begins no other, and ends the OS proce
     const [entities, storage] = [[Order], beamish.memory()];
     const startNode = (options) => beamish.startNode({ ...options, cookie: 'deploys', epmd: { mode: 'off' } });
 
-    const node = await startNode({ entities, storage, stopOnSignals: { drain: 20_000 } });
+    ${blockWith('js', 'stopOnSignals')}
 
     await node.client(Order('42')).place();`;
 

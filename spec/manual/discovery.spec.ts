@@ -1,18 +1,17 @@
-/** Runs the fragments of docs/operations/discovery.md, and that of configuration.md on whitespace. */
-import { expect, it, onTestFinished } from 'vitest';
+/** Runs the manual's fragments about discovery. */
+import { expect, it } from 'vitest';
 import { hosts, type NodeOptions } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
 
 it('one known node is enough to connect to all others', async () => {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  await using cluster = new SimCluster({ seed: 1 });
   const startNode = ({ name, ...options }: NodeOptions) => cluster.start(name!, options);
   await startNode({ name: 'shop@10.0.0.4', discovery: hosts([]) });
   await startNode({ name: 'shop@10.0.0.5', discovery: hosts(['shop@10.0.0.4']) });
 
   async function program() {
-    const node = await startNode({ name: 'shop@10.0.0.6', discovery: hosts(['shop@10.0.0.5']) });
-    await node.joined();
+    const { node } = await runFragment("discovery: hosts(['shop@10.0.0.5'])", { startNode });
     expect(node.nodes()).toContain('shop@10.0.0.5');
     return node;
   }
@@ -25,8 +24,7 @@ it('one known node is enough to connect to all others', async () => {
 it('a list of peers may have spaces and a trailing comma', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const process = { env: { PEERS: 'shop@10.0.0.5, shop@10.0.0.6,' } };
-  // PEERS="shop@10.0.0.5, shop@10.0.0.6," names two nodes.
-  const discovery = hosts(process.env.PEERS.split(','));
+  const { discovery } = runFragment('process.env.PEERS', { process });
   for (const name of ['shop@10.0.0.5', 'shop@10.0.0.6']) await cluster.start(name, { discovery: {} });
   const node = await cluster.start('shop@10.0.0.4', { discovery });
   await cluster.advance(5_000);

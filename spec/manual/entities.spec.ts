@@ -1,36 +1,25 @@
-/** Runs the fragments of docs/concepts/entities.md. */
+/** Runs the manual's fragments about entities. */
 import { expect, it } from 'vitest';
-import { entity, memory, singleton } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+import { entity } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('a singleton is called without a key', async () => {
-  const Invoices = singleton('invoices', { state: { last: 0 } }, (self) => ({
-    nextNumber: () => ++self.state.last,
-  }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Invoices], storage: memory() });
-  const call = async () => {
-    const number = await node.client(Invoices()).nextNumber();
-    return number;
-  };
+  const { Invoices } = runFragment("singleton('invoices'");
+  const { cluster, node } = await simulate({ entities: [Invoices] });
+  const call = async () => (await runFragment('.nextNumber()', { node, Invoices })).number;
 
   expect([await cluster.run(call()), await cluster.run(call())]).toEqual([1, 2]);
 });
 
 it('a removed key starts from the initial state, and a reset replaces the data', async () => {
   const Game = entity('game', { state: { round: 0 } }, (self) => ({
-    async close() {
-      await self.remove();
-    },
-    reset(round) {
-      self.state = { round };
-      self.table('scores').clear();
-    },
+    ...runFragment('self.remove()', { self }),
+    ...runFragment("self.table('scores').clear()", { self }),
     score: () => self.table('scores').set('ada', 1),
     read: async () => [self.state.round, (await self.table('scores').list()).length],
   }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Game], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Game] });
   const game = node.client(Game('chess'));
 
   await cluster.run(game.score());
@@ -43,14 +32,11 @@ it('a removed key starts from the initial state, and a reset replaces the data',
 
 it('two users befriend each other at once through the outbox', async () => {
   const User = entity('user', { state: { friends: [] } }, (self) => ({
-    befriend(other) {
-      self.outbox(User(other)).addFriend(self.key);
-    },
+    ...runFragment('.addFriend(', { self, User }),
     addFriend: (name) => self.state.friends.push(name),
     friends: () => self.state.friends,
   }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [User], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [User] });
   const [ada, ben] = [node.client(User('ada')), node.client(User('ben'))];
 
   await cluster.run(Promise.all([ada.befriend('ben'), ben.befriend('ada')]));
@@ -62,13 +48,9 @@ it('two users befriend each other at once through the outbox', async () => {
 it('the caller waits for a task through a stream of its status', async () => {
   const Order = entity('order', { state: {} }, (self) => {
     const shipping = self.task('shipping', ({ sleep }) => sleep('transit', 1_000));
-    return {
-      ship: () => shipping.start(),
-      status: () => self.latest(() => shipping.status),
-    };
+    return runFragment('shipping.status', { self, shipping });
   });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Order], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Order] });
   const order = node.client(Order('1'));
   const follow = async () => {
     const seen = [];

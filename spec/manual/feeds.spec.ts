@@ -1,36 +1,21 @@
-/** Runs the fragments of docs/concepts/feeds.md. */
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { entity, memory, ReplyError, withContext } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-async function host(kind) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return { cluster, node: await cluster.start('chat', { entities: [kind], storage: memory() }) };
-}
+/** Runs the manual's fragments about feeds. */
+import { expect, it, vi } from 'vitest';
+import { entity, withContext } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 const firstOf = async (stream) => {
   for await (const event of stream) return event;
 };
 
 it('a late reader begins with the oldest kept event, and then follows the feed', async () => {
-  const Room = entity('room', { state: { joined: new Map() } }, (self) => {
-    const feed = self.feed('messages', { keep: 100 });
-    return {
-      say: (text, to) => feed.push({ text, to }),
-      messages: () => feed.since(),
-    };
-  });
-  const { cluster, node } = await host(Room);
+  const { Room } = runFragment('feed.push({ text, to })');
+  const { cluster, node } = await simulate({ entities: [Room] });
   const room = node.client(Room('tea'));
   await cluster.run(Promise.all(Array.from({ length: 103 }, (_, i) => room.say(`message ${i + 1}`))));
   const show = vi.fn();
-  const read = async () => {
-    const messages = node.client(Room('tea')).messages();
-    for await (const message of messages) show(message.text, messages.missed);
-  };
 
-  read().catch(() => {});
+  runFragment('messages.missed', { node, Room, show }).catch(() => {});
   await cluster.advance(100);
   await cluster.run(room.say('bye'));
   await cluster.advance(100);
@@ -42,11 +27,10 @@ it('a late reader begins with the oldest kept event, and then follows the feed',
 
 it('a paged feed that is opened without keep grows beyond its limit', async () => {
   const Room = entity('room', { state: {} }, (self) => ({
-    history: () => self.feed('messages', { paged: true, keep: 50 }).read(),
-    say: (text) => self.feed('messages').push({ text }),
+    ...runFragment('paged: true, keep: 50', { self }),
     count: async () => (await self.feed('messages').read({ limit: 100 })).length,
   }));
-  const { cluster, node } = await host(Room);
+  const { cluster, node } = await simulate({ entities: [Room] });
   await cluster.run(node.client(Room('tea')).history());
   await cluster.run(node.client(Room('tea')).say('first'));
   const room = (await cluster.restart(node.name)).client(Room('tea'));
@@ -67,23 +51,15 @@ it('a reader goes on from a snapshot', async () => {
         self.state.balance += amount;
         feed.push(amount);
       },
-      snapshot: () => ({ balance: self.state.balance, position: feed.position }),
-      deposits: (after) => feed.since(after),
+      ...runFragment('position: feed.position', { self, feed }),
     };
   });
-  const { cluster, node } = await host(Account);
+  const { cluster, node } = await simulate({ entities: [Account] });
   const account = node.client(Account('ada'));
   await cluster.run(Promise.all([account.deposit(10), account.deposit(20)]));
   const show = vi.fn();
-  const read = async () => {
-    let { balance, position } = await account.snapshot();
-    for await (const amount of account.deposits(position)) {
-      balance += amount;
-      show(balance);
-    }
-  };
 
-  read().catch(() => {});
+  runFragment('account.deposits(position)', { account, show }).catch(() => {});
   await cluster.advance(100);
   await cluster.run(account.deposit(5));
   await cluster.advance(100);
@@ -96,10 +72,10 @@ it('a filter hides the messages to other users', async () => {
     const feed = self.feed('messages');
     return {
       say: (text, to) => feed.push({ text, to }),
-      messages: () => feed.since().filter(({ to }) => to === undefined || to === self.context.user),
+      ...runFragment('feed.since().filter(', { self, feed }),
     };
   });
-  const { cluster, node } = await host(Room);
+  const { cluster, node } = await simulate({ entities: [Room] });
   const room = node.client(Room('tea'));
   await cluster.run(Promise.all([room.say('secret', 'ada'), room.say('hello')]));
   const firstFor = (user) => cluster.run(withContext({ user }, () => firstOf(room.messages())));
@@ -111,17 +87,9 @@ it('a filter hides the messages to other users', async () => {
 it('a member sees nothing from before the invitation, and a stranger is refused', async () => {
   const Room = entity('room', { state: { joined: new Map() } }, (self) => {
     const feed = self.feed('messages');
-    return {
-      say: (text) => feed.push(text),
-      invite: (user) => void self.state.joined.set(user, feed.position),
-      messages: () => {
-        const { user } = self.context;
-        if (!self.state.joined.has(user)) throw new ReplyError('members only');
-        return feed.since(self.state.joined.get(user));
-      },
-    };
+    return { say: (text) => feed.push(text), ...runFragment('self.state.joined.has(', { self, feed }) };
   });
-  const { cluster, node } = await host(Room);
+  const { cluster, node } = await simulate({ entities: [Room] });
   const room = node.client(Room('tea'));
   await cluster.run(Promise.all([room.say('before'), room.invite('ada'), room.say('after')]));
   const firstFor = (user) => cluster.run(withContext({ user }, () => firstOf(room.messages())));

@@ -1,4 +1,4 @@
-/** Runs the blocks of docs/operations/gossip.md. */
+/** Runs the manual's blocks about gossip. */
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
@@ -9,7 +9,7 @@ import { newShell } from '../durable/storage/backup/manual.ts';
 import { otpCommand } from '../support/beam-node.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
-import { blocksOf } from './operations-blocks.ts';
+import { blockWith, runFragment } from './pages.ts';
 
 describe('in a simulated network', () => {
   const process = { env: { GOSSIP_SECRET: 'production' } };
@@ -34,12 +34,7 @@ describe('in a simulated network', () => {
     const printed: unknown[] = [];
     const console = { log: (...values: unknown[]) => printed.push(...values) };
 
-    async function program() {
-      const node = await startNode({ discovery: gossip({ secret: process.env.GOSSIP_SECRET }) });
-      await node.joined();
-      console.log(node.name, 'has found', node.nodes());
-    }
-    await cluster.run(program());
+    await cluster.run(runFragment('console.log(node.name', { startNode, process, console }));
 
     expect(printed).toEqual(['shop@10.0.0.6', 'has found', [FIRST]]);
   });
@@ -47,21 +42,13 @@ describe('in a simulated network', () => {
   it("the configuration with libcluster's options finds a node with the defaults", async () => {
     await cluster.start(FIRST, { discovery: gossip({ secret: 'production' }) });
 
-    const node = await startNode({
-      discovery: gossip({
-        port: 45892,
-        ifAddr: '0.0.0.0',
-        multicastAddr: '233.252.1.32',
-        multicastTtl: 1,
-        secret: process.env.GOSSIP_SECRET,
-      }),
-    });
+    const { node } = await runFragment('multicastTtl:', { startNode, process });
 
     expect(await foundBy(node)).toEqual([FIRST]);
   });
 
   it("sealed nodes find each other without a port mapper, and not a node with libcluster's format", async () => {
-    const sealed = () => gossip({ secret: process.env.GOSSIP_SECRET, seal: 'secretbox' });
+    const sealed = () => runFragment("seal: 'secretbox'", { process });
     await cluster.start(FIRST, { discovery: sealed(), epmd: { mode: 'off' } });
     await cluster.start('shop@10.0.0.7', { discovery: gossip({ secret: 'production' }) });
 
@@ -71,10 +58,7 @@ describe('in a simulated network', () => {
   it('a list beside gossip finds a node whose heartbeats do not arrive', async () => {
     await cluster.start(FIRST, { discovery: hosts([]) });
 
-    const node = await startNode({
-      name: 'shop@10.0.0.6',
-      discovery: { lan: gossip({ secret: process.env.GOSSIP_SECRET }), seed: hosts(['shop@10.0.0.5']) },
-    });
+    const { node } = await runFragment('lan: gossip(', { startNode, process });
 
     expect(await foundBy(node)).toEqual([FIRST]);
   });
@@ -88,11 +72,11 @@ it('Elixir reads the same options from its configuration as gossip() gets', need
     for {name, value} <- main[:config], do: IO.puts("#{name} #{value}")`;
   const [command, prefix] = otpCommand('elixir');
   const { stdout } = await promisify(execFile)(command, [...prefix, '-e', script], {
-    env: { ...process.env, ...env, CONFIG: blocksOf('gossip', 'elixir')[0] },
+    env: { ...process.env, ...env, CONFIG: blockWith('elixir', 'multicast_ttl:') },
   });
 
-  const [call] = /gossip\(\{.*?\}\)/s.exec(blocksOf('gossip', 'js')[1]!)!;
-  const options: object = new Function('gossip', 'process', `return ${call}`)(Object, { env });
+  const standIns = { gossip: Object, startNode: ({ discovery }) => discovery, process: { env } };
+  const { node: options } = await runFragment('multicastTtl:', standIns);
   const snakeCase = (name: string) => name.replace(/[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
   expect(stdout.trim().split('\n')).toEqual(
     Object.entries(options).map(([name, value]) => `${snakeCase(name)} ${value}`),
@@ -106,7 +90,7 @@ it("the commands turn the lines about a node's heartbeats on and off", async () 
   const discovery = gossip({ port, multicastIf: '127.0.0.1', heartbeatPause: 1_000 });
   const node = await nodes.start({ discovery });
   const { run } = await newShell({ BEAMISH_COOKIE: nodes.cookie, ERL_EPMD_PORT: String(nodes.epmdPort) });
-  const [on, off] = blocksOf('gossip', 'sh')[0]!.replaceAll('shop@10.0.0.5', node.name).split('\n');
+  const [on, off] = blockWith('sh', 'discovery off').replaceAll('shop@10.0.0.5', node.name).split('\n');
   const lines = () => nodes.log.filter(({ level, area }) => level === 'debug' && area === 'discovery');
   expect(lines()).toEqual([]);
 

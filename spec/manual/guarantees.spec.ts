@@ -1,7 +1,8 @@
-/** Runs the fragments of docs/concepts/guarantees.md. */
+/** Runs the manual's fragments about guarantees. */
 import { expect, it, onTestFinished } from 'vitest';
 import { entity, memory, ReplyError } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
 
 const [BANK, WEB] = ['bank@one.sim', 'web@two.sim'];
 
@@ -27,20 +28,11 @@ async function start() {
 
 it('calls that are not awaited one by one arrive in order', async () => {
   const { cluster, node, stored } = await start();
-  const both = async () => {
-    const ada = node.client(Account('ada'));
-    await Promise.all([ada.deposit(50), ada.withdraw(30)]);
-  };
-  await cluster.run(both());
+  await cluster.run(runFragment('ada.withdraw(30)', { node, Account }));
   expect(await stored()).toBe(20);
 });
 
-async function depositOnce(ada: { deposit(amount: number): Promise<number> }) {
-  await ada.deposit(50).catch((error) => {
-    if (error.mayHaveRun) throw error;
-    return ada.deposit(50);
-  });
-}
+const depositOnce = (ada) => runFragment('error.mayHaveRun', { ada });
 
 it('a call whose reply is lost has run, and is not repeated', async () => {
   const { cluster, node, stored } = await start();
@@ -66,7 +58,7 @@ it('a change survives a crash right after its reply', async () => {
   const { cluster, node, stored } = await start();
   const ada = node.client(Account('ada'));
   const depositAndCrash = async () => {
-    const balance = await ada.deposit(50);
+    const { balance } = await runFragment('balance = await ada.deposit(', { ada });
     cluster.crash(BANK);
     return balance;
   };

@@ -1,7 +1,8 @@
-/** Runs the fragments of docs/concepts/idempotency.md. */
+/** Runs the manual's fragments about idempotency. */
 import { expect, it } from 'vitest';
 import { entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
 
 /** A caller, and a host that is restarted once `isDue` holds. */
 async function crashDuring(cluster, definition, call, isDue) {
@@ -28,10 +29,7 @@ it('a call with retry commits once, although its node crashes', async () => {
     balance: () => self.state.balance,
   }));
   await using cluster = new SimCluster({ seed: 1 });
-  const call = async (node) => {
-    const ada = node.client(Account('ada'), { retry: true, timeout: 20_000 });
-    await ada.deposit(20);
-  };
+  const call = (node) => runFragment('retry: true, timeout: 20_000', { node, Account });
 
   const caller = await crashDuring(cluster, Account, call, () => attempts === 1);
 
@@ -46,12 +44,9 @@ it('a repeated method sends its request again, with the same idempotency key', a
       await slowly();
     },
   };
-  const Order = entity('order', { state: { paid: false } }, (self) => ({
-    async pay(cents) {
-      await payments.charge(cents, { idempotencyKey: `order-${self.key}` });
-      self.state.paid = true;
-    },
-  }));
+  const Order = entity('order', { state: { paid: false } }, (self) =>
+    runFragment('payments.charge(', { self, payments }),
+  );
   await using cluster = new SimCluster({ seed: 1 });
   const call = (node) => node.client(Order('7'), { retry: true, timeout: 20_000 }).pay(100);
 

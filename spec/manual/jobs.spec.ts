@@ -1,20 +1,19 @@
-/** Runs the fragments of docs/guides/jobs.md. */
-import { expect, it, onTestFinished } from 'vitest';
-import { entity, limiter, memory, type StepContext } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+/** Runs the manual's fragments about jobs. */
+import { expect, it } from 'vitest';
+import { entity, type StepContext } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 /** Starts a node whose mails are sent by `sendMail`. */
 async function start(sendMail: (to: string, context: StepContext) => unknown) {
-  const Quota = limiter('quota', { concurrency: 10, rate: { count: 50, per: 1_000 } });
+  const { Quota } = runFragment("limiter('quota'");
   const Mail = entity('mail', { state: {} }, (self) => {
-    const send = self.task('send', async ({ step }, tenant: string, to: string) => {
-      await step('send', (context) => sendMail(to, context), { limiter: Quota(tenant) });
+    const send = self.task('send', async ({ step }, tenant, to) => {
+      await runFragment('limiter: Quota(tenant)', { step, sendMail, to, Quota, tenant });
     });
-    return { add: (tenant: string, to: string) => send.start(tenant, to) };
+    return { add: (tenant, to) => send.start(tenant, to) };
   });
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  const node = await cluster.start('mail@one.sim', { entities: [Quota, Mail], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Quota, Mail] });
   const add = (tenant: string, count: number) => {
     const addresses = Array.from({ length: count }, (_, index) => `${index}@${tenant}`);
     return cluster.run(Promise.all(addresses.map((to) => node.client(Mail(to)).add(tenant, to))));
@@ -45,22 +44,15 @@ it('a tenant starts 50 steps a second', async () => {
 it('a paused limiter accepts jobs, and runs them when it resumes', async () => {
   const sent: string[] = [];
   const { cluster, node, Quota, add } = await start((to) => sent.push(to));
-  const [pause, resume] = [
-    () => node.client(Quota('acme')).pause(),
-    () => node.client(Quota('acme')).resume(),
-  ];
-  await cluster.run(pause());
+  const quota = node.client(Quota('acme'));
+  await cluster.run(quota.pause());
   await add('acme', 1);
   await cluster.advance(10_000);
   expect(sent).toEqual([]);
-  await cluster.run(resume());
+  await cluster.run(quota.resume());
   await cluster.advance(1_000);
   expect(sent).toEqual(['0@acme']);
 
-  const pauseAndResume = async () => {
-    await node.client(Quota('acme')).pause();
-    await node.client(Quota('acme')).resume();
-  };
-  await cluster.run(pauseAndResume());
-  expect(await cluster.run(resume()), 'whether the key was still paused').toBe(false);
+  await cluster.run(runFragment("Quota('acme')).pause()", { node, Quota }));
+  expect(await cluster.run(quota.resume()), 'whether the key was still paused').toBe(false);
 });

@@ -1,13 +1,10 @@
-/** Runs the SQL of docs/guides/jobs.md. */
-import { readFileSync } from 'node:fs';
 import { expect, it, onTestFinished } from 'vitest';
 import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
 import { entity } from '../../src/index.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
-
-const PAGE = readFileSync(new URL('../../docs/guides/jobs.md', import.meta.url), 'utf8');
+import { blockWith } from './pages.ts';
 
 it('one statement adds a job for each user while no node runs', needs('PostgreSQL'), async () => {
   const sent: string[] = [];
@@ -28,7 +25,7 @@ it('one statement adds a job for each user while no node runs', needs('PostgreSQ
   await server.query('CREATE TABLE users (id integer, email text)');
   await server.query("INSERT INTO users VALUES (1, 'ada@example.com'), (2, 'ben@example.com')");
 
-  await server.query(/^```sql\n(.*?)^```/ms.exec(PAGE)![1]!);
+  await server.query(blockWith('sql', "beamish.send('mail'"));
   await start();
 
   await expect

@@ -1,4 +1,4 @@
-/** Runs the blocks of docs/operations/kubernetes.md, with stand-ins for Kubernetes and Docker. */
+/** Runs the manual's blocks about Kubernetes, with stand-ins for Kubernetes and Docker. */
 import { once } from 'node:events';
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
@@ -9,7 +9,7 @@ import { kubernetes as inPod, type KubernetesOptions, type NodeOptions } from '.
 import { page, pod } from '../core/discovery/kubernetes-lab.ts';
 import { newFolder, newShell } from '../durable/storage/backup/manual.ts';
 import { Nodes } from '../support/nodes.ts';
-import { blocksOf } from './operations-blocks.ts';
+import { blockWith, runFragment } from './pages.ts';
 
 const MANIFEST = new URL('../../examples/kubernetes/shop.yaml', import.meta.url);
 
@@ -18,7 +18,7 @@ it('the commands name the secret, the image and the deployment of shop.yaml', as
   const { run } = await newShell({ DATABASE_URL: url });
   const standIns = 'kubectl() { echo kubectl "$@"; }; docker() { echo docker "$@"; }';
 
-  const calls = await run(`${standIns}\n${blocksOf('kubernetes', 'sh')[0]}`);
+  const calls = await run(`${standIns}\n${blockWith('sh', 'kubectl create secret')}`);
 
   const { metadata, spec } = createRequire(import.meta.url)('yaml').parse(readFileSync(MANIFEST, 'utf8'));
   const [{ image, env }] = spec.template.spec.containers;
@@ -56,8 +56,7 @@ it('a node connects to the pod that the API lists for its selector', async () =>
     nodes.start({ ...options, epmd: { mode: 'off', port: nodes.epmdPort } });
   const process = { env: { POD_IP: '127.0.0.2' } };
 
-  const discovery = kubernetes({ selector: 'app=shop', basename: 'shop' });
-  const node = await startNode({ name: `shop@${process.env.POD_IP}`, discovery });
+  const { node } = await runFragment('kubernetes({ selector', { kubernetes, startNode, process });
 
   await node.joined();
   expect(node.nodes()).toEqual(['shop@127.0.0.1']);

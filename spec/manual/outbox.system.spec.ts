@@ -1,29 +1,13 @@
-/** Runs the fragments and the commands of docs/concepts/outbox.md. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { entity, memory, ReplyError } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-import { ROOT } from '../support/suites.ts';
 import { nodes, run, setUp, shop } from '../tools/cli/run-command.ts';
 import { SOON } from '../tools/task-cases.ts';
-
-async function start(...entities) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return { cluster, node: await cluster.start('bank@one.sim', { entities, storage: memory() }) };
-}
+import { blockWith, commandsIn, runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('the outbox moves the money once, although the node crashes', async () => {
-  const Account = entity('account', { state: { balance: 100 } }, (self) => ({
-    transfer(to, amount) {
-      self.state.balance -= amount;
-      self.outbox(Account(to)).deposit(amount);
-    },
-    deposit: (amount) => (self.state.balance += amount),
-    balance: () => self.state.balance,
-  }));
-  const { cluster, node: first } = await start(Account);
+  const { Account } = runFragment('self.outbox(Account(to))');
+  const { cluster, node: first } = await simulate({ entities: [Account] });
 
   await cluster.run(first.client(Account('ben')).transfer('ada', 30));
   cluster.crash(first.name);
@@ -36,16 +20,7 @@ it('the outbox moves the money once, although the node crashes', async () => {
 
 it('a task refunds a transfer that the receiver refuses', async () => {
   const Account = entity('account', { state: { balance: 100 } }, (self, key) => {
-    const move = async ({ call, update }, to, amount) => {
-      update('debit', (state) => (state.balance -= amount));
-      try {
-        await call('deposit', Account(to)).deposit(amount);
-      } catch (error) {
-        update('refund', (state) => (state.balance += amount));
-        throw error;
-      }
-    };
-    const transfer = self.task('transfer', move, { overlap: 'queue' });
+    const { transfer } = runFragment("update('refund'", { self, Account });
     return {
       transfer: (to, amount) => transfer.run(to, amount),
       deposit(amount) {
@@ -55,7 +30,7 @@ it('a task refunds a transfer that the receiver refuses', async () => {
       balance: () => self.state.balance,
     };
   });
-  const { cluster, node } = await start(Account);
+  const { cluster, node } = await simulate({ entities: [Account] });
   const ben = node.client(Account('ben'));
 
   await cluster.run(ben.transfer('ada', 30));
@@ -67,8 +42,7 @@ it('a task refunds a transfer that the receiver refuses', async () => {
 
 describe('a stuck message', () => {
   setUp();
-  const page = readFileSync(join(ROOT, 'docs/concepts/outbox.md'), 'utf8');
-  const [retry, cancel] = [...page.matchAll(/^npx beamish (.*?) +#/gm)].map(([, line]) => line.split(' '));
+  const [retry, cancel] = commandsIn(blockWith('sh', 'outbox:account/ada'));
 
   it.each([
     { name: 'retry', command: retry, deposits: [1, 2] },

@@ -1,23 +1,14 @@
-/** Runs the fragments of docs/concepts/partitions.md. */
-import { expect, it, onTestFinished } from 'vitest';
-import { copies, entity, memory } from '../../src/index.ts';
+/** Runs the manual's fragments about partitions. */
+import { expect, it } from 'vitest';
+import { entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
 
 const [A, B, C, D, E] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim', 'e@e.sim'];
 
-function simulate() {
-  const cluster = new SimCluster({ seed: 1, record: false });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
-
 it('merge keeps the items of both sides', async () => {
-  const merge = (mine, theirs) => ({ items: [...new Set([...mine.items, ...theirs.items])] });
-  const Cart = entity('cart', { state: { items: [] }, storage: copies(2), merge }, (self) => ({
-    add: (item) => self.state.items.push(item),
-    items: () => self.state.items,
-  }));
-  const cluster = simulate();
+  const { Cart } = runFragment('mine.items');
+  await using cluster = new SimCluster({ seed: 1, record: false });
   for (const name of [A, B]) await cluster.start(name, { entities: [Cart] });
   const cart = (from: string) => cluster.node(from).client(Cart('ada'), { timeout: 30_000 });
   await cluster.advance(3_000);
@@ -35,9 +26,8 @@ it('merge keeps the items of both sides', async () => {
 });
 
 it('only the side with three of five nodes sells', async () => {
-  const options = { state: { sold: 0 }, onPartition: 'stop', members: 5 };
-  const Concert = entity('concert', options, (self) => ({ sell: () => ++self.state.sold }));
-  const cluster = simulate();
+  const { Concert } = runFragment("onPartition: 'stop'");
+  await using cluster = new SimCluster({ seed: 1, record: false });
   const storage = memory();
   for (const name of [A, B, C, D, E]) await cluster.start(name, { entities: [Concert], storage });
   const sell = (from: string) => cluster.run(cluster.node(from).client(Concert('friday')).sell());
@@ -56,7 +46,7 @@ it('a call with retry outlasts the failover from a frozen node', async () => {
     deposit: (amount: number) => (self.state.balance += amount),
     read: () => ({ host: self.node, balance: self.state.balance }),
   }));
-  const cluster = simulate();
+  await using cluster = new SimCluster({ seed: 1, record: false });
   const storage = memory();
   for (const name of [A, B]) await cluster.start(name, { entities: [Account], storage });
   await cluster.advance(3_000);
@@ -64,11 +54,7 @@ it('a call with retry outlasts the failover from a frozen node', async () => {
   const node = cluster.node(host === A ? B : A);
 
   cluster.pause(host);
-  const deposit = async () => {
-    const ada = node.client(Account('ada'), { retry: true, timeout: 30_000 });
-    await ada.deposit(50);
-    return ada.read();
-  };
+  const { ada } = await cluster.run(runFragment('retry: true, timeout: 30_000', { node, Account }));
 
-  expect(await cluster.run(deposit())).toEqual({ host: node.name, balance: 50 });
+  expect(await cluster.run(ada.read())).toEqual({ host: node.name, balance: 50 });
 });

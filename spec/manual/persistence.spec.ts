@@ -1,15 +1,15 @@
-/** Runs the fragments of docs/concepts/persistence.md. */
+/** Runs the manual's fragments about persistence. */
 import { expect, it } from 'vitest';
-import { copies, entity, memory } from '../../src/index.ts';
+import { entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('an entity uses its own storage instead of that of the node', async () => {
   const Account = entity('account', { state: { balance: 0 } }, (self) => ({
     deposit: (amount) => (self.state.balance += amount),
   }));
-  const Cart = entity('cart', { state: { items: [] }, storage: copies(2) }, (self) => ({
-    add: (item) => self.state.items.push(item),
-  }));
+  const { Cart } = runFragment('storage: copies(2) }');
   await using cluster = new SimCluster({ seed: 1 });
   const use = (node) =>
     Promise.all([node.client(Account('ada')).deposit(1), node.client(Cart('ada')).add('tea')]);
@@ -23,15 +23,12 @@ it('an entity uses its own storage instead of that of the node', async () => {
 
 it('the state takes a copy of an object, but not the same object twice', async () => {
   const Order = entity('order', { state: { shipping: { city: 'London' }, billing: null } }, (self) => ({
-    useOneAddress() {
-      self.state.billing = { ...self.state.shipping };
-    },
+    ...runFragment('...self.state.shipping', { self }),
     share() {
       self.state.billing = self.state.shipping;
     },
   }));
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Order], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [Order] });
   const order = node.client(Order('1'));
 
   await expect(cluster.run(order.share())).rejects.toThrow(/billing/);

@@ -1,5 +1,5 @@
 /**
- * Runs the blocks of docs/erlang-elixir/phoenix-pubsub.md, with a stand-in for Phoenix.
+ * Runs the manual's blocks about Phoenix.PubSub, with a stand-in for Phoenix.
  * spec/interop/phoenix-presence.spec.ts runs the blocks about presence.
  */
 import { readFileSync } from 'node:fs';
@@ -8,9 +8,8 @@ import { it } from 'vitest';
 import { compiled } from '../support/compiled.ts';
 import { needs } from '../support/needs.ts';
 import { ROOT } from '../support/suites.ts';
-import { blockOf, mixProject } from './elixir-pages.ts';
-
-const block = (part: string) => blockOf('phoenix-pubsub', part);
+import { localBlockWith, mixProject } from './mix-project.ts';
+import { blockWith } from './pages.ts';
 
 const [PUBSUB] = readFileSync(join(ROOT, 'examples/phoenix/my_app.exs'), 'utf8').split('# The application');
 const PHOENIX = `${PUBSUB}
@@ -47,17 +46,17 @@ it('Node.js answers an order from IEx, and broadcasts to a channel', {
   const { start } = await mixProject({
     'lib/phoenix.ex': PHOENIX,
     'mail.mjs': `import { atom } from ${beamish};
-      ${block('startNode(').replace("'beamish'", beamish)}
+      ${localBlockWith('js', 'phoenixPubSub(node').replace("'beamish'", beamish)}
       while (!pubsub.nodes().includes('my_app@127.0.0.1')) await new Promise((resolve) => setTimeout(resolve, 10));
-      ${block('__struct__')}`,
+      ${blockWith('js', '__struct__')}`,
   });
-  const iex = start(block('mix phx.server'));
+  const iex = start(localBlockWith('sh', '-S mix phx.server'));
   await iex.prints('Phoenix runs');
   const mail = start(`BEAMISH_COOKIE=COOKIE "${process.execPath}" mail.mjs`);
   await iex.prints('the channel gets {"room:lobby", "new_msg", %{"body" => "hello"}}');
 
   iex.type(until('length(:pg.get_members(Phoenix.PubSub, MyApp.PubSub.Adapter)) == 2'));
-  iex.type(block('%{id: 7}'));
+  iex.type(blockWith('elixir', '"orders", %{id: 7}'));
   await mail.prints('a new order 7\n');
   iex.type(until('Process.info(self(), :messages) != {:messages, []}'));
   iex.type('flush() && IO.puts(String.upcase("flushed"))');

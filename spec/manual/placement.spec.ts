@@ -1,7 +1,8 @@
-/** Runs the fragments of docs/concepts/placement.md. */
+/** Runs the manual's fragments about placement. */
 import { expect, it } from 'vitest';
-import { entity, entityAt, memory } from '../../src/index.ts';
+import { entity, memory } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
 
 const Account = entity('account', { state: { balance: 0 } }, (self) => ({
   async deposit(amount) {
@@ -16,10 +17,8 @@ it('a node that is not a host calls and locates a key', async () => {
   await cluster.start('bank@one.sim', { entities: [Account], storage: memory() });
   const web = await cluster.start('web@two.sim');
   const call = async () => {
-    const ada = web.client(entityAt('account', 'ada'));
-    await ada.deposit(20);
-    const { node: host, shard, isRunning } = await web.locate(Account('ada'));
-    return { host, shard, isRunning };
+    await runFragment("web.client(entityAt('account'", { web });
+    return runFragment('web.locate(', { web, Account });
   };
 
   expect(await cluster.run(call())).toEqual({
@@ -33,7 +32,7 @@ it('a host takes shards by its weight, and a drain finishes its calls', async ()
   await using cluster = new SimCluster({ seed: 1 });
   const storage = memory();
   const first = await cluster.start('bank@one.sim', { entities: [Account], storage });
-  const options = { entities: [Account], storage, entityWeight: 2 };
+  const { options } = runFragment('entityWeight: 2', { Account, storage });
   const node = await cluster.start('bank@two.sim', options);
   const shardsOf = (host) => host.inspect().entities.hosted.account.shards;
   await cluster.until(() => shardsOf(node) >= 682, { withinMs: 120_000 });
@@ -44,10 +43,7 @@ it('a host takes shards by its weight, and a drain finishes its calls', async ()
   const running = deposit();
   await cluster.advance(50);
   expect(node.inspect().entities.hosted.account.runningKeys).toBeGreaterThan(0);
-  const stop = async () => {
-    await node.stop({ drain: 20_000 });
-  };
-  await cluster.run(Promise.all([stop(), running]));
+  await cluster.run(Promise.all([runFragment(/^await node.stop\(\{ drain.*$/, { node }), running]));
 
   expect(await cluster.run(deposit())).toEqual([2, 2, 2, 2, 2, 2]);
 });

@@ -1,13 +1,14 @@
-/** Runs the command of docs/guides/pools.md. */
+/** Runs the manual's command about pools. */
 import { exec } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { cpSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdirSync, mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect, it, onTestFinished } from 'vitest';
 import { freePort } from '../support/ports.ts';
 import { ROOT } from '../support/suites.ts';
+import { blockWith } from './pages.ts';
 
 it('the bundled script finds its worker', { tags: 'slow' }, async () => {
   const folder = mkdtempSync(join(tmpdir(), 'beamish-pools-'));
@@ -22,7 +23,7 @@ it('the bundled script finds its worker', { tags: 'slow' }, async () => {
   const env = { ...process.env, HOME: folder, ERL_EPMD_PORT: String(await freePort()) };
   const run = (command: string) => promisify(exec)(command, { cwd: folder, env });
 
-  await run(/^```sh\n(.*?)^```/ms.exec(readFileSync(join(ROOT, 'docs/guides/pools.md'), 'utf8'))![1]!);
+  await run(blockWith('sh', 'esbuild hash-files.ts'));
 
   const { stdout } = await run('node dist/hash-files.js files');
   expect(stdout).toBe(`${createHash('sha256').update('green').digest('hex')} files/tea\n`);

@@ -1,4 +1,4 @@
-/** Runs the blocks of docs/operations/postgresql.md. */
+/** Runs the manual's blocks about PostgreSQL. */
 import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
 import { postgres } from '../../src/durable/storage/backends/postgres/index.ts';
 import { entity, type NodeOptions, states } from '../../src/index.ts';
@@ -7,10 +7,11 @@ import { newShell } from '../durable/storage/backup/manual.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
-import { blocksOf } from './operations-blocks.ts';
+import { blockWith, runFragment } from './pages.ts';
 
-const [GRANT_NODES, GRANT_SENDER, MIGRATE_SUBSCRIBER] = blocksOf('postgresql', 'sh');
-const [COUNTS, BACKLOG] = blocksOf('postgresql', 'sql');
+const PERMISSION_DENIED = { code: '42501' };
+const COUNTS = blockWith('sql', "state->'count'");
+const BACKLOG = blockWith('sql', 'min(sent_at)');
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
 
@@ -36,18 +37,15 @@ describe('the page "PostgreSQL"', needs('PostgreSQL'), () => {
     const { nodes, url, query } = await newDatabase('cluster');
     const startNode = (options: NodeOptions) => nodes.start(options);
     const process = { env: { DATABASE_URL: url } };
-    async function program() {
-      const db = postgres(process.env.DATABASE_URL);
-      const node = await startNode({ entities: [Counter], storage: db, discovery: db.discovery() });
-      return node;
-    }
+    const program = () => runFragment('storage: db, discovery', { postgres, process, startNode, Counter });
 
-    const [first, second] = [await program(), await program()];
+    const { node: first } = await program();
+    const { node: second } = await program();
     await second.joined();
 
     expect(await first.client(Counter('visits'), { timeout: 60_000 }).add()).toBe(1);
     expect(await second.client(Counter('visits'), { timeout: 60_000 }).add()).toBe(2);
-    expect(await query(COUNTS!)).toEqual([{ key: 'visits', count: 2, saved_at: expect.any(Date) }]);
+    expect(await query(COUNTS)).toEqual([{ key: 'visits', count: 2, saved_at: expect.any(Date) }]);
   });
 
   it('an import runs on the server, and counts no row twice if it is repeated', async () => {
@@ -62,35 +60,26 @@ describe('the page "PostgreSQL"', needs('PostgreSQL'), () => {
     const rows = Array.from({ length: 150 }, (_, id) => ({ id, account: 'ada', amount: 2 }));
 
     for (const _ of ['first', 'repeated']) {
-      const db = postgres(process.env.DATABASE_URL);
-      const node = await startNode({ discovery: db.discovery() });
-      for (let at = 0; at < rows.length; at += 100) {
-        const calls = rows.slice(at, at + 100).map(({ id, account, amount }) => {
-          const options = { idempotencyKey: `import-${id}`, timeout: 60_000 };
-          return node.client(Account(account), options).deposit(amount);
-        });
-        await Promise.all(calls);
-      }
-      await node.stop();
-      expect(await query(COUNTS!.replace('counter', 'account'))).toMatchObject([{ key: 'ada', count: 300 }]);
+      await runFragment('rows.slice(', { postgres, process, startNode, rows, Account });
+      expect(await query(COUNTS.replace('counter', 'account'))).toMatchObject([{ key: 'ada', count: 300 }]);
     }
   });
 
   it('a sender can only send, and the backlog lasts until a node with its own role delivers', async () => {
     const { nodes, run, query } = await newDatabase('roles');
     await server.query('CREATE ROLE shop LOGIN; CREATE ROLE checkout LOGIN');
-    await run(GRANT_NODES!);
-    await run(GRANT_SENDER!);
+    await run(blockWith('sh', 'schema --role'));
+    await run(blockWith('sh', 'schema --sender'));
 
     await query("SELECT beamish.send('counter', 'visits', 'add')", 'checkout');
-    for (const sql of [COUNTS!, BACKLOG!, 'DELETE FROM beamish.entity_sends'])
-      await expect(query(sql, 'checkout')).rejects.toThrow('permission denied');
-    await expect(query('CREATE TABLE beamish.own ()', 'shop')).rejects.toThrow('permission denied');
-    expect(await query(BACKLOG!)).toEqual([{ entity: 'counter', count: '1', oldest: expect.any(Date) }]);
+    for (const sql of [COUNTS, BACKLOG, 'DELETE FROM beamish.entity_sends'])
+      await expect(query(sql, 'checkout')).rejects.toMatchObject(PERMISSION_DENIED);
+    await expect(query('CREATE TABLE beamish.own ()', 'shop')).rejects.toMatchObject(PERMISSION_DENIED);
+    expect(await query(BACKLOG)).toEqual([{ entity: 'counter', count: '1', oldest: expect.any(Date) }]);
 
     await nodes.start({ entities: [Counter], storage: postgres(server.urlOf('roles', 'shop')) });
-    await expect.poll(() => query(BACKLOG!)).toEqual([]);
-    expect(await query(COUNTS!)).toMatchObject([{ key: 'visits', count: 1 }]);
+    await expect.poll(() => query(BACKLOG)).toEqual([]);
+    expect(await query(COUNTS)).toMatchObject([{ key: 'visits', count: 1 }]);
   });
 
   it('the command gives a subscriber the columns that a node gives the publisher', async () => {
@@ -99,7 +88,7 @@ describe('the page "PostgreSQL"', needs('PostgreSQL'), () => {
       WHERE table_schema = 'beamish' ORDER BY 1, 2`;
     await subscriber.query(releasedSchema(7, 'beamish'));
 
-    await subscriber.run(MIGRATE_SUBSCRIBER!);
+    await subscriber.run(blockWith('sh', '$SUBSCRIBER_URL'));
     await states(postgres(publisher.url)).put('counter/visits', { count: 1 });
 
     expect(await subscriber.query(columns)).toEqual(await publisher.query(columns));

@@ -1,31 +1,17 @@
-/** Runs the fragments of docs/concepts/presence.md. */
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { entity, memory, topic } from '../../src/index.ts';
+/** Runs the manual's fragments about presence. */
+import { expect, it, vi } from 'vitest';
+import { topic } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-
-function simulate() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('a user is on the list until the loop ends', async () => {
-  const Room = entity('room', { state: {} }, (self) => {
-    const people = self.presence();
-    return {
-      join: (user) => people.enter(user),
-      online: () => people.list(),
-    };
-  });
-  const cluster = simulate();
-  const node = await cluster.start('chat', { entities: [Room], storage: memory() });
+  const { Room } = runFragment('self.presence()');
+  const { cluster, node } = await simulate({ entities: [Room] });
   const room = node.client(Room('tea'));
   const show = vi.fn();
-  const stay = async () => {
-    for await (const users of node.client(Room('tea')).join('Ada')) show(users);
-  };
 
-  stay().catch(() => {});
+  runFragment(".join('Ada')", { node, Room, show }).catch(() => {});
   await cluster.advance(1_000);
   const ben = room.join('Ben')[Symbol.asyncIterator]();
   await cluster.run(ben.next());
@@ -38,12 +24,8 @@ it('a user is on the list until the loop ends', async () => {
 });
 
 it('a subscriber gets only the values that are published after it has subscribed', async () => {
-  const Page = entity('page', { state: {} }, (self, id) => ({
-    point: (line) => self.publish(topic(`cursors/${id}`), line),
-    cursors: () => self.subscribe(topic(`cursors/${id}`)),
-  }));
-  const cluster = simulate();
-  const node = await cluster.start('editor', { entities: [Page], storage: memory() });
+  const { Page } = runFragment('self.subscribe(topic(');
+  const { cluster, node } = await simulate({ entities: [Page] });
   const page = node.client(Page('42'));
 
   await cluster.run(page.point(1));
@@ -55,19 +37,11 @@ it('a subscriber gets only the values that are published after it has subscribed
 });
 
 it('a cache starts afresh when its subscription has missed a value', async () => {
-  const cluster = simulate();
+  await using cluster = new SimCluster({ seed: 1 });
   const [node, other] = [await cluster.start('a'), await cluster.start('b')];
   await cluster.advance(10_000);
   const cache = new Set(['x', 'y', 'z']);
-  void (async () => {
-    const stale = node.subscribe(topic('stale'));
-    let missed = 0;
-    for await (const key of stale) {
-      if (stale.missed > missed) cache.clear();
-      missed = stale.missed;
-      cache.delete(key);
-    }
-  })();
+  void runFragment('stale.missed', { node, cache });
 
   node.publish(topic('stale'), 'x');
   await cluster.advance(100);

@@ -1,4 +1,4 @@
-/** Runs the fragment of docs/guides/react.md with a real node. The component renders nothing, so it needs no DOM. */
+/** Runs the manual's fragment about React with a real node. The component renders nothing, so it needs no DOM. */
 import { createElement } from 'react';
 import { createRoot } from 'react-dom/client';
 import { renderToString } from 'react-dom/server';
@@ -7,6 +7,7 @@ import { allClients } from '../../src/bridges/browser/status.ts';
 import { useFeed } from '../../src/bridges/react/index.ts';
 import { entity, memory } from '../../src/index.ts';
 import { Nodes } from '../support/nodes.ts';
+import { runFragment } from './pages.ts';
 
 const Room = entity('room', { state: {} }, (self) => {
   const messages = self.feed<string>('messages');
@@ -34,12 +35,9 @@ it('the hook renders the history on the server, and then adds only later message
   const streams = new Map([[position as string | undefined, await room.messages(position)]]);
   let shown: readonly unknown[] = [];
   const Chat = () => {
-    shown = useMessages().events;
+    shown = runFragment('useFeed(', { useFeed, live, id, first, user }).events;
     return null;
   };
-  function useMessages() {
-    return useFeed((after) => live.room(id).messages(after), [id], { first, user });
-  }
   // Other specs of this process may have connected as another user.
   Object.assign(allClients(), { mark: undefined, isAway: false });
   renderToString(createElement(Chat));

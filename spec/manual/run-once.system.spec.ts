@@ -1,15 +1,14 @@
-/** Tries each cell of the table "Run something once" in docs/guides/remote-spawn.md. */
+/** Tries each cell of the manual's table "Run something once". */
 import { expect, it } from 'vitest';
-import { actor, child, entity, global, memory, singleton, supervisor } from '../../src/index.ts';
+import { actor, global, memory, singleton } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
 import { slowExcept } from '../support/slow.ts';
+import { runFragment } from './pages.ts';
 
 /** For each way: the address of its actor, the options of a node, and what a node spawns. */
 function ways(setup) {
   const Mailer = actor('mailer', setup);
-  const App = supervisor('app', () => [child(Mailer, [], { name: global('mailer') })]); // on each node
-  const Room = entity('room', setup); // no `state`; runs once for each key
-  const Billing = singleton('billing', { state: { count: 0 } }, setup);
+  const { App, Room, Billing } = runFragment("global('mailer')", { Mailer, setup });
   const Stateless = singleton('stateless', setup);
   return {
     'a name with standbys': { address: global('mailer'), app: App },

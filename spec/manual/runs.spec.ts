@@ -1,13 +1,8 @@
-/** Runs the fragments of docs/concepts/runs.md. */
-import { expect, it, onTestFinished } from 'vitest';
-import { entity, memory } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-async function start(...entities) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return { cluster, node: await cluster.start('shop@one.sim', { entities, storage: memory() }) };
-}
+/** Runs the manual's fragments about runs. */
+import { expect, it } from 'vitest';
+import { entity } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('a timeout cancels no run, and a call with the same idempotency key waits for that run', async () => {
   const runs: string[] = [];
@@ -19,16 +14,11 @@ it('a timeout cancels no run, and a call with the same idempotency key waits for
     });
     return { write: (topic) => write.run(topic) };
   });
-  const { cluster, node } = await start(Report);
-  const ask = async () => {
-    const report = node.client(Report('q3'), { idempotencyKey: 'tea report', timeout: 60_000 });
-    const text = await report.write('tea').catch(() => report.write('tea'));
-    return text;
-  };
+  const { cluster, node } = await simulate({ entities: [Report] });
 
   const impatient = node.client(Report('q4'), { timeout: 60_000 });
   const answers = Promise.all([
-    ask(),
+    runFragment("idempotencyKey: 'tea report'", { node, Report }).then(({ text }) => text),
     impatient.write('tea').catch((error) => error.name),
     node.client(Report('q1')).write('milk'),
   ]);
@@ -41,18 +31,11 @@ it('a timeout cancels no run, and a call with the same idempotency key waits for
 it('the follow-up work in the task is done when the caller gets its answer', async () => {
   const uploads: string[] = [];
   const upload = (topic) => void uploads.push(topic);
-  const methodsOf = (self) => {
-    const write = self.task('write', async ({ step, update }, topic) => {
-      await step('upload', () => upload(topic));
-      update('publish', (state) => (state.published = true));
-    });
-    return { write: (topic) => write.run(topic) };
-  };
   const Report = entity('report', { state: { published: false } }, (self) => ({
-    ...methodsOf(self),
+    ...runFragment("step('upload'", { self, upload }),
     published: () => self.state.published,
   }));
-  const { cluster, node } = await start(Report);
+  const { cluster, node } = await simulate({ entities: [Report] });
   const report = node.client(Report('q3'));
 
   await cluster.run(report.write('tea'));
@@ -65,7 +48,7 @@ it('the default drops a second run', async () => {
     const work = self.task('work', ({ sleep }) => sleep('work', 1_000));
     return { start: () => work.start(), run: () => work.run() };
   });
-  const { cluster, node } = await start(Job);
+  const { cluster, node } = await simulate({ entities: [Job] });
   const job = node.client(Job('1'));
 
   expect(await cluster.run(Promise.all([job.start(), job.start()]))).toEqual([true, false]);
@@ -75,12 +58,10 @@ it('the default drops a second run', async () => {
 it('a queue does each job, in order', async () => {
   const mails: string[] = [];
   const mail = (text) => void mails.push(text);
-  const User = entity('user', { state: {} }, (self) => {
-    const deliver = ({ step }, text) => step('mail', () => mail(text));
-    const send = self.task('send', deliver, { overlap: 'queue' });
-    return { send: (text) => send.start(text) };
-  });
-  const { cluster, node } = await start(User);
+  const User = entity('user', { state: {} }, (self) =>
+    runFragment("self.task('send', deliver", { self, mail }),
+  );
+  const { cluster, node } = await simulate({ entities: [User] });
 
   await cluster.run(Promise.all(['a', 'b', 'c'].map((text) => node.client(User('ada')).send(text))));
   await cluster.advance(1_000);
@@ -91,15 +72,8 @@ it('a queue does each job, in order', async () => {
 it('a replaced run debounces the edits', async () => {
   const indexed: string[] = [];
   const search = { index: (text) => void indexed.push(text) };
-  const Page = entity('page', { state: {} }, (self) => {
-    const debounce = async ({ sleep, step }, text) => {
-      await sleep('quiet', 5_000);
-      await step('index', () => search.index(text));
-    };
-    const reindex = self.task('reindex', debounce, { overlap: 'replace' });
-    return { edit: (text) => reindex.start(text) };
-  });
-  const { cluster, node } = await start(Page);
+  const Page = entity('page', { state: {} }, (self) => runFragment("overlap: 'replace'", { self, search }));
+  const { cluster, node } = await simulate({ entities: [Page] });
 
   for (const text of ['t', 'te', 'tea']) {
     await cluster.run(node.client(Page('menu')).edit(text));

@@ -1,21 +1,14 @@
-/** Runs the fragments of docs/concepts/sagas.md. */
-import { expect, it, onTestFinished } from 'vitest';
-import { entity, memory, ReplyError } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+/** Runs the manual's fragments about sagas. */
+import { expect, it } from 'vitest';
+import { ReplyError } from '../../src/index.ts';
+import { bodyWith } from './pages.ts';
+import { startBody } from './simulation.ts';
 
 /** Runs a body, lets late retries happen, and returns the task's status. */
 async function statusAfter(body) {
-  const Trip = entity('trip', { state: {} }, (self) => {
-    const plan = self.task('plan', body);
-    return { plan: () => plan.start(), status: () => plan.status };
-  });
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  const node = await cluster.start('travel@one.sim', { entities: [Trip], storage: memory() });
-  const trip = node.client(Trip('rome'));
-  await cluster.run(trip.plan());
-  await cluster.advance(900_000);
-  return cluster.run(trip.status());
+  const job = await startBody({}, body);
+  await job.cluster.advance(900_000);
+  return (await job.read()).status;
 }
 
 const bookFlight = () => {
@@ -23,7 +16,6 @@ const bookFlight = () => {
 };
 
 it('the compensation releases a room whose booking has never answered', async () => {
-  const tripId = 'rome';
   const rooms = new Set();
   const released: boolean[] = [];
   const hotel = {
@@ -34,15 +26,7 @@ it('the compensation releases a room whose booking has never answered', async ()
     releaseIfBooked: (id) => void released.push(rooms.delete(id)),
   };
 
-  const status = await statusAfter(async ({ scope, step }) => {
-    try {
-      await step('room', () => hotel.book(tripId), { onExhausted: 'throw' });
-      await step('flight', bookFlight);
-    } catch (error) {
-      await scope('undo', () => step('release room', () => hotel.releaseIfBooked(tripId)), { shield: true });
-      throw error;
-    }
-  });
+  const status = await statusAfter(bodyWith('hotel.releaseIfBooked(', { hotel, tripId: 'rome', bookFlight }));
 
   expect([status, released, rooms.size]).toEqual(['failed', [true], 0]);
 });
@@ -55,14 +39,7 @@ it('no retry in a scope books the room after its release', async () => {
   };
   const releaseRoom = () => void events.push('released');
 
-  const status = await statusAfter(async ({ scope, step }) => {
-    try {
-      await scope('book', () => Promise.all([step('room', bookRoom), step('flight', bookFlight)]));
-    } catch (error) {
-      await scope('undo', () => step('release room', releaseRoom), { shield: true });
-      throw error;
-    }
-  });
+  const status = await statusAfter(bodyWith("scope('book'", { bookRoom, bookFlight, releaseRoom }));
 
   expect([status, events]).toEqual(['failed', ['attempt 1', 'released']]);
 });

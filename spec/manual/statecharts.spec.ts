@@ -1,10 +1,9 @@
-/** Runs the fragments of docs/guides/statecharts.md. */
-import { expect, it, onTestFinished } from 'vitest';
+/** Runs the manual's fragments about statecharts. */
+import { expect, it } from 'vitest';
 import { createMachine } from 'xstate';
-import { entity, memory, statechart } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-const DAY = 86_400_000;
+import { entity, statechart } from '../../src/index.ts';
+import { DAY, runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 /** Stores an order of the first machine. `deploy` replaces the node by one with other code. */
 async function withOpenOrder() {
@@ -13,15 +12,12 @@ async function withOpenOrder() {
     states: { open: { after: { [DAY]: 'cancelled' } }, cancelled: {} },
   });
   const Order = entity('order', statechart('order', machine));
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  const storage = memory();
-  let node = await cluster.start('shop@one.sim', { entities: [Order], storage });
+  let { cluster, node, options } = await simulate({ entities: [Order] });
   await cluster.run(node.client(Order('7')).snapshot());
   let deploys = 0;
   const deploy = async (next: unknown) => {
     await cluster.run(node.stop());
-    node = await cluster.start(`shop${++deploys}@one.sim`, { entities: [next as typeof Order], storage });
+    node = await cluster.start(`shop${++deploys}@one.sim`, { ...options, entities: [next] });
     return node;
   };
   return { cluster, deploy };
@@ -39,10 +35,7 @@ it('a shorter delay applies only after each key was loaded', async () => {
   await cluster.advance(10_000);
   expect(cancellations).toBe(0);
 
-  const loadAll = async () => {
-    for (const key of await node.entityKeys(Order)) await node.client(Order(key)).snapshot();
-  };
-  await cluster.run(loadAll());
+  await cluster.run(runFragment('node.entityKeys(Order)', { node, Order }));
   await cluster.advance(100);
   expect(cancellations).toBe(1);
 });
@@ -59,13 +52,7 @@ it('a renamed state fails calls until `upgrade` migrates it, and its entry actio
     'open',
   );
 
-  const Order = entity('order', statechart('order', machine), {
-    version: 2,
-    upgrade: ({ snapshot, delays }) => ({
-      snapshot: { ...snapshot, value: snapshot.value === 'open' ? 'unpaid' : snapshot.value },
-      delays,
-    }),
-  });
+  const { Order } = runFragment('upgrade: ({ snapshot', { machine });
   const node = await deploy(Order);
   expect((await cluster.run(node.client(Order('7')).snapshot())).value).toBe('unpaid');
   expect(entries).toBe(0);

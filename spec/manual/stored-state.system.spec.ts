@@ -1,4 +1,4 @@
-/** Runs the blocks of docs/operations/stored-state.md. */
+/** Runs the manual's blocks about stored state. */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, it, onTestFinished } from 'vitest';
@@ -8,9 +8,7 @@ import { newShell } from '../durable/storage/backup/manual.ts';
 import { needs } from '../support/needs.ts';
 import { Nodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
-import { blocksOf } from './operations-blocks.ts';
-
-const [EDIT, MOVE, RENAME, REMOVE_OLD, REINDEX] = blocksOf('stored-state', 'sh');
+import { blockWith } from './pages.ts';
 
 async function withCarts(variables?: Record<string, string>) {
   const shell = await newShell(variables);
@@ -22,7 +20,7 @@ async function withCarts(variables?: Record<string, string>) {
 
 it('the commands list, show, edit and remove keys', async () => {
   const { cwd, run, stored } = await withCarts();
-  const [list, show, put, remove] = EDIT!.split('\n');
+  const [list, show, put, remove] = blockWith('sh', 'states put local:data').split('\n');
 
   expect(await run(list!)).toMatch(/ada.*bob/s);
   await run(show!);
@@ -37,9 +35,9 @@ it('the commands list, show, edit and remove keys', async () => {
 it('a rename keeps the old keys until they are removed', async () => {
   const { run, stored } = await withCarts();
 
-  await run(RENAME!);
+  await run(blockWith('sh', 'cart --as basket'));
   expect(await stored.list()).toEqual(['basket/ada', 'basket/bob', 'cart/ada', 'cart/bob']);
-  await run(REMOVE_OLD!);
+  await run(blockWith('sh', 'states remove local:data cart --all'));
 
   expect(await stored.list()).toEqual(['basket/ada', 'basket/bob']);
   expect(await stored.show('basket/ada')).toMatchObject({ state: { items: ['tea'] } });
@@ -53,8 +51,8 @@ it(
     onTestFinished(() => server.close());
     const { run, stored } = await withCarts({ DATABASE_URL: server.url });
 
-    await run(MOVE!);
-    await server.query(`CREATE ROLE support LOGIN; ${blocksOf('stored-state', 'sql')[0]}`);
+    await run(blockWith('sh', 'states copy local:data "$DATABASE_URL"'));
+    await server.query(`CREATE ROLE support LOGIN; ${blockWith('sql', 'TO support')}`);
 
     const support = states(postgres(server.urlOf('postgres', 'support')));
     expect(await support.list()).toEqual(['cart/ada', 'cart/bob']);
@@ -81,7 +79,7 @@ it('after `reindex`, a running node sees the edit of a function that `upgrade` c
   statusOf = () => 'paid';
   expect(await keysWith('paid')).toEqual([]);
 
-  await run(REINDEX!);
+  await run(blockWith('sh', 'states reindex'));
 
   expect(await keysWith('paid')).toEqual(['42']);
 });

@@ -1,13 +1,8 @@
-/** Runs the fragments of docs/concepts/streams.md. */
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { actor, entity, memory } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-function simulate() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
+/** Runs the manual's fragments about streams. */
+import { expect, it, vi } from 'vitest';
+import { actor, entity } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 /** The price changes once at the start, and then never again. */
 function tickerWith(signals: AbortSignal[]) {
@@ -15,26 +10,15 @@ function tickerWith(signals: AbortSignal[]) {
     if (signals.push(signal) === 1) return 100;
     return new Promise((_, reject) => signal.addEventListener('abort', () => reject(signal.reason)));
   };
-  return actor('ticker', (self) => ({
-    async *prices() {
-      const signal = self.callSignal;
-      while (true) yield await nextPrice({ signal });
-    },
-  }));
+  return actor('ticker', (self) => runFragment('nextPrice(', { self, nextPrice }));
 }
 
 it('a generator stores its changes with commit()', async () => {
   const Cart = entity('cart', { state: { items: [] } }, (self) => ({
-    async *addAll(items) {
-      for (const item of items) {
-        await self.commit(() => self.state.items.push(item));
-        yield `added ${item}`;
-      }
-    },
+    ...runFragment('async *addAll(', { self }),
     items: () => self.state.items,
   }));
-  const cluster = simulate();
-  const first = await cluster.start('shop', { entities: [Cart], storage: memory() });
+  const { cluster, node: first } = await simulate({ entities: [Cart] });
   const seen = [];
   const read = async () => {
     for await (const line of first.client(Cart('ada')).addAll(['tea', 'cake'])) seen.push(line);
@@ -50,8 +34,7 @@ it('a generator stores its changes with commit()', async () => {
 it('a stream outlasts the default timeout, and leaving the loop aborts its signal', async () => {
   const signals = [];
   const Ticker = tickerWith(signals);
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { cluster, node } = await simulate();
   const prices = node.client(Ticker, node.spawn(Ticker)).prices()[Symbol.asyncIterator]();
   expect((await cluster.run(prices.next())).value).toBe(100);
 
@@ -67,26 +50,19 @@ it('a stream outlasts the default timeout, and leaving the loop aborts its signa
 
 it('an explicit timeout limits the wait for each item', async () => {
   const Ticker = tickerWith([]);
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { cluster, node } = await simulate();
   const pid = node.spawn(Ticker);
   const show = vi.fn();
-  const read = async () => {
-    const ticker = node.client(Ticker, pid, { timeout: 30_000 });
-    for await (const price of ticker.prices()) show(price);
-  };
 
-  await expect(cluster.run(read())).rejects.toMatchObject({ code: 'CallTimeoutError', timeoutMs: 30_000 });
+  const read = runFragment('ticker.prices()', { node, Ticker, pid, show });
+
+  await expect(cluster.run(read)).rejects.toMatchObject({ code: 'CallTimeoutError', timeoutMs: 30_000 });
   expect(show.mock.calls).toEqual([[100]]);
 });
 
 it('latest() gives the current value, and then the new one', async () => {
-  const Order = entity('order', { state: { status: 'open' } }, (self) => ({
-    ship: () => (self.state.status = 'shipped'),
-    status: () => self.latest((state) => state.status),
-  }));
-  const cluster = simulate();
-  const node = await cluster.start('shop', { entities: [Order], storage: memory() });
+  const { Order } = runFragment('self.latest((state)');
+  const { cluster, node } = await simulate({ entities: [Order] });
   const order = node.client(Order('42'));
   const statuses = order.status()[Symbol.asyncIterator]();
 

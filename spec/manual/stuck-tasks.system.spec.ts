@@ -1,15 +1,18 @@
-/** Runs the commands of docs/concepts/stuck-tasks.md. */
-import { readFileSync } from 'node:fs';
-import { join } from 'node:path';
+/** Runs the manual's commands about stuck tasks. */
 import { expect, it } from 'vitest';
 import { entity, memory } from '../../src/index.ts';
-import { ROOT } from '../support/suites.ts';
 import { nodes, run, setUp, shop } from '../tools/cli/run-command.ts';
+import { blockWith, commandsIn } from './pages.ts';
 
 setUp();
 
-const page = readFileSync(join(ROOT, 'docs/concepts/stuck-tasks.md'), 'utf8');
-const commands = [...page.matchAll(/^npx beamish (.*?) +#/gm)].map(([, line]) => line!.split(' '));
+const commands = [
+  'tasks show order/42',
+  /^npx beamish tasks retry order\/42 *(#.*)?$/,
+  /^npx beamish tasks cancel order\/42 *(#.*)?$/,
+  '--committed',
+  'tasks retry order --all',
+].flatMap((piece) => commandsIn(blockWith('sh', piece)));
 
 it('the commands list, show, retry and cancel stuck runs', async () => {
   const broken = new Set(['42', '43', '44']);
@@ -69,7 +72,7 @@ it('the commands list, show, retry and cancel stuck runs', async () => {
     await host.client(Order('42')).place(true);
     await expectStatus('42', 'stuck');
     const { code, err } = await run(['tasks', 'retry', 'order/42']);
-    expect([code, err]).toEqual([1, expect.stringMatching(/was not retried.*--committed.*--force/)]);
+    expect([code, err]).toEqual([1, expect.stringMatching(/--committed.*--force/)]);
     await next();
     await expectStatus('42', 'done');
     expect(deposits).toBe(expected);

@@ -1,13 +1,9 @@
-/** Runs the fragments of docs/concepts/supervision.md and docs/guides/remote-spawn.md. */
-import { expect, it, onTestFinished, vi } from 'vitest';
-import { actor, atom, child, global, ReplyError, supervisor } from '../../src/index.ts';
+/** Runs the manual's fragments about supervision and remote spawn. */
+import { expect, it, vi } from 'vitest';
+import { actor, atom, child, supervisor } from '../../src/index.ts';
 import { SimCluster } from '../../src/testing/index.ts';
-
-function simulate() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return cluster;
-}
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 const Counter = actor('counter', (_self, count: number) => ({
   add(by: number) {
@@ -18,27 +14,14 @@ const Counter = actor('counter', (_self, count: number) => ({
 }));
 
 it('a caller on another node gets the code and the data of a refusal, and the actor goes on', async () => {
-  const Stock = actor('stock', (_self, left) => ({
-    take(count) {
-      if (count > left) throw new ReplyError('sold out', { code: 'SOLD_OUT', data: { left } });
-      left -= count;
-    },
-  }));
-  const cluster = simulate();
+  const Stock = actor('stock', (_self, left) => runFragment("new ReplyError('sold out'", { left }));
+  await using cluster = new SimCluster({ seed: 1 });
   const shop = await cluster.start('shop');
   const web = await cluster.start('web');
   const stock = web.client(Stock, shop.spawn(Stock, [8]));
   const show = vi.fn();
-  const buy = async () => {
-    try {
-      await stock.take(5);
-    } catch (error) {
-      if (error.code !== 'SOLD_OUT') throw error;
-      show(`Only ${error.data.left} left`);
-    }
-  };
 
-  for (let i = 0; i < 3; i++) await cluster.run(buy());
+  for (let i = 0; i < 3; i++) await cluster.run(runFragment('stock.take(', { stock, show }));
 
   expect(show.mock.calls).toEqual([['Only 3 left'], ['Only 3 left']]);
 });
@@ -49,12 +32,8 @@ it('one_for_all restarts the siblings, and a transient child restarts only after
     finish: () => self.exit(atom('normal')),
   }));
   const Shop = supervisor('shop', () => [child(Counter, [0], { name: 'sales' })]);
-  const App = supervisor('app', { strategy: 'one_for_all' }, () => [
-    child(Shop),
-    child(Importer, [], { name: 'importer', restart: 'transient' }),
-  ]);
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { App } = runFragment("'one_for_all'", { Shop, Importer });
+  const { cluster, node } = await simulate();
   await cluster.run(node.client(App, node.spawn(App)).whichChildren());
   const sales = node.client(Counter, 'sales');
   await cluster.run(sales.add(5));
@@ -72,10 +51,8 @@ it('one_for_all restarts the siblings, and a transient child restarts only after
 
 it('the app exits when the top supervisor gives up', async () => {
   const process = { exit: vi.fn() };
-  const options = { intensity: 3, period: 10_000, onGiveUp: () => process.exit(1) };
-  const Shop = supervisor('shop', options, () => [child(Counter, [0], { name: 'sales' })]);
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { Shop } = runFragment('onGiveUp:', { Counter, process });
+  const { cluster, node } = await simulate();
   await cluster.run(node.client(Shop, node.spawn(Shop)).whichChildren());
 
   for (let crashes = 0; crashes < 4; crashes++) {
@@ -95,9 +72,8 @@ it('with maxBackoff, a child waits for its database', async () => {
     self.register('invoices');
     return {};
   });
-  const Billing = supervisor('billing', { maxBackoff: 10_000 }, () => [child(Invoices)]);
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const { Billing } = runFragment('maxBackoff:', { Invoices });
+  const { cluster, node } = await simulate();
 
   node.spawn(Billing);
   await cluster.advance(10_000);
@@ -108,9 +84,8 @@ it('with maxBackoff, a child waits for its database', async () => {
 
 it('a child can have a bounded mailbox', async () => {
   const Importer = actor('importer', () => ({ load() {} }));
-  const App = supervisor('app', () => [child(Importer, [], { name: 'importer', mailbox: { max: 1_000 } })]);
-  const cluster = simulate();
-  const node = await cluster.start('shop');
+  const App = supervisor('app', () => [runFragment("name: 'importer', mailbox", { Importer })]);
+  const { cluster, node } = await simulate();
   await cluster.run(node.client(node.spawn(App)).whichChildren());
 
   const taken = Array.from({ length: 1_001 }, () => node.cast('importer', 'load'));
@@ -121,29 +96,22 @@ it('a child can have a bounded mailbox', async () => {
 it('startChild() adds a child, whose pid takes calls', async () => {
   const joined = vi.fn();
   const Room = actor('room', (_self, title) => ({ join: (user) => joined(user, title) }));
-  const cluster = simulate();
-  const node = await cluster.start('chat');
-  const Rooms = supervisor('rooms', () => []);
-  const rooms = node.client(node.spawn(Rooms));
-  const open = async () => {
-    const pid = await rooms.startChild(child(Room, ['lobby'], { id: 'lobby', name: 'lobby' }));
-    await node.client(pid).join('ada');
-  };
+  const { cluster, node } = await simulate();
+  const { rooms } = runFragment("supervisor('rooms'", { node });
 
-  await cluster.run(open());
+  await cluster.run(runFragment("child(Room, ['lobby']", { rooms, Room, node }));
 
   expect(joined.mock.calls).toEqual([['ada', 'lobby']]);
 });
 
 it('two nodes that ask for one temporary room get the same pid', async () => {
   const Room = actor('room', () => ({}));
-  const cluster = simulate();
+  await using cluster = new SimCluster({ seed: 1 });
   const nodes = [await cluster.start('a'), await cluster.start('b')];
   await cluster.advance(3_000);
   const open = async (node, id) => {
     const rooms = node.client(node.spawn(supervisor('rooms', () => [])));
-    const pid = await rooms.startChild(child(Room, [id], { id, name: global(id), restart: 'temporary' }));
-    return pid;
+    return (await runFragment('name: global(id)', { rooms, Room, id })).pid;
   };
 
   const pids = await cluster.run(Promise.all(nodes.map((node) => open(node, 'lobby'))));
@@ -156,16 +124,15 @@ it('a monitor reports that linked background work has crashed its actor', async 
   const sendNewsletter = () => Promise.reject(new Error('no paper'));
   const Printer = actor('printer', (self) => ({
     start() {
-      self.spawn(() => sendNewsletter(), [], { link: true });
+      runFragment('sendNewsletter()', { self, sendNewsletter });
     },
   }));
   const report = vi.fn();
   const Watcher = actor('watcher', (self, printerPid) => {
-    self.monitor(printerPid);
-    self.onDown(({ reason }) => report(reason));
+    runFragment('self.monitor(printerPid)', { self, printerPid, report });
     return {};
   });
-  const cluster = simulate();
+  await using cluster = new SimCluster({ seed: 1 });
   const office = await cluster.start('office', { asyncContext: false });
   const shop = await cluster.start('shop');
   const pid = office.spawn(Printer);

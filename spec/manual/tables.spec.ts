@@ -1,16 +1,14 @@
-/** Runs the fragments of docs/concepts/tables.md. */
+/** Runs the manual's fragments about tables. */
 import { expect, it } from 'vitest';
-import { entity, memory } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
+import { entity } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it('only set() changes a row', async () => {
   const List = entity('list', { state: {} }, (self) => {
     const todos = self.table('todos');
     return {
-      async finish(id) {
-        const todo = await todos.get(id);
-        todos.set(id, { ...todo, done: true });
-      },
+      ...runFragment('todos.get(id)', { todos }),
       add: (id) => todos.set(id, { text: 'tea', done: false }),
       async changeCopy(id) {
         (await todos.get(id)).done = true;
@@ -18,8 +16,7 @@ it('only set() changes a row', async () => {
       get: (id) => todos.get(id),
     };
   });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [List], storage: memory() });
+  const { cluster, node } = await simulate({ entities: [List] });
   const list = node.client(List('ada'));
 
   await cluster.run(Promise.all([list.add('1'), list.changeCopy('1')]));
@@ -29,18 +26,8 @@ it('only set() changes a row', async () => {
 });
 
 it('array keys sort players by score', async () => {
-  const Game = entity('game', { state: {} }, (self) => {
-    const ranks = self.table('ranks');
-    return {
-      move(player, oldScore, newScore) {
-        ranks.delete([oldScore, player]);
-        ranks.set([newScore, player], null);
-      },
-      topTen: () => ranks.list({ reverse: true, limit: 10 }),
-    };
-  });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Game], storage: memory() });
+  const Game = entity('game', { state: {} }, (self) => runFragment("self.table('ranks')", { self }));
+  const { cluster, node } = await simulate({ entities: [Game] });
   const game = node.client(Game('chess'));
 
   await cluster.run(Promise.all([game.move('ada', 0, 3), game.move('ben', 0, 5), game.move('ada', 3, 10)]));
@@ -52,24 +39,12 @@ it('array keys sort players by score', async () => {
 });
 
 it('a paged feed is read backwards in pages, each with its oldest event first', async () => {
-  const Room = entity('room', { state: {} }, (self) => {
-    const messages = self.feed('messages', { paged: true });
-    return {
-      say: (text) => messages.push(text),
-      history: (before) => messages.read({ before, limit: 50 }),
-    };
-  });
-  await using cluster = new SimCluster({ seed: 1 });
-  const node = await cluster.start('shop@one.sim', { entities: [Room], storage: memory() });
+  const Room = entity('room', { state: {} }, (self) => runFragment('messages.read({ before', { self }));
+  const { cluster, node } = await simulate({ entities: [Room] });
   const room = node.client(Room('tea'));
   await cluster.run(Promise.all(Array.from({ length: 52 }, (_, n) => room.say(n))));
-  const read = async () => {
-    const newest = await room.history();
-    const older = await room.history(newest[0].position);
-    return [newest, older].map((page) => page.map(({ event }) => event));
-  };
 
-  const [newest, older] = await cluster.run(read());
+  const { newest, older } = await cluster.run(runFragment('newest[0].position', { room }));
 
-  expect([newest.length, newest[0], older]).toEqual([50, 2, [0, 1]]);
+  expect([newest.length, newest[0].event, older.map(({ event }) => event)]).toEqual([50, 2, [0, 1]]);
 });

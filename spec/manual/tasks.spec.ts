@@ -1,22 +1,12 @@
-/** Runs the fragments of docs/concepts/tasks.md. */
+/** Runs the manual's fragments about tasks. */
 import { expect, it, vi } from 'vitest';
 import { entity } from '../../src/index.ts';
-import { DAY, simulate, startBody } from './task-bodies.ts';
+import { bodyWith, DAY, runFragment } from './pages.ts';
+import { simulate, startBody } from './simulation.ts';
 
 it('a paid order ships once, and an unpaid order expires after a week', async () => {
   const warehouse = { ship: vi.fn() };
-  const Order = entity('order', { state: { isPaid: false, status: 'open' } }, (self) => {
-    const fulfil = self.task('fulfil', async ({ step, update, until }, item) => {
-      const isPaid = await until('payment', (state) => state.isPaid, { timeout: 7 * DAY });
-      if (isPaid) await step('ship', ({ idempotencyKey }) => warehouse.ship(item, idempotencyKey));
-      update('close', (state) => (state.status = isPaid ? 'shipped' : 'expired'));
-    });
-    return {
-      place: (item) => fulfil.status === 'idle' && fulfil.start(item), // 'idle': never started
-      pay: () => (self.state.isPaid = true),
-      status: () => self.state.status,
-    };
-  });
+  const { Order } = runFragment('warehouse.ship(', { warehouse });
   const { cluster, node, options } = await simulate({ entities: [Order] });
   const paid = node.client(Order('paid'));
   await cluster.run(Promise.all([paid.place('tea'), node.client(Order('unpaid')).place('cups')]));
@@ -36,11 +26,7 @@ it('a paid order ships once, and an unpaid order expires after a week', async ()
 it('a replay repeats the body, but not a completed step', async () => {
   const shop = { quote: vi.fn(() => 40) };
   const console = { log: vi.fn() };
-  const job = await startBody({}, async ({ step, sleep }) => {
-    const price = await step('quote', () => shop.quote()); // asks the shop once
-    console.log(price); // prints again in each replay
-    await sleep('cooling-off period', DAY);
-  });
+  const job = await startBody({}, bodyWith('shop.quote()', { shop, console }));
   await job.restart();
   expect(shop.quote).toHaveBeenCalledOnce();
   expect(console.log.mock.calls).toEqual([[40], [40]]);
@@ -49,11 +35,7 @@ it('a replay repeats the body, but not a completed step', async () => {
 it('a replay gets the stored result of an update', async () => {
   const totals: number[] = [];
   const job = await startBody({ status: 'new', price: 5, quantity: 3 }, async ({ update, sleep }) => {
-    const total = update('checkout', (state) => {
-      state.status = 'ordered';
-      return state.price * state.quantity;
-    });
-    totals.push(total);
+    totals.push(runFragment("update('checkout'", { update }).total);
     await sleep('wait', DAY);
   });
   expect((await job.read()).state.status).toBe('ordered');
@@ -67,11 +49,7 @@ it.each([
   [true, 'active'],
   [false, 'suspended'],
 ])('waits keep their deadlines across restarts (card: %s)', async (isEarly, status) => {
-  const job = await startBody({ hasCard: false, status: 'active' }, async ({ update, sleep, until }) => {
-    await sleep('free trial', 14 * DAY);
-    const hasCard = await until('card', (state) => state.hasCard, { timeout: 3 * DAY });
-    if (!hasCard) update('suspend', (state) => (state.status = 'suspended'));
-  });
+  const job = await startBody({ hasCard: false, status: 'active' }, bodyWith("sleep('free trial'"));
   await job.set({ hasCard: isEarly });
   await job.restart({ downMs: 13 * DAY });
   expect((await job.read()).status).toBe('waiting');
@@ -84,13 +62,7 @@ it('one deposit pays only one of two bills', async () => {
   let paid = 0;
   const job = await startBody({ cents: 0 }, async ({ update, until }) => {
     const bill = async () => {
-      const pay = (state) => {
-        if (state.cents < 100) return false;
-        state.cents -= 100;
-        return true;
-      };
-      do await until('funds', (state) => state.cents >= 100);
-      while (!update('pay', pay));
+      await runFragment("until('funds'", { update, until });
       paid += 1;
     };
     await Promise.all([bill(), bill()]);

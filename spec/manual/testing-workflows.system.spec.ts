@@ -1,8 +1,9 @@
-/** Runs the fragments of docs/testing/workflows.md. spec/examples/guides.system.spec.ts runs its programs. */
+/** Runs the manual's fragments about testing workflows. spec/examples/guides.system.spec.ts runs its programs. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { expect, it } from 'vitest';
-import { entity, memory, type Node } from '../../src/index.ts';
+import { entity, type Node } from '../../src/index.ts';
 import { explore, type SimCluster } from '../../src/testing/index.ts';
+import { runFragment } from './pages.ts';
 
 const FEW_RUNS = { seeds: 1, processes: 1 };
 
@@ -30,7 +31,7 @@ it('`deploy` finds a renamed step, and accepts a release that keeps the name', {
     explore(() => {
       const { expenseWith, Expense, client, check } = scenario();
       const NextExpense = expenseWith(name);
-      return { entities: [Expense], deploy: [NextExpense], client, check };
+      return runFragment('deploy: [NextExpense]', { Expense, NextExpense, client, check });
     }, FEW_RUNS);
   await deploying('pay');
   await expect(deploying('transfer')).rejects.toThrow(/stuck/);
@@ -47,9 +48,7 @@ it('`explore` runs the nodes on `memory()`, where both sides of a partition run 
     const hosts = new Set(answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value] : [])));
     if (hosts.size !== 1) throw new Error(`${hosts.size} nodes run the key`);
   };
-  const onMemory = () => {
-    return { entities: [Expense], node: { storage: memory() }, client, check };
-  };
+  const onMemory = () => runFragment('node: { storage: memory() }', { Expense, client, check });
   const options = { ...FEW_RUNS, crashPoints: false };
 
   await explore(() => ({ entities: [Expense], client, check }), options);

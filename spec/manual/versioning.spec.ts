@@ -1,7 +1,8 @@
-/** Runs the fragments of docs/concepts/versioning.md. */
+/** Runs the manual's fragments about versioning. */
 import { beforeEach, expect, it, vi } from 'vitest';
 import type { TaskContext } from '../../src/index.ts';
-import { startBody } from './task-bodies.ts';
+import { bodyWith, runFragment } from './pages.ts';
+import { startBody } from './simulation.ts';
 
 type Context = TaskContext<{ packed: boolean }>;
 
@@ -17,17 +18,8 @@ async function original({ step, until }: Context) {
   await until('packed', (state) => state.packed);
 }
 
-async function added({ step, until }: Context) {
-  await step('check fraud', checkFraud, { oldRuns: 'skip' }); // new
-  await step('charge', charge);
-  await until('packed', (state) => state.packed);
-}
-
-async function removed({ step, until }: Context) {
-  await step('check fraud', () => {}, { oldRuns: 'skip' }); // removed
-  await step('charge', charge);
-  await until('packed', (state) => state.packed);
-}
+const added = bodyWith("step('check fraud', checkFraud", { checkFraud, charge });
+const removed = bodyWith("step('check fraud', () => {}", { charge });
 
 async function withoutOldRuns(context: Context) {
   await context.step('check fraud', checkFraud);
@@ -55,7 +47,7 @@ it('steps that are named after their items survive an inserted item', async () =
   const mailTo =
     (teams: string[]) =>
     async ({ step, until }: Context) => {
-      for (const team of teams) await step(`mail ${team}`, () => mailer.send(team), { oldRuns: 'run' });
+      await runFragment("oldRuns: 'run'", { teams, step, mailer });
       await until('packed', (state) => state.packed);
     };
   const job = await startBody({ packed: false }, mailTo(['sales', 'support']));

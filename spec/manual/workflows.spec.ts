@@ -1,13 +1,8 @@
-/** Runs the fragments of docs/concepts/workflows.md. */
-import { expect, it, onTestFinished } from 'vitest';
-import { entity, memory, ReplyError } from '../../src/index.ts';
-import { SimCluster } from '../../src/testing/index.ts';
-
-async function start(...entities) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
-  return { cluster, node: await cluster.start('shop@one.sim', { entities, storage: memory() }) };
-}
+/** Runs the manual's fragments about workflows. */
+import { expect, it } from 'vitest';
+import { entity, ReplyError } from '../../src/index.ts';
+import { runFragment } from './pages.ts';
+import { simulate } from './simulation.ts';
 
 it.each([
   { to: 'ada', outcome: 'paid', balances: [0, 30] },
@@ -22,17 +17,12 @@ it.each([
   }));
   const Transfer = entity('transfer', { state: {} }, (self) => {
     const move = self.task('move', async ({ call, scope }, from, amount) => {
-      try {
-        await call('deposit', Account(to), { retries: 3, onExhausted: 'throw' }).deposit(amount);
-      } catch (error) {
-        await scope('undo', () => call('refund', Account(from)).deposit(amount), { shield: true });
-        throw error;
-      }
+      await runFragment("call('refund'", { call, scope, Account, from, to, amount });
       return 'paid';
     });
     return { move: () => move.run('ben', 30) };
   });
-  const { cluster, node } = await start(Account, Transfer);
+  const { cluster, node } = await simulate({ entities: [Account, Transfer] });
 
   const moved = node.client(Transfer('1')).move();
 
@@ -46,20 +36,9 @@ it('a parent gets the results of its children, or the error of a child', async (
     if (topic === 'secrets') throw new ReplyError('not allowed', { code: 'REFUSED' });
     return `All about ${topic}.`;
   };
-  const Chapter = entity('chapter', { state: {} }, (self, topic) => {
-    const write = self.task('write', ({ step }) => step('draft', () => draft(topic)));
-    return { write: () => write.run() };
-  });
-
-  const Book = entity('book', { state: {} }, (self) => {
-    const write = self.task('write', async ({ call, scope }, topics) => {
-      const writeChapter = (topic) => call(`write ${topic}`, Chapter(topic)).write();
-      const chapters = await scope('chapters', () => Promise.all(topics.map(writeChapter)));
-      return chapters.join('\n');
-    });
-    return { write: (topics) => write.run(topics) };
-  });
-  const { cluster, node } = await start(Chapter, Book);
+  const { Chapter } = runFragment("entity('chapter'", { draft });
+  const { Book } = runFragment("entity('book'", { Chapter });
+  const { cluster, node } = await simulate({ entities: [Chapter, Book] });
   const write = (...topics) => cluster.run(node.client(Book('drinks')).write(topics));
 
   expect(await write('tea', 'milk')).toBe('All about tea.\nAll about milk.');

@@ -1,22 +1,17 @@
-/** Reads the blocks of a page in docs/erlang-elixir/, and runs its commands in a Mix project. */
+/** Runs the manual's Elixir code and commands in a Mix project. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { expect, onTestFinished } from 'vitest';
 import { Lab } from '../interop/lab.ts';
 import { keepErrorsOf } from '../support/output.ts';
-import { ROOT } from '../support/suites.ts';
+import { blockWith } from './pages.ts';
 
-/** Returns the one block of a page that contains `part`. The addresses of the page's machines become 127.0.0.1. */
-export function blockOf(page: string, part: string): string {
-  const text = readFileSync(join(ROOT, `docs/erlang-elixir/${page}.md`), 'utf8');
-  const blocks = Array.from(text.matchAll(/^```\w+\n(.*?)\n```$/gms), ([, code]) => code!);
-  const found = blocks.filter((code) => code.includes(part));
-  expect(found).toHaveLength(1);
-  return found[0]!.replace(/10\.0\.0\.\d+/g, '127.0.0.1');
-}
+/** As `blockWith()`, but the addresses of the page's machines become 127.0.0.1. */
+export const localBlockWith = (language: string, piece: string): string =>
+  blockWith(language, piece).replace(/10\.0\.0\.\d+/g, '127.0.0.1');
 
 const MIX_EXS = `defmodule MyApp.MixProject do
   use Mix.Project

@@ -1,16 +1,14 @@
-/** Runs the task bodies of the manual on a simulated node. */
+/** Runs the manual's entities and task bodies on one simulated node. */
 import { onTestFinished } from 'vitest';
 import { entity, memory, type TaskContext } from '../../src/index.ts';
 import { SimCluster, type SimNodeOptions } from '../../src/testing/index.ts';
 
-export const DAY = 86_400_000;
-
-export async function simulate(options: SimNodeOptions) {
+/** Starts a node in a new simulation, which ends with the test. Returns its options too, for a restart. */
+export async function simulate(given: SimNodeOptions = {}, name = 'shop@one.sim') {
   const cluster = new SimCluster({ seed: 1 });
   onTestFinished(() => cluster.dispose());
-  const all = { storage: memory(), log: 'silent' as const, ...options };
-  const node = await cluster.start('shop@one.sim', all);
-  return { cluster, node, options: all };
+  const options = { ...(given.entities && { storage: memory() }), ...given };
+  return { cluster, node: await cluster.start(name, options), options };
 }
 
 /** Starts a run of `body` in the key `job/1`, and lets a second pass. */
