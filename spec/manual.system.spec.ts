@@ -3,7 +3,7 @@ import { readdirSync, readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import { fragmentsNotIn } from './manual/pages.ts';
-import { writtenPages } from './support/guides.ts';
+import { writtenPages } from './support/documents.ts';
 import { brokenLinks, leadsSomewhere } from './support/links.ts';
 import { ROOT } from './support/suites.ts';
 

@@ -3,15 +3,8 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, it } from 'vitest';
-import {
-  type Block,
-  blocksOf,
-  compile,
-  expectToRun,
-  filesIn,
-  standalone,
-  writtenPages,
-} from '../support/guides.ts';
+import { filesIn, writtenPages } from '../support/documents.ts';
+import { type Block, blocksOf, compile, expectToRun, standalone } from '../support/guides.ts';
 import { describeNetns } from '../support/netns/lab.ts';
 import { linkModules, unpackInto } from '../support/packed.ts';
 import { isDeep } from '../support/seeds.ts';

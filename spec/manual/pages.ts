@@ -8,7 +8,7 @@ import { join } from 'node:path';
 import { compileFunction } from 'node:vm';
 import { type Pattern, parse, type Statement } from 'acorn';
 import * as beamish from '../../src/index.ts';
-import { writtenPages } from '../support/guides.ts';
+import { writtenPages } from '../support/documents.ts';
 import { ROOT } from '../support/suites.ts';
 
 export const HOUR = 3_600_000;

@@ -6,16 +6,9 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'nod
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, it } from 'vitest';
+import { filesIn, writtenPages } from '../support/documents.ts';
 import { follow } from '../support/follow.ts';
-import {
-  type Block,
-  blocksOf,
-  compile,
-  expectToRun,
-  filesIn,
-  standalone,
-  writtenPages,
-} from '../support/guides.ts';
+import { type Block, blocksOf, compile, expectToRun, standalone } from '../support/guides.ts';
 import { needs } from '../support/needs.ts';
 import { describeNetns } from '../support/netns/lab.ts';
 import { linkModules, npmInstall, unpackInto } from '../support/packed.ts';

@@ -1,6 +1,6 @@
 /** Extracts the TypeScript blocks of guides and docstrings, compiles them in a project that has the packed package, and runs them. */
 import { execFile } from 'node:child_process';
-import { mkdirSync, readdirSync, readFileSync, writeFileSync } from 'node:fs';
+import { mkdirSync, readFileSync, writeFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { promisify } from 'node:util';
 import { expect } from 'vitest';
@@ -20,17 +20,6 @@ export interface Block {
   /** A relative path in the folder of the document, so that a block can import the other files there. */
   readonly file: string;
 }
-
-/** Returns the paths, relative to `root`, of all files in a folder and its subfolders whose names have this ending. */
-export function filesIn(root: string, folder: string, ending: string): string[] {
-  return (readdirSync(join(root, folder), { recursive: true }) as string[])
-    .filter((path) => path.endsWith(ending) && !path.includes('node_modules'))
-    .map((path) => join(folder, path));
-}
-
-/** The pages of docs/ that people write. The others are generated. */
-export const writtenPages = (root: string): string[] =>
-  filesIn(root, 'docs', '.md').filter((path) => !path.startsWith('docs/reference/'));
 
 /** Each page of docs/ gets a folder of its own, because two pages may give their files the same name. */
 const folderOf = (document: string): string =>

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { transformSync } from 'esbuild';
 import { describe, expect, it } from 'vitest';
 import plugin from '../../../src/tools/lint/index.ts';
-import { filesIn } from '../../support/guides.ts';
+import { filesIn } from '../../support/documents.ts';
 import { slowExcept } from '../../support/slow.ts';
 import { ROOT } from '../../support/suites.ts';
 import { eslint, inBody, inSetup, oxlint, type Program, rulesOf } from './linters.ts';
