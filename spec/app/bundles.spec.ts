@@ -100,9 +100,8 @@ it('a second node on the same storage gets one warning that names appNode()', as
   const { add } = await startWith(second);
   await add('a');
   await add('b');
-  expect(warnings()).toEqual([
-    expect.stringMatching(/in this OS process also runs counter on .* use appNode\(\)/),
-  ]);
+  expect(warnings()).toEqual([expect.stringMatching(/counter on .* appNode\(\)/)]);
+  expect(nodes.log).toContainEqual(expect.objectContaining({ code: 'CALLS_ANSWERED_BY_EARLIER_NODE' }));
 });
 
 it('nodes of one cluster, with other entities, or one after the other get no such warning', async () => {

@@ -34,10 +34,12 @@ export class Nodes {
   };
 
   /** Resolves with the first line that matches, even if the line was written before the call. */
-  logged(pattern: RegExp): Promise<string> {
+  logged(pattern: RegExp, code?: string): Promise<string> {
     return new Promise((resolve) => {
       const hear = (): void => {
-        const line = this.log.find(({ message }) => pattern.test(message));
+        const line = this.log.find(
+          (one) => pattern.test(one.message) && (code === undefined || one.code === code),
+        );
         if (line === undefined) return;
         this.#hearLog.delete(hear);
         resolve(line.message);

@@ -446,7 +446,7 @@ describe('a saved entity', () => {
     const startedMs = cluster.nowMs;
     await cluster.run(node!.stop(), { withinMs: 20_000 });
     expect(cluster.nowMs - startedMs).toBeLessThan(6_000);
-    expect(cluster.timeline.toString()).toContain('the state of account/t1, account/t2 was not saved');
+    expect(cluster.timeline.toString()).toMatch(/account\/t1, account\/t2 .*\[STATE_NOT_SAVED\]/);
     await cluster.advance(60_000);
     expect(cluster.timeline.toString().split('was not saved').length - 1).toBe(1);
   });

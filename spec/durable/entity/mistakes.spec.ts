@@ -55,7 +55,7 @@ describe('the option merge', () => {
     cluster.heal();
     await cluster.advance(60_000);
     expect((await cluster.run(a!.call(List('x'), 'read'))).length).toBeGreaterThan(0);
-    expect(logged(`the option merge ${text} for list/x`)).toBe(true);
+    expect(logged(`merge ${text} for list/x`) && logged('[MERGE_FAILED]')).toBe(true);
   });
 });
 
@@ -227,7 +227,7 @@ describe('an entity', () => {
       );
     await cluster.run(a.call(Clock('x'), 'set', (cluster.clock.wallMs() + 100) as never));
     await cluster.advance(1_000);
-    expect(logged('clock/x has no handler for its alarm "alarm"')).toBe(true);
+    expect(`${cluster.timeline}`).toMatch(/clock\/x .*"alarm".*self\.onAlarm.*\[ALARM_FAILED\]/);
   });
 
   it.each(['user', 'logger', 'pg'])(
@@ -250,7 +250,7 @@ describe('an entity', () => {
     await cluster.start(A, { entities: [entity('queue', () => ({}))] });
     await cluster.start(B, { entities: [singleton('queue', () => ({}))] });
     await cluster.advance(10_000);
-    expect(logged('queue is an entity on one node and a singleton on another')).toBe(true);
+    expect(`${cluster.timeline}`).toMatch(/queue .*singleton.*\[ENTITY_KIND_MISMATCH\]/);
   });
 
   it('cannot have the name of a property that every object has, or the option `members` without `onPartition`', () => {

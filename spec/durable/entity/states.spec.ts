@@ -70,7 +70,7 @@ describe('a state that cannot be sent to another node', () => {
     const a = await cluster.start(A, { entities: [Cell] });
     await cluster.run(a.call(Cell('x'), 'keepMoney'));
     await cluster.advance(10_000);
-    expect(logged('cell/x cannot move to another node')).toBe(1);
+    expect(`${cluster.timeline}`.match(/cell\/x .*\[STATE_CANNOT_MOVE\]/g)).toHaveLength(1);
     expect(logged('value.price')).toBe(1);
     expect(await cluster.run(a.call(Cell('x'), 'read'))).toBe(5);
   });
@@ -215,7 +215,7 @@ it('an entity that uses self.sendAfter() is named in the log once, because the m
   const Offer = entity('offer', (self: EntitySelf) => ({ start: () => void self.sendAfter(60_000, 'end') }));
   const a = await cluster.start(A, { entities: [Offer] });
   for (const key of ['1', '2']) await cluster.run(a.call(Offer(key), 'start'));
-  expect(logged('offer uses self.sendAfter()')).toBe(1);
+  expect(`${cluster.timeline}`.match(/offer .*\[SEND_AFTER_NOT_DURABLE\]/g)).toHaveLength(1);
 });
 
 interface Failing {

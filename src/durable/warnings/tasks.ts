@@ -217,6 +217,12 @@ export const TASK_WARNINGS = {
    */
   LIMITER_NOT_HOSTED: ['warn', 'process', 'minute'],
   /**
+   * A step has asked a limiter again after waiting for an hour or more, and the limiter had no record of it.
+   * The limiter queues the step now. If the limiter had a host all that time, its stored key was lost, so
+   * check its storage.
+   */
+  LIMITER_WAITER_UNKNOWN: ['warn', 'process', 'hour'],
+  /**
    * A running step has lost its permit, because the limiter has taken the permit back or has not answered for
    * 20 seconds. The attempt is aborted and repeated. From the second loss on, it counts as failed. Check the
    * limiter's host and the connection to it, and look for code that blocks the event loop.

@@ -198,7 +198,7 @@ it('without a storage, the log says that the alarm of a killed process is lost',
   mail.how = 'is killed';
   await cluster.advance(10_000);
   expect(rings).toHaveLength(1);
-  expect(cluster.timeline.toString()).toContain('order/17 has ended, and its alarms are lost');
+  expect(cluster.timeline.toString()).toMatch(/order\/17 .*\[ALARMS_LOST\]/);
   expect(cluster.timeline.toString()).not.toContain('is repeated');
 });
 
@@ -220,6 +220,6 @@ it.each([
     const node = await cluster.start(A, { entities: [Clock], storage: storage?.() });
     await cluster.run(Promise.allSettled([node.client(Clock('a'))[method]()]));
     await cluster.advance(100);
-    expect(cluster.timeline.toString().includes('its alarms are lost')).toBe(isLost);
+    expect(cluster.timeline.toString().includes('[ALARMS_LOST]')).toBe(isLost);
   },
 );

@@ -24,7 +24,7 @@ it('a second handler replaces the first, with one warning for the entity', async
     return self.alarm({ in: 1 });
   });
   expect(rung).toEqual(['second', 'second']);
-  expect(lines).toEqual([expect.stringContaining('bill/1 has called self.onAlarm() again')]);
+  expect(lines).toEqual([expect.stringMatching(/bill\/1 .*\[ALARM_HANDLER_REPLACED\]/)]);
 });
 
 it('the same handler may be set twice', async () => {

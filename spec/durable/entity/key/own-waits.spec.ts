@@ -84,7 +84,7 @@ describe('with state, a method fails after its timeout, which names the cause,',
           message: expect.stringMatching(text),
         });
       expect(await lab.call('say', ['b'])).toBeUndefined();
-      expect(lab.log).toEqual([expect.stringMatching(/was blocked by a handler \(page\)/)]);
+      expect(lab.log).toEqual([expect.stringMatching(/\(page\).*\[HANDLER_WAITS_FOR_OWN_KEY\]/)]);
     }
   });
 
@@ -170,7 +170,7 @@ describe('a method that reads the status of its task', () => {
     expect(lab.log).toEqual([]);
     using other = await start('state', define);
     await other.call('both');
-    expect(other.log).toEqual([expect.stringMatching(/started the task "work".*in one method/)]);
+    expect(other.log).toEqual([expect.stringMatching(/"work".*\[RESUMING_STREAM_CHANGES_STATE\]/)]);
   });
 });
 
@@ -328,7 +328,9 @@ slowExcept(describe, 0).each(KINDS)('with %s', (kind) => {
     await lab.call('stuck');
     await lab.cluster.advance(200_000);
     expect(lab.log).toEqual([
-      expect.stringMatching(/room\/tea has been running stuck for 1\d s.*waits for #Pid<a@/),
+      expect.stringMatching(
+        /room\/tea has been running stuck for 1\d s.*waits for #Pid<a@.*\[HANDLER_BLOCKS_KEY\]/,
+      ),
     ]);
   });
 });

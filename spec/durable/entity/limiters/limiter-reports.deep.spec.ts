@@ -206,7 +206,7 @@ it('steps get their turns when the stored key of their limiter is lost, and the 
   await w.deploy(LIMITS, [ONE], memory());
   await w.cluster.advance(HOUR + 5 * MINUTE);
   expect([w.began.toSorted(), await w.call('3', 'status')]).toEqual([[...'1123'], 'done']);
-  expect(w.lines.join()).toMatch(/limiter model\/acme does not know the step "ask".*job\/[23]/);
+  expect(w.lines.join()).toMatch(/model\/acme .*"ask".*job\/[23].*\[LIMITER_WAITER_UNKNOWN\]/);
 });
 
 // https://github.com/OptimalBits/bull/issues/1110

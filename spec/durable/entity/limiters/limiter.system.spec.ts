@@ -81,8 +81,8 @@ it('the log names the holder of a queue that stands still, and a limiter without
 }, async () => {
   await using w = await world({ concurrency: 1 }, { ms: 3_600_000, count: 2 });
   await w.cluster.advance(700_000);
-  expect(w.log).toEqual([expect.stringMatching(/model\/acme has granted nothing.*"ask".*job\/0/)]);
+  expect(w.log).toEqual([expect.stringMatching(/model\/acme .*"ask".*job\/0.*\[LIMITER_STALLED\]/)]);
   await using other = await world({ concurrency: 1 }, { count: 1, hasHost: false });
   await other.cluster.advance(30_000);
-  expect(other.log).toEqual([expect.stringMatching(/limiter model\/acme, but no connected node hosts it/)]);
+  expect(other.log).toEqual([expect.stringMatching(/model\/acme.*option entities.*\[LIMITER_NOT_HOSTED\]/)]);
 });

@@ -67,7 +67,7 @@ it('a step that loses its permit again and again fails, but not at the first los
   using job = await world(
     ({ step, pause }) =>
       step('convert', () => ++attempts && pause(25 * SECOND), { limiter: One('k'), retries: 0 }),
-    { more: [One] },
+    { more: [One], nodeOptions: {} },
   );
   await job.call('start');
   for (const attempt of [1, 2]) {
@@ -81,4 +81,5 @@ it('a step that loses its permit again and again fails, but not at the first los
     2,
     { status: 'stuck', error: expect.stringContaining('lost its permit') },
   ]);
+  expect(job.lines.join('\n')).toMatch(/"convert" .*job\/1.*\[PERMIT_LOST\]/);
 });

@@ -214,7 +214,7 @@ describe('while the removing handler does slow work', () => {
     await cluster.until(() => keys.length > 0, { withinMs: 5_000 });
     await cluster.run(keys[0]!.save().then(() => erased));
     await expectRemoved(node, Customer);
-    expect(warnings).toContainEqual(expect.stringMatching(/has saved nothing.*AsyncResource\.bind/));
+    expect(warnings).toContainEqual(expect.stringMatching(/AsyncResource\.bind.*\[SAVE_AFTER_REMOVAL\]/));
   });
 
   it("the handler's own save does not wait", async () => {

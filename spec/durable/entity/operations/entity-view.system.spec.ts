@@ -119,7 +119,7 @@ describe('node.locate()', () => {
       unavailable: expect.stringContaining('fewer than 2 of its 3 hosts are connected'),
     });
     expect(await cluster.run(a.locate(Note('1')))).toMatchObject({ node: A, unavailable: undefined });
-    expect(logged('ledger does not run here: fewer than 2 of its 3 hosts')).toHaveLength(1);
+    expect(logged('[QUORUM_MISSING]')).toEqual([expect.stringMatching(/ledger .*2 of its 3 hosts/)]);
   });
 
   it('throws an error if its argument is not the address of a key', async () => {
@@ -206,6 +206,6 @@ describe('a conflict after a split', () => {
     await cluster.advance(40_000);
     const conflicts = cluster.nodes().map((node) => node.inspect().counters['entity.conflicts.note'] ?? 0);
     expect(conflicts.reduce((total, count) => total + count)).toBe(1);
-    expect(logged('note/both ran on two nodes')).toHaveLength(1);
+    expect(logged('[STATE_DROPPED_AFTER_PARTITION]')).toEqual([expect.stringContaining('note/both')]);
   });
 });

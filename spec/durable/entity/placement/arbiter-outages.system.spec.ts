@@ -26,7 +26,7 @@ describe('a node with another cookie', () => {
     await lab.join(C, options);
     await cluster.advance(5_000);
     expect(nodesIn(lab)).toEqual([A]);
-    expect(logged(lab, `${A} uses this database and schema with another cookie`)).toHaveLength(1);
+    expect(logged(lab, '[DATABASE_OF_OTHER_CLUSTER]')).toEqual([expect.stringContaining(`${A} uses`)]);
     await cluster.stop(A);
     await cluster.advance(55_000);
     expect([nodesIn(lab), lab.events]).toEqual([[], ['one stops: shutdown']]);
@@ -150,7 +150,7 @@ describe('two nodes with one name', () => {
       await lab.cluster.run(session.renew({ run: 'twin', number, after: number - 1 }));
       await lab.cluster.advance(1_000);
     }
-    expect(logged(lab, `two running nodes in the database are called ${A}`)).toHaveLength(1);
+    expect(logged(lab, '[DATABASE_DUPLICATE_NODE_NAME]')).toEqual([expect.stringContaining(`called ${A}`)]);
   });
 
   it('are not what the log calls a restart', async () => {
@@ -222,7 +222,7 @@ describe('a node that has a lease, and cannot load or save,', () => {
     lab.db.unable.add(name);
     await lab.cluster.advance(1_500);
     expect(lab.notReady(name)).toContain('it cannot load or save: no login');
-    expect(logged(lab, 'no login')).toHaveLength(1);
+    expect(logged(lab, 'no login')).toEqual([expect.stringContaining('[STORAGE_UNUSABLE]')]);
     await lab.cluster.advance(13_000);
     expect([await lab.all(B, 'add'), await lab.all(name, 'add')]).toEqual([each(2), each(3)]);
     await lab.cluster.advance(30_000);
@@ -277,14 +277,19 @@ describe('with a slow database', () => {
     await lab.cluster.advance(1_100);
     lab.db.cut.clear();
     await lab.cluster.advance(30_000);
-    expect([lab.events, lab.log]).toEqual([[], [expect.stringContaining('keys pause when it ends')]]);
+    expect([lab.events, lab.log]).toEqual([
+      [],
+      [expect.stringMatching(/keys pause.*\[LEASE_RENEWAL_FAILED\]/)],
+    ]);
   });
 
   it('the log names the option lease if renewals come too late', async () => {
     using lab = await start([A]);
     lab.db.latencyMs = () => 700;
     await lab.cluster.advance(10_000);
-    expect(logged(lab, 'lease')).toEqual([expect.stringMatching(/took 1\.4 s to renew it.*option lease/)]);
+    expect(logged(lab, 'lease')).toEqual([
+      expect.stringMatching(/1\.4 s.*option lease.*\[LEASE_RENEWAL_SLOW\]/),
+    ]);
   });
 
   it.each([
@@ -361,6 +366,12 @@ it('a node whose event loop was blocked says that, and does not blame the databa
   await lab.cluster.advance(15_000);
   lab.cluster.resume(C);
   await lab.cluster.advance(10_000);
-  expect(logged(lab, 'the lease was refused')).toEqual([expect.stringContaining('event loop was blocked')]);
+  expect(logged(lab, '[LEASE_LOST]')).toEqual([expect.stringContaining('event loop was blocked')]);
+  expect(logged(lab, '[LEASE_EVENT_LOOP_BLOCKED]')).toEqual([expect.stringMatching(/at least 1\d\.\d s/)]);
   expect(await lab.all(C, 'get')).toEqual(KEYS.map(() => 0));
+});
+
+it('a node that reaches the database, but not the other host, says what to check', async () => {
+  using lab = await start([A, B], { finds: false });
+  expect(logged(lab, '[HOST_ISOLATED]')).toEqual([expect.stringContaining('option discovery')]);
 });

@@ -276,7 +276,9 @@ describe('a wrong select', () => {
     }
     const later = [1, 2].map((count) => ({ ...initial, count, list: [1, 2] }));
     expect(good).toEqual({ values: [initial, ...later] });
-    expect(world.log).toHaveLength(message.test('members only') ? 0 : 1);
+    expect(world.log).toEqual(
+      message.test('members only') ? [] : [expect.stringContaining('[LATEST_FUNCTION_FAILED]')],
+    );
   });
 
   it.each([undefined, 'count', async () => 1])('fails the call if it is %s', async (select) => {

@@ -178,7 +178,7 @@ it.each<[string, (saved: Any) => object, boolean]>([
 
 it('an upgrade without a version is logged', async () => {
   await ordersWith({ upgrade: (saved) => saved }, []);
-  expect(warnings()).toEqual([expect.stringContaining('upgrade of order never runs')]);
+  expect(warnings()).toEqual([expect.stringMatching(/upgrade of order.*\[UPGRADE_NEVER_RUNS\]/)]);
 });
 
 it.each([
@@ -205,7 +205,7 @@ const many = (self, count) => Array.from({ length: count }, (_, at) => self.alar
 
 it.each([
   [{}, []],
-  [{ merge: (mine) => mine }, [expect.stringContaining('more than 1000 alarms')]],
+  [{ merge: (mine) => mine }, [expect.stringMatching(/1000 alarms.*\[TOO_MANY_ALARMS\]/)]],
 ])('1,001 alarms are logged only if each write stores them: %o', async (options, lines) => {
   using lab = await start(undefined, options as never);
   await lab.run((self) => void many(self, 1_001));
@@ -216,7 +216,7 @@ it.each([
   [
     'one time in place of a schedule',
     (self) => [self.alarm(CRON), self.alarm({ in: 9e6 })],
-    'repeats no more',
+    '[ALARM_SCHEDULE_REPLACED]',
   ],
   ['one time beside a schedule', (self) => [self.alarm(CRON), self.alarm({ in: 9e6 }, 'other')]],
   ['one time after a schedule', (self) => [CRON, undefined, { in: 9e6 }].map((at) => self.alarm(at))],

@@ -79,7 +79,7 @@ describe('a feed that is opened without keep', () => {
     await lab.run(push(1, 1, { keep: 1_001 }));
     await lab.restart();
     await lab.run(push(2, 2_100));
-    expect(lab.log).toEqual([expect.stringMatching(/2002 events in memory.*the option keep/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/2002 events.*keep.*\[FEED_GROWS_UNBOUNDED\]/)]);
   });
 
   it('takes over the keep that an entity with onSave has stored', async () => {

@@ -7,7 +7,8 @@ import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.
 import { tuple } from '../../../../src/index.ts';
 import { type Any, pool, refuse, type Self, sleep, start } from './lab.ts';
 
-const naming = (text: string) => expect.stringMatching(new RegExp(`${text}.*, at .+:\\d+:\\d+`));
+const naming = (text: string, code = '') =>
+  expect.stringMatching(new RegExp(`${text}.*, at .+:\\d+:\\d+.*${code}`));
 const REFUSED = /only a handler may.*self\.commit\(/;
 const errorOf = (code: () => unknown): string => {
   try {
@@ -221,7 +222,7 @@ describe('a timer, while a method awaits and then throws,', () => {
     using lab = await start(inTimer((self) => self.commit(() => (self.state.visits = 1))));
     await lab.run((self) => sleep(20_000).then(() => failSlowly(self)));
     expect(await lab.stored()).toEqual({ balance: 100, visits: 1 });
-    expect(lab.log).toEqual([naming('has waited 5 s for a running handler')]);
+    expect(lab.log).toEqual([naming('5 s', 'COMMIT_BLOCKED')]);
   });
 
   it('reads the live state, and nothing is logged', async () => {
@@ -257,7 +258,7 @@ describe('a timer, while a method awaits and then throws,', () => {
     using lab = await start(inTimer((self) => lab.mail(self, self.state.balance)));
     await lab.run(failSlowly);
     await lab.cluster.advance(100);
-    expect([lab.mails, lab.log]).toEqual([[], [naming('has dropped a message')]]);
+    expect([lab.mails, lab.log]).toEqual([[], [naming('undone', 'MESSAGE_DROPPED')]]);
   });
 
   it('sends what it has read if the method has changed nothing', async () => {
@@ -302,7 +303,7 @@ describe('a timer, while a method awaits and then returns,', () => {
     using lab = await start(inTimer((self) => lab.mail(self, self.state.balance)));
     await lab.run((self) => self.state.balance-- && lab.mail(self, 'first') && sleep(6_000));
     await lab.cluster.advance(10);
-    expect([lab.mails, lab.log]).toEqual([['first', 99], [naming('has waited 5 s')]]);
+    expect([lab.mails, lab.log]).toEqual([['first', 99], [naming('message .*5 s', 'COMMIT_BLOCKED')]]);
   });
 });
 
@@ -384,7 +385,7 @@ describe('a commit point in a method that then throws', () => {
     });
     expect([(await lab.run((self) => self.state)).balance, lab.log]).toEqual([
       70,
-      [naming('are not undone')],
+      [naming('not undone', 'ROLLBACK_RACE')],
     ]);
   });
 
@@ -421,7 +422,7 @@ describe('a change between handlers', () => {
     await lab.run((self) => Promise.all([charge(self), sleep(1).then(refuse)]));
     await lab.cluster.advance(1_000);
     expect(await lab.run((self) => self.state.balance)).toBe(100);
-    expect(lab.log).toEqual([expect.stringMatching(/outlived its handler, and that is undone/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/self\.state.*\[CHANGE_OUTSIDE_HANDLER\]/)]);
   });
 
   it('is refused also if middleware has caught the error', async () => {
@@ -567,7 +568,7 @@ describe.each<[string, (self: Self, job: Any) => unknown, (self: Self, job: Any)
     });
     await lab.cluster.advance(100);
     expect(lab.mails).toHaveLength(changes ? 0 : 1);
-    expect(lab.log).toEqual(changes ? [naming('has dropped a message')] : []);
+    expect(lab.log).toEqual(changes ? [naming('undone', 'MESSAGE_DROPPED')] : []);
   });
 });
 

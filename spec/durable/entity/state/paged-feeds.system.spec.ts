@@ -40,7 +40,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
     await lab.run((self) => self.remove());
     await lab.push(11, 20);
     expect(await lab.read({ before: position })).toEqual([]);
-    expect(lab.log).toEqual([expect.stringMatching(/has read a feed before .5@.*begin again/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/before .5@.*begin again.*\[FEED_PAGE_INCOMPLETE\]/)]);
   });
 
   it('logs a gap after a position', async () => {
@@ -51,7 +51,7 @@ describe.each([false, true])('feed.read() with paged: %s', (paged) => {
     for (const after of [undefined, 0, second.position]) expect(await lab.read({ after })).toEqual([3, 4, 5]);
     expect(lab.log).toEqual([]);
     expect(await lab.read({ after: first.position })).toEqual([3, 4, 5]);
-    expect(lab.log).toEqual([expect.stringMatching(/has read a feed after .1@.*has a gap/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/after .1@.*gap.*\[FEED_PAGE_INCOMPLETE\]/)]);
   });
 
   it('gives the kept events between two positions, also in a new process', async () => {

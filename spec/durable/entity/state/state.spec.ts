@@ -162,7 +162,7 @@ describe('undo', () => {
     expect([await get(), await got()]).toEqual([{ balance: 1, log: [] }, []]);
     expect(await cluster.run(Promise.all([ada.pid(), ada.keepsReference()]))).toEqual([pid, true]);
     expect((await cluster.run(ada.history()[Symbol.asyncIterator]().next())).value).toBe(1);
-    expect(log).toEqual([expect.stringContaining('RangeError: too much')]);
+    expect(log).toEqual([expect.stringMatching(/RangeError: too much.*\[HANDLER_ROLLED_BACK\]/)]);
   });
 
   it('self.save() keeps what came before it, and a ReplyError is not logged', async () => {

@@ -249,7 +249,7 @@ describe('a change of a table', () => {
     await lab.run((self) => self.feed('large', { paged: true }).push('x'.repeat(1_200_000)));
     expect(lab.log).toEqual([]);
     await lab.run(write(12));
-    expect(lab.log).toEqual([expect.stringMatching(/lab\/k writes about 1.2 MB of rows.*self.save\(\)/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/lab\/k .*1.2 MB.*self.save\(\).*\[TABLE_WRITE_LARGE\]/)]);
 
     lab.disk.hold('save');
     let handlers = 0;
@@ -316,7 +316,7 @@ describe('a read of a table', () => {
     await lab.cluster.advance(2_000);
     lab.disk.release('readRows');
     expect((await lab.cluster.run(Promise.all([first, inRange])))[0].value).toEqual([{ key: 'a', value: 1 }]);
-    expect(lab.log).toEqual([expect.stringMatching(/have waited a second for a read of its table "t"/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/table "t".*\[TABLE_READ_BLOCKS_WRITES\]/)]);
   });
 
   it('sees the last commit point in a step and in a generator', async () => {
@@ -353,7 +353,7 @@ describe('a read of a table', () => {
     [
       'has a failing storage',
       (lab: Any) => lab.disk.readFailures.push(new Error('the disk is gone')),
-      [expect.stringContaining('restarts from the stored state: the disk is gone')],
+      [expect.stringMatching(/the disk is gone.*\[STATE_WRITE_FAILED\]/)],
     ],
   ])('ends a process that %s, also if the handler catches the error', async (_, fail, log) => {
     let starts = 0;
@@ -424,7 +424,7 @@ describe('an error says what to do', () => {
   it('in the log, if a first page in reverse is empty because its cursor is null', async () => {
     using lab = await start();
     await lab.run((self) => self.table<number, Any>('t').list({ reverse: true, after: null }));
-    expect(lab.log).toEqual([expect.stringMatching(/in reverse after null.*cursor \?\? undefined/)]);
+    expect(lab.log).toEqual([expect.stringMatching(/cursor \?\? undefined.*\[TABLE_LIST_AFTER_NULL\]/)]);
   });
 
   it('if an entity with merge asks for rows', async () => {

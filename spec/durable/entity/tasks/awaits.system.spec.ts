@@ -25,9 +25,7 @@ async function outcomeOf(body: Any, method = (task: Any) => task.run(), options:
 describe('await task.run()', () => {
   const body = () => 'result';
   const aroundCall = async (_: unknown, next: () => unknown) => await next();
-  const LINE = expect.stringMatching(
-    /job\/1 awaits run\(\) of the task "main".*awaits\.system\.spec.*return/,
-  );
+  const LINE = expect.stringMatching(/job\/1 .*"main".*awaits\.system\.spec.*return.*\[TASK_RUN_AWAITED\]/);
 
   it.each([{}, { aroundCall }])('is logged with its line: %o', async (options) => {
     const catches = async (task: Any) => {

@@ -155,7 +155,7 @@ describe('a cancellation that hits the cleanup after an error', () => {
   it('is logged with the step that it has left undone', async () => {
     expect(await cancel(saga(({ step }) => step('refund', untilAborted)))).toEqual([
       'failed',
-      expect.stringMatching(/cancel\(\) at "refund", after an error of "ship".*repeat the step/),
+      expect.stringMatching(/"refund".*"ship".*repeat the step.*\[COMPENSATION_CANCELLED\]/),
     ]);
   });
 
@@ -195,7 +195,11 @@ describe('a step that is repeated after its cancellation', () => {
     expect(w.lines.splice(0)).toEqual([expect.stringContaining('[STEP_ABORTED]')]);
     await w.call('cancel');
     await w.advance(10 * MINUTE);
-    expect(w.lines).toEqual([expect.stringMatching(/job\/1 waits.*rare\/a.*"ask".*cancel --force/)]);
+    expect(w.lines).toEqual([
+      expect.stringMatching(
+        /job\/1 waits.*rare\/a.*"ask".*cancel --force.*\[CANCELLATION_WAITS_FOR_PERMIT\]/,
+      ),
+    ]);
     expect(await w.command('end')).toEqual({ isApplied: true, status: 'failed' });
   });
 

@@ -468,7 +468,7 @@ it('a replacement behind a compensation that is stuck is logged', async () => {
     await w.run(w.client(Parent('1')).start());
     await w.cluster.advance(1_000);
   }
-  expect(w.log.at(-1)).toMatch(/has to wait, because its last run is stuck/);
+  expect(w.log.at(-1)).toMatch(/has to wait.*stuck.*\[TASK_START_BLOCKED\]/);
 });
 
 describe('ordinary mistakes', () => {
@@ -531,7 +531,7 @@ describe('ordinary mistakes', () => {
     await w.cluster.advance(1_000);
     await w.run(w.client(Parent('1')).start());
     await w.cluster.advance(100_000);
-    expect(w.log).toEqual([expect.stringMatching(/"deaf".*still runs a minute after its cancellation/)]);
+    expect(w.log).toEqual([expect.stringMatching(/"deaf".*cancellation.*\[STEP_IGNORES_CANCELLATION\]/)]);
   });
 
   it('an idempotency key does not remember that the task was busy', async () => {

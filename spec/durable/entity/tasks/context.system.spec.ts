@@ -179,7 +179,7 @@ describe('a call of a step, under middleware that needs a user', () => {
       got: 'sold out',
       lines: [
         expect.stringMatching(
-          /"reserve" of the task "fulfil" of order\/1 .*aroundCall has refused.*needs a user.*\{ context: true \}\)/,
+          /"reserve" of the task "fulfil" of order\/1 .*aroundCall has refused.*needs a user.*\{ context: true \}\).*\[STEP_WITHOUT_CONTEXT\]/,
         ),
       ],
     });

@@ -129,7 +129,9 @@ it('the log says why the caller of a cancelled run does not get its result', asy
   await cluster.advance(100);
   await cluster.run(mail.cancel());
   expect(await cluster.run(sent)).toContain('was cancelled');
-  expect(String(cluster.timeline)).toMatch(/mail\/1 counts as cancelled.*cannot get what the body.*undo/);
+  expect(String(cluster.timeline)).toMatch(
+    /mail\/1 .*cannot get what the body.*undo.*\[CANCELLED_RUN_RESULT_LOST\]/,
+  );
 });
 
 it('the log says when a removal drops the run that waits to replace another', async () => {

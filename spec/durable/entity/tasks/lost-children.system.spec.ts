@@ -167,6 +167,7 @@ it('a parent is stuck while the result exceeds frameBytes, and then goes on by i
   await using w = await world({ result: 'x'.repeat(300_000) });
   await w.restart(CHILDREN, { limits: { frameBytes: 200_000 } });
   expect(await w.after(HOUR + 10 * MINUTE)).toMatch(/^stuck.*child\/1 cannot deliver its outcome/);
+  expect(w.log.join()).toMatch(/child\/1 .*frameBytes.*\[CHILD_OUTCOME_UNDELIVERABLE\]/);
   await w.restart(CHILDREN);
   expect([await w.after(2 * MINUTE), w.seen.calls]).toEqual(['done: undefined', 1]);
 });
@@ -192,7 +193,7 @@ it.each([PARENTS, CHILDREN])('a long outage of %s makes no parent stuck', { tags
   await w.start(name);
   expect([await w.after(10 * MINUTE), w.seen.calls]).toEqual(['done: undefined', 1]);
   expect(w.log.join()).not.toMatch(/is stuck/);
-  if (name === CHILDREN) expect(w.log.join()).toMatch(/waits for a child in child\/1, which it cannot reach/);
+  if (name === CHILDREN) expect(w.log.join()).toMatch(/child\/1.*\[CHILD_UNREACHABLE\]/);
 });
 
 it('a parent that waits for five days starts about once a day', async () => {

@@ -81,7 +81,7 @@ describe('a skipped start beside a healthy run', () => {
       task.start();
     });
     await w.advance(SECOND);
-    expect(w.lines).toEqual([line(/is skipped.*the run itself.*overlap: 'queue'/)]);
+    expect(w.lines).toEqual([line(/is skipped.*overlap: 'queue'.*\[TASK_START_BLOCKED\]/)]);
   });
 });
 
@@ -102,7 +102,7 @@ describe('a child that the end of its parent cancels', () => {
       Promise.all([child(context, 'bad'), child(context, 'good')]).catch(() => 'one refused');
     expect(await logOf(program)).toEqual([
       'done',
-      line(/error of "bad", and cancels its child "good" in refund\/good.*Promise\.allSettled/),
+      line(/"bad".*"good" in refund\/good.*Promise\.allSettled.*\[CHILD_CANCELLED_BY_ERROR\]/),
     ]);
   });
 

@@ -21,8 +21,8 @@ it('each failed run is logged once, with its step and code, and a cancelled one 
   await w.call('cancel');
   await w.deploy(program, 'stop');
   expect((await w.look()).status).toBe('failed');
-  const line = expect.stringContaining(
-    'the task "main" of job/1 has failed after an error of "charge": no funds (code DECLINED)',
+  const line = expect.stringMatching(
+    /"main" of job\/1 .*"charge": no funds \(code DECLINED\).*\[TASK_FAILED\]/,
   );
   expect(w.lines).toEqual([line, line]);
 });
@@ -105,7 +105,9 @@ describe('calls with the idempotency key of a step', () => {
   const MERGED = {
     sum: 10,
     lines: [
-      expect.stringMatching(/"book" of the task "post" of invoice\/1 has called book of account\/ada twice/),
+      expect.stringMatching(
+        /"book" .*"post" of invoice\/1 .*book of account\/ada.*\[IDEMPOTENCY_KEY_REUSED\]/,
+      ),
     ],
   };
 

@@ -12,8 +12,9 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { losesCommits, Sharing } from '../../../../src/durable/storage/backends/sqlite/sharing.ts';
+import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import {
   type EntitySelf,
   entity,
@@ -81,6 +82,25 @@ describe('sqlite()', () => {
     ]);
     expect(write(one, 3)).toMatch(/another OS process writes a.db too, and SQLite 3.50.4/);
     expect(write(one, 4)).toBeUndefined();
+  });
+
+  it('has a warning for its node if its SQLite is unsafe, and another program writes the file', async () => {
+    const { prepare } = DatabaseSync.prototype;
+    using _ = vi.spyOn(DatabaseSync.prototype, 'prepare').mockImplementation(function (sql) {
+      return prepare.call(this, sql.replace('sqlite_version()', "'3.50.4'"));
+    });
+    const file = newFile();
+    const storage = sqlite(file);
+    await save(storage, 'note/ada', 'tea');
+    expect(abilitiesOf(storage).takeWarning()).toBeUndefined();
+    const other = open(file);
+    other.exec('CREATE TABLE own (text)');
+    other.close();
+    await save(storage, 'note/ada', 'milk');
+    expect(abilitiesOf(storage).takeWarning()).toEqual({
+      code: 'SQLITE_VERSION_UNSAFE',
+      text: expect.stringContaining('3.50.4'),
+    });
   });
 
   it('waits for a lock of another program while the event loop goes on', async () => {

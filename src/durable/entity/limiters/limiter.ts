@@ -397,7 +397,7 @@ class Limiter {
 
   #logUnknown(holder: Holder): void {
     const line = `the limiter ${this.#address} does not know ${nameOf(holder)}, which has waited for an hour or more, and queues it now. If the limiter had a host all that time, its stored key was lost: check its storage`;
-    this.#logger.infoOncePerHour('process', 'unknown waiter', line);
+    this.#logger.report('LIMITER_WAITER_UNKNOWN', line, { key: this.#address });
   }
 
   /**

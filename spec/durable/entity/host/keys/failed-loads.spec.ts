@@ -12,4 +12,5 @@ it.each([
   lab.db.states.open = (key) => Promise.reject(errorFor(key));
   expect(await lab.all(A, 'get')).toEqual(each(undefined));
   expect(lab.log.filter((line) => line.includes('no connection'))).toHaveLength(lines);
+  expect(lab.log.filter((line) => line.includes('[KEY_LOAD_FAILED]'))).toHaveLength(lines === 1 ? 1 : 0);
 });

@@ -375,7 +375,7 @@ describe('the heap after a collection', () => {
         message: expect.stringMatching(/heap .* is nearly full/),
       });
     await crawl(other, Counter, 1, 'old');
-    expect(logged('--max-old-space-size')).toHaveLength(1);
+    expect(logged('[HEAP_NEARLY_FULL]')).toEqual([expect.stringContaining('--max-old-space-size')]);
     node.cast(Counter('cast'), 'add');
     // Without another collection, a few keys may try, and no more.
     await clock.advance(3_000);

@@ -10,6 +10,7 @@ import {
   type Storage,
   startNode,
 } from '../../../../../src/index.ts';
+import { runtimeOf } from '../../../../../src/node.ts';
 import { converged, SimCluster } from '../../../../../src/testing/index.ts';
 
 /** A node whose storage has `connections`, each of which needs `ms()` for a call. */
@@ -93,6 +94,9 @@ it('a burst gets the capacity of the storage, and the other calls are refused an
   expect(succeeded).toBeGreaterThan(400);
   expect([unknown, seen.opens]).toEqual([0, succeeded + 1]);
   expect(node.inspect().entities!.hosted.order!.runningKeys).toBe(succeeded + 1);
+  expect(runtimeOf(node).logger.recent(0)).toContainEqual(
+    expect.objectContaining({ message: expect.stringMatching(/order\/\d+.*\[KEY_STARTS_OVERLOADED\]/) }),
+  );
 });
 
 it('tasks that have started slow the admission down, and a caller on another node learns of refusals', {
@@ -355,5 +359,5 @@ it('a drain that reaches its limit says how many waiting casts are lost', async 
   await cluster.advance(3_000);
   for (let at = 0; at < 300; at += 1) node.cast(Key(`${at}`), 'get');
   await cluster.run(node.stop({ drain: 500 }));
-  expect(`${cluster.timeline}`).toMatch(/warn .* 2\d\d casts and messages to entities are lost/);
+  expect(`${cluster.timeline}`).toMatch(/ 2\d\d casts.*\[MESSAGES_LOST_AT_SHUTDOWN\]/);
 });

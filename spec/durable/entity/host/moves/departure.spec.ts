@@ -20,7 +20,7 @@ describe('a drain', () => {
     await cluster.run(host.stop({ drain: 20_000 }));
     return String(cluster.timeline)
       .split('\n')
-      .filter((line) => line.includes('the drain'));
+      .filter((line) => line.includes('[DRAIN_PEER_UNRESPONSIVE]'));
   }
 
   it('names the Elixir node that has not let the host go', async () => {

@@ -116,7 +116,7 @@ describe('a node that stops', () => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 100 });
     await counted(cluster, {});
     await cluster.run(cluster.node('c@c.sim').stop({ drain: 10 }));
-    expect(cluster.timeline.toString()).toMatch(/the state of count\/k\d+.* is lost.*longer drain/);
+    expect(cluster.timeline.toString()).toMatch(/count\/k\d+.*longer drain.*\[STATE_LOST_IN_MOVE\]/);
   });
 
   it('names a frozen node, and does not ask for more time because of it', async () => {

@@ -135,7 +135,7 @@ for (const { name, make } of BACKENDS)
       mkdirSync(dirname(list), { recursive: true });
       symlinkSync(list, list);
       const node = await start({ storage: make() });
-      await nodes.logged(/^cannot use the list of hosts in .*ELOOP/);
+      await nodes.logged(/ELOOP/, 'HOST_LIST_UNUSABLE');
       await expect(till(node, 'a', 300).add()).rejects.toThrow(/cannot list itself in .*ELOOP/);
       unlinkSync(list);
       expect(await till(node, 'b').add()).toBe(1);
@@ -149,7 +149,7 @@ for (const { name, make } of BACKENDS)
       const [entry] = readdirSync(list).filter((file) => !file.includes('.'));
       mkdirSync(join(list, `${entry}.new`));
       unlinkSync(join(list, entry!));
-      await nodes.logged(/^cannot use the list of hosts in .*EISDIR/);
+      await nodes.logged(/EISDIR/, 'HOST_LIST_UNUSABLE');
       await expect(till(node, 'b', 300).add()).rejects.toThrow(/cannot list itself in .*EISDIR/);
       rmSync(join(list, `${entry}.new`), { recursive: true });
       expect(await till(node).add()).toBe(2);

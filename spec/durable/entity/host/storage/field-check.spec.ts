@@ -273,7 +273,8 @@ describe('a node that starts while the database is down', () => {
   it.each([0, 2_000])('stops for a rename, and opens no key for a call after %i ms', async (ms) => {
     const { node, database } = await startDown(BALANCE);
     if (ms > 0) await pass(ms);
-    expect(String(cluster.timeline).includes(REFUSAL)).toBe(ms > 0);
+    for (const part of [REFUSAL, '[STATE_FIELD_RENAMED]'])
+      expect(String(cluster.timeline).includes(part)).toBe(ms > 0);
     await expect(cluster.run(node.call(ada, 'read'))).rejects.toThrow(REFUSAL);
     expect(database.calls).not.toContain('open wallet/ada');
   });

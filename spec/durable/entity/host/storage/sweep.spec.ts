@@ -82,9 +82,7 @@ it('a sweep that fails is logged once, and tried again', async () => {
   await start(A, storage);
   await cluster.advance(70_000);
   expect(passes).toHaveBeenCalledTimes(2);
-  expect(warnings).toEqual([
-    expect.stringContaining('cannot delete the expired data of order: the disk is gone'),
-  ]);
+  expect(warnings).toEqual([expect.stringMatching(/order: the disk is gone.*\[STORAGE_CLEANUP_FAILED\]/)]);
 });
 
 it('a sweep that hangs is not begun again, and keeps no node from stopping', async () => {

@@ -35,7 +35,7 @@ it('with asyncContext, the first death names its alarm', async () => {
   const job = { storage: ['files', folder()], kind: 'onSave', death: 'error', isFirst: true } as const;
   const program = start({ ...job, options: { asyncContext: true } });
   expect(await program.closed).toBe(1);
-  expect(program.text).toContain('code that the alarm "work" of job/bad has started has an uncaught error');
+  expect(program.text).toMatch(/alarm "work" of job\/bad .*uncaught error.*\[CRASH_IN_STEP_OR_ALARM\]/);
 });
 
 it.each(['step', 'alarm'] as const)(

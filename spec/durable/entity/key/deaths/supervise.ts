@@ -76,7 +76,7 @@ export async function isStuckAndRepaired(job: Job, end: number | string, blame?:
   const first = dead.findIndex(({ text }) => text.includes(`code that ${what} has started ${blame ?? ''}`));
   if (blame !== undefined) expect(first).toBe(0);
   if (blame !== undefined) expect(dead[0]!.text).toContain('After 5 crashes');
-  expect(dead[2]!.text).toContain(`crashed 2 times within a minute of the start of ${what}`);
+  expect(dead[2]!.text).toMatch(new RegExp(`2 times .*${what}.*CRASH_LOOP_SUSPECTED`));
   await program.stop();
 
   const fixed = start({ ...job, death: 'none' });

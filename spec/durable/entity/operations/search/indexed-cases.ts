@@ -259,7 +259,7 @@ export function indexedCases(make: () => Storage): void {
     const last = node.entityStates(Item, { ...OPEN, limit: 1, reverse: true });
     expect(await keysOf(last)).toEqual([`k${count - 1}`]);
     expect(await node.entityStates(Item, OPEN)).toHaveLength(count + 2);
-    expect(log.at(-1)?.includes('a query of item reads all its keys') ?? false).toBe(count > 1_000);
+    expect(log.at(-1)?.includes('[QUERY_FULL_SCAN]') ?? false).toBe(count > 1_000);
   });
 
   it('logs a failure of the indexing, and tries again later', async () => {
@@ -269,7 +269,9 @@ export function indexedCases(make: () => Storage): void {
     vi.spyOn(index, 'rebuild').mockRejectedValueOnce(new Error('the disk is full'));
     log.length = 0;
     const node = await startWith(storage, Item);
-    await expect.poll(() => log.join(), { timeout: 30_000 }).toMatch(/index of item.*the disk is full/);
+    await expect
+      .poll(() => log.join(), { timeout: 30_000 })
+      .toMatch(/index of item.*the disk is full.*\[INDEX_BACKFILL_FAILED\]/);
     searchOf(node).indexer.tick(Number.MAX_SAFE_INTEGER);
     await expect.poll(() => index.signatures('item'), { timeout: 30_000 }).not.toContain('');
   });

@@ -259,7 +259,7 @@ export function orderedCases(make: () => Storage, { lasts = true, isRich = true 
   it('stores a value that has no place in the order, logs it, and sorts it as null', async () => {
     const node = await startWith(make(), Item);
     await setItems(node, openAt({ a: 1, b: { a: 1 }, c: null }));
-    expect(log.at(-1)).toMatch(/item\/b has an object.* in its ordered field at, so queries sort it as null/);
+    expect(log.at(-1)).toMatch(/item\/b has an object.*field at\b.*null.*\[ORDERED_FIELD_WRONG_TYPE\]/);
     const rows = await node.entityStates(Item, OPEN);
     expect(rows.map(({ state }) => state.at)).toEqual([{ a: 1 }, null, 1]);
     expect(await node.entityKeys(Item, { where: { status: 'open', at: null } })).toEqual(['c']);

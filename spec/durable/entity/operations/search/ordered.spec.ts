@@ -82,7 +82,9 @@ it('a bound of another type than the default of its field is logged', async () =
     for (const _ of [1, 2]) await node.entityStates(Code, { orderBy: 'at', ...bounds });
     return log.slice(before).join('\n');
   };
-  expect(await logs(new Date(0), { from: 1_000 })).toMatch(/^a query of item has from: 1000, but [^\n]+$/);
+  expect(await logs(new Date(0), { from: 1_000 })).toMatch(
+    /^.*item .*from: 1000.*\[ORDERED_FIELD_WRONG_TYPE\]$/,
+  );
   expect(await logs(new Date(0), { to: '1970' })).toContain('to: "1970"');
   expect(await logs(0, { to: null })).toContain('to: null');
   expect(await logs([0, ''], { from: ['5'] })).toContain('another type');
@@ -104,7 +106,9 @@ it.each([
   await node.call(Item('a'), 'set', { at, status: 'open' });
   const before = log.length;
   expect(await node.entityStates(Item, { orderBy: 'at', to })).toHaveLength(1);
-  expect(log.slice(before)).toEqual([expect.stringContaining('item/a, because null in its field at')]);
+  expect(log.slice(before)).toEqual([
+    expect.stringMatching(/item\/a\b.*field at\b.*\[RANGE_INCLUDES_NULL\]/),
+  ]);
 });
 
 it('a limit of 0 gives an empty page', async () => {

@@ -1,6 +1,7 @@
 /** What `entityKeys()` and the search for tasks must find in every storage backend. */
 
 import { expect, it, onTestFinished } from 'vitest';
+import { type LogRecord, textOfLine } from '../../../../../src/core/platform/logger.ts';
 import { platformEnv } from '../../../../../src/core/platform/node/index.ts';
 import type { Search } from '../../../../../src/durable/entity/operations/search/index.ts';
 import { indexOf } from '../../../../../src/durable/storage/contract/abilities.ts';
@@ -77,8 +78,8 @@ export const log: string[] = [];
 /** Starts a node without peers. */
 export async function startWith(storage: Storage, ...entities: AnyEntity[]): Promise<Node> {
   // A timer logs the moves of shards, seconds after the start, so that line can follow any other.
-  const write = ({ message }: { message: string }) =>
-    void (/ moved from /.test(message) || log.push(message));
+  const write = (record: LogRecord) =>
+    void (/ moved from /.test(record.message) || log.push(textOfLine(record)));
   const env = { ...platformEnv(), log: { write } };
   const node = await startNode({ entities, storage, epmd: { mode: 'off' }, env });
   onTestFinished(() => node.stop());
@@ -264,7 +265,7 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     const failing = (old: { isPaid?: boolean }) =>
       old.isPaid ? expect.unreachable('a bug') : { ...old, status: 'paid' };
     expect(await find({ version: 2, upgrade: failing }, 'paid')).toEqual(['bare', 'newer']);
-    expect(log.at(-1)).toMatch(/a search leaves out order\/paid, which cannot start: .*a bug/);
+    expect(log.at(-1)).toMatch(/order\/paid\b.*a bug.*\[SEARCH_SKIPPED_KEY\]/);
   });
 
   it('follows a function that upgrade calls after a reindex, which disturbs no running key', async () => {

@@ -19,7 +19,7 @@ async function expectDamageStaysAlone(storage: Storage, damage: () => void): Pro
   for (const key of 'abc') await states(storage).put(`order/${key}`, WAITING.where);
   damage();
   expect(await (await startWith(storage, Order)).entityKeys(Order, WAITING)).toEqual(['a', 'c']);
-  expect(log.at(-1)).toContain('a search leaves out order/b');
+  expect(log.at(-1)).toMatch(/order\/b\b.*\[SEARCH_SKIPPED_KEY\]/);
 }
 
 describe('a search in files()', () => {

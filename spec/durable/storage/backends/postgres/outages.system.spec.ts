@@ -266,8 +266,8 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     await query(`SELECT FROM ${schema}.hosts`);
     const laptop = await start(running.server.url, { cookie: 'laptop' });
     await start(running.server.url, { cookie: 'laptop', entities: [] });
-    await nodes.logged(/gets no keys, because .* with another cookie/);
-    await nodes.logged(/is not listed.* another cookie/);
+    await nodes.logged(/gets no keys.*another cookie/, 'DATABASE_OF_OTHER_CLUSTER');
+    await nodes.logged(/not listed.*another cookie/, 'DATABASE_OF_OTHER_CLUSTER');
     expect(await query(`SELECT node FROM ${schema}.hosts`)).toEqual([{ node: production.name }]);
     expect(notReady(laptop)).toContain(production.name);
     await production.stop();
@@ -334,7 +334,10 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
       storage,
       Array.from({ length: 1_000 }, (_, at) => `room/${at}`),
     );
-    expect(abilitiesOf(storage).takeWarning!()?.text).toContain('not permitted to log in');
+    expect(abilitiesOf(storage).takeWarning!()).toEqual({
+      code: 'POSTGRES_LOGIN_FAILED',
+      text: expect.stringContaining('not permitted to log in'),
+    });
   });
 
   it('a renewal that takes longer than the lease names the option lease', async () => {

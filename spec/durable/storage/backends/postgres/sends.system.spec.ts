@@ -406,7 +406,7 @@ describe('with a server', needs('PostgreSQL'), () => {
     const node = await start();
     await leaves(2, "key = 'b' AND turn IS NULL AND failures = 0");
     expect([await valuesOf(node, 'b'), await valuesOf(node, 'c')]).toEqual([[], [1]]);
-    await nodes.logged(/the send of add from SQL to list\/b is stuck.*no bad/);
+    await nodes.logged(/add from SQL to list\/b .*no bad/, 'OUTBOX_MESSAGE_STUCK');
     const row = {
       key: 'b',
       task: 'inbox:sql',
@@ -806,7 +806,7 @@ describe('with a server', needs('PostgreSQL'), () => {
       const node = await start({}, running.server.urlOf('postgres', 'worker'));
       await leaves(0);
       await query(`REVOKE ALL ON ${table} FROM worker; ${sendSql('a', '[2]')}`);
-      await nodes.logged(/sends from SQL wait.*permission denied.*beamish schema --role/);
+      await nodes.logged(/from SQL.*permission denied.*beamish schema --role/, 'STORAGE_UNUSABLE');
       await node.client(List('a')).add('call');
       await query(schemaScript(schema, 'worker'));
       await leaves(0);

@@ -72,8 +72,11 @@ describe('the sweep of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await sweep(storage, hostAt(20));
     expect(await receiptsOf(storage, 'room/old')).toEqual([]);
     await expect
-      .poll(() => abilitiesOf(storage).takeWarning!()?.text, SOON)
-      .toMatch(/CONCURRENTLY receipts_expiry/);
+      .poll(() => abilitiesOf(storage).takeWarning!(), SOON)
+      .toEqual({
+        code: 'POSTGRES_INDEX_MISSING',
+        text: expect.stringMatching(/CONCURRENTLY receipts_expiry/),
+      });
   });
 });
 
