@@ -297,7 +297,7 @@ export const MUTANTS: readonly Mutant[] = [
   {
     bug: 'a process of an entity handles calls after the lease of its host has ended',
     file: 'durable/entity/host/keys/key-process.ts',
-    find: 'if (nowMs >= this.#owner.leaseMs)',
+    find: 'if (nowMs >= this.host.leaseMs)',
     replace: 'if (nowMs < 0)',
     caughtBy: 'frozenEntitiesWait',
     seeds: 12,

@@ -135,6 +135,7 @@ export {
 export { type Deadline, deadlineAfter, OVERLOADED } from './overload.ts';
 export {
   type Caller,
+  type CallFailure,
   Cast,
   GEN_CALL,
   GEN_CAST,
@@ -157,6 +158,7 @@ export {
   exitReasonOf,
   isCleanExit,
   isHookError,
+  isMoved,
   isOfThrow,
   isOwnExit,
   isRefusal,

@@ -1,6 +1,8 @@
 /** Commands that name the run or send that the dashboard has shown, or that come as their key ends. */
+
 import { expect, it, onTestFinished, vi } from 'vitest';
 import type { Timeline } from '../../../../src/durable/entity/operations/cluster-tasks.ts';
+import { commandTask } from '../../../../src/durable/entity/operations/commands.ts';
 import { CommittedState } from '../../../../src/durable/entity/stateful/index.ts';
 import { type AnyEntity, entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
@@ -90,7 +92,7 @@ it.each(['removed', 'idle'])('a retry reaches a key whose process is just leavin
     ...args
   ) {
     if (this.life.fullKey === 'job/1' && attempts === 1)
-      retried ??= jobs.commandTask('1', 'outbox:bank/1', 'retry').catch(String);
+      retried ??= commandTask(jobs, '1', 'outbox:bank/1', 'retry').catch(String);
     return stop.apply(this, args);
   });
   onTestFinished(() => spy.mockRestore());
@@ -98,7 +100,7 @@ it.each(['removed', 'idle'])('a retry reaches a key whose process is just leavin
   await cluster.advance(120_000);
   expect(await retried).toMatchObject({ isApplied: true });
   expect(attempts).toBe(2);
-  expect(await cluster.run(jobs.commandTask('unknown', 'work', 'retry'))).toEqual({
+  expect(await cluster.run(commandTask(jobs, 'unknown', 'work', 'retry'))).toEqual({
     isApplied: false,
     status: 'idle',
   });

@@ -1,10 +1,10 @@
 /**
  * What all parts of a host share: its machines, its entities, the table of owners, and its peers. A part
- * tells the machines what has happened with `step`. Their actions go to `index.ts`, which knows all parts.
+ * tells the machines what has happened with `step`. Their actions go to `actions.ts`.
  */
 import { AssertionError } from 'node:assert';
 import type { ExitError } from '../../../core/errors.ts';
-import { type Clock, upkeepOf } from '../../../core/platform/clock.ts';
+import { type Clock, type TimerHandle, upkeepOf } from '../../../core/platform/clock.ts';
 import type { Endings, Host as Machine } from '../../../core/platform/index.ts';
 import type { EntityAddress, ProcessSystem } from '../../../core/process/index.ts';
 import { CopyKeeper } from '../../storage/backends/copies/keeper.ts';
@@ -96,6 +96,8 @@ export class HostCore implements Host {
   /** One for each storage that takes sends from SQL. */
   readonly inboxes: Inbox[] = [];
   isEnding = false;
+  /** The timer of the action `settle`. */
+  settling: TimerHandle | undefined;
   /** These three are what the machines see of `hosted`. */
   readonly #holdings = new Map<string, Holdings>();
   readonly #keys = new Map<string, Keys>();
@@ -159,6 +161,19 @@ export class HostCore implements Host {
     return this.hosted.get(entity)?.keyProcessOf(key)?.state.sendEnded?.(id) === true;
   }
 
+  /** Whether heartbeats to or from a node have stopped, or do not count. Such a node gets no calls. */
+  isSilent(node: string): boolean {
+    return this.machine.contacts.isCutOff(node, this.upkeep.nowMs()) || this.storageCheck.doubts(node);
+  }
+
+  /** As the table of owners says, except that this host knows better what it owns itself. */
+  ownerOf({ entity, key }: EntityAddress): string | undefined {
+    if (this.hosted.get(entity)?.owns(key) === true) return this.system.node;
+    const owner = this.routes.ownerOf(entity, key);
+    return owner === this.system.node ? undefined : owner;
+  }
+
+  /** For the inboxes. */
   get heap(): Machine['heap'] {
     return this.options.host.heap;
   }

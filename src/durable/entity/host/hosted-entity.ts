@@ -1,11 +1,15 @@
 /**
  * One entity on one host. It tells the machines of its keys (`../key/key-machine.ts`) what happens to their
- * processes, and carries out their actions: it starts and wakes processes, and sends their states.
+ * processes (`step`), and carries out their actions (`perform`): it starts and wakes processes, and sends
+ * their states.
+ *
+ * It also holds the entity's other parts, which the constructor connects and `tick` drives. The router asks
+ * it for the process of a key, the processes see it as their `KeyHost`, and the tools as an `EntityOfHost`.
  */
 
 import { FencedError } from '../../../core/errors.ts';
 import { type Clock, upkeepOf } from '../../../core/platform/clock.ts';
-import { backoffMs } from '../../../core/platform/wait.ts';
+import type { ProcessSystem } from '../../../core/process/index.ts';
 import { addressOf, EntityAddress, type Process, type Progress } from '../../../core/process/index.ts';
 import { messageToJson } from '../../../core/process/json-messages.ts';
 import { abilitiesOf, type Merge } from '../../storage/contract/abilities.ts';
@@ -17,24 +21,24 @@ import { AlarmStarts } from '../key/alarm-starts.ts';
 import type { DeathWatch } from '../key/deaths/watch.ts';
 import type { Definition } from '../key/definition.ts';
 import type { KeyAction, KeyEvent, Leave } from '../key/key-machine.ts';
-import type { KeyState } from '../key/key-state.ts';
 import { Keys } from '../key/keys.ts';
 import { NewerKeys } from '../key/newer-keys.ts';
 import type { Lane, Pacer } from '../key/pacer.ts';
 import { survivor } from '../key/survivor.ts';
-import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import type { StorageUses } from '../operations/states/users.ts';
-import { receiptIdOf } from '../outbox/delivery.ts';
 import type { Inbox } from '../outbox/inbox.ts';
-import { Backlog } from '../outbox/inbox-backlog.ts';
+import type { Backlog } from '../outbox/inbox-backlog.ts';
 import { Holdings } from '../placement/holdings.ts';
 import { CodeSwap } from './keys/code-swap.ts';
 import { IdleStops } from './keys/idle-stops.ts';
 import type { KeyBudget } from './keys/key-budget.ts';
-import { type KeyHost, KeyProcess } from './keys/key-process.ts';
+import type { KeyHost } from './keys/key-host.ts';
+import { KeyProcess } from './keys/key-process.ts';
 import { LongHandlers } from './keys/long-handlers.ts';
 import { whyNoLease } from './keys/pauses.ts';
-import { Slots } from './keys/slots.ts';
+import { SelfStarts } from './keys/self-starts.ts';
+import type { Slots } from './keys/slots.ts';
+import { SlotsByTask } from './keys/slots-by-task.ts';
 import type { Need, StartQueue } from './keys/start-queue.ts';
 import { Holds } from './moves/holds.ts';
 import type { Moves } from './moves/moves.ts';
@@ -55,13 +59,6 @@ const JUMP_MS = 500;
 /** If so many keys await a lease or a state, messages start no more of them. */
 const MAX_AWAITING = 64;
 
-const RESTART_MS = 500;
-/**
- * The longest pause before a restart. A singleton that ran for longer than this starts again with the
- * shortest pause.
- */
-const STABLE_MS = 30_000;
-
 export interface EntityLinks extends HandoffLinks, Pick<FieldLinks, 'fail'> {
   readonly storages: Storages;
   readonly budget: KeyBudget;
@@ -81,6 +78,7 @@ const versionOf = ({ options }: Definition): number => options.version ?? 1;
 export class HostedEntity implements KeyHost {
   /** The code of the processes that start from now on. */
   definition: Definition;
+  readonly system: ProcessSystem;
   readonly storage: AppendingStorage | undefined;
   readonly leases: Leases | undefined;
   readonly appends: boolean;
@@ -95,6 +93,7 @@ export class HostedEntity implements KeyHost {
   readonly newerKeys: NewerKeys = new NewerKeys(this);
   readonly #swap: CodeSwap;
   isOutOfTime = false;
+  /** Whether any key has opened here. Then the host can no longer give up its storage (`sharing/`). */
   hasRunKey = false;
   /** Whether the storage needs a new stamp (`sharing/storage-stamps.ts`). */
   isUnstamped = true;
@@ -102,35 +101,18 @@ export class HostedEntity implements KeyHost {
   whyUnjoined: string | undefined;
   readonly holds: Holds = new Holds(this);
   readonly steps: HostedSteps;
-  /** By the name of the task. */
-  readonly slots = new Map<string, Slots>();
-  readonly backlog: Backlog = new Backlog({
-    queuesOf: (key, sinceMs) => {
-      const tasks = this.keyProcessOf(key)?.state.tasks;
-      const isNew = (task: string): boolean => (tasks?.named(task)?.run?.head.startedMs ?? -1) >= sinceMs;
-      return [...this.slots].flatMap(([task, slots]) => (isNew(task) ? slots : []));
-    },
-    stopWaiting: (queue) => {
-      for (const one of this.keyProcesses()) if (queue.isQueued(one.key)) this.idleStops.stopEarly(one);
-    },
-    hasDeferred: (key, id) =>
-      this.keyProcessOf(key)?.owesReply === true &&
-      !!this.progressOf(key)?.deferred.includes(receiptIdOf(id)),
-  });
+  readonly slots: SlotsByTask = new SlotsByTask(this);
+  readonly backlog: Backlog = this.slots.backlog;
   readonly idleStops: IdleStops;
   /** The keys that wait in the pacer for their turn at the storage. */
   readonly #turns = new Map<string, { readonly promise: Promise<void>; readonly begin: () => void }>();
   readonly #search: AlarmSearch;
-  /** Counts the keys of a lost node that the running search finds. */
-  #countRestart: ReturnType<Moves['counter']> | undefined;
+  readonly #selfStarts: SelfStarts;
   readonly #sweep: Sweep | undefined;
   /** The difference between the two clocks when the timers were started. */
   #clocksMs = Number.NaN;
   #usesTimers = false;
   readonly #unsendable: Unsendable;
-  /** When a singleton may start again after a crash. */
-  #restartMs = Number.NEGATIVE_INFINITY;
-  #crashes = 0;
   readonly #links: EntityLinks;
   /** The clock of leases and of the machines. */
   readonly #upkeep: Clock;
@@ -138,6 +120,7 @@ export class HostedEntity implements KeyHost {
   constructor(definition: Definition, links: EntityLinks) {
     this.definition = definition;
     this.#links = links;
+    this.system = links.system;
     this.#upkeep = upkeepOf(links.system.clock);
     this.#unsendable = new Unsendable((key) => this.keyProcessOf(key), links);
     const { options } = definition;
@@ -187,17 +170,7 @@ export class HostedEntity implements KeyHost {
     });
     this.leases = leases;
     leases?.machine.entities.set(this.name, this.holdings);
-    if (this.storage !== undefined)
-      search.add(this.name, {
-        storage: this.storage,
-        owned: this.holdings.owned,
-        begins: (shards) => {
-          this.#countRestart = links.moves.counter(this.name, shards);
-        },
-        found: (key) => this.#found(key),
-        started: () => this.alarms.started(),
-        awaits: (key) => this.alarms.awaits(key),
-      });
+    this.#selfStarts = new SelfStarts(this, search, links.moves);
     this.alarms = new AlarmStarts({
       hasStorage: storage !== undefined,
       clock: links.system.clock,
@@ -218,7 +191,7 @@ export class HostedEntity implements KeyHost {
   replace(definition: Definition): void {
     this.definition = definition;
     this.holdings.version = versionOf(definition);
-    this.#restartMs = Number.NEGATIVE_INFINITY;
+    this.#selfStarts.forgetCrashes();
     this.newerKeys.clear();
     this.#swap.begin();
     // The new code may cure a singleton, an alarm or a task that has failed.
@@ -249,9 +222,7 @@ export class HostedEntity implements KeyHost {
   get leaseMs(): number {
     const { leaseMs, leaseWallMs, claims } = this.holdings;
     const hasSlept = claims !== undefined && this.#upkeep.wallMs() >= leaseWallMs;
-    return hasSlept
-      ? Number.NEGATIVE_INFINITY
-      : leaseMs + (this.#links.system.clock.upkeep?.skippedMs() ?? 0);
+    return hasSlept ? Number.NEGATIVE_INFINITY : leaseMs + (this.system.clock.upkeep?.skippedMs() ?? 0);
   }
 
   mayOpen(key: string): boolean {
@@ -299,6 +270,7 @@ export class HostedEntity implements KeyHost {
     return this.processOf(key);
   }
 
+  /** Returns a promise if the storage is busy. `receiver` resolves it early. */
   turn(key: string, lane: Lane): Promise<void> | undefined {
     if (this.pacer.hasRoom) return undefined;
     if (!this.#turns.has(key)) {
@@ -322,16 +294,6 @@ export class HostedEntity implements KeyHost {
       if (process !== undefined) yield process.behaviour as KeyProcess;
   }
 
-  /** Yields the keys for whose tasks a caller waits. */
-  *#awaitedKeys(): Generator<string> {
-    for (const { key, state } of this.keyProcesses())
-      if ((state.tasks?.waiter ?? 'nobody') !== 'nobody') yield key;
-  }
-
-  get isAnyKeyAwaited(): boolean {
-    return !this.#awaitedKeys().next().done;
-  }
-
   sendEnded(to: string, id: string): boolean {
     return this.#links.sendEnded(addressOf(to), id);
   }
@@ -343,38 +305,16 @@ export class HostedEntity implements KeyHost {
   }
 
   slotsOf(task: string): Slots {
-    const slots =
-      this.slots.get(task) ??
-      new Slots({
-        nowMs: () => this.#links.system.clock.nowMs(),
-        awaitedInDrain: () => (this.steps.isDraining ? this.#awaitedKeys() : undefined),
-        wake: (key) => this.#wakeForSlot(key),
-        advanced: () => this.backlog.advanced(),
-        hasProcess: (key) => this.processOf(key) !== undefined,
-      });
-    this.slots.set(task, slots);
-    return slots;
-  }
-
-  #wakeForSlot(key: string): boolean {
-    const keyProcess = this.keyProcessOf(key);
-    if (keyProcess === undefined) {
-      // A shard that is about to move may stay after all, and then the search must find the key.
-      this.alarms.skipped.delete(key);
-      return this.owns(key) && this.start(key, ONLY_IF_STORED) !== undefined;
-    }
-    // The process may be about to end, and then the next one must take the slot.
-    if (keyProcess.isLeaving) this.alarms.set(key, this.#links.system.clock.wallMs());
-    keyProcess.state.tasks?.wake();
-    return true;
+    return this.slots.of(task);
   }
 
   /** A key that has not begun waits in the start queue, so its senders get the progress of that queue. */
   progressOf(key: string): Progress | undefined {
-    const [keyProcess, { advancedMs }] = [this.keyProcessOf(key), this.starts];
+    const keyProcess = this.keyProcessOf(key);
+    const { advancedMs } = this.starts;
     if (keyProcess?.hasBegun) return keyProcess.progress;
     if (!this.owns(key) || advancedMs === undefined) return undefined;
-    return { sinceAnswerMs: this.#links.system.clock.nowMs() - advancedMs, deferred: [] };
+    return { sinceAnswerMs: this.system.clock.nowMs() - advancedMs, deferred: [] };
   }
 
   running(): string[] {
@@ -395,7 +335,7 @@ export class HostedEntity implements KeyHost {
       this.#swap.opened(key);
       this.newerKeys.forget(key);
     }
-    const moment = { nowMs: this.#upkeep.nowMs(), isStopping: this.#links.system.stopping };
+    const moment = { nowMs: this.#upkeep.nowMs(), isStopping: this.system.stopping };
     for (const { action } of this.keys.step(key, event, moment)) this.perform(key, action);
   }
 
@@ -427,7 +367,7 @@ export class HostedEntity implements KeyHost {
 
   /** For the start queue. A few keys await their lease with a process, which opens as soon as it comes. */
   needs(key: string): Need {
-    const isStartable = this.owns(key) && this.processOf(key) === undefined && !this.#links.system.stopping;
+    const isStartable = this.owns(key) && this.processOf(key) === undefined && !this.system.stopping;
     if (!isStartable || this.storage === undefined) return 'nothing';
     if (this.mayOpen(key)) return 'turn';
     return this.keys.waitingCount < MAX_AWAITING ? 'nothing' : 'lease';
@@ -443,43 +383,8 @@ export class HostedEntity implements KeyHost {
     return this.processOf(key);
   }
 
-  async commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded> {
-    const result = await this.#command(key, (state) => state.commandTask!(task, command, run));
-    return result ?? { isApplied: false, status: 'idle' };
-  }
-
-  async rerunTask(key: string, task: string, rerun: Rerun): Promise<RerunOutcome> {
-    return (await this.#command(key, (state) => state.rerunTask!(task, rerun))) ?? { outcome: 'no task' };
-  }
-
-  /**
-   * Starts the key, and resolves when the change is durable. Resolves with undefined if the key is not
-   * stored.
-   */
-  async #command<T>(key: string, send: (state: KeyState) => Promise<T | undefined>): Promise<T | undefined> {
-    const starts = this.hasState && this.owns(key) && this.receiver(key) === undefined;
-    if (starts) this.start(key, ONLY_IF_STORED);
-    const state = this.keyProcessOf(key)?.state;
-    if (state?.commandTask === undefined) {
-      const why = this.hasState
-        ? 'is not on this node now. Try again'
-        : 'has no option state, so it has no tasks';
-      throw new Error(`${fullKey(this.name, key)} ${why}`);
-    }
-    // A new process misses its first message only if nothing is stored. An older process was already leaving.
-    return (await send(state)) ?? (starts ? undefined : await this.#command(key, send));
-  }
-
-  /** Like `commandTask`, for a stuck alarm. */
-  commandAlarm(key: string, name: string, command: TaskCommand): Promise<TaskCommanded> {
-    if (this.receiver(key) === undefined) this.start(key, ONLY_IF_STORED);
-    const keyProcess = this.keyProcessOf(key);
-    if (keyProcess !== undefined) return keyProcess.commandAlarm(name, command);
-    return Promise.reject(new Error(`${fullKey(this.name, key)} is not on this node now. Try again`));
-  }
-
   #startProcess(key: string): void {
-    const { system } = this.#links;
+    const { system } = this;
     this.#links.uses.starts(this.name);
     const machine = this.keys.machines.get(key)!;
     const program = {
@@ -508,12 +413,7 @@ export class HostedEntity implements KeyHost {
   }
 
   crashed(key: string, rest: readonly unknown[]): void {
-    const { clock } = this.#links.system;
-    if (this.definition.isSingleton) {
-      const nowMs = clock.nowMs();
-      this.#crashes = nowMs - this.#restartMs > STABLE_MS ? 1 : this.#crashes + 1;
-      this.#restartMs = nowMs + backoffMs(this.#crashes, RESTART_MS, STABLE_MS);
-    }
+    this.#selfStarts.crashed();
     this.#sweep?.ended(fullKey(this.name, key));
     this.step(key, { type: 'crashed' });
     this.#links.router.redeliver(new EntityAddress(this.name, key), rest);
@@ -554,16 +454,17 @@ export class HostedEntity implements KeyHost {
     if (this.leases === undefined) this.claimed(shards);
   }
 
+  /** Called when keys of these shards may start: at once, or when the arbiter has agreed. */
   claimed(shards: readonly number[]): void {
     const taken = new Set(shards);
     this.alarms.claimed((key) => taken.has(this.shardOf(key)));
     if (this.storage !== undefined) this.#search.search(shards);
-    this.#startSingleton();
+    this.#selfStarts.startSingleton();
   }
 
   /** Called once a second. */
   tick(nowMs: number): void {
-    this.#startSingleton();
+    this.#selfStarts.startSingleton();
     this.pacer.tick(nowMs);
     this.alarms.tick();
     for (const slots of this.slots.values()) slots.tick(nowMs);
@@ -577,14 +478,14 @@ export class HostedEntity implements KeyHost {
     this.#unsendable.checkStarted();
     void this.handoff.askForLate(this.#upkeep.nowMs());
     this.idleStops.tick(nowMs);
-    logNextWarning(this.#links.system.logger, this.definition.options.storage);
+    logNextWarning(this.system.logger, this.definition.options.storage);
   }
 
   /** For a simulation: how long `tick` has nothing to do, apart from searches of the storage. */
   idleMs(): number {
     const { isSingleton } = this.definition;
     const { owned, giving } = this.holdings;
-    const nowMs = this.#links.system.clock.nowMs();
+    const nowMs = this.system.clock.nowMs();
     if (giving.size > 0 || this.leases?.problem !== undefined || this.keys.waitingCount > 0) return 0;
     if (this.#swap.isUnderWay) return 0;
     if (owned.size > 0 && (nowMs >= this.leaseMs || (isSingleton && !this.processOf('')))) return 0;
@@ -593,32 +494,13 @@ export class HostedEntity implements KeyHost {
     return this.idleStops.untilNextMs(nowMs, limitMs);
   }
 
-  #startSingleton(): void {
-    if (
-      this.definition.isSingleton &&
-      this.holdings.owned.has(0) &&
-      this.processOf('') === undefined &&
-      this.#links.system.clock.nowMs() >= this.#restartMs
-    )
-      this.start('');
-  }
-
   notLoaded(): void {
     this.#search.searchSoon();
   }
 
-  /** The storage has an alarm of this key for the next minute. */
-  #found(key: string): void {
-    if (this.definition.isSingleton) this.#startSingleton();
-    else if (key !== '') {
-      this.#countRestart?.(this.shardOf(key), key);
-      this.alarms.start(key);
-    }
-  }
-
   /** The timers of the processes stand still while the machine sleeps. */
   #followClock(nowMs: number): void {
-    const clocksMs = this.#links.system.clock.wallMs() - nowMs;
+    const clocksMs = this.system.clock.wallMs() - nowMs;
     if (Math.abs(clocksMs - this.#clocksMs) <= JUMP_MS) return;
     const isFirst = Number.isNaN(this.#clocksMs);
     this.#clocksMs = clocksMs;
@@ -628,7 +510,7 @@ export class HostedEntity implements KeyHost {
   usesTimer(): void {
     if (this.#usesTimers) return;
     this.#usesTimers = true;
-    this.#links.system.logger.report(
+    this.system.logger.report(
       'SEND_AFTER_NOT_DURABLE',
       `${this.name} uses self.sendAfter(), whose message is lost if the process moves or stops before. Use self.alarm({ in: ms }) for what must happen`,
     );

@@ -1,23 +1,35 @@
 /**
  * The entities of one node. It agrees with other hosts on the owners of all shards, starts and moves
- * processes, and finds the process for each message. `../index.ts` tells the protocol.
+ * processes, and finds the process for each message. `../index.ts` tells the protocol, and defines *host*,
+ * *shard*, *lease*, *coordinator* and *arbiter*.
  *
- * The constructor lists the parts, and each needs only those before it. Requests of other nodes (`#service`)
- * and timers (`#tick`) become events of the machines (`core.ts`, `driver.ts`), and `#perform` gives each of
- * their actions to the part that carries it out.
+ * The machines of `../placement/` and `../key/` decide, and this folder does the I/O. Requests of other nodes
+ * (`service.ts`) and timers (`#tick`) become events of the machines (`core.ts`, `driver.ts`), and
+ * `actions.ts` gives each of their actions to the part that carries it out. `hosted-entity.ts` is one entity
+ * here.
+ *
+ * - `routing/`: finds the process for a message, and keeps the order of messages.
+ * - `keys/`: the process of a key, when it may start, and when it stops. An *order* tells it to leave.
+ * - `moves/`: gives shards and states to other hosts, in a rebalance or a *drain* (a graceful shutdown).
+ * - `storage/`: what a host does around each storage: leases, time limits, searches, sweeps and checks.
+ * - `sharing/`: makes sure that the hosts of an entity share its storage, and that such hosts find each
+ *   other.
+ *
+ * A *full key* is `entity/key`. A node's *creation* tells its starts apart. `upkeep` is the clock of
+ * heartbeats and leases, whose idle time a simulation may skip. Never compare its times with those of
+ * `clock`.
+ *
+ * The constructor lists the parts, and each needs only those before it.
  */
 
-import { actor } from '../../../core/actor/actor.ts';
 import { messageOf } from '../../../core/errors.ts';
 import type { TimerHandle, UpkeepWorker } from '../../../core/platform/clock.ts';
-import { type AnyActor, asService, entranceName } from '../../../core/process/index.ts';
-import type { Pid } from '../../../core/term/identifiers.ts';
+import { type AnyActor, entranceName } from '../../../core/process/index.ts';
 import { holderOf } from '../../storage/backends/copies/keeper.ts';
 import { abilitiesOf, isCopies } from '../../storage/contract/abilities.ts';
-import { type Envelope, ONLY_IF_STORED } from '../../storage/formats/envelope.ts';
 import { DeathWatch } from '../key/deaths/watch.ts';
 import type { Definition } from '../key/definition.ts';
-import { EntityView, tooFew } from '../operations/entity-view.ts';
+import { EntityView } from '../operations/entity-view.ts';
 import type { Wait } from '../operations/host.ts';
 import { KeyView } from '../operations/key-view/index.ts';
 import { Search } from '../operations/search/index.ts';
@@ -27,20 +39,19 @@ import { Inbox } from '../outbox/inbox.ts';
 import { BEAT_MS } from '../placement/failure-detector.ts';
 import type { HostMachine } from '../placement/host-machine.ts';
 import type { PeerState } from '../placement/peer-states.ts';
-import type { TableData } from '../placement/reports.ts';
+import { perform } from './actions.ts';
 import { type EntitiesOptions, HostCore } from './core.ts';
-import type { Action, Transfer } from './driver.ts';
 import { type EntityLinks, HostedEntity } from './hosted-entity.ts';
 import { Messenger } from './messenger.ts';
 import { Departure } from './moves/departure.ts';
 import { Transfers } from './moves/transfers.ts';
 import { OldWork } from './old-work.ts';
-import { checkingArguments, ENTITIES } from './protocol.ts';
+import { ENTITIES } from './protocol.ts';
 import { forwarderOf } from './routing/call-forwarder.ts';
 import { Deadlocks } from './routing/deadlocks.ts';
 import { Router } from './routing/router.ts';
+import { serviceOf } from './service.ts';
 import { Siblings } from './sharing/siblings.ts';
-import type { MarkOperation } from './sharing/storage-marks.ts';
 import { FieldCheck } from './storage/field-check.ts';
 import type { StorageMeter } from './storage/storage-meter.ts';
 import { Storages } from './storage/storages.ts';
@@ -63,17 +74,16 @@ export class Entities {
   readonly #deadlocks: Deadlocks;
   readonly #storages: Storages;
   readonly #uses: StorageUses;
-  readonly #transfers: Transfers;
+  readonly #service: AnyActor;
   readonly #links: EntityLinks;
   #endConsulting: (() => void) | undefined;
   #isStopped = false;
   #timer: TimerHandle | undefined;
   #asking: TimerHandle | undefined;
-  #settling: TimerHandle | undefined;
 
   constructor(options: EntitiesOptions) {
     // The machines, and their messages to other hosts.
-    const core = new HostCore(options, (action) => this.#perform(action));
+    const core = new HostCore(options, (action) => perform(parts, action));
     const { system, codec, sendQueue, peers } = core;
     this.#core = core;
     this.#messenger = new Messenger(core);
@@ -97,8 +107,14 @@ export class Entities {
     this.keys = new KeyView(core, this.search);
 
     // Moves, and the graceful shutdown.
-    this.#transfers = new Transfers(core, this.router, this.search.scan);
+    const transfers = new Transfers(core, this.router, this.search.scan);
     this.departure = new Departure(core, this.router, this.search.scan);
+
+    // What comes in and goes out.
+    const { router, departure, siblings, view, search } = this;
+    const messenger = this.#messenger;
+    const parts = { core, messenger, transfers, router, departure };
+    this.#service = serviceOf({ ...parts, siblings, view, search, deadlocks: this.#deadlocks });
 
     // The entities.
     const mark = holderOf(system.node, system.creation);
@@ -111,17 +127,18 @@ export class Entities {
       budget: core.budget,
       moves: core.moves,
       inboxes: core.inboxes,
-      router: this.router,
-      search: this.search,
+      router,
+      search,
       uses: this.#uses,
       storageHold: core.storageHold,
-      departure: this.departure,
+      departure,
       fail: options.fail,
       sendEnded: (to, id) => core.sendEnded(to, id),
       steps: {
         clock: system.clock,
         hasOtherHosts: () => peers.hostNodes().length > 0,
-        isAnyKeyAwaited: () => [...core.hosted.values()].some(({ isAnyKeyAwaited }) => isAnyKeyAwaited),
+        isAnyKeyAwaited: () =>
+          [...core.hosted.values()].some(({ slots }) => !slots.awaitedKeys().next().done),
         report: () => core.step({ type: 'report' }),
       },
       deathWatch: new DeathWatch(
@@ -174,7 +191,7 @@ export class Entities {
   /** Hosts one more entity. Returns false if that needs a restart. */
   add(definition: Definition): boolean {
     if (!this.#mayAdd(definition)) return false;
-    this.#core.system.spawn(forwarderOf(definition, this.router), [], {
+    this.#core.system.spawn(forwarderOf(definition, this.router, this.#core.system), [], {
       name: entranceName(definition.name),
     });
     const hosted = new HostedEntity(definition, this.#links);
@@ -208,182 +225,10 @@ export class Entities {
   services(): { readonly name: string; readonly actor: AnyActor; readonly args: readonly [] }[] {
     const forwarders = [...this.#core.hosted.values()].map(({ name, definition }) => ({
       name: entranceName(name),
-      actor: forwarderOf(definition, this.router),
+      actor: forwarderOf(definition, this.router, this.#core.system),
       args: [] as const,
     }));
-    return [{ name: ENTITIES, actor: asService(this.#service()), args: [] }, ...forwarders];
-  }
-
-  #service(): AnyActor {
-    const core = this.#core;
-    const { hosted, routes, moves, copies } = core;
-    return actor(ENTITIES, (self) => {
-      core.system.lookup(self.pid)!.extra.replicates = true;
-      return checkingArguments({
-        ...this.view.methods(self),
-        ...this.#messenger.methods(self),
-        declare: (node: string, state: PeerState, port?: number) => {
-          core.step({ type: 'declared', node, state, port });
-          core.storageHold.judge();
-        },
-        reportNow: (invitation?: 'share') => {
-          if (invitation === 'share') this.siblings.share();
-          core.step({ type: 'report' });
-        },
-        take: (transfer: Transfer) => this.#transfers.take(transfer),
-        state: (
-          from: string,
-          entity: string,
-          key: string,
-          envelope: Envelope | undefined,
-          onlyIfStored = false,
-          isRepeated = false,
-        ) => {
-          moves.arrived(entity, from);
-          hosted
-            .get(entity)
-            ?.handoff.arrived(from, key, onlyIfStored ? ONLY_IF_STORED : envelope, isRepeated);
-        },
-        willSend: (to: string, entity: string, keys: readonly string[]) =>
-          keys.map((key) => hosted.get(entity)?.keys.machines.get(key)?.sends(to) ?? 'none'),
-        waits: (path: readonly string[], to: string) => this.#deadlocks.follow(path, to),
-        deadlock: (path: readonly string[]) => this.#deadlocks.found(path),
-        mark: (operation: MarkOperation, entity: string, id: string, host: string) => {
-          // Heartbeats must not wait for the storage.
-          const reply = self.deferReply();
-          core.storageCheck.mark(operation, entity, id, host).then(reply.reply, reply.fail);
-          return reply;
-        },
-        followStamps: (follower: Pid) => core.stamps.addFollower(follower),
-        stamped: (host: string, entities: readonly string[], stamp: string) => {
-          if (!core.storageCheck.doubts(host)) core.stamps.learn(host, entities, stamp);
-        },
-        peek: (entity: string, key: string, parts: boolean | 'whole') => {
-          const reply = self.deferReply();
-          this.search.scan.peek(entity, key, parts).then(reply.reply, reply.fail);
-          return reply;
-        },
-        wallMs: () => core.system.clock.wallMs(),
-        whereis: (entity: string, key: string) => hosted.get(entity)?.processOf(key)?.pid,
-        left: (node: string, table: TableData) => {
-          core.step({ type: 'left', node, hasShards: !routes.replace(node, table) });
-          return true;
-        },
-        copies: (method: never, args: readonly unknown[]) => copies.answer(method, args),
-      });
-    });
-  }
-
-  // ---- The actions of the machines ----
-
-  #perform(action: Action): void {
-    const core = this.#core;
-    const { system, options, hosted, routes, moves, peers } = core;
-    const { clock, logger } = system;
-    switch (action.type) {
-      case 'key':
-        hosted.get(action.entity)!.perform(action.key, action.action);
-        break;
-      case 'states lost':
-        hosted.get(action.entity)!.handoff.reportLost(action.from, action.keys);
-        break;
-      case 'beat':
-        this.#messenger.beat(action.beat, action.to);
-        break;
-      case 'declare':
-        for (const node of action.to)
-          peers.cast(node, 'declare', [system.node, action.state, options.port()]);
-        break;
-      case 'report now':
-        for (const node of action.to) peers.cast(node, 'reportNow', []);
-        break;
-      case 'probe': {
-        const { node, creation, port, mayBeForeign } = action;
-        void options.isGone(node, port).then((hasEnded) => {
-          if (hasEnded || !mayBeForeign) core.step({ type: 'probed', node, creation, hasEnded });
-        });
-        break;
-      }
-      case 'renew connection':
-        options.renewConnection(action.node);
-        break;
-      case 'close connection':
-        options.closeConnection(action.node);
-        break;
-      case 'send report':
-        void this.#messenger.report(action);
-        break;
-      case 'answer':
-        this.#messenger.answer(action.id, action.reply);
-        break;
-      case 'settle':
-        clock.clearTimeout(this.#settling);
-        this.#settling = clock.setTimeout(() => core.step({ type: 'report all' }), action.afterMs);
-        break;
-      case 'got': {
-        const { entity, shards } = action;
-        // A singleton always runs. The search for alarms tells which other keys restart.
-        const keys = hosted.get(entity)!.definition.isSingleton ? [''] : [];
-        // Shards that have had no owner have not moved.
-        for (const [lostNode, lost] of Map.groupBy(shards, (one) => routes.lastOwnerOf(entity, one)))
-          if (lostNode && lostNode !== system.node)
-            moves.took(entity, { from: undefined, lostNode }, lost, keys);
-        hosted.get(entity)!.took(shards);
-        break;
-      }
-      case 'renew':
-        hosted.get(action.entity)!.leases!.renew(action.renewal);
-        break;
-      case 'wake':
-        hosted.get(action.entity)!.leases!.wake();
-        break;
-      case 'claimed':
-        hosted.get(action.entity)!.claimed(action.shards);
-        break;
-      case 'run ends':
-        hosted.get(action.entity)!.runEnds();
-        break;
-      case 'stop processes':
-        hosted.get(action.entity)!.alarms.times.clear();
-        break;
-      case 'too few': {
-        const { entity } = action;
-        const { members = 0 } = hosted.get(entity)!.definition.options;
-        const line = `${entity} does not run here: ${tooFew(members)}. A host that has restarted may count only after 11 s`;
-        logger.report('QUORUM_MISSING', line, { per: entity });
-        break;
-      }
-      case 'order moves':
-        void this.#transfers.give(action.orders).then((hasMoved) => {
-          this.departure.checkLeft();
-          core.step({ type: 'moves over', hasMoved });
-        });
-        break;
-      case 'check end':
-        this.departure.checkLeft();
-        break;
-      case 'table':
-        routes.load(action.table);
-        break;
-      case 'drop owner':
-        routes.drop(action.node);
-        break;
-      case 'retry messages':
-        this.router.ownersChanged();
-        break;
-      case 'coordinator':
-        logger.info('process', `${action.name} now decides on which nodes entities run`);
-        break;
-      case 'give':
-      case 'taken':
-      case 'lease':
-      case 'evicted':
-      case 'check states':
-        // `Transfers` and the driver use these actions.
-        break;
-      default:
-        action satisfies never;
-    }
+    return [{ name: ENTITIES, actor: this.#service, args: [] }, ...forwarders];
   }
 
   // ---- Time ----
@@ -421,6 +266,7 @@ export class Entities {
     this.#timer = clock.setTimeout(() => clock.setImmediate(() => this.#open()), DISCOVERY_CHECK_MS);
   }
 
+  /** Called when a message begins to wait for an owner. Asks the coordinator for its table. */
   #askSoon(): void {
     this.siblings.warnOfTwin();
     const { isHost, isOpen } = this.#core.machine;
@@ -519,7 +365,7 @@ export class Entities {
     this.#core.step({ type: 'stop' });
     this.#core.peers.stop();
     this.router.stop();
-    for (const timer of [this.#timer, this.#asking, this.#settling])
+    for (const timer of [this.#timer, this.#asking, this.#core.settling])
       this.#core.system.clock.clearTimeout(timer);
   }
 

@@ -3,12 +3,13 @@
 import type { ProcessSystem, Progress } from '../../../core/process/index.ts';
 import type { CopyKeeper } from '../../storage/backends/copies/keeper.ts';
 import type { InboxTable } from '../../storage/contract/inbox.ts';
+import type { Envelope } from '../../storage/formats/envelope.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { AlarmStarts } from '../key/alarm-starts.ts';
 import type { KeyState } from '../key/key-state.ts';
+import type { Life } from '../key/life.ts';
 import type { NewerKeys } from '../key/newer-keys.ts';
 import type { PeekedEntity } from '../key/peeks.ts';
-import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import type { Holdings } from '../placement/holdings.ts';
 
 export interface Host {
@@ -56,16 +57,15 @@ export interface EntityOfHost extends PeekedEntity {
   running(): string[];
   keyProcessOf(key: string): KeyOfHost | undefined;
   keyProcesses(): Iterable<KeyOfHost>;
-  commandTask(key: string, task: string, command: TaskCommand, run?: string): Promise<TaskCommanded>;
-  rerunTask(key: string, task: string, rerun: Rerun): Promise<RerunOutcome>;
-  commandAlarm(key: string, name: string, command: TaskCommand): Promise<TaskCommanded>;
+  /** Returns the process for a message that somebody waits for. */
+  receiver(key: string): unknown;
+  start(key: string, state: Envelope): unknown;
 }
 
-export interface KeyOfHost {
-  readonly hasBegun: boolean;
+interface KeyOfHost extends Pick<Life, 'hasBegun' | 'process' | 'system'> {
   /** Milliseconds since 1970. */
   readonly startedAtMs: number;
-  readonly state: Pick<KeyState, 'alarms' | 'deaths' | 'hasAlarms'>;
+  readonly state: KeyState;
 }
 
 /** Shards (groups of keys) of one entity that have moved from one node to another at about the same time. */

@@ -31,6 +31,7 @@ import { taskIn, taskOfAlarm, whyStuck } from '../key/deaths/work.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
 import { effectsOfEnded } from '../tasks/recovery/repeats.ts';
 import { hasAttempts, phaseOf } from '../tasks/steps/step-machine.ts';
+import { commandAlarm, commandKey, commandTask } from './commands.ts';
 import { escaped, unescaped } from './escapes.ts';
 import type { Host } from './host.ts';
 import { InboxView } from './inbox-view.ts';
@@ -223,7 +224,7 @@ export class TaskView {
     const alarm = hosted.alarms.stuckAlarms.get(key)?.find(({ name }) => taskOfAlarm(name) === task);
     if (alarm !== undefined && command === 'confirm')
       return { isApplied: false, status: 'stuck', isAlarm: true };
-    if (alarm !== undefined) return await hosted.commandAlarm(key, alarm.name, command);
+    if (alarm !== undefined) return await commandAlarm(hosted, key, alarm.name, command);
     if (hosted.backlog.isOn) await new Promise<void>((resolve) => hosted.backlog.afterSends(key, resolve));
     // A mistyped key must not start, because its setup may save a state.
     const tasks = await this.#search.tasksOf(entity, key);
@@ -233,10 +234,8 @@ export class TaskView {
     if (found === undefined && run !== undefined) return { isApplied: false, status: 'idle', isLate: true };
     if (found === undefined || hasEnded(found)) return { isApplied: false, status: found?.status ?? 'idle' };
     if (!hosted.owns(key)) return undefined;
-    return {
-      ...(await hosted.commandTask(key, task, command, run)),
-      ...(found.isOutbox && { isOutbox: true }),
-    };
+    const result = await commandTask(hosted, key, task, command, run);
+    return { ...result, ...(found.isOutbox && { isOutbox: true }) };
   }
 
   /** Returns undefined if this node does not own the key. */
@@ -246,9 +245,13 @@ export class TaskView {
     task: string,
     rerun: Rerun,
   ): Promise<RerunOutcome | undefined> {
-    const [key, hosted] = [unescaped(keyText), this.#hosted.get(entity)];
+    const key = unescaped(keyText);
+    const hosted = this.#hosted.get(entity);
     if (!hosted?.owns(key)) return undefined;
-    return hosted.hasState ? await hosted.rerunTask(key, task, rerun) : { outcome: 'no task' };
+    if (!hosted.hasState) return { outcome: 'no task' };
+    return (
+      (await commandKey(hosted, key, (state) => state.rerunTask!(task, rerun))) ?? { outcome: 'no task' }
+    );
   }
 
   /**

@@ -9,7 +9,8 @@ import type { Clock } from '../../../../core/platform/clock.ts';
 import { isBusy, type ProcessSystem } from '../../../../core/process/index.ts';
 import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { KeyBudget } from './key-budget.ts';
-import type { KeyHost, KeyProcess } from './key-process.ts';
+import type { KeyHost } from './key-host.ts';
+import type { KeyProcess } from './key-process.ts';
 
 /** While stops wait in the pacer, each start makes this many of them, so they keep up on a busy storage. */
 const STOPS_PER_START = 2;

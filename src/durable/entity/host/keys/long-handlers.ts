@@ -50,7 +50,7 @@ function log(key: WatchedKey): void {
   const name = isStop ? 'onStop' : process.mailbox?.handling instanceof Due ? 'an alarm' : doing;
   // The storage and the lease have log lines of their own.
   if (paused !== undefined || state.handler === undefined) return;
-  const seconds = Math.round((process.system.clock.nowMs() - process.busySinceMs) / 1_000);
+  const seconds = Math.round((key.clock.nowMs() - process.busySinceMs) / 1_000);
   const line = `${fullKey} has been running ${name} for ${seconds} s, which blocks its other calls (${waiting} in the mailbox), its alarms and its tasks. It waits for ${waitsFor ?? 'a promise of its own code'}. Give that wait a timeout, or move it into a task or behind self.deferReply()`;
-  process.system.logger.report('HANDLER_BLOCKS_KEY', line, { key: fullKey, per: name });
+  key.report('HANDLER_BLOCKS_KEY', line, { per: name });
 }

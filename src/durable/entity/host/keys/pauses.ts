@@ -1,6 +1,8 @@
 /** Says what a key waits for if that is not its own code, for the error of a caller whose time is up. */
-import { isBusy, type Process } from '../../../../core/process/index.ts';
+
+import { isBusy } from '../../../../core/process/index.ts';
 import type { Phase } from '../../key/key-machine.ts';
+import type { Life } from '../../key/life.ts';
 import type { Leases } from '../storage/leases.ts';
 import type { Operation, StorageMeter } from '../storage/storage-meter.ts';
 
@@ -30,7 +32,7 @@ export const whyNoLease = ({ leases, whyBarred }: Pick<PauseSources, 'leases' | 
     : `it has not started, because ${whyBarred ?? leases!.status.whyUnclaimed}`;
 
 export function whyPaused(
-  process: Process,
+  { process, clock }: Life,
   phase: Phase,
   { leases, meter, place, whyBarred }: PauseSources,
 ): string | undefined {
@@ -38,7 +40,7 @@ export function whyPaused(
   if (phase === 'awaiting state') return 'it is moving, and waits for its state from its previous node';
   if (phase === 'awaiting lease') return whyNoLease({ leases, whyBarred });
   const awaited = meter.awaitedBy(process.label);
-  const busyMs = isBusy(process) ? process.system.clock.nowMs() - process.busySinceMs : 0;
+  const busyMs = isBusy(process) ? clock.nowMs() - process.busySinceMs : 0;
   if (awaited === undefined || awaited.forMs < Math.max(ORDINARY_MS, Math.min(SLOW_MS, busyMs / 2)))
     return undefined;
   const seconds = (awaited.forMs / 1_000).toFixed(1);

@@ -2,10 +2,12 @@
  * The shards of one entity that must not move yet, because that would abort a step (`steps.ts`), end a
  * stream, or fail a deferred call.
  *
- * A key that is held still takes calls, and may always owe some reply. So only those count that it owed when
- * the move was first refused. The process gives the others while it leaves (`../keys/key-process.ts`).
+ * A key that is held still takes calls, and may always owe some reply. So only the replies count that the key
+ * owed when the move was first refused. Its process gives later replies while it leaves
+ * (`../keys/leaving.ts`).
  */
-import type { KeyHost, KeyProcess } from '../keys/key-process.ts';
+import type { KeyHost } from '../keys/key-host.ts';
+import type { KeyProcess } from '../keys/key-process.ts';
 import type { HostedSteps } from './steps.ts';
 
 /** After so long without a refusal, the next order counts as a new move. */
@@ -44,7 +46,8 @@ export class Holds {
 
   /** Returns the shards that stay in spite of their orders. */
   refuse(ordered: ReadonlySet<number>, nowMs: number): ReadonlySet<number> {
-    const [entity, refused] = [this.#entity, this.#refused];
+    const entity = this.#entity;
+    const refused = this.#refused;
     const held = ordered.size === 0 ? new Set<number>() : entity.steps.busyShards();
     for (const shard of ordered) if (held.has(shard)) entity.steps.pause(shard);
     for (const [shard, { lastMs }] of refused) if (nowMs - lastMs > FORGET_MS) refused.delete(shard);

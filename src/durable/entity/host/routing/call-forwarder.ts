@@ -1,3 +1,12 @@
+/**
+ * The door of one entity for other nodes. On each host, this process has the name of the entity. Other nodes
+ * call it with `{Key, Request}`, or with `Request` if the entity is a singleton. Casts and plain messages
+ * have the same form. It gives each message to the router, and returns the answer to the caller. It never
+ * waits.
+ *
+ * `Request` may be wrapped twice: in the options of Elixir (`elixir-options.ts`), and inside these in an
+ * idempotency key (`Once`).
+ */
 import { argsOf } from '../../../../core/actor/behaviour.ts';
 import {
   BeamishError,
@@ -27,6 +36,7 @@ import {
   PASSES_RUNS,
   PendingCall,
   type Process,
+  type ProcessSystem,
   RELAYS,
   tooManyArguments,
   unsendableReason,
@@ -49,37 +59,32 @@ const BADARG = atom('badarg');
 const AWAITS_RUNS = atom('awaits_runs');
 const BAD_REQUEST = 'expected {Key, Request}, with a key that is a string';
 
-/**
- * On each node that hosts an entity, this process has the name of the entity. Other nodes call it with
- * `{Key, Request}`, or with `Request` if the entity is a singleton. Casts (calls that want no answer) and
- * plain messages have the same form. This process passes each message on to the process of the key, and
- * returns the answer to the caller.
- */
 class CallForwarder implements Behaviour {
   readonly hasTerminate = false;
   readonly #definition: Definition;
   readonly #router: Router;
   readonly #process: Process;
+  readonly #system: ProcessSystem;
   /** Calls that have come during a plain `stop()`. If they were refused at once, they would come again. */
   readonly #late: (readonly [Pid, unknown])[] = [];
 
-  constructor(definition: Definition, router: Router, process: Process) {
+  constructor(definition: Definition, router: Router, process: Process, system: ProcessSystem) {
     this.#definition = definition;
     this.#router = router;
     this.#process = process;
+    this.#system = system;
   }
 
   init(): void {}
   terminate(): void {}
 
   ended(): void {
-    const process = this.#process;
     for (const [caller, tag] of this.#late)
-      process.system.answers.refuseUnbegun(process, caller, tag, movedReason(undefined));
+      this.#system.answers.refuseUnbegun(this.#process, caller, tag, movedReason(undefined));
   }
 
   handle(message: unknown): void {
-    const { answers } = this.#process.system;
+    const { answers } = this.#system;
     const [what, first, content] = message instanceof Tuple ? message.elements : [];
     if (message instanceof PendingCall) this.#callHere(message);
     else if (message instanceof Cast) this.#cast(message.toTerm(), message.context);
@@ -102,11 +107,11 @@ class CallForwarder implements Behaviour {
   #call(message: Tuple, from: Tuple, content: unknown): void {
     const [caller, tag, ability] = from.elements as readonly [Pid, unknown, unknown];
     const process = this.#process;
-    const { answers, calls } = process.system;
+    const { answers, calls } = this.#system;
     // If another node owns the key, a Beamish node sends its call again, to that node. Erlang and Elixir
     // nodes cannot do this, so this node passes their calls on.
     const isBeamish = isOfCall(tag);
-    if (process.system.refusesKeys) {
+    if (this.#system.refusesKeys) {
       // Other callers hear of the stop from their monitors.
       if (isBeamish) this.#late.push([caller, tag]);
       return;
@@ -126,7 +131,7 @@ class CallForwarder implements Behaviour {
       },
       (cancel, call) => {
         relayed = call;
-        whenCancelled(process.system, caller, tag, cancel);
+        whenCancelled(this.#system, caller, tag, cancel);
         // A call that is not cancelled still runs, but nobody waits for it.
         answers.whenGone(caller, tag, () => calls.pending.reject(call, CANCELLED));
       },
@@ -150,7 +155,7 @@ class CallForwarder implements Behaviour {
   }
 
   #callHere(call: PendingCall): void {
-    const { calls } = this.#process.system;
+    const { calls } = this.#system;
     if (call.isCancelled) return;
     call.mayHaveRun = true;
     const onCancel = (cancel: () => void): void => {
@@ -182,7 +187,7 @@ class CallForwarder implements Behaviour {
     } catch (error) {
       return this.#refuse(messageOf(error), messageOf(error));
     }
-    const [once, request] = Once.unwrap(withoutOptions(wanted.request), this.#process.system.clock.nowMs());
+    const [once, request] = Once.unwrap(withoutOptions(wanted.request), this.#system.clock.nowMs());
     const call = new PendingCall(caller, wanted.to, undefined, [], request, undefined);
     // The answer is encoded a moment after the method has returned, when the next one may have run.
     call.isClusterWide = true;
@@ -191,7 +196,7 @@ class CallForwarder implements Behaviour {
     call.context = context;
     call.options = options;
     call.relayed = deadline;
-    const { pending } = this.#process.system.calls;
+    const { pending } = this.#system.calls;
     pending.add(call, Number.POSITIVE_INFINITY, undefined);
     onCancel(() => pending.cancel(call, CANCELLED), call);
     this.#router.dispatch(call, wanted.to);
@@ -203,7 +208,7 @@ class CallForwarder implements Behaviour {
   }
 
   #answer(caller: Pid, tag: unknown, send: () => void): void {
-    const { answers, logger } = this.#process.system;
+    const { answers, logger } = this.#system;
     try {
       send();
     } catch (error) {
@@ -236,7 +241,7 @@ class CallForwarder implements Behaviour {
   #warnOfDrop(cause: string, to: EntityAddress, why: string): void {
     const { name } = this.#definition;
     const line = `${name} has dropped a cast, because ${why}`;
-    this.#process.system.logger.report('MESSAGE_DROPPED', line, {
+    this.#system.logger.report('MESSAGE_DROPPED', line, {
       key: fullKey(to.entity, to.key),
       per: cause,
     });
@@ -290,8 +295,8 @@ function keyedToJson(message: unknown): unknown {
   return messageToJson(message, convert, requestToJson);
 }
 
-export function forwarderOf(definition: Definition, router: Router): AnyActor {
-  const behave = (process: Process): CallForwarder => new CallForwarder(definition, router, process);
+export function forwarderOf(definition: Definition, router: Router, system: ProcessSystem): AnyActor {
+  const behave = (process: Process): CallForwarder => new CallForwarder(definition, router, process, system);
   const { name, isSingleton, usesJson } = definition;
   const fromBeam = isSingleton ? (message: unknown) => messageToJson(message, optionsToJson) : keyedToJson;
   return asService({ name, behave, ...(usesJson && { fromBeam }) } as unknown as AnyActor);

@@ -11,15 +11,13 @@ import type { HostCore } from '../core.ts';
 
 export class Followers {
   readonly #core: HostCore;
-  readonly #isSilent: (node: string) => boolean;
   readonly #needsRoutes: () => void;
   /** For each node: the listeners, and their keys. */
   readonly #byNode = new Map<string, Map<() => void, EntityAddress>>();
   #timer: TimerHandle | undefined;
 
-  constructor(core: HostCore, isSilent: (node: string) => boolean, needsRoutes: () => void) {
+  constructor(core: HostCore, needsRoutes: () => void) {
     this.#core = core;
-    this.#isSilent = isSilent;
     this.#needsRoutes = needsRoutes;
   }
 
@@ -38,7 +36,7 @@ export class Followers {
 
   ownersChanged(): void {
     for (const [node, followers] of this.#byNode) {
-      if (!this.#isSilent(node)) continue;
+      if (!this.#core.isSilent(node)) continue;
       for (const [replaced, { entity, key }] of followers)
         if ((this.#core.routes.ownerOf(entity, key) ?? node) !== node) replaced();
     }
@@ -48,7 +46,7 @@ export class Followers {
   #watch(): void {
     this.#timer = this.#core.upkeep.setTimeout(() => {
       this.#watch();
-      if ([...this.#byNode.keys()].some(this.#isSilent)) this.#needsRoutes();
+      if (this.#byNode.keys().some((node) => this.#core.isSilent(node))) this.#needsRoutes();
     }, BEAT_MS);
   }
 }

@@ -1,5 +1,6 @@
 /** The messages to one key that the router holds back, and what they wait for. */
 import type { EntityAddress, PendingCall } from '../../../../core/process/index.ts';
+import { fullKey } from '../../../storage/contract/shards.ts';
 
 export interface Held {
   /** Its place among all messages to entities. */
@@ -51,4 +52,10 @@ export class KeyQueue {
   wasRefusedBy(node: string): void {
     this.refusedBy = withOne(this.refusedBy, node);
   }
+}
+
+/** Makes the queue if the key has none. */
+export function queueOf(queues: Map<string, KeyQueue>, to: EntityAddress): KeyQueue {
+  const name = fullKey(to.entity, to.key);
+  return queues.get(name) ?? queues.getOrInsert(name, new KeyQueue(to));
 }

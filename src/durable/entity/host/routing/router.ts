@@ -1,37 +1,27 @@
 /**
- * Finds the process for each message to an entity, on any node.
+ * Finds the process for each message to an entity, on any node. `core/process` calls it as its
+ * `AddressRouter`, so `dispatch` and `receiver` are on the path of each call.
  *
- * If another node owns the key, the message goes to the `CallForwarder` of that node, the process that has
- * the name of the entity. If the key has moved on, that node refuses the call and names the new owner, and
- * this node sends the call again. No handler has begun, and the caller does not notice.
+ * A message goes one of three ways. If this node owns the key, the message goes to the key's process, which
+ * may have to start first (`../keys/start-queue.ts`). If another node owns the key, it goes to the
+ * `CallForwarder` of that node. Otherwise it waits in the queue of its key (`key-queue.ts`).
  *
- * The calls of one node to one key must arrive in order. So after a refusal, the calling node keeps later
- * calls until all earlier calls are answered or refused. The node that has refused a call also refuses the
- * calls that are still on their way to it, even if it becomes the owner again meanwhile. Later calls cannot
- * wait for a silent node that has lost the key, so the earlier ones fail, as if the connection were lost.
- *
- * A call with an idempotency key is also sent again if it may have run: when its host is lost, silent or
- * stopping, and when its process has left without an answer, as after a failed write.
+ * The messages of one node to one key must arrive in order. So while a key has a queue, each later message
+ * joins that queue. `resends.ts` has the calls that come back, and tells how a refusal keeps their order.
  *
  * While sends from SQL are held back, a message first waits for those of its key
  * (`../../outbox/inbox-backlog.ts`).
  */
 
-import { ConnectionError } from '../../../../core/errors.ts';
-import type { TimerHandle } from '../../../../core/platform/clock.ts';
 import {
   type AddressRouter,
-  At,
   type Caller,
   Cast,
-  DRAINING,
   type EntityAddress,
   entranceOf,
   GEN_CAST,
   IDEMPOTENCY_UNSUPPORTED,
   isUnsendable,
-  KILLED,
-  NOPROC,
   PendingCall,
   type Process,
   type ProcessSystem,
@@ -39,42 +29,27 @@ import {
   SHUTDOWN,
 } from '../../../../core/process/index.ts';
 import type { CallFailure, CallOrigin } from '../../../../core/process/pending-calls.ts';
-import {
-  HEAP_FULL,
-  isMoved,
-  MAILBOX_FULL,
-  movedReason,
-  NOCONNECTION,
-} from '../../../../core/process/reasons.ts';
+import { HEAP_FULL, MAILBOX_FULL, movedReason } from '../../../../core/process/reasons.ts';
 import { atom } from '../../../../core/term/atom.ts';
 import type { Pid } from '../../../../core/term/identifiers.ts';
 import { type Tuple, tuple } from '../../../../core/term/tuple.ts';
 import { fullKey } from '../../../storage/contract/shards.ts';
 import { currentOrigin, type Origin } from '../../key/origins.ts';
-import { noHost } from '../../operations/entity-view.ts';
-import { BEAT_MS } from '../../placement/failure-detector.ts';
 import type { HostCore } from '../core.ts';
 import type { HostedEntity } from '../hosted-entity.ts';
-import { isLeaveReason } from '../keys/key-process.ts';
 import { keyHeldBy } from './deadlocks.ts';
 import { Followers } from './followers.ts';
-import { type Held, KeyQueue } from './key-queue.ts';
-import { OpenCalls } from './open-calls.ts';
+import { type Held, type KeyQueue, queueOf } from './key-queue.ts';
+import { Resends } from './resends.ts';
+import { lacksHost, whyWaiting } from './why-waiting.ts';
 
 /**
- * The first element of the messages that Beamish nodes send each other for entities, except calls:
- * `{beamish_entity, Key, Message, Hops}`.
+ * Begins each message to a key on another Beamish node, except calls: `{beamish_entity, Key, Message, Hops}`.
  */
 export const ENTITY_MESSAGE = atom('beamish_entity');
-/**
- * The first element of the message that announces that a node sends its refused calls again:
- * `{beamish_entity_again, Node, Key}`.
- */
+/** Announces that a node sends its refused calls again: `{beamish_entity_again, Node, Key}`. */
 export const SENDS_AGAIN = atom('beamish_entity_again');
-/**
- * A message that was passed on this often is not passed on again, because the nodes do not agree on its
- * owner.
- */
+/** A message that was passed on this often is dropped, because the nodes do not agree on its owner. */
 const MAX_HOPS = 8;
 
 /** How long a message waits for an owner. A call waits until its own timeout. */
@@ -98,11 +73,11 @@ export class Router implements AddressRouter {
   readonly #system: ProcessSystem;
   readonly #followers: Followers;
   readonly #queues = new Map<string, KeyQueue>();
-  readonly #open: OpenCalls;
+  readonly #resends: Resends;
   /** The messages that need not wait for held-back sends any more. */
   readonly #passed = new WeakSet<PendingCall | Held>();
+  /** Numbers the messages in the order of their sending. */
   #made = 0;
-  #watch: TimerHandle | undefined;
   readonly #relays = new Map<string, Relay>();
   /**
    * Two programs with the same cookie and discovery are one cluster, so each of them runs some keys of an
@@ -117,14 +92,8 @@ export class Router implements AddressRouter {
     this.#core = core;
     this.#system = core.system;
     this.#needsRoutes = needsRoutes;
-    this.#open = new OpenCalls(core.system);
-    this.#followers = new Followers(core, (node) => this.#isSilent(node), needsRoutes);
-  }
-
-  /** Whether heartbeats to or from a node have stopped, or do not count. Such a node gets no calls. */
-  #isSilent(node: string): boolean {
-    const { machine, upkeep, storageCheck } = this.#core;
-    return machine.contacts.isCutOff(node, upkeep.nowMs()) || storageCheck.doubts(node);
+    this.#resends = new Resends(core, this, this.#queues);
+    this.#followers = new Followers(core, needsRoutes);
   }
 
   find({ entity, key }: EntityAddress): Process | undefined {
@@ -212,22 +181,15 @@ export class Router implements AddressRouter {
     else if (isAway || this.#core.storageHold.waits(to.entity)) this.#hold(to, this.#heldCall(call, to));
     else {
       calls.transmit(call, entranceOf(to, owner));
-      this.#open.sent(call);
-      if (call.once !== undefined) this.#watchSilence();
+      this.#resends.open.sent(call);
+      if (call.once !== undefined) this.#resends.watchSilence();
     }
   }
 
   #refuse(call: PendingCall, relay: Relay, to: EntityAddress): void {
     call.timing = undefined;
     relay.refused.add(fullKey(to.entity, to.key));
-    this.#system.calls.fail(call, 'refused', movedReason(this.#ownerOf(to)));
-  }
-
-  #ownerOf({ entity, key }: EntityAddress): string | undefined {
-    const { routes, hosted } = this.#core;
-    if (hosted.get(entity)?.owns(key) === true) return this.#system.node;
-    const owner = routes.ownerOf(entity, key);
-    return owner === this.#system.node ? undefined : owner;
+    this.#system.calls.fail(call, 'refused', movedReason(this.#core.ownerOf(to)));
   }
 
   relayOf(node: string): Caller {
@@ -254,10 +216,14 @@ export class Router implements AddressRouter {
    * messages.
    */
   #isAway(owner: string | undefined): owner is undefined {
-    return owner === undefined || owner === this.#system.node || this.#isSilent(owner);
+    return owner === undefined || owner === this.#system.node || this.#core.isSilent(owner);
   }
 
-  /** Starts the process if this node owns the key and none runs. */
+  /**
+   * Returns the process of the key, and starts one if this node owns the key. Undefined: it is not ours.
+   * `failed`: the message is refused or dropped. `gated`: sends from SQL go first, and then the message is
+   * routed again. `waits`: the caller must call `#awaitStart`.
+   */
   #ours(
     to: EntityAddress,
     call?: PendingCall,
@@ -318,7 +284,7 @@ export class Router implements AddressRouter {
   }
 
   #hold(to: EntityAddress, held: Held): void {
-    const queue = this.#queueOf(to);
+    const queue = queueOf(this.#queues, to);
     queue.add(held);
     if (queue.awaitsStart) {
       this.#measureStart(to, held);
@@ -330,7 +296,7 @@ export class Router implements AddressRouter {
 
   /** The key has no queue, or the message would have joined that. */
   #awaitStart(to: EntityAddress, held: Held): void {
-    const queue = this.#queueOf(to);
+    const queue = queueOf(this.#queues, to);
     const hosted = this.#core.hosted.get(to.entity)!;
     queue.add(held);
     queue.awaitsStart = true;
@@ -345,12 +311,6 @@ export class Router implements AddressRouter {
 
   #measureStart({ entity, key }: EntityAddress, { call }: Held): void {
     if (call !== undefined) this.#system.meter?.awaitsStart(call, entity, fullKey(entity, key));
-  }
-
-  #queueOf(to: EntityAddress): KeyQueue {
-    const name = fullKey(to.entity, to.key);
-    if (!this.#queues.has(name)) this.#queues.set(name, new KeyQueue(to));
-    return this.#queues.get(name)!;
   }
 
   get holds(): boolean {
@@ -370,25 +330,9 @@ export class Router implements AddressRouter {
   retry(): void {
     for (const queue of [...this.#queues.values()])
       if (queue.inFlight.size === 0) this.#flush(queue);
-      else for (const call of [...queue.inFlight]) this.#reconsider(call, queue);
+      else for (const call of [...queue.inFlight]) this.#resends.reconsider(call, queue);
     // A queue may no longer await a call that is still open.
-    this.#open.forget();
-  }
-
-  /** Decides whether later messages still wait for a call. The last call that settles flushes the queue. */
-  #reconsider(call: PendingCall, { to, refusedBy, waiting }: KeyQueue): void {
-    const owner = this.#ownerOf(to);
-    const { node } = call.target as At;
-    if (owner === node) {
-      if (!refusedBy.has(node)) this.settled(call);
-    } else if (owner !== undefined && waiting.length > 0 && this.#isStuck(call)) {
-      const cause = new ConnectionError(`${node} has stopped answering, and ${owner} has taken the key over`);
-      this.#system.calls.fail(call, 'unreachable', NOCONNECTION, cause);
-    }
-  }
-
-  #isStuck({ target }: PendingCall): boolean {
-    return target instanceof At && this.#isSilent(target.node);
+    this.#resends.open.forget();
   }
 
   #flush({ to, inFlight, refusedBy, waiting, awaitsStart }: KeyQueue): void {
@@ -414,23 +358,7 @@ export class Router implements AddressRouter {
   }
 
   whyWaiting(to: EntityAddress): string {
-    const { hosted, routes, options } = this.#core;
-    const here = hosted.get(to.entity);
-    const problem = here?.leases?.problem ?? here?.whyBarred;
-    if (problem !== undefined) return `this node cannot run ${to.entity}, because ${problem}`;
-    if (here?.backlog.hasGate(to.key)) return 'the sends from SQL that were held back for its key go first';
-    // A call that the start queue is about to refuse has left its queue.
-    const { awaitsStart = true } = this.#queues.get(fullKey(to.entity, to.key)) ?? {};
-    if (awaitsStart && here?.owns(to.key)) return here.whyNotStarted(to.key);
-    const refusal = here ? undefined : this.#core.storageCheck.whyRefused(to.entity);
-    if (refusal !== undefined) return refusal;
-    const owner = routes.ownerOf(to.entity, to.key);
-    if (owner !== undefined && this.#isSilent(owner)) return silentOwner(owner);
-    const unsettled = options.whyUnsettled();
-    if (unsettled !== undefined) return `this node knows no owner of the key, because ${unsettled}`;
-    return this.lacksHost(to)
-      ? noHost(to.entity)
-      : 'no connected node may run the process of this key now; node.locate() says why';
+    return whyWaiting(this.#core, to, this.#queues.get(fullKey(to.entity, to.key)));
   }
 
   isHolding({ entity, key }: EntityAddress): boolean {
@@ -442,25 +370,22 @@ export class Router implements AddressRouter {
   }
 
   lacksHost({ entity }: EntityAddress): boolean {
-    const { routes, hosted, machine, upkeep } = this.#core;
-    const hasHosts = (): boolean => machine.detector.view(upkeep.nowMs(), machine.isHost) !== undefined;
-    return !(hosted.has(entity) || routes.knows(entity) || (routes.version === '' && hasHosts()));
+    return lacksHost(this.#core, entity);
   }
 
   async whereis(to: EntityAddress): Promise<Pid | undefined> {
     const process = this.find(to);
     if (process !== undefined) return process.pid;
     const owner = this.#core.routes.ownerOf(to.entity, to.key);
-    return owner === undefined || owner === this.#system.node
-      ? undefined
-      : ((await this.#core.peers.call(owner, 'whereis', [to.entity, to.key]).catch(() => undefined)) as
-          | Pid
-          | undefined);
+    if (owner === undefined || owner === this.#system.node) return undefined;
+    const answer = await this.#core.peers.call(owner, 'whereis', [to.entity, to.key]).catch(() => undefined);
+    return answer as Pid | undefined;
   }
 
   async progressOf(to: EntityAddress): Promise<Progress | undefined> {
     const { hosted, routes, peers } = this.#core;
-    const [here, owner] = [hosted.get(to.entity)?.progressOf(to.key), routes.ownerOf(to.entity, to.key)];
+    const here = hosted.get(to.entity)?.progressOf(to.key);
+    const owner = routes.ownerOf(to.entity, to.key);
     if (here !== undefined || this.#isAway(owner)) return here;
     const answer = await peers.call(owner, 'keyHere', [to.entity, to.key]).catch(() => undefined);
     return (answer as { readonly progress?: Progress } | undefined)?.progress;
@@ -473,88 +398,11 @@ export class Router implements AddressRouter {
   // ---- Calls that come back ----
 
   takesBack(call: PendingCall, how: CallFailure, reason: unknown): boolean {
-    if (this.#mayRepeat(call) && this.#repeats(call, how, reason)) return true;
-    if (!(call.target instanceof At)) return false;
-    // When a node stops, its `CallForwarder` ends before the connections close. A call that arrives in
-    // between has not begun.
-    const hasStopped = how === 'exited' && (reason === DRAINING || reason === NOPROC);
-    if (!hasStopped && !isMoved(reason)) return false;
-    this.#system.calls.withdraw(call);
-    const to = isMoved(reason) ? reason.elements[1] : undefined;
-    this.#moved(call, typeof to === 'string' && to !== '' ? to : undefined);
-    return true;
+    return this.#resends.takesBack(call, how, reason);
   }
 
-  #mayRepeat({ once }: PendingCall): boolean {
-    return once !== undefined && this.#system.clock.nowMs() < once.untilMs;
-  }
-
-  #repeats(call: PendingCall, how: CallFailure, reason: unknown): boolean {
-    const { target } = call;
-    // A node that stops kills the processes that take too long.
-    const hasLeft = reason === KILLED || (how === 'exited' && isLeaveReason(reason));
-    if (!hasLeft && !(target instanceof At && (how === 'unreachable' || reason === SHUTDOWN))) return false;
-    this.#system.calls.withdraw(call);
-    if (!(target instanceof At)) this.dispatch(call, call.routed!);
-    else if (how === 'unreachable') this.unreachable(target.node, [call]);
-    else this.#moved(call, undefined);
-    return true;
-  }
-
-  /** The connection to a host whose machine has died closes only after `netTickTime`. */
-  #watchSilence(): void {
-    const { calls, clock, signals } = this.#system;
-    if (this.#watch !== undefined || this.#system.stopping) return;
-    this.#watch = clock.setTimeout(() => {
-      this.#watch = undefined;
-      const open = signals.callsToOthers().filter((call) => this.#mayRepeat(call));
-      const stuck = open.filter((call) => this.#isStuck(call));
-      for (const call of stuck) calls.withdraw(call);
-      this.#sendAgain(stuck);
-      if (open.length > stuck.length) this.#watchSilence();
-    }, BEAT_MS);
-  }
-
-  stop(): void {
-    this.#system.clock.clearTimeout(this.#watch);
-    this.#open.forget();
-    const lost = [...this.#queues.values()].flatMap(({ waiting }) =>
-      waiting.filter(({ call }) => !call),
-    ).length;
-    const line = `at least ${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
-    if (lost > 0) this.#system.logger.report('MESSAGES_LOST_AT_SHUTDOWN', line);
-  }
-
-  /** @param to - the new owner of the key, if the node that has refused the call knows it */
-  #moved(call: PendingCall, to: string | undefined): void {
-    const address = call.routed!;
-    const refusedBy = (call.target as At).node;
-    this.#system.telemetry.count(`entity.resent.${address.entity}`);
-    this.#core.routes.setKey(address.entity, address.key, to);
-    const queue = this.#queueOf(address);
-    queue.wasRefusedBy(refusedBy);
-    // So that `settled` flushes the queue, if this call is the last.
-    queue.awaits(call);
-    this.#open.visit(address, (one) => this.#awaitIfRerouted(one));
-    this.dispatch(call, address);
-    this.settled(call);
-  }
-
-  /**
-   * Called when the owner of these calls' keys could not be reached. So no handler has begun, and the calls
-   * can be sent again.
-   */
   unreachable(node: string, calls: readonly PendingCall[]): void {
-    this.#core.routes.drop(node);
-    this.#sendAgain(calls);
-  }
-
-  #sendAgain(calls: readonly PendingCall[]): void {
-    for (const call of calls) {
-      this.#system.telemetry.count(`entity.resent.${call.routed!.entity}`);
-      this.dispatch(call, call.routed!);
-    }
-    for (const call of calls) this.settled(call);
+    this.#resends.unreachable(node, calls);
   }
 
   /** Called when a call to another node is answered or has failed, or when its caller no longer waits. */
@@ -566,19 +414,9 @@ export class Router implements AddressRouter {
 
   /** Sends the messages that have waited for an owner. */
   ownersChanged(): void {
-    for (const call of this.#system.signals.callsToOthers()) this.#awaitIfRerouted(call);
+    for (const call of this.#system.signals.callsToOthers()) this.#resends.awaitIfRerouted(call);
     this.retry();
     this.#followers.ownersChanged();
-  }
-
-  /** Later calls to a key with a new owner wait until the previous owner has answered the earlier calls. */
-  #awaitIfRerouted(call: PendingCall): boolean {
-    const { routed: to, target } = call;
-    if (to === undefined || !(target instanceof At)) return false;
-    const isRefused = this.#queues.get(fullKey(to.entity, to.key))?.refusedBy.has(target.node) === true;
-    if (!isRefused && this.#ownerOf(to) === target.node) return false;
-    this.#queueOf(to).awaits(call);
-    return true;
   }
 
   /**
@@ -597,7 +435,13 @@ export class Router implements AddressRouter {
         this.#sendLate(to, () => this.#inOrder(to, held));
       }
   }
-}
 
-const silentOwner = (owner: string): string =>
-  `its node ${owner} has stopped answering; another node takes over within 15 seconds`;
+  stop(): void {
+    this.#resends.stop();
+    const lost = [...this.#queues.values()].flatMap(({ waiting }) =>
+      waiting.filter(({ call }) => !call),
+    ).length;
+    const line = `at least ${lost} casts and messages to entities are lost, because they still wait for their keys. Give stop() a longer drain time`;
+    if (lost > 0) this.#system.logger.report('MESSAGES_LOST_AT_SHUTDOWN', line);
+  }
+}

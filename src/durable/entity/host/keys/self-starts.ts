@@ -1,0 +1,71 @@
+/** Starts the keys of one entity that no message asks for: a singleton, and keys with stored alarms. */
+import { backoffMs } from '../../../../core/platform/wait.ts';
+import type { Holdings } from '../../placement/holdings.ts';
+import type { Moves } from '../moves/moves.ts';
+import type { AlarmSearch } from '../storage/alarm-search.ts';
+import type { KeyHost } from './key-host.ts';
+
+const RESTART_MS = 500;
+/**
+ * The longest pause before a restart. A singleton that ran for longer than this starts again with the
+ * shortest pause.
+ */
+const STABLE_MS = 30_000;
+
+interface Entity extends Pick<KeyHost, 'definition' | 'system' | 'storage' | 'alarms' | 'shardOf'> {
+  readonly holdings: Holdings;
+  processOf(key: string): unknown;
+  start(key: string): unknown;
+}
+
+export class SelfStarts {
+  readonly #entity: Entity;
+  /** Counts the keys of a lost node that the running search finds. */
+  #countRestart: ReturnType<Moves['counter']> | undefined;
+  /** When a singleton may start again after a crash. */
+  #restartMs = Number.NEGATIVE_INFINITY;
+  #crashes = 0;
+
+  constructor(entity: Entity, search: AlarmSearch, moves: Pick<Moves, 'counter'>) {
+    const { name } = entity.definition;
+    this.#entity = entity;
+    if (entity.storage === undefined) return;
+    search.add(name, {
+      storage: entity.storage,
+      owned: entity.holdings.owned,
+      begins: (shards) => {
+        this.#countRestart = moves.counter(name, shards);
+      },
+      found: (key) => this.#found(key),
+      started: () => entity.alarms.started(),
+      awaits: (key) => entity.alarms.awaits(key),
+    });
+  }
+
+  /** Does nothing for an entity with keys. */
+  startSingleton(): void {
+    const { definition, holdings, system } = this.#entity;
+    if (!definition.isSingleton || !holdings.owned.has(0) || this.#entity.processOf('') !== undefined) return;
+    if (system.clock.nowMs() >= this.#restartMs) this.#entity.start('');
+  }
+
+  crashed(): void {
+    if (!this.#entity.definition.isSingleton) return;
+    const nowMs = this.#entity.system.clock.nowMs();
+    this.#crashes = nowMs - this.#restartMs > STABLE_MS ? 1 : this.#crashes + 1;
+    this.#restartMs = nowMs + backoffMs(this.#crashes, RESTART_MS, STABLE_MS);
+  }
+
+  forgetCrashes(): void {
+    this.#restartMs = Number.NEGATIVE_INFINITY;
+  }
+
+  /** The storage has an alarm of this key for the next minute. */
+  #found(key: string): void {
+    if (this.#entity.definition.isSingleton) this.startSingleton();
+    else if (key !== '') {
+      this.#countRestart?.(this.#entity.shardOf(key), key);
+      this.#entity.alarms.start(key);
+    }
+  }
+}
