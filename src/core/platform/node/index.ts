@@ -25,8 +25,10 @@ const pool = { bytes: Buffer.alloc(0), used: 0 };
 
 /** Each run and each send has a random id. To ask the system for each one takes ten times as long. */
 function pooledBytes(count: number): Buffer {
-  if (pool.used + count > pool.bytes.length) pool.bytes = randomBytes(Math.max(count, POOL_BYTES));
-  pool.used = 0;
+  if (pool.used + count > pool.bytes.length) {
+    pool.bytes = randomBytes(Math.max(count, POOL_BYTES));
+    pool.used = 0;
+  }
   pool.used += count;
   return Buffer.from(pool.bytes.subarray(pool.used - count, pool.used));
 }
