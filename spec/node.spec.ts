@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Clock } from '../src/core/platform/index.ts';
 import { platformEnv } from '../src/core/platform/node/index.ts';
 import {
@@ -20,15 +20,11 @@ import {
   startNode,
 } from '../src/index.ts';
 import { runtimeOf } from '../src/node.ts';
-import { SimCluster } from '../src/testing/index.ts';
 import { compiled } from './support/compiled.ts';
-import { collector, history, Nodes, once } from './support/nodes.ts';
+import { collector, history, once, useNodes } from './support/nodes.ts';
+import { openCluster } from './support/simulated.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const Counter = actor('counter', (_self, start: number) => {
   let n = start;
@@ -443,8 +439,7 @@ describe('a node', () => {
 
 describe('ping() with a timeout', () => {
   it('does not wait longer for a node that does not exist', async () => {
-    const cluster = new SimCluster({ seed: 1 });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1 });
     const a = await cluster.start('a@a.sim');
     const elapsed = async (name: string, timeout: number) => {
       const startMs = cluster.nowMs;

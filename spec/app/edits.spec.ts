@@ -13,6 +13,7 @@ import {
   startNode,
 } from '../../src/index.ts';
 import { simulate } from '../properties/common.ts';
+import { warningsTo } from '../support/output.ts';
 import { SEED } from '../support/seeds.ts';
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -81,7 +82,7 @@ async function inProgram(run: (load: Load, log: string[]) => Promise<void>, env 
   const lines: string[] = [];
   const write = (...line: unknown[]): void =>
     void lines.push(line.filter((one) => typeof one === 'string').join());
-  const log = { debug() {}, info() {}, warn: write, error: write };
+  const log = warningsTo(write);
   const load: Load = (entities, more, setup) => appNode({ entities, storage: memory(), log, ...more }, setup);
   await cluster.program('app@app.sim', () => {}, { env });
   await cluster.as('app@app.sim', () => run(load, lines), { withinMs: 600_000 });
@@ -399,7 +400,7 @@ describe('the life of the node', () => {
   it('has no warning of a second node in a simulation', () =>
     inProgram(async (_, lines) => {
       const write = (...line: unknown[]): void => void lines.push(line.join());
-      const log = { debug() {}, info() {}, warn: write, error: write };
+      const log = warningsTo(write);
       const options = { entities: [counter(1)], storage: memory(), log };
       for (const node of [await startNode(options), await startNode(options)]) await node.call(a, 'add');
       await sleep(10_000);

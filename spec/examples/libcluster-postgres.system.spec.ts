@@ -1,9 +1,9 @@
 /** Runs the manual's strategy for libcluster_postgres. The test sends what version 0.2.0 of that library sends. */
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { libclusterPostgres } from '../../examples/elixir-cluster/libcluster-postgres.ts';
 import type { Node } from '../../src/index.ts';
 import { needs } from '../support/needs.ts';
-import { Nodes } from '../support/nodes.ts';
+import { useNodes } from '../support/nodes.ts';
 import { PostgresServer } from '../support/postgres.ts';
 
 /** Without quotes, PostgreSQL would read it in lowercase. */
@@ -11,16 +11,12 @@ const CHANNEL = 'My_cluster';
 
 describe('the strategy for libcluster_postgres', needs('PostgreSQL'), () => {
   let server: PostgresServer;
-  let nodes: Nodes;
 
   beforeAll(async () => {
     server = await PostgresServer.create();
   });
   afterAll(() => server?.close());
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   const start = (): Promise<Node> => nodes.start({ discovery: libclusterPostgres(server.url, CHANNEL) });
 

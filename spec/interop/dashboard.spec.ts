@@ -1,4 +1,4 @@
-import { afterEach, beforeAll, beforeEach, expect, it } from 'vitest';
+import { beforeAll, beforeEach, expect, it } from 'vitest';
 import { inspectTerm, type Node } from '../../src/index.ts';
 import type {
   ClusterEvent,
@@ -14,7 +14,7 @@ import { launchBrowser, openPage } from '../support/browser.ts';
 import { ask, buildDashboard, expectNoSecret, follow } from '../support/dashboard.ts';
 import { pathsOfElixir } from '../support/elixir.ts';
 import { needs } from '../support/needs.ts';
-import { Nodes } from '../support/nodes.ts';
+import { useNodes } from '../support/nodes.ts';
 
 const DEFINE = `
   Define = fun(Lines) ->
@@ -35,18 +35,16 @@ const SHOP = `${DEFINE}
   unlink(Shop)`;
 
 describeBeam('the dashboard of a cluster with Erlang nodes', () => {
-  let nodes: Nodes;
   let node: Node;
   let beam: Beam;
 
   beforeAll(buildDashboard);
+  const nodes = useNodes();
   beforeEach(async () => {
-    nodes = await Nodes.open();
     node = await nodes.start({ name: 'office@127.0.0.1', admin: {} });
     beam = await start('shop@127.0.0.1');
     await beam.eval(SHOP);
   });
-  afterEach(() => nodes.close());
 
   async function start(name: string, flags: readonly string[] = []): Promise<Beam> {
     const { cookie, epmdPort } = nodes;

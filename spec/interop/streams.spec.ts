@@ -1,15 +1,14 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { actor, entity, memory, type Pid, ReplyError } from '../../src/index.ts';
 import { linesOfElixir } from '../support/elixir.ts';
 import { needs } from '../support/needs.ts';
-import { Nodes } from '../support/nodes.ts';
+import { openNodes } from '../support/nodes.ts';
 import { temporaryFolder } from '../support/served.ts';
 
 it('Elixir reads the streams of actors, and actors read those of Elixir', needs('Elixir'), async () => {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const ended: number[] = [];
   const Counter = entity('counter', { state: { count: 0 }, storage: memory() }, (self) => ({
     add: () => ++self.state.count,

@@ -12,7 +12,7 @@ import { copies, entity, files, memory, type Node, type Storage, sqlite, topic }
 import { connected } from '../bridges/web/connected.ts';
 import { newSchema, useServer } from '../durable/storage/backends/postgres/server.ts';
 import { needs } from '../support/needs.ts';
-import { Nodes } from '../support/nodes.ts';
+import { openNodes } from '../support/nodes.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../support/seeds.ts';
 import { isEqual, RULES, type Rule, type Sample, samples, shown, text } from './values.ts';
 
@@ -98,8 +98,7 @@ interface Backend {
 
 /** A host, a node that hosts nothing, and a browser of each. */
 async function worldOf(backend: Backend) {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const start = () => nodes.start({ entities: [Box], storage: backend.open() });
   const other = await nodes.start();
   const world = {

@@ -1,7 +1,9 @@
 import { randomBytes } from 'node:crypto';
+import { onTestFinished } from 'vitest';
 import type { LogRecord } from '../../src/core/platform/index.ts';
 import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { type Node, type NodeOptions, startNode } from '../../src/index.ts';
+import { forEachTest } from './each-test.ts';
 import { keepOutput } from './output.ts';
 import { freePort } from './ports.ts';
 
@@ -78,6 +80,16 @@ export class Nodes {
     // The nodes stop in reverse order, because the first node runs the port mapper.
     for (const node of this.#nodes.splice(0).reverse()) await node.stop({ drain: 0 });
   }
+}
+
+/** Gives each test its own `Nodes`. Call it at the top of a file or in `describe`. */
+export const useNodes = (): Nodes => forEachTest(Nodes.open, (nodes) => nodes.close());
+
+/** Returns `Nodes` that stop when the running test ends. */
+export async function openNodes(): Promise<Nodes> {
+  const nodes = await Nodes.open();
+  onTestFinished(() => nodes.close());
+  return nodes;
 }
 
 /** Resolves with the reason of a `nodedown`, or with the name of the peer for a `nodeup`. */

@@ -37,3 +37,11 @@ export function watchOutput(): void {
 export function keepErrorsOf(child: ChildProcess): void {
   child.stderr!.setEncoding('utf8').on('data', keepOutput);
 }
+
+/** Returns a value for the option `log` that passes warnings and errors to `write`, and drops the rest. */
+export const warningsTo = (write: (line: string) => unknown) => ({
+  debug() {},
+  info() {},
+  warn: write,
+  error: write,
+});

@@ -1,5 +1,5 @@
 /** What a bulk action reports and changes if the work moves on while it acts. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { ClusterTasks } from '../../src/durable/entity/operations/cluster-tasks.ts';
 import { rerunWarning } from '../../src/durable/entity/operations/task-text.ts';
 import { entity, limiter, memory, ReplyError } from '../../src/index.ts';
@@ -7,6 +7,7 @@ import { SimCluster } from '../../src/testing/index.ts';
 import { BulkAction } from '../../src/tools/inspect/bulk.ts';
 import { findFailures } from '../../src/tools/inspect/tasks.ts';
 import type { Any } from '../durable/entity/state/lab.ts';
+import { openCluster } from '../support/simulated.ts';
 
 const Provider = limiter('provider', { rate: { count: 1, per: 1_000 } });
 
@@ -76,8 +77,7 @@ it('a rerun of many does not replace a run that has begun since its list was sho
 
 /** An order whose provider answers by `answer`. */
 async function shop(body: (context: Any, answer: (step: string) => void) => Promise<unknown>, options = {}) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1 });
   const errors = new Map<string, Error>();
   const answer = (step: string) => {
     if (errors.has(step)) throw errors.get(step);

@@ -3,22 +3,20 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo, Socket } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
+import { beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect, type Live } from '../../../src/bridges/browser/index.ts';
 import { type PageLimits, serve } from '../../../src/bridges/web/index.ts';
 import { actor, entity, memory } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { connected } from './connected.ts';
 
-let nodes: Nodes;
 let typed: unknown[];
 let sockets: Socket[];
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   [typed, sockets] = [[], []];
 });
-afterEach(() => nodes.close());
 
 const cut = () => {
   for (const socket of sockets.splice(0)) socket.destroy();

@@ -3,7 +3,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { pathToFileURL } from 'node:url';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/bridges/browser/index.ts';
 import { type ServedActors, type ServeOptions, serve } from '../../../src/bridges/web/index.ts';
@@ -17,13 +17,9 @@ import {
   ReplyError,
 } from '../../../src/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const SECRET = 'the password is 1234';
 const fail = (): never => {

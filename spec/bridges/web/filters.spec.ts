@@ -1,17 +1,15 @@
 /** Feeds with `filter` and `map`, and topics, for a browser that loses its connection. */
 
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { actor, entity, type FeedPosition, memory, topic } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { connected } from './connected.ts';
 
-let nodes: Nodes;
 let calls: number;
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   calls = 0;
 });
-afterEach(() => nodes.close());
 
 const cursors = topic<number>('cursors');
 const Board = actor('board', (self) => ({ cursors: () => self.subscribe(cursors) }));

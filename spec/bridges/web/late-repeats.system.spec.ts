@@ -1,22 +1,18 @@
 /** A page loses a call with an idempotency key, and sleeps before it can repeat it. */
 import { on, once } from 'node:events';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterEach, describe, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { encode, type Marks } from '../../../src/bridges/browser/protocol.ts';
 import { type AnyEntity, entity, memory, type Node } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { slowExcept } from '../../support/slow.ts';
 import { connected, HELLO } from './connected.ts';
 
 const HOUR = 3_600_000;
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
+const nodes = useNodes();
 afterEach(() => {
   vi.useRealTimers();
-  return nodes.close();
 });
 
 async function pay(at: Node, Till: AnyEntity, marks?: Marks): Promise<unknown> {

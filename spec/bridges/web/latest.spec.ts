@@ -1,17 +1,15 @@
 /** `self.latest()` for the browser's client. `spec/durable/entity/state/latest.spec.ts` has its rules. */
 
-import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
+import { beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { entity, memory, ReplyError } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { connected } from './connected.ts';
 
-let nodes: Nodes;
 let calls: number;
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   calls = 0;
 });
-afterEach(() => nodes.close());
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
   add: () => ++self.state.count,

@@ -1,10 +1,11 @@
 /** What traces, metrics and the app's logger show of a browser's call. */
 import { InMemorySpanExporter, NodeTracerProvider, SimpleSpanProcessor } from '@opentelemetry/sdk-trace-node';
-import { afterAll, afterEach, beforeAll, beforeEach, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, expect, it, vi } from 'vitest';
 import { actor, entity, memory, ReplyError } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { Metrics } from '../../../src/tools/admin/metrics.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
+import { warningsTo } from '../../support/output.ts';
 import { connected } from './connected.ts';
 
 const exporter = new InMemorySpanExporter();
@@ -12,12 +13,10 @@ const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcess
 beforeAll(() => provider.register());
 afterAll(() => provider.shutdown());
 
-let nodes: Nodes;
-beforeEach(async () => {
+const nodes = useNodes();
+beforeEach(() => {
   exporter.reset();
-  nodes = await Nodes.open();
 });
-afterEach(() => nodes.close());
 
 const bug = new TypeError('a bug');
 const fail = () => {
@@ -95,7 +94,7 @@ it('the name of an actor may have a slash', async () => {
 it('a logger that cannot serialize an Error still gets the line', async () => {
   const lines = [];
   const write = (text, fields) => lines.push(JSON.stringify({ text, ...fields }));
-  const { node } = await start({ log: { debug() {}, info() {}, warn: write, error: write } });
+  const { node } = await start({ log: warningsTo(write) });
   const circular = new Error('no route');
   node.spawn(() => Promise.reject(Object.assign(circular, { request: { circular } })));
   await vi.waitUntil(() => lines.some((line) => line.includes('no route')), { timeout: 30_000 });
@@ -117,7 +116,7 @@ it('the metrics count connections', async () => {
 it.each(['method', 'step', 'alarm'])('the logger gets the Error of a %s', async (method) => {
   const errors = [];
   const write = (_text, { err }) => errors.push(err);
-  const { live } = await start({ log: { debug() {}, info() {}, warn: write, error: write } });
+  const { live } = await start({ log: warningsTo(write) });
   await live
     .order('a')
     [method]()

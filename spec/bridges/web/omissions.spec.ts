@@ -2,22 +2,20 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { type ServedActors, type ServeOptions, serve } from '../../../src/bridges/web/index.ts';
 import { actor, entity, memory, type Node, OptionsError, singleton } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { HELLO } from './connected.ts';
 
-let nodes: Nodes;
 let node: Node;
 let started: string[];
+const nodes = useNodes();
 beforeEach(async () => {
   started = [];
-  nodes = await Nodes.open();
   node = await nodes.start({ entities: [Account], storage: memory() });
 });
-afterEach(() => nodes.close());
 
 const Account = entity('bank-account', { state: { balance: 100 } }, (self, key) => {
   started.push(key);

@@ -1,16 +1,12 @@
 /** Browsers that read a paged feed, whose old events are only in the storage. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { entity, type FeedPosition, memory } from '../../../src/index.ts';
 import { range } from '../../durable/entity/state/tables-lab.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { connected } from './connected.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const Room = entity('room', { state: { floor: 0 } }, (self) => {
   const feed = self.feed<number>('f', { paged: true, keep: Infinity });

@@ -3,7 +3,7 @@ import { on, once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/bridges/browser/index.ts';
 import { serve } from '../../../src/bridges/web/index.ts';
@@ -11,14 +11,10 @@ import { RELAYS } from '../../../src/core/process/options.ts';
 import { Floor, Link } from '../../../src/core/process/streams/index.ts';
 import { entity, type FeedPosition, type FeedState, memory, type Node } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { HELLO } from './connected.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const Room = entity('room', (self, _key, saved?: { events: FeedState<string>; joined: FeedPosition }) => {
   const feed = self.feed(saved?.events);

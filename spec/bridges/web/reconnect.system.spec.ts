@@ -2,22 +2,18 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { afterEach, expect, it, vi } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/bridges/browser/index.ts';
 import { reader } from '../../../src/bridges/react/reader.ts';
 import { serve } from '../../../src/bridges/web/index.ts';
 import { entity, memory, topic } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { slowExcept } from '../../support/slow.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
+const nodes = useNodes();
 afterEach(() => {
   vi.useRealTimers();
-  return nodes.close();
 });
 
 const nameOf = ({ user }) => user.id ?? user;

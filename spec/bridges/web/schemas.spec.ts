@@ -10,17 +10,15 @@ import { z } from 'zod';
 import { connect, type Live, type LiveError } from '../../../src/bridges/browser/index.ts';
 import { type ArgumentSchema, type ServedMethods, serve } from '../../../src/bridges/web/index.ts';
 import { entity, memory, type Node, ReplyError } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
 let started: string[];
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   started = [];
 });
 afterEach(() => {
   vi.useRealTimers();
-  return nodes.close();
 });
 
 const Stock = entity('stock', { state: { left: 10, notes: [] as unknown[] } }, (self, key) => {

@@ -3,24 +3,22 @@ import { createServer, request } from 'node:http';
 import { createServer as createSecureServer } from 'node:https';
 import type { AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
-import { afterEach, beforeEach, expect, expectTypeOf, it } from 'vitest';
+import { beforeEach, expect, expectTypeOf, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/bridges/browser/index.ts';
 import { type ServeOptions, serve } from '../../../src/bridges/web/index.ts';
 import { actor, entity, type FeedState, memory, type NodeOptions, ReplyError } from '../../../src/index.ts';
 import { Authority } from '../../support/certificates.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { HELLO } from './connected.ts';
 
-let nodes: Nodes;
 let log: string[];
 let made: number;
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   log = [];
   made = 0;
 });
-afterEach(() => nodes.close());
 
 const Room = entity('room', (self, key, saved?: FeedState<string>) => {
   const messages = self.feed(saved);

@@ -2,12 +2,12 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../src/bridges/browser/index.ts';
 import { serve } from '../../../src/bridges/web/index.ts';
 import { entity } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { openNodes } from '../../support/nodes.ts';
 import { HELLO } from './connected.ts';
 
 const Room = entity('room', (self) => {
@@ -17,8 +17,7 @@ const Room = entity('room', (self) => {
 const actors = { room: { actor: Room, methods: ['people', 'who'] } };
 
 it('a silent page leaves the list of users', { tags: 'slow' }, async () => {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const node = await nodes.start({ entities: [Room], netTickTime: 8_000 });
   const server = createServer();
   serve(node, server, { actors, authorize: ({ url }) => url!.split('?')[1], allow: () => true });

@@ -5,20 +5,18 @@ import http2 from 'node:http2';
 import net, { type AddressInfo } from 'node:net';
 import { text } from 'node:stream/consumers';
 import tls from 'node:tls';
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { beforeEach, expect, it, vi } from 'vitest';
 import { WebSocket, WebSocketServer } from 'ws';
 import { type HttpServer, serve } from '../../../src/bridges/web/index.ts';
 import { actor, type Node } from '../../../src/index.ts';
 import { Authority } from '../../support/certificates.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
 let node: Node;
+const nodes = useNodes();
 beforeEach(async () => {
-  nodes = await Nodes.open();
   node = await nodes.start({ listen: false });
 });
-afterEach(() => nodes.close());
 
 const Door = actor('door', () => ({ knock: () => 'open' }));
 const serveAt = (server: HttpServer, path = '/live') =>

@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { createMachine } from 'xstate';
 import { connect } from '../../../src/bridges/browser/index.ts';
@@ -19,13 +19,9 @@ import {
   statechart,
 } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 function game() {
   let score = 0;

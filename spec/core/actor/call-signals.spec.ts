@@ -1,23 +1,21 @@
 import { spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { type ActorSelf, actor, ExitError } from '../../../src/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
 let signals: Record<string, AbortSignal>;
 /** Lets the code go on that waits to read its signal late. */
 let open: () => void;
 let opened: Promise<void>;
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   signals = {};
   opened = new Promise((resolve) => {
     open = resolve;
   });
 });
-afterEach(() => nodes.close());
 
 const aborted = (signal: AbortSignal) => (signal.aborted ? Promise.resolve() : once(signal, 'abort'));
 const warnings = () => nodes.log.filter(({ level }) => level === 'warn').map(({ message }) => message);

@@ -1,6 +1,6 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { actor, entity, json, OptionsError } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 const echo = (...values: unknown[]): unknown[] => values;
 
@@ -14,11 +14,7 @@ const Echo = actor(
   { values: 'json' },
 );
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 it("values: 'json' changes no values between Beamish nodes", async () => {
   const values = [new Date(0), new Map([[1, 2n ** 70n]]), undefined, { at: new Date(1) }];

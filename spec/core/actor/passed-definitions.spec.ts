@@ -1,6 +1,6 @@
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { actor, child, entity, global, supervisor, topic } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { openCluster } from '../../support/simulated.ts';
 
 const Worker = actor('worker', () => ({}));
 const Top = supervisor('top', () => []);
@@ -20,8 +20,7 @@ it.each(['a global name', 'an entity', 'spawnOn()'])(
       return { take };
     });
     const Keyed = entity('keyed', () => ({ take }));
-    const cluster = new SimCluster({ seed: 1 });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1 });
     const node = await cluster.start('a', { actors: [Taker], entities: [Keyed], encodeLocal: false });
     if (way === 'spawnOn()') await cluster.run(node.spawnOn(node.name, Taker, [definitions()]));
     else if (way === 'an entity') await cluster.run(node.call(Keyed('1'), 'take', definitions()));

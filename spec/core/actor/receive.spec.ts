@@ -1,21 +1,19 @@
 /** `self.receive` in a method of an actor, and the calls that it passes over. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { actor, atom, entity, hosts, memory, type Node, tuple, withContext } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
-let cluster: SimCluster;
 let events: unknown[];
 let a: Node;
+const cluster = useCluster({ seed: 1 });
 beforeEach(async () => {
-  cluster = new SimCluster({ seed: 1 });
   events = [];
   for (const name of [A, B, C]) await cluster.start(name, { discovery: hosts([A, B, C]) });
   await cluster.advance(5_000);
   a = cluster.node(A);
 });
-afterEach(() => cluster.dispose());
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

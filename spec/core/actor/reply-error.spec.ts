@@ -1,5 +1,5 @@
 import { AsyncResource } from 'node:async_hooks';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import {
   type AroundCall,
@@ -17,7 +17,7 @@ import {
   type Tuple,
   tuple,
 } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 const FULL = { data: { length: 1_000 } };
 const NO_USER = { code: 'ReplyError', message: 'no user' };
@@ -26,11 +26,7 @@ function raise(error: Error): never {
   throw error;
 }
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const Queue = actor('queue', (self) => {
   let adds = 0;

@@ -1,9 +1,8 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { actor, atom, child, global, mfa, type Node, type Self, supervisor } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
-let cluster: SimCluster;
 let a: Node;
 let b: Node;
 
@@ -31,12 +30,11 @@ const inProcess = <T>(work: (self: Self) => T | Promise<T>) =>
 const startOn = (node: Node, options: object) =>
   a.client(Top, node.spawn(Top)).startChild(child(Worker, [], options));
 
+const cluster = useCluster({ seed: 1, encodeLocal: false });
 beforeEach(async () => {
-  cluster = new SimCluster({ seed: 1, encodeLocal: false });
   const start = (id: string) => cluster.start(`${id}@${id}.sim`, { actors: [Worker, Doomed], discovery: {} });
   [a, b] = [await start('a'), await start('b')];
 });
-afterEach(() => cluster.dispose());
 
 describe.each(
   Object.entries({

@@ -1,24 +1,20 @@
 import { once as event } from 'node:events';
 import { connect } from 'node:net';
 import { connect as connectSecurely } from 'node:tls';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { offeredFlags } from '../../../src/core/wire/handshake/flags.ts';
 import * as m from '../../../src/core/wire/handshake/messages.ts';
 import { gossip, startNode } from '../../../src/index.ts';
 import { needsMulticast } from '../../support/loopback.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { freeUdpPort } from '../../support/ports.ts';
 import { RawPeer } from '../../support/raw-peer.ts';
 
 const multicast = await needsMulticast();
 
 describe('a node that accepts connections', () => {
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   it('refuses connections from an address after too many wrong cookies, and logs what to check', async () => {
     const node = await nodes.start({ limits: { failedHandshakes: 5 } });

@@ -2,7 +2,7 @@
 import { on, once } from 'node:events';
 import { type AddressInfo, createServer } from 'node:net';
 import { TLSSocket } from 'node:tls';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { EpmdClient } from '../../../src/core/epmd/client.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { datagrams } from '../../../src/core/platform/node/udp.ts';
@@ -12,15 +12,11 @@ import { DistFlag, offeredFlags } from '../../../src/core/wire/handshake/flags.t
 import * as m from '../../../src/core/wire/handshake/messages.ts';
 import { gossip, type Node } from '../../../src/index.ts';
 import { Authority } from '../../support/certificates.ts';
-import { history, Nodes } from '../../support/nodes.ts';
+import { history, useNodes } from '../../support/nodes.ts';
 import { EXTENSION, RawListener, RawPeer } from '../../support/raw-peer.ts';
 import { freeGossipPort } from '../discovery/seeker.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function challengeOf(target: Node, as: string, extension?: m.Extension) {
   const peer = await RawPeer.dial(target.port!);

@@ -1,18 +1,14 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { ByteWriter } from '../../../src/core/term/bytes/writer.ts';
 import { internPid } from '../../../src/core/term/identifiers.ts';
 import { actor, at, atom, EncodeError, ExitError } from '../../../src/index.ts';
-import { collector, Nodes, once } from '../../support/nodes.ts';
+import { collector, once, useNodes } from '../../support/nodes.ts';
 import { watchedStreams } from '../../support/watched-streams.ts';
 import { encoder } from '../wire/control/recorder.ts';
 import { connectPeer } from './connect-peer.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 describe('backpressure', () => {
   const block = new Uint8Array(64 * 1024).fill(0xff);

@@ -1,5 +1,5 @@
 import { inspect } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { EpmdClient } from '../../../src/core/epmd/client.ts';
 import { Telemetry } from '../../../src/core/platform/events.ts';
 import type { Env } from '../../../src/core/platform/index.ts';
@@ -20,17 +20,13 @@ import {
   Ref,
   tuple,
 } from '../../../src/index.ts';
-import { collector, history, Nodes, once } from '../../support/nodes.ts';
+import { collector, history, once, useNodes } from '../../support/nodes.ts';
 import { RawListener, RawPeer } from '../../support/raw-peer.ts';
 import { watchedStreams } from '../../support/watched-streams.ts';
 import { decodeFrame, encoder } from '../wire/control/recorder.ts';
 import { connectPeer } from './connect-peer.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function counted(node: Node, counter: string, value = 1): Promise<void> {
   while ((node.inspect().counters[counter] ?? 0) < value)

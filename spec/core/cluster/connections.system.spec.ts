@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { EpmdClient } from '../../../src/core/epmd/client.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { Acceptor } from '../../../src/core/wire/handshake/acceptor.ts';
@@ -15,16 +15,12 @@ import {
   startNode,
   type Tuple,
 } from '../../../src/index.ts';
-import { collector, history, Nodes, once } from '../../support/nodes.ts';
+import { collector, history, once, useNodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
 import { RawListener, RawPeer } from '../../support/raw-peer.ts';
 import { runs } from '../../support/seeds.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function disconnect(a: Node, b: Node): Promise<void> {
   const downs = [once(a, 'nodedown', b.name), once(b, 'nodedown', a.name)];

@@ -3,7 +3,7 @@ import { once as event } from 'node:events';
 import type { AddressInfo } from 'node:net';
 import { connect, createServer, type TlsOptions as ServerOptions, type TLSSocket } from 'node:tls';
 import { promisify } from 'node:util';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { CookieTls } from '../../../src/core/cluster/cookie-tls.ts';
 import { Cookies } from '../../../src/core/cluster/cookies.ts';
 import { CertificateTls, checkTls, type Tls, type TlsSettings } from '../../../src/core/cluster/tls.ts';
@@ -14,7 +14,7 @@ import { actor, at, gossip, type Node, type NodeOptions, type TlsOptions } from 
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, Files } from '../../support/certificates.ts';
 import { compiled } from '../../support/compiled.ts';
-import { collector, Nodes, once } from '../../support/nodes.ts';
+import { collector, once, useNodes } from '../../support/nodes.ts';
 import { freeUdpPort } from '../../support/ports.ts';
 import { Relay } from '../../support/relay.ts';
 import { itRotatesCookies } from './cookies.ts';
@@ -23,11 +23,7 @@ const authority = new Authority();
 const certificate = authority.issue({ commonName: 'node', hosts: ['127.0.0.1'] });
 const certificates: TlsOptions = { ...certificate, ca: authority.cert };
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const start = (alive: string, more: NodeOptions = {}): Promise<Node> =>
   nodes.start({ name: nodes.name(alive), tls: 'cookie', ...more });

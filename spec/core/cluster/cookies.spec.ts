@@ -1,22 +1,18 @@
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { Cookies } from '../../../src/core/cluster/cookies.ts';
 import { HandshakeError } from '../../../src/core/errors.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { at } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { checkingNode } from '../../../src/tools/doctor/checking-node.ts';
-import { collector, Nodes } from '../../support/nodes.ts';
+import { collector, useNodes } from '../../support/nodes.ts';
 import { itRotatesCookies } from './cookies.ts';
 
 describe('without TLS', () => itRotatesCookies({ authentication: 'bound' }));
 
 describe('a cookie', () => {
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   it.each([
     ['sesame\n', 'a line end'],

@@ -1,14 +1,10 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import type { Node, NodeOptions } from '../../../src/index.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 
 /** The tests of rotation, for a `describe` with or without TLS. */
 export function itRotatesCookies(common: NodeOptions): void {
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   const start = (cookie: string | string[], more?: NodeOptions) =>
     nodes.start({ ...common, cookie, hidden: true, ...more });

@@ -1,5 +1,5 @@
 /** Tests what a message costs: bytes and writes. These numbers do not depend on the speed of the machine. */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import type { Clock } from '../../../src/core/platform/clock.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import type { Stream, StreamConnectOptions } from '../../../src/core/platform/streams.ts';
@@ -15,15 +15,11 @@ import {
   tuple,
 } from '../../../src/index.ts';
 import { countedStreams } from '../../support/counted.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 type Counted = ReturnType<typeof countedStreams>;
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
 

@@ -1,12 +1,8 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { at, atom, type Node, startNode } from '../../../src/index.ts';
-import { collector, Nodes, once } from '../../support/nodes.ts';
+import { collector, once, useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function nameless(giver: Node, options: object = {}): Promise<Node> {
   const { name: _, ...rest } = nodes.options();

@@ -2,13 +2,13 @@
 import { type AddressInfo, connect as connectTcp, createServer, type Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import * as fc from 'fast-check';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import type { Stream } from '../../../src/core/platform/streams.ts';
 import { at, type Node, type NodeOptions } from '../../../src/index.ts';
 import { Authority } from '../../support/certificates.ts';
 import { Forwarder, onWire, type Unit } from '../../support/forwarder.ts';
-import { collector, history, Nodes, once } from '../../support/nodes.ts';
+import { collector, history, once, useNodes } from '../../support/nodes.ts';
 import { Relay } from '../../support/relay.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../../support/releases/earlier.ts';
 import { runs, SEED } from '../../support/seeds.ts';
@@ -17,11 +17,7 @@ import { watchedStreams } from '../../support/watched-streams.ts';
 
 const CARD = '4242 4242 4242 4242';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const encrypted = (node: Node) => node.inspect().connections.map((one) => one.encrypted);
 const warnings = () => nodes.log.filter(({ level }) => level === 'warn').map(({ message }) => message);

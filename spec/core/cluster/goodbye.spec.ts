@@ -1,20 +1,16 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { at } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { warningsTo } from '../../support/output.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1 });
 
 /** Returns the warnings of A after something has happened to B. */
 async function warningsAfter(happen: () => unknown, hidden = false): Promise<string[]> {
   const lines: string[] = [];
-  const ignore = () => {};
   const warn = (line: string, { area }) => void (area === 'connection' && lines.push(line));
-  const a = await cluster.start(A, { log: { debug: ignore, info: ignore, warn, error: warn } });
+  const a = await cluster.start(A, { log: warningsTo(warn) });
   const b = await cluster.start(B, { hidden });
   await cluster.run(b.connect(a.name));
   await cluster.advance(2_000);

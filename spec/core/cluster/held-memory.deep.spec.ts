@@ -1,7 +1,7 @@
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { actor, at, type Node, type NodeOptions, type Self } from '../../../src/index.ts';
 import { heldBytes } from '../../support/collected.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 const MIB = 1024 * 1024;
 const BYTES = 48 * MIB;
@@ -9,11 +9,7 @@ const BYTES = 48 * MIB;
 const KEPT_BYTES = 24 * MIB;
 
 describe('after a long message, two connected nodes', () => {
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   const pair = async (options: NodeOptions = {}): Promise<[Node, Node]> => {
     // The nodes have no global names, because messages about names would change the result.

@@ -2,20 +2,16 @@
  * A node that has started again under the same name has a new creation. Messages to pids from before its restart must not reach
  * any process.
  */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { TermDecoder } from '../../../src/core/term/etf/decode.ts';
 import { internPid } from '../../../src/core/term/identifiers.ts';
 import { DistDecoder } from '../../../src/core/wire/control/decode.ts';
 import { atom, encodeTerm, type Pid, Ref, type Tuple, tuple } from '../../../src/index.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { RawPeer } from '../../support/raw-peer.ts';
 import { recorder } from '../wire/control/recorder.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function setUp() {
   const node = await nodes.start();

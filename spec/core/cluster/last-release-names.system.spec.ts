@@ -1,7 +1,7 @@
 /** Global names and locks of two nodes of today and one of the last release, each in a process of its own. */
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { Contender, joined, whoOf } from '../../support/contenders/contender.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { openNodes } from '../../support/nodes.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../../support/releases/earlier.ts';
 import { slowExcept } from '../../support/slow.ts';
 
@@ -18,8 +18,7 @@ describe('beside a node of the last release', needsCommit(LAST_RELEASE), () => {
 
   /** @param isApart - whether the old node waits for `connect` */
   async function start(isApart = false): Promise<void> {
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
+    const nodes = await openNodes();
     // This node runs the port mapper, so that a kill does not end it.
     await nodes.start({ hidden: true });
     const names = ['a', 'b', 'old'].map((alive) => `${alive}@127.0.0.1`);

@@ -1,8 +1,8 @@
 /** What a program sees when a connection ends. */
 import { readFileSync } from 'node:fs';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { actor } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { openCluster } from '../../support/simulated.ts';
 
 const source = (path: string) => readFileSync(new URL(`../../../src/${path}`, import.meta.url), 'utf8');
 
@@ -15,8 +15,7 @@ it('the docstring of node.on() lists each reason that the compiler lets a connec
 it.each(['off', 'own'])(
   'a call right after a reset needs no port mapper at its peer (its own is %s)',
   async (own) => {
-    const cluster = new SimCluster({ seed: 1 });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1 });
     const off = { discovery: {}, epmd: { mode: 'off' } } as const;
     const a = await cluster.start('a', off);
     const b = await cluster.start('b', own === 'off' ? off : { discovery: {} });

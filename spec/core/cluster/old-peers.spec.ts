@@ -1,5 +1,5 @@
 /** Tests peers that use version 5 of the handshake: OTP 22 and earlier, and sometimes OTP 23. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { EpmdClient } from '../../../src/core/epmd/client.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { genDigest } from '../../../src/core/wire/handshake/digest.ts';
@@ -13,7 +13,7 @@ import {
   encodeStatus,
   framed,
 } from '../../../src/core/wire/handshake/messages.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { registerOld } from '../../support/old-registration.ts';
 import { RawListener, RawPeer } from '../../support/raw-peer.ts';
 
@@ -29,11 +29,7 @@ const OLD_FLAGS =
     DistFlag.FRAGMENTS
   );
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 describe('a peer whose port mapper says that it uses version 5 of the handshake', () => {
   it('can be connected with this version', async () => {

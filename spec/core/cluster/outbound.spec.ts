@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { internPid } from '../../../src/core/term/identifiers.ts';
 import { DistFlag } from '../../../src/core/wire/handshake/flags.ts';
 import {
@@ -13,14 +13,10 @@ import {
   type Tuple,
   tuple,
 } from '../../../src/index.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { frame, RawPeer } from '../../support/raw-peer.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 it('an unlink ends the link at once if the peer is too old to acknowledge it', async () => {
   const node = await nodes.start();

@@ -1,7 +1,7 @@
 /** Messages that are within `limits.frameBytes`, and still too large for their receiver. */
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { heap } from '../../../src/core/platform/node/heap.ts';
 import { ENTITIES } from '../../../src/durable/entity/host/protocol.ts';
 import {
@@ -15,14 +15,10 @@ import {
   tuple,
 } from '../../../src/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { history, Nodes } from '../../support/nodes.ts';
+import { history, useNodes } from '../../support/nodes.ts';
 import { slowExcept } from '../../support/slow.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const methods = () => ({ count: (...values: unknown[]) => values.length });
 const [Counter, Tally] = [actor('counter', methods), entity('tally', { state: {} }, methods)];

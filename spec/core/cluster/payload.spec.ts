@@ -1,5 +1,5 @@
 import { Encoder, ExtData } from '@msgpack/msgpack';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { DecodeError } from '../../../src/core/errors.ts';
 import { ByteWriter } from '../../../src/core/term/bytes/writer.ts';
 import { TermDecoder } from '../../../src/core/term/etf/decode.ts';
@@ -11,15 +11,11 @@ import { offeredFlags } from '../../../src/core/wire/handshake/flags.ts';
 import { MsgpackPayload } from '../../../src/core/wire/payload/msgpack.ts';
 import { PackedMessage } from '../../../src/core/wire/payload/payload.ts';
 import { at, atom, EncodeError, ExitError, type Node, tuple } from '../../../src/index.ts';
-import { collector, Nodes } from '../../support/nodes.ts';
+import { collector, useNodes } from '../../support/nodes.ts';
 import { RawListener, RawPeer } from '../../support/raw-peer.ts';
 import { ALL, type Call, recorder } from '../wire/control/recorder.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const payloads = (node: Node) => node.inspect().connections.map(({ payload }) => payload);
 

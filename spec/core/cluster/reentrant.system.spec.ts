@@ -1,5 +1,5 @@
 /** Encoding a message can run code of the user: getters, iterators and proxies. That code may use the node, too. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   actor,
   at,
@@ -10,13 +10,9 @@ import {
   type Pid,
   tuple,
 } from '../../../src/index.ts';
-import { collector, Nodes } from '../../support/nodes.ts';
+import { collector, useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 /** Lengths of messages. The second message needs a longer buffer, and the third message is sent in fragments. */
 const SIZES = [10, 100_000, 2_000_000];

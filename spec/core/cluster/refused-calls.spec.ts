@@ -1,15 +1,11 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { actor, at } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const Sink = actor('sink', () => ({ take: (_value: unknown) => true }));
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1, latencyMs: 5 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1, latencyMs: 5 });
 
 it.each([true, false])('a call above the limit of its receiver has not run (connected: %s)', async (isUp) => {
   const a = await cluster.start(A, { discovery: {} });

@@ -1,5 +1,5 @@
 /** Tests calls between nodes on real connections. `spec/core/process/calls.spec.ts` tests the rules of calls without a network. */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { beforeEach, describe, expect, it, vi } from 'vitest';
 import { internPid } from '../../../src/core/term/identifiers.ts';
 import { Capability } from '../../../src/core/wire/handshake/messages.ts';
 import {
@@ -16,14 +16,10 @@ import {
   type Tuple,
   tuple,
 } from '../../../src/index.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { frame, RawPeer } from '../../support/raw-peer.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const Server = actor('server', (self) => {
   let waiting: Deferred<string> | undefined;

@@ -1,8 +1,8 @@
 import { connect, createServer } from 'node:net';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { actor, at, hosts, type Node, type NodeOptions } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { slowExcept } from '../../support/slow.ts';
 
 const LONG = Buffer.alloc(300_000, 200);
@@ -17,13 +17,11 @@ const Sink = actor('sink', () => {
   };
 });
 
-let nodes: Nodes;
 let downs: string[];
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   downs = [];
 });
-afterEach(() => nodes.close());
 
 async function start(options?: NodeOptions): Promise<Node> {
   const node = await nodes.start(options);

@@ -3,6 +3,7 @@ import { expect, it } from 'vitest';
 import { isOtherCookie } from '../../../src/core/wire/handshake/handshake.ts';
 import { hosts, type Node, type Pid } from '../../../src/index.ts';
 import { all, converged, namesAgree, SeededRandom, SimCluster } from '../../../src/testing/index.ts';
+import { warningsTo } from '../../support/output.ts';
 import { overSeeds, seedsFor } from '../../support/seeds.ts';
 
 const ALONE = { discovery: {} };
@@ -108,7 +109,7 @@ it('a node starts although the port mapper answers only after 15 seconds', async
   cluster.clock.setTimeout(() => cluster.resume(owner.name), 15_000);
   const lines: string[] = [];
   const keep = (text: unknown) => void lines.push(String(text));
-  await cluster.start('late@h.sim', { ...ALONE, log: { debug() {}, info() {}, warn: keep, error: keep } });
+  await cluster.start('late@h.sim', { ...ALONE, log: warningsTo(keep) });
   expect(lines).toEqual([expect.stringMatching(/still waits for its registration.*may be frozen/)]);
 });
 

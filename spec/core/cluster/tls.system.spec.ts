@@ -1,6 +1,6 @@
 import { createPrivateKey } from 'node:crypto';
 import { type AddressInfo, connect, createServer } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { CertificateTls, checkTls, type TlsSettings } from '../../../src/core/cluster/tls.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { tlsReason } from '../../../src/core/platform/node/tls-errors.ts';
@@ -8,7 +8,7 @@ import type { TlsClientOptions } from '../../../src/core/platform/streams.ts';
 import { at, type Node, type NodeOptions, OptionsError, type TlsOptions } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, type Certificate, Files } from '../../support/certificates.ts';
-import { collector, Nodes, once } from '../../support/nodes.ts';
+import { collector, once, useNodes } from '../../support/nodes.ts';
 
 const authority = new Authority();
 const otherAuthority = new Authority('somebody else');
@@ -21,11 +21,7 @@ const tls = (certificate: Certificate, more: TlsOptions = {}): TlsOptions => ({
 });
 const good = () => authority.issue({ commonName: 'node', hosts: HOSTS });
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const start = (alive: string, options: TlsOptions, more: NodeOptions = {}): Promise<Node> =>
   nodes.start({ name: nodes.name(alive), tls: options, ...more });

@@ -1,7 +1,7 @@
 import { createServer } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { actor, at, atom, ExitError, type Node, type Pid, type Self } from '../../../src/index.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
 
 const Stock = actor('stock', (self) => ({
@@ -15,11 +15,7 @@ const Stock = actor('stock', (self) => ({
   end: () => self.exit(atom('closed')),
 }));
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 describe('a request to a node that cannot be reached', () => {
   const requests: Readonly<Record<string, (from: Node | Self, to: string) => Promise<unknown>>> = {

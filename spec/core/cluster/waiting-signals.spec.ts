@@ -1,6 +1,6 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { actor, at, EncodeError, type Node, type Pid, type Self } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const Sink = actor('sink', (self) => {
@@ -10,13 +10,11 @@ const Sink = actor('sink', (self) => {
 });
 const sink = at(B, 'sink');
 
-let cluster: SimCluster;
 let a: Node;
+const cluster = useCluster({ seed: 1, latencyMs: 5 });
 beforeEach(async () => {
-  cluster = new SimCluster({ seed: 1, latencyMs: 5 });
   a = await cluster.start(A, { discovery: {} });
 });
-afterEach(() => cluster.dispose());
 
 /** With `etf`, a node takes what an Erlang node takes. */
 async function startPeer(payload: 'etf' | 'msgpack'): Promise<Pid> {

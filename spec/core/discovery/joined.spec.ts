@@ -1,13 +1,9 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type BeamishError, CallTimeoutError, type ExitError, hosts, startNode } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 describe('node.joined()', () => {
-  let cluster: SimCluster;
-  beforeEach(() => {
-    cluster = new SimCluster({ seed: 11 });
-  });
-  afterEach(() => cluster.dispose());
+  const cluster = useCluster({ seed: 11 });
 
   it('resolves when enough other nodes are connected and share their global names', async () => {
     const a = await cluster.start('a@a.sim');

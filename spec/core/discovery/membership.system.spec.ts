@@ -7,6 +7,7 @@ import {
   type SimNodeOptions,
 } from '../../../src/testing/index.ts';
 import { seedsFor, variants } from '../../support/seeds.ts';
+import { startAll } from '../../support/simulated.ts';
 
 const SEEDS = seedsFor(5);
 
@@ -19,7 +20,7 @@ function names(count: number, apart = false): string[] {
 
 async function started(members: readonly string[], options: SimClusterOptions, node: SimNodeOptions = {}) {
   const cluster = new SimCluster(options);
-  await Promise.all(members.map((name) => cluster.start(name, node)));
+  await startAll(cluster, members, node);
   return cluster;
 }
 

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { DistFlag } from '../../../src/core/wire/handshake/flags.ts';
 import {
   atom,
@@ -11,14 +11,10 @@ import {
   type Self,
   tuple,
 } from '../../../src/index.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { RawPeer } from '../../support/raw-peer.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const exports = {
   sums: {

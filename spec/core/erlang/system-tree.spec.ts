@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import {
   actor,
@@ -15,13 +15,9 @@ import {
   supervisor,
   tuple,
 } from '../../../src/index.ts';
-import { history, Nodes, once } from '../../support/nodes.ts';
+import { history, type Nodes, once, useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 type SystemNode = Awaited<ReturnType<Nodes['start']>>;
 

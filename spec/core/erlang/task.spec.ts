@@ -2,7 +2,7 @@
  * Tests the supervisor `Beamish.Tasks`, which runs exported functions as tasks of Elixir. `spec/interop/elixir-tasks.spec.ts` tests it with
  * Elixir.
  */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import {
   type Atom,
   at,
@@ -14,15 +14,11 @@ import {
   tuple,
 } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 const TASKS = 'Elixir.Beamish.Tasks';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function until(condition: () => boolean): Promise<void> {
   while (!condition()) await new Promise((resolve) => setTimeout(resolve, 1));

@@ -1,16 +1,14 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { actor, float, type Node } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
 let a: Node;
 let b: Node;
+const nodes = useNodes();
 beforeEach(async () => {
-  nodes = await Nodes.open();
   [a, b] = await nodes.pair();
   await a.connect(b.name);
 });
-afterEach(() => nodes.close());
 
 const Room = actor('room', () => ({}));
 

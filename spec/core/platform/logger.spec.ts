@@ -6,14 +6,10 @@ import type { WarningCode } from '../../../src/core/platform/logger.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import type { Node, NodeOptions } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { Nodes, useNodes } from '../../support/nodes.ts';
 
 describe('a log function of the program', () => {
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   it.each<[string, (record: LogRecord) => void]>([
     [

@@ -18,6 +18,7 @@ import { runtimeOf } from '../../../src/node.ts';
 import { errorsIn } from '../../../src/testing/explore/logged-errors.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import type { SimLog } from '../../../src/testing/simulation/sim-log.ts';
+import { warningsTo } from '../../support/output.ts';
 
 const SRC = join(import.meta.dirname, '../../../src');
 const CATALOGUES = [join(SRC, 'core/platform/warnings'), join(SRC, 'durable/warnings')];
@@ -132,7 +133,7 @@ describe('a warning', () => {
     const note = (text: unknown, given: unknown): void => {
       if (String(text).includes('the provider is down')) fields.push(given);
     };
-    const log = { debug() {}, info() {}, warn: note, error: note };
+    const log = warningsTo(note);
     const cluster = new SimCluster({ seed: 1 });
     try {
       const node = await cluster.start('a@one.sim', { entities: [Job], storage: memory(), log });

@@ -1,15 +1,11 @@
 import { pathToFileURL } from 'node:url';
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { actor, topic, withContext } from '../../../src/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import type Streams from '../../support/pool/streams.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 it('the workers of a pool serve and read streams, publish, and have the context and the hook', async () => {
   const methods: string[] = [];

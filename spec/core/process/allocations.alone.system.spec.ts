@@ -3,11 +3,11 @@
  * allocates more memory, which makes messages slower. These tests need a process of their own.
  */
 import { getHeapSpaceStatistics } from 'node:v8';
-import { afterEach, beforeEach, expect, it, onTestFinished } from 'vitest';
+import { afterEach, beforeEach, expect, it } from 'vitest';
 import { atom } from '../../../src/core/term/atom.ts';
 import { actor, at, Down, type Node, startNode, tuple } from '../../../src/index.ts';
 import { bytesMade } from '../../support/counted.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { openNodes } from '../../support/nodes.ts';
 
 let node: Node;
 beforeEach(async () => {
@@ -91,8 +91,7 @@ it('a spawn with a monitor allocates a process, a monitor and the message `Down`
 });
 
 it('a message to another node needs little memory to be sent and received', async () => {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const [a, b] = await nodes.pair();
   let [sent, seen] = [0, 0];
   let wake = (): void => {};
@@ -120,8 +119,7 @@ it('a message to another node needs little memory to be sent and received', asyn
 });
 
 it('the answers of concurrent calls to another node die young', async () => {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const [a, b] = await nodes.pair();
   b.spawn(
     actor('source', () => ({ get: () => 'a'.repeat(50_000) })),

@@ -1,6 +1,6 @@
 import { AsyncLocalStorage, AsyncResource } from 'node:async_hooks';
 import { spawnSync } from 'node:child_process';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { activeContext } from '../../../src/core/platform/call-context.ts';
 import {
   actor,
@@ -13,18 +13,16 @@ import {
 } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { compiled } from '../../support/compiled.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { slowExcept } from '../../support/slow.ts';
 
-let nodes: Nodes;
 let request: AsyncLocalStorage<unknown>;
 let seen: Record<string, unknown>;
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   request = new AsyncLocalStorage();
   seen = {};
 });
-afterEach(() => nodes.close());
 
 const turn = () => new Promise((resolve) => setImmediate(resolve));
 const as = <T>(user: string, run: () => T) =>

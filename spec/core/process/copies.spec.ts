@@ -1,7 +1,7 @@
 // biome-ignore-all lint/suspicious/noExplicitAny: the same checks run on values of many types
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { actor, entity, global, memory, type Node, ReplyError, topic, tuple } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 class Refused extends ReplyError {}
 
@@ -34,18 +34,16 @@ const Archive = actor('archive', setup);
 const Sensor = entity('sensor', setup);
 const Stored = entity('stored', { state: {} }, setup);
 
-let cluster: SimCluster;
 let host: Node;
 let other: Node;
+const cluster = useCluster({ seed: 1, encodeLocal: false });
 beforeEach(async () => {
-  cluster = new SimCluster({ seed: 1, encodeLocal: false });
   host = await cluster.start('a@a.sim', { entities: [Sensor, Stored], storage: memory() });
   other = await cluster.start('b@b.sim');
   await cluster.run(other.connect(host.name));
   await cluster.run(host.global.register('archive', host.spawn(Archive, [], { name: 'here' })));
   await cluster.run(other.global.whenRegistered('archive'));
 });
-afterEach(() => cluster.dispose());
 
 const errorOf = (promise: Promise<unknown>): Promise<any> => cluster.run(promise.catch((error) => error));
 

@@ -1,9 +1,8 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { type ActorSelf, actor, entity, memory, type Node } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
 import { collect } from '../../support/collected.ts';
+import { useCluster } from '../../support/simulated.ts';
 
-let cluster: SimCluster;
 let host: Node;
 let other: Node;
 let polls: WeakRef<object>[];
@@ -17,14 +16,13 @@ const setup = (self: Pick<ActorSelf, 'deferReply' | 'callSignal'>) => ({
 const Device = entity('device', { state: {} }, setup);
 const targets = { 'an actor': () => host.spawn(actor('poller', setup)), 'an entity': () => Device('1') };
 
+const cluster = useCluster({ seed: 1 });
 beforeEach(async () => {
   polls = [];
-  cluster = new SimCluster({ seed: 1 });
   host = await cluster.start('a', { entities: [Device], storage: memory() });
   other = await cluster.start('b');
   await cluster.advance(10_000);
 });
-afterEach(() => cluster.dispose());
 
 const poll = (from: Pick<Node, 'client'>, to: unknown, options: object): Promise<unknown> =>
   (

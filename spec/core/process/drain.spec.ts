@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import {
   actor,
   at,
@@ -11,11 +11,11 @@ import {
   supervisor,
   tuple,
 } from '../../../src/index.ts';
-import { converged, SimCluster } from '../../../src/testing/index.ts';
+import { converged } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const DRAINING = { code: 'ExitError', reason: atom('draining') };
 
-let cluster: SimCluster;
 let node: Node;
 let client: Node;
 /** Lets the waiting handlers of `Worker` continue. */
@@ -46,18 +46,17 @@ const Worker = actor('worker', (self) => {
 });
 const worker = at<typeof Worker>('a@a.sim', 'worker');
 
+const cluster = useCluster({ seed: 1 });
 beforeEach(async () => {
   gate = new Promise((resolve) => {
     open = resolve;
   });
-  cluster = new SimCluster({ seed: 1 });
   node = await cluster.start('a@a.sim', { actors: [Worker], exports: { math: { one: () => 1 } } });
   client = await cluster.start('b@b.sim');
   await cluster.until(converged, { withinMs: 10_000 });
   node.spawn(Worker, [], { name: 'worker' });
   node.spawn(Worker, [], { name: 'helper' });
 });
-afterEach(() => cluster.dispose());
 
 /** Begins to drain the node, and then waits until all messages that were on their way have arrived. */
 async function drain(ms = 20_000): Promise<{ readonly stopped: Promise<void>; isStopped: boolean }> {

@@ -1,7 +1,7 @@
 /** The error of a call without an answer says what the called process has been doing, and since when. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, child, type Destination, entity, entityAt, supervisor } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { startAll, useCluster } from '../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const methods = () => ({ hang: (_secret: string) => new Promise<void>(() => {}), hi: () => 'hi' });
@@ -11,13 +11,11 @@ const Top = supervisor('top', () => [child(Busy, [], { name: 'kid' })]);
 const Slow = actor('slow', () => new Promise<Record<string, () => void>>(() => {}));
 const Later = actor('later', (self) => ({ ask: () => self.deferReply() }));
 
-let cluster: SimCluster;
+const cluster = useCluster({ seed: 3, latencyMs: [1, 3] });
 beforeEach(async () => {
-  cluster = new SimCluster({ seed: 3, latencyMs: [1, 3] });
-  await Promise.all([A, B].map((name) => cluster.start(name, { entities: [Key] })));
+  await startAll(cluster, [A, B], { entities: [Key] });
   await cluster.advance(10_000);
 });
-afterEach(() => cluster.dispose());
 
 const errorOf = async (call: Promise<unknown>): Promise<string> =>
   await cluster.run(call.then(String, (error: Error) => error.message));

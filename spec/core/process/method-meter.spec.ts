@@ -1,17 +1,13 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { KeyCounts } from '../../../src/core/process/call-numbers.ts';
 import { CallTiming } from '../../../src/core/process/call-timing.ts';
 import type { MeasuredMethods } from '../../../src/core/process/method-meter.ts';
 import { actor, entity, memory, type Node, ReplyError } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const [LOAD_MS, READ_MS, SAVE_MS] = [300, 70, 200];
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1 });
 
 const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
 

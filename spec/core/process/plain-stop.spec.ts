@@ -1,8 +1,9 @@
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
 import { actor, atom, entity, memory, type Node, type NodeOptions, startNode } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { converged, SimCluster } from '../../../src/testing/index.ts';
+import { converged } from '../../../src/testing/index.ts';
 import { Nodes } from '../../support/nodes.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const DRAINING = { reason: atom('draining'), mayHaveRun: false };
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -40,15 +41,13 @@ const Worker = actor('worker', (self) => ({
 }));
 
 describe('a plain stop()', () => {
-  let cluster: SimCluster;
   let options: NodeOptions;
 
+  const cluster = useCluster({ seed: 1 });
   beforeEach(async () => {
-    cluster = new SimCluster({ seed: 1 });
     options = { entities: [Stock], storage: memory() };
     node = await cluster.start('a', options);
   });
-  afterEach(() => cluster.dispose());
 
   async function stopMs(stop = () => node.stop()): Promise<number> {
     const startMs = cluster.nowMs;

@@ -1,6 +1,6 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, type Node } from '../../../src/index.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 const unsendable = { list: [{ deep: { deeper: { run() {} } } }] };
 
@@ -24,15 +24,13 @@ const Shop = actor('shop', (self, other: string) => ({
   never: () => new Promise<void>(() => {}),
 }));
 
-let nodes: Nodes;
 let here: Node;
 let there: Node;
+const nodes = useNodes();
 beforeEach(async () => {
-  nodes = await Nodes.open();
   [here, there] = await nodes.pair();
   await here.connect(there.name);
 });
-afterEach(() => nodes.close());
 
 async function errorOf(from: Node, method: 'sync' | 'never', timeout = 5_000): Promise<Error> {
   here.spawn(Shop, [there.name], { name: 'shop' });

@@ -1,6 +1,6 @@
 import { once } from 'node:events';
 import { Readable } from 'node:stream';
-import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
+import { beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
 import { createMachine } from 'xstate';
 import {
   actor,
@@ -21,17 +21,15 @@ import {
 import { runtimeOf } from '../../../src/node.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { collect } from '../../support/collected.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
-let nodes: Nodes;
 let log: string[];
 let made: number;
-beforeEach(async () => {
-  nodes = await Nodes.open();
+const nodes = useNodes();
+beforeEach(() => {
   log = [];
   made = 0;
 });
-afterEach(() => nodes.close());
 
 const aborted = (signal: AbortSignal) => (signal.aborted ? Promise.resolve() : once(signal, 'abort'));
 const setup = (self: Parameters<Parameters<typeof actor>[1]>[0]) => ({

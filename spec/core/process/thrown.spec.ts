@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { actor } from '../../../src/core/actor/actor.ts';
 import { ExitError } from '../../../src/core/errors.ts';
 import type { AnyPid } from '../../../src/core/process/destination.ts';
@@ -9,7 +9,7 @@ import { atom } from '../../../src/core/term/atom.ts';
 import { inspectTerm } from '../../../src/core/term/print.ts';
 import { type Tuple, tuple } from '../../../src/core/term/tuple.ts';
 import type { Node } from '../../../src/node.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { slowExcept } from '../../support/slow.ts';
 
 function oddError(properties: PropertyDescriptorMap): Error {
@@ -97,14 +97,12 @@ const Thrower = actor('thrower', (self, atStart?: number) => {
 });
 let stopsWith: number | undefined;
 
-let nodes: Nodes;
 let home: Node;
+const nodes = useNodes();
 beforeEach(async () => {
-  nodes = await Nodes.open();
   home = await nodes.start();
   stopsWith = undefined;
 });
-afterEach(() => nodes.close());
 
 slowExcept(describe, 0, 2, 4, 6, 8, 10).each(
   THROWN.map(([what, make, says], i) => ({ what, make, says, i })),

@@ -1,11 +1,12 @@
 /** A subscriber gets each published value, or counts it in `missed`. */
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { sizeOf } from '../../../src/core/process/topic-delivery.ts';
 import { actor, entity, memory, type NodeOptions, phoenixPubSub, topic } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
-import { converged, SimCluster } from '../../../src/testing/index.ts';
+import { converged } from '../../../src/testing/index.ts';
 import { connected } from '../../bridges/web/connected.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
+import { openCluster } from '../../support/simulated.ts';
 
 const MIB = 2 ** 20;
 const news = topic<unknown>('news');
@@ -27,11 +28,7 @@ function read(values: AsyncIterable<unknown>): unknown[] {
 }
 
 describe('on real nodes', () => {
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
   const warnings = () => nodes.log.filter(({ level }) => level === 'warn').map(({ message }) => message);
   const until = (check: () => boolean) => vi.waitUntil(check, { timeout: 30_000, interval: 5 });
 
@@ -173,8 +170,7 @@ describe('on real nodes', () => {
 
 describe('in a cluster', () => {
   async function pair(ofA: NodeOptions = {}, ofB: NodeOptions = {}) {
-    const cluster = new SimCluster({ seed: 1 });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1 });
     const [a, b] = [await cluster.start('a', ofA), await cluster.start('b', ofB)];
     await cluster.until(converged, { withinMs: 10_000 });
     return { cluster, a, b };

@@ -19,6 +19,7 @@ import {
 } from '../../../src/index.ts';
 import { runtimeOf } from '../../../src/node.ts';
 import { onlyInMajority, SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
+import { startAll } from '../../support/simulated.ts';
 
 interface RoomState {
   readonly members: readonly string[];
@@ -63,7 +64,7 @@ beforeEach(() => {
 afterEach(() => cluster.dispose());
 
 const start = (names: readonly string[], options: SimNodeOptions = {}): Promise<Node[]> =>
-  Promise.all(names.map((name) => cluster.start(name, { entities: [Room, Queue], ...options })));
+  startAll(cluster, names, { entities: [Room, Queue], ...options });
 
 const whereIs = (node: Node, key: string): Promise<string> => cluster.run(node.call(Room(key), 'where'));
 

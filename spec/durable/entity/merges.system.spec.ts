@@ -1,8 +1,9 @@
 /** Two hosts have run a key, and its states move while its methods still run. */
-import { beforeEach, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { copies, type EntityOptions, type EntitySelf, entity, memory } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import type { SimCluster } from '../../../src/testing/index.ts';
 import { variants } from '../../support/seeds.ts';
+import { openCluster } from '../../support/simulated.ts';
 import { slowExcept } from '../../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -12,8 +13,7 @@ const CONNECTED_MS = 20_000;
 
 let cluster: SimCluster;
 beforeEach(() => {
-  cluster = new SimCluster({ seed: 4, latencyMs: [1, 3] });
-  onTestFinished(() => cluster.dispose());
+  cluster = openCluster({ seed: 4, latencyMs: [1, 3] });
 });
 
 const List = entity(

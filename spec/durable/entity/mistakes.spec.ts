@@ -1,5 +1,5 @@
 /** Mistakes in an entity or in its storage cause a clear error, and do not disturb other keys. */
-import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
+import { describe, expect, expectTypeOf, it } from 'vitest';
 import {
   actor,
   type EntitySelf,
@@ -11,14 +11,10 @@ import {
   singleton,
   startNode,
 } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { startAll, useCluster } from '../../support/simulated.ts';
 import { slowExcept } from '../../support/slow.ts';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 5, latencyMs: [1, 3] });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const logged = (text: string): boolean => cluster.timeline.toString().includes(text);
@@ -47,7 +43,7 @@ describe('the option merge', () => {
     ],
   ])('loses only one state and logs an error if it %s', async (_how, merge, text) => {
     const List = listWith(merge as never);
-    const [a, b] = await Promise.all([A, B].map((name) => cluster.start(name, { entities: [List] })));
+    const [a, b] = await startAll(cluster, [A, B], { entities: [List] });
     await cluster.advance(5_000);
     cluster.partition([A], [B]);
     await cluster.advance(30_000);

@@ -1,9 +1,9 @@
 /** Tests entities on five real programs, which are stopped and killed under load. */
 
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { entityAt, gossip, type Node } from '../../../src/index.ts';
 import { compiled } from '../../support/compiled.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { freeUdpPort } from '../../support/ports.ts';
 import { Program } from '../../support/program.ts';
 import type { Counter } from './member.ts';
@@ -15,17 +15,15 @@ const PATIENT = { timeout: 60_000 };
 const counterAt = (key: number) => entityAt<typeof Counter>('counter', String(key));
 
 describe('entities on five programs', () => {
-  let nodes: Nodes;
   let gossipPort: number;
   let caller: Node;
 
+  const nodes = useNodes();
   beforeEach(async () => {
-    nodes = await Nodes.open();
     gossipPort = await freeUdpPort();
     const discovery = gossip({ port: gossipPort, multicastIf: '127.0.0.1' });
     caller = await nodes.start({ discovery });
   });
-  afterEach(() => nodes.close());
 
   const start = async (name: string): Promise<Program> => {
     const ports = [gossipPort, nodes.epmdPort].map(String);

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   type AnyActorLogic,
   type AnyActorRef,
@@ -13,15 +13,11 @@ import {
   spawnChild,
 } from 'xstate';
 import { actorRef, entity, memory, type Storage, statechart } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const A = 'a@a.sim';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 5 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 5 });
 
 /** Runs the statechart `box/1` until the node stops. The next node continues with its state. */
 async function run(logic: AnyActorLogic, storage: Storage | undefined, ...events: { type: string }[]) {

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { assign, fromCallback, fromPromise, sendTo, setup } from 'xstate';
 import {
   actorRef,
@@ -11,13 +11,12 @@ import {
   type Storage,
   statechart,
 } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { startAll, useCluster } from '../../support/simulated.ts';
 import { slowExcept } from '../../support/slow.ts';
 
 const MINUTE = 60_000;
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
 
-let cluster: SimCluster;
 let events: string[] = [];
 let ship: (() => void)[] = [];
 
@@ -87,17 +86,16 @@ const machine = setup({
 const orders = (storage?: Storage, idleTimeout = Number.POSITIVE_INFINITY) =>
   entity('order', statechart('order', machine), storage === undefined ? {} : { storage, idleTimeout });
 
+const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
 beforeEach(() => {
   events = [];
   ship = [];
-  cluster = new SimCluster({ seed: 5, latencyMs: [1, 3] });
 });
-afterEach(() => cluster.dispose());
 
 type Order = ReturnType<typeof orders>;
 
 const start = (Order: Order, ...names: readonly string[]): Promise<Node[]> =>
-  Promise.all(names.map((name) => cluster.start(name, { entities: [Order] })));
+  startAll(cluster, names, { entities: [Order] });
 
 const stateOf = async (node: Node, Order: Order, key: string): Promise<unknown> =>
   (await cluster.run(node.call(Order(key), 'snapshot'))).value;

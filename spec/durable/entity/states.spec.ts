@@ -1,16 +1,12 @@
 /** States that are easily lost: `null`, states that cannot be sent, states without `onSave`, and states that are saved after `remove()`. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { copies, type EntitySelf, entity, memory, type Node } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const KEYS = Array.from({ length: 20 }, (_, i) => `k${i}`);
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 9, latencyMs: [1, 3] });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 9, latencyMs: [1, 3] });
 
 const logged = (text: string): number => cluster.timeline.toString().split(text).length - 1;
 

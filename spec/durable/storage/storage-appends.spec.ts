@@ -1,9 +1,9 @@
 /** Feeds and idempotency keys in the storage backends that need no disk. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import type { Copy } from '../../../src/durable/storage/backends/copies/copy.ts';
 import type { AppendingStorage } from '../../../src/durable/storage/contract/appending.ts';
 import { copies, memory, type Storage } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { openCluster } from '../../support/simulated.ts';
 import { APPEND, appendingCases, entityCases, Room, written } from './storage-appends.ts';
 import { copiesInTurn, copyKeepers, jsonStorage } from './storage-backends.ts';
 
@@ -53,8 +53,7 @@ describe('a write of copies()', () => {
   });
 
   it('survives the crash of its node, with events and idempotency keys', async () => {
-    const cluster = new SimCluster({ seed: 1, record: false });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1, record: false });
     const names = ['a@a.sim', 'b@b.sim'];
     for (const name of names) await cluster.start(name, { entities: [Room], storage: copies(2) });
     await cluster.advance(3_000);

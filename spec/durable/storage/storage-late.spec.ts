@@ -1,13 +1,9 @@
 /** A save that the storage finishes late never replaces a newer one. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { type EntitySelf, entity, memory, type Storage } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 5, latencyMs: [1, 3] });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
 
 /** The save of a list that ends with "milk" takes `stallMs`. Other saves take no time. */
 function stalling(stallMs: number): Storage {

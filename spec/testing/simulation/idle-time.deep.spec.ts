@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { copies, entity, memory } from '../../../src/index.ts';
 import { SeededRandom, SimCluster } from '../../../src/testing/index.ts';
+import { warningsTo } from '../../support/output.ts';
 
 const NODES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
 const MINUTE = 60_000;
@@ -22,7 +23,7 @@ async function run(seed: number, skipIdle: boolean) {
     void seen.push(
       /^lost \S+(?= \((replaced|connection_closed)\))/.exec(text)?.[0] ?? JSON.stringify([text, ...rest]),
     );
-  const log = { debug() {}, info() {}, warn, error: warn };
+  const log = warningsTo(warn);
   const storage = seed % 2 === 0 ? memory() : copies();
   for (const name of NODES) await cluster.start(name, { entities: [Timer], storage, log });
   // Each round begins at a fixed time, and no alarm is due while a node restarts.

@@ -23,6 +23,7 @@ import {
   type SimNodeOptions,
 } from '../../../src/testing/index.ts';
 import { ArbiterDatabase } from '../../durable/entity/placement/arbiter-database.ts';
+import { warningsTo } from '../../support/output.ts';
 import { isDeep } from '../../support/seeds.ts';
 import { slowExcept } from '../../support/slow.ts';
 
@@ -41,7 +42,7 @@ function simulate(options: SimClusterOptions = {}) {
   const start = (name: string, more: SimNodeOptions = {}) =>
     cluster.start(name, {
       discovery,
-      log: { debug: ignore, info: ignore, warn: note, error: note },
+      log: warningsTo(note),
       ...more,
     });
   return { cluster, warnings, start };

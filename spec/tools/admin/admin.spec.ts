@@ -1,7 +1,7 @@
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { AddressInfo } from 'node:net';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import {
   actor,
@@ -16,14 +16,10 @@ import {
 } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { METRICS } from '../../../src/tools/admin/metrics.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { type Family, parseOpenMetrics } from './open-metrics.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function get(node: Node, path: string, init?: RequestInit) {
   const response = await fetch(new URL(path, node.adminUrl), init);

@@ -4,7 +4,7 @@ import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, vi } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it, vi } from 'vitest';
 import { VERSION } from '../../../src/core/erlang/tools/applications.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import {
@@ -44,7 +44,7 @@ import {
   tokenOf,
 } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import type Worker from '../../support/pool/worker.ts';
 import { freeUdpPort } from '../../support/ports.ts';
 
@@ -63,12 +63,8 @@ const Shop = supervisor('shop', {}, () => [
 
 const POOL_MODULE = new URL('../../support/pool/worker.ts', import.meta.url);
 
-let nodes: Nodes;
 beforeAll(buildDashboard);
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 /** The nodes have their own port mapper, so these names are free. The picture in the guide shows them. */
 async function pair(): Promise<[Node, Node]> {

@@ -1,18 +1,16 @@
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { beforeEach, expect, it } from 'vitest';
 import { pack } from '../../../src/durable/storage/formats/envelope.ts';
 import { entity, memory, type Node } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
 import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
 import type { Problem } from '../../../src/tools/admin/dashboard/messages.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
+import { useCluster } from '../../support/simulated.ts';
 
-let cluster: SimCluster;
 let storage: ReturnType<typeof memory>;
+const cluster = useCluster({ seed: 1 });
 beforeEach(() => {
-  cluster = new SimCluster({ seed: 1 });
   storage = memory();
 });
-afterEach(() => cluster.dispose());
 
 let isBroken = true;
 const orderOf = (version: number) =>

@@ -1,20 +1,16 @@
 import type { Browser } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { gossip, hosts, type Node, type NodeOptions } from '../../../src/index.ts';
 import type { NodeFinding } from '../../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { apiUrl, buildDashboard, eventsOf, follow, httpRequest } from '../../support/dashboard.ts';
 import { needs } from '../../support/needs.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 import { freePort, freeUdpPort } from '../../support/ports.ts';
 
-let nodes: Nodes;
 beforeAll(buildDashboard);
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 /** The hosts `far.test` and `two.test` are this machine, and the host `nowhere.test` does not exist. */
 function env(): NonNullable<NodeOptions['env']> {

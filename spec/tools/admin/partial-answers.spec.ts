@@ -1,14 +1,13 @@
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { entity, memory } from '../../../src/index.ts';
-import { SimCluster } from '../../../src/testing/index.ts';
 import { callList } from '../../../src/tools/admin/dashboard/calls.ts';
 import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-questions.ts';
 import { taskQuestions } from '../../../src/tools/admin/dashboard/tasks.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
+import { openCluster } from '../../support/simulated.ts';
 
 it('the lists of entities and tasks name a host that does not answer', async () => {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1 });
   const Order = entity('order', { state: {} }, () => ({}));
   const node = await cluster.start('a@a.sim');
   const host = await cluster.start('b@b.sim', { entities: [Order], storage: memory() });

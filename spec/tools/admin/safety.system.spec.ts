@@ -1,21 +1,17 @@
 import { EventEmitter, once } from 'node:events';
-import { afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { beforeAll, describe, expect, it } from 'vitest';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { actor, entity } from '../../../src/index.ts';
 import type { GroupList, NameList, ProcessView } from '../../../src/tools/admin/dashboard/messages.ts';
 import { serveDashboard } from '../../../src/tools/admin/index.ts';
 import { serve } from '../../../src/tools/admin/server.ts';
 import { apiUrl, ask, buildDashboard, follow, httpRequest, tokenOf } from '../../support/dashboard.ts';
-import { Nodes } from '../../support/nodes.ts';
+import { useNodes } from '../../support/nodes.ts';
 
 const Stock = actor('stock', (_self, apples: number = 10) => ({ apples }));
 
-let nodes: Nodes;
 beforeAll(buildDashboard);
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 it('a page that fails, also after its first byte, ends only its own request', async () => {
   const fail = (): never => {

@@ -1,20 +1,20 @@
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { entity, gossip, limiter, memory, type Node } from '../../../src/index.ts';
-import { SimCluster, type SimNodeOptions } from '../../../src/testing/index.ts';
+import type { SimNodeOptions } from '../../../src/testing/index.ts';
 import { ClusterWatch } from '../../../src/tools/admin/dashboard/cluster-watch.ts';
 import { EntityQuestions } from '../../../src/tools/admin/dashboard/entity-questions.ts';
 import type { Snapshot } from '../../../src/tools/admin/dashboard/messages.ts';
 import { AbsentNodes } from '../../../src/tools/doctor/absent.ts';
 import { Inspector } from '../../../src/tools/inspect/index.ts';
 import { jsonStorage } from '../../durable/storage/storage-backends.ts';
+import { openCluster } from '../../support/simulated.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const TOOL = 'tool@t.sim';
 const MINUTE = 60_000;
 
 async function shop(options: SimNodeOptions = {}, names: readonly string[] = [A, B, C]) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1 });
   const drained = new Set<string>();
   const join = async (name: string): Promise<Node> => {
     const others = cluster.nodes().filter((one) => one.name !== TOOL && !drained.has(one.name));

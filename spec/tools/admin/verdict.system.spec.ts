@@ -1,5 +1,5 @@
 import type { Browser, Page } from 'playwright-core';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { entity, limiter, memory } from '../../../src/index.ts';
 import { startBeam } from '../../support/beam.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
@@ -7,7 +7,7 @@ import { compiled } from '../../support/compiled.ts';
 import { buildDashboard } from '../../support/dashboard.ts';
 import { pathsOfElixir } from '../../support/elixir.ts';
 import { needs } from '../../support/needs.ts';
-import { Nodes, once } from '../../support/nodes.ts';
+import { once, useNodes } from '../../support/nodes.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { Program } from '../../support/program.ts';
 import { roomsIn } from './verdict-node.ts';
@@ -17,15 +17,11 @@ const LATER = 'start at their next call';
 
 describe('the verdict of the dashboard', needs('Chromium'), () => {
   let browser: Browser;
-  let nodes: Nodes;
   beforeAll(async () => {
     [browser] = await Promise.all([launchBrowser(), buildDashboard()]);
   });
   afterAll(() => browser?.close());
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
 
   async function host(name: string, url = ''): Promise<Program> {
     const file = compiled('spec/tools/admin/verdict-node');

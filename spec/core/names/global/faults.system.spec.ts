@@ -1,15 +1,17 @@
 /** What each fault of a node or of the network does to names and locks. All times are virtual, with the default `netTickTime`. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { actor, child, global, NameTakenError, type Node, supervisor } from '../../../../src/index.ts';
 import {
   all,
   converged,
   namesAgree,
-  SimCluster,
+  type SimCluster,
   type SimClusterOptions,
   type SimNodeOptions,
 } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { variants } from '../../../support/seeds.ts';
+import { openCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const ALONE = { discovery: {} };
@@ -24,8 +26,7 @@ const joined = (cluster: SimCluster) =>
   cluster.nodes().every((node) => node.global.members().length === cluster.nodes().length - 1);
 
 function simulate(options: SimClusterOptions = {}): SimCluster {
-  const cluster = new SimCluster({ seed: 1, ...options });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1, ...options });
   return cluster;
 }
 
@@ -375,7 +376,7 @@ describe('a holder that is cut off', () => {
   it('logs the loss of a lock of setLock() once', async () => {
     const lines: string[] = [];
     const warn = (line: unknown) => void (String(line).includes('LOCK_LOST') && lines.push(String(line)));
-    const { cluster, a, b, c } = await start(3, { log: { debug() {}, info() {}, warn, error: warn } });
+    const { cluster, a, b, c } = await start(3, { log: warningsTo(warn) });
     await cluster.run(a.global.setLock('lock'));
     cluster.partition(a.name, [b.name, c.name]);
     await cluster.advance(55_000);

@@ -2,12 +2,12 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Partitions } from '../../../../src/core/names/global/partitions.ts';
 import { at, atom, tuple } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import type { SimCluster } from '../../../../src/testing/index.ts';
+import { openCluster } from '../../../support/simulated.ts';
 
 /** A node that does not listen exchanges no heartbeats, so the others treat it as an Erlang node. */
 async function start(hasErlang: boolean) {
-  const cluster = new SimCluster({ seed: 1, record: false });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1, record: false });
   for (const name of hasErlang ? 'abce' : 'abc') {
     const others = cluster.nodes();
     const node = await cluster.start(name, {
@@ -65,8 +65,7 @@ it.each([
 ])(
   'a node reconnects after a late report, unless one side calls disconnect(): %s',
   async (caller, expected) => {
-    const cluster = new SimCluster({ seed: 1, record: false });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1, record: false });
     const options = { discovery: {}, preventOverlappingPartitions: false };
     const [a, b] = [await cluster.start('a', options), await cluster.start('b', options)];
     const e = await cluster.start('e', { ...options, listen: false, hidden: false });

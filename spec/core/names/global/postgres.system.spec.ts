@@ -1,11 +1,12 @@
 /** Locks on nodes whose storage is `postgres()`. No two of these nodes are connected. */
 import { once } from 'node:events';
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { postgres } from '../../../../src/durable/storage/backends/postgres/index.ts';
 import { entity, type NodeOptions, tuple } from '../../../../src/index.ts';
 import { newSchema, roomKeys, useServer } from '../../../durable/storage/backends/postgres/server.ts';
 import { needs } from '../../../support/needs.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { useNodes } from '../../../support/nodes.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { freePort } from '../../../support/ports.ts';
 import { Relay } from '../../../support/relay.ts';
 import { slowExcept } from '../../../support/slow.ts';
@@ -15,17 +16,15 @@ const urlAt = (port: number) => `postgres://postgres@127.0.0.1:${port}/postgres`
 
 describe('locks with PostgreSQL', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer();
-  let nodes: Nodes;
   let schema: string;
   const lines: string[] = [];
   const warn = (line: unknown) => void lines.push(String(line));
-  const log = { debug() {}, info() {}, warn, error: warn };
-  beforeEach(async () => {
-    nodes = await Nodes.open();
+  const log = warningsTo(warn);
+  const nodes = useNodes();
+  beforeEach(() => {
     schema = newSchema();
     lines.length = 0;
   });
-  afterEach(() => nodes.close());
 
   const start = (options: NodeOptions = {}, port = running.server.port) =>
     nodes.start({

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import {
   atom,
   ExternalFun,
@@ -11,13 +11,9 @@ import {
   tuple,
 } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { useNodes } from '../../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const idle = (node: Node, onMessage: (message: unknown) => void = () => {}): Pid =>
   node.spawn(async (self: Self) => {

@@ -1,4 +1,4 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { internPid } from '../../../../src/core/term/identifiers.ts';
 import {
   atom,
@@ -17,13 +17,9 @@ import {
   tuple,
 } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
-import { collector, Nodes, once } from '../../../support/nodes.ts';
+import { collector, once, useNodes } from '../../../support/nodes.ts';
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 const start = (alive: string) => nodes.start({ name: nodes.name(alive), hidden: false });
 const idle = (node: Node): Pid => node.spawn(async (self: Self) => void (await self.receive()));

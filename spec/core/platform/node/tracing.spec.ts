@@ -5,9 +5,9 @@ import {
   type ReadableSpan,
   SimpleSpanProcessor,
 } from '@opentelemetry/sdk-trace-node';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, entity, memory, type Node, type NodeOptions } from '../../../../src/index.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { useNodes } from '../../../support/nodes.ts';
 
 const exporter = new InMemorySpanExporter();
 const provider = new NodeTracerProvider({ spanProcessors: [new SimpleSpanProcessor(exporter)] });
@@ -63,16 +63,14 @@ const handlers = () => exporter.getFinishedSpans().filter(({ name }) => name !==
 const idOf = (span: ReadableSpan | undefined) => span?.spanContext().spanId;
 
 describe('with the SDK of OpenTelemetry', () => {
-  let nodes: Nodes;
   let a: Node;
 
+  const nodes = useNodes();
   beforeEach(async () => {
     exporter.reset();
-    nodes = await Nodes.open();
     a = await nodes.start();
     a.spawn(Stock, [], { name: 'stock' });
   });
-  afterEach(() => nodes.close());
 
   const another = async (options: NodeOptions = {}): Promise<Node> => {
     const node = await nodes.start({ name: nodes.name('b'), ...options });

@@ -1,21 +1,19 @@
 /** What becomes of the messages that wait in the mailbox of a key while it receives, moves, stops or crashes. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, hosts, memory, withContext } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const KEYS = Array.from({ length: 8 }, (_, at) => `k${at}`);
 const IDLE_MS = 20_000;
 
-let cluster: SimCluster;
 let events: unknown[];
 let failsToSave: boolean;
+const cluster = useCluster({ seed: 1, encodeLocal: false });
 beforeEach(() => {
-  cluster = new SimCluster({ seed: 1, encodeLocal: false });
   events = [];
   failsToSave = false;
 });
-afterEach(() => cluster.dispose());
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../../../src/index.ts';
 import { simulate } from '../../../properties/common.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { SEED } from '../../../support/seeds.ts';
 
 /** Runs `use` in two keys. */
@@ -10,7 +11,7 @@ async function warningsOf(use: (self: Pick<EntitySelf, 'alarm' | 'onAlarm'>) => 
   const lines: string[] = [];
   const note = (line: unknown) => void lines.push(String(line));
   const Bill = entity('bill', { state: {} }, (self) => ({ use: async () => void (await use(self)) }));
-  const log = { debug() {}, info() {}, warn: note, error: note };
+  const log = warningsTo(note);
   const node = await cluster.start('a@one.sim', { entities: [Bill], storage: memory(), log, discovery: {} });
   for (const key of ['1', '2']) await cluster.run(node.client(Bill(key)).use());
   await cluster.advance(1_000);

@@ -1,21 +1,19 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { copies, type EntitySelf, entity, memory, startNode, statechart } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const MINUTE = 60_000;
 const LATER = 10 * MINUTE;
 
-let cluster: SimCluster;
 let rung: string[] = [];
+const cluster = useCluster({ seed: 3, latencyMs: [1, 3] });
 beforeEach(() => {
   rung = [];
   Bell = Ringing.with({ storage: memory() });
-  cluster = new SimCluster({ seed: 3, latencyMs: [1, 3] });
 });
-afterEach(() => cluster.dispose());
 
 type Time = Date | number | { readonly in: number } | undefined;
 

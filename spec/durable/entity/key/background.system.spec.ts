@@ -1,16 +1,12 @@
 /** Steps, alarms and deliveries on a real event loop. Each piece of work outlasts a time slice. */
-import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { entity, memory } from '../../../../src/index.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { useNodes } from '../../../support/nodes.ts';
 
 const COUNT = 40;
 const KEYS = Array.from({ length: COUNT }, (_, at) => `k${at}`);
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 async function world() {
   const seen = { done: [] as string[], inTurn: 0, mostInTurn: 0 };

@@ -1,14 +1,10 @@
 /** Without a storage backend, only a move keeps alarms. Each other end of their process is logged. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { createMachine } from 'xstate';
 import { entity, memory, statechart } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1 });
 
 const HOUR = 3_600_000;
 const isLogged = () => /warn .*clock\/a has ended, and its alarms are lost/.test(cluster.timeline.toString());

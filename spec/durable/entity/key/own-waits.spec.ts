@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, memory, type Storage } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
@@ -44,7 +45,7 @@ async function start(kind: (typeof KINDS)[number], define: (room: Any) => Any, o
     });
   const Room: Any = kind === 'state' ? entity('room', { state: { count: 0 } }, setup) : entity('room', setup);
   const write = (line: unknown) => void (/room\//.test(String(line)) && log.push(String(line)));
-  const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
+  const logger = warningsTo(write);
   const host = await cluster.start('a@a.sim', { entities: [Room], storage, log: logger, ...options.node });
   const caller = await cluster.start('b@b.sim');
   await cluster.run(caller.connect(host.name));

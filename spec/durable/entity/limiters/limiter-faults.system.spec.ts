@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { controlled } from '../controlled.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
@@ -25,7 +26,7 @@ async function world(body: Any, { limits = [One], more = [], storage = memory() 
   const write = (line: unknown) => void log.push(String(line));
   const shared = {
     discovery: hosts([JOBS, LIMITS]),
-    log: { debug() {}, info() {}, warn: write, error: write },
+    log: warningsTo(write),
   };
   const stored = memory();
   const startLimits = (entities: Any, own = stored) =>

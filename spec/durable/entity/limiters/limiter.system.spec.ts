@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, hosts, limiter, memory } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
 
@@ -24,7 +25,7 @@ async function world(limits: Any, { ms = 300, count = 60, hasHost = true } = {})
   const cluster = new SimCluster({ record: false });
   const [storage, log] = [memory(), [] as string[]];
   const write = (line: unknown) => void log.push(String(line));
-  const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
+  const logger = warningsTo(write);
   for (const [at, entities] of [[Job], hasHost ? [Model] : []].entries())
     await cluster.start(NAMES[at]!, { entities, storage, discovery: hosts(NAMES), log: logger });
   await cluster.advance(3_000);

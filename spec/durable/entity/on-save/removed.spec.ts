@@ -1,15 +1,11 @@
 /** What a handler can do after it has removed its state. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, memory } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 
 const A = 'a@a.sim';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 7 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 7 });
 
 describe.each([
   ['a storage', () => ({ storage: memory() })],

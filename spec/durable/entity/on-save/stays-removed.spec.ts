@@ -1,16 +1,12 @@
 /** After `self.remove()`, only the same handler can create the key again. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type EntityOptions, type EntitySelf, entity, memory, type Node } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const WRITE_MS = 20;
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 7, latencyMs: [1, 3] });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 7, latencyMs: [1, 3] });
 
 const sleep = (ms: number) => new Promise((resolve) => setTimeout(resolve, ms));
 

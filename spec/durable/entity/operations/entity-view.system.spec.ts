@@ -1,6 +1,7 @@
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, entityAt, memory, type Node, singleton } from '../../../../src/index.ts';
-import { SimCluster, type SimNodeOptions } from '../../../../src/testing/index.ts';
+import type { SimNodeOptions } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 
 const storage = memory();
 const Room = entity(
@@ -33,11 +34,7 @@ const Note = entity('note', (self: EntitySelf<string>, key) => {
 const Queue = singleton('queue', () => ({ length: () => 0 }));
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 3 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 3 });
 
 const start = (names: readonly string[], options: SimNodeOptions = {}): Promise<Node[]> =>
   Promise.all(

@@ -2,6 +2,7 @@
 import { entity, hosts, type Node, type NodeOptions } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
 
 export const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -50,7 +51,7 @@ export async function start(names: readonly string[] = [A, B, C], { finds = true
     cluster.start(name, {
       entities: [Account, Draft],
       storage: db.for(name),
-      log: { debug: ignore, info: ignore, warn: note, error: note },
+      log: warningsTo(note),
       discovery: hosts(finds ? [A, B, C] : [], { interval: 1_000 }),
       ...options,
     });

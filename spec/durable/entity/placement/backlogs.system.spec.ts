@@ -2,15 +2,14 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { Messenger } from '../../../../src/durable/entity/host/messenger.ts';
 import { entity, memory } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { openCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { sendImport } from '../../../support/slow-link.ts';
 import { ArbiterDatabase } from './arbiter-database.ts';
 import { A, B, C, KEYS } from './arbiter-lab.ts';
 
 async function start(hasArbiter: boolean, names: readonly string[] = [A, B], options = {}, ofNodes = {}) {
-  const cluster = new SimCluster({ seed: 1, record: false });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1, record: false });
   const db = Object.assign(new ArbiterDatabase(), { cluster });
   const shared = memory();
   const events: string[] = [];

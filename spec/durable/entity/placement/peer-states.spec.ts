@@ -3,6 +3,7 @@ import { LOST_MS, SILENT_MS } from '../../../../src/durable/entity/placement/fai
 import { PeerStates } from '../../../../src/durable/entity/placement/peer-states.ts';
 import { entity, hosts, memory, type Node } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { startAll } from '../../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const Room = entity('room', (self) => ({ where: () => self.node }));
@@ -138,7 +139,7 @@ it.each([
   async (ms, options) => {
     await using cluster = new SimCluster({ seed: 1, latencyMs: 5 });
     const Lock = entity('room', (self) => ({ where: () => self.node }), options);
-    const [node] = await Promise.all([A, B].map((name) => cluster.start(name, { entities: [Lock] })));
+    const [node] = await startAll(cluster, [A, B], { entities: [Lock] });
     await cluster.advance(15_000);
     cluster.pause(A);
     await cluster.advance(ms);

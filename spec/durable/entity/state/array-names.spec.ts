@@ -1,10 +1,10 @@
 /** No format keeps the named properties of an array, so the handler that adds or returns one fails. */
 import { createRequire } from 'node:module';
 import { dirname, join } from 'node:path';
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { encode } from '../../../../src/bridges/browser/protocol.ts';
 import { entity, memory } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { openCluster } from '../../../support/simulated.ts';
 
 // postgres.js does not export the class of its lists of rows.
 const folder = dirname(createRequire(import.meta.url).resolve('postgres'));
@@ -29,8 +29,7 @@ const Cart = entity('cart', { state: { items: ['tea'], count: 0, prices: new Map
 });
 
 async function start() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1 });
   const host = await cluster.start('host@host.sim', { entities: [Cart], storage: memory() });
   const node = await cluster.start('web@web.sim');
   await cluster.run(node.connect(host.name));

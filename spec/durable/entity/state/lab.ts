@@ -2,6 +2,7 @@
 import { entity, memory, ReplyError, type StateSelf } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 
 const NODE = 'a@a.sim';
 // biome-ignore lint/suspicious/noExplicitAny: each test has its own fields
@@ -46,7 +47,7 @@ export async function start(
   const asInProduction = () => {
     if (!keepsFaults) runtimeOf(cluster.node(NODE)).processes.calls.pending.listener = undefined;
   };
-  const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
+  const logger = warningsTo(write);
   await cluster.start(NODE, {
     entities: [Account, Mailer],
     storage: memory(),

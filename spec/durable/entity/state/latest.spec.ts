@@ -3,6 +3,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import { entity, memory, type Node, ReplyError, type Storage, withContext } from '../../../../src/index.ts';
 import { converged } from '../../../../src/testing/index.ts';
 import { simulate } from '../../../properties/common.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { SEED } from '../../../support/seeds.ts';
 import { controlled } from '../controlled.ts';
 
@@ -56,7 +57,7 @@ async function start(storage: Storage = memory()) {
   const write = (line: unknown): void => void log.push(String(line));
   const node: Node = await cluster.start('a@a.sim', {
     entities: [Box.with({ storage })],
-    log: { debug() {}, info() {}, warn: write, error: write },
+    log: warningsTo(write),
   });
   await cluster.run(node.call(Box('other'), 'change', given.push(() => {}) - 1));
   log.length = 0;

@@ -1,7 +1,7 @@
 /** Ordinary code that loses data or work, and the log line that says so. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { entity, memory, states } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 import { type Any, refuse, type Self, sleep, start } from './lab.ts';
 
 const job = (self: Self) => (self as never as { job: { start(): boolean } }).job;
@@ -124,11 +124,7 @@ it('a removal after the start of a task is refused', async () => {
   expect(error).toContain('"job" that it has just started would never run');
 });
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1 });
 
 async function ordersWith(options: object, stored: object[], version = 1) {
   const storage = memory();

@@ -15,6 +15,7 @@ import {
   topic,
 } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { controlled, outcome } from '../controlled.ts';
 
 const News = topic<number>('news');
@@ -69,7 +70,7 @@ async function start(cluster: SimCluster, entities: AnyEntity[] = [Account, Othe
   const node = await cluster.start('a@a.sim', {
     entities,
     storage: disk.storage,
-    log: { debug: () => {}, info: () => {}, warn: write, error: write },
+    log: warningsTo(write),
   });
   const ada = node.client(Account('ada'), { timeout: 60_000 });
   const run = (script: Script) => {

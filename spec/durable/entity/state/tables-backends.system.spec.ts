@@ -2,13 +2,13 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
 import { copies, entity, files, memory, type Storage, sqlite, type TableKey } from '../../../../src/index.ts';
 import { SeededRandom } from '../../../../src/testing/index.ts';
 import { TableWorkload, withDelays } from '../../../properties/workloads/tables.ts';
 import { needs } from '../../../support/needs.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { useNodes } from '../../../support/nodes.ts';
 import { overSeeds, seedsFor, timeoutFor } from '../../../support/seeds.ts';
 import { newSchema, storageAt, useServer } from '../../storage/backends/postgres/server.ts';
 import { compareKeys, normalized, randomKeys } from '../../storage/keys.ts';
@@ -19,11 +19,7 @@ const root = mkdtempSync(join(tmpdir(), 'beamish-tables-'));
 afterAll(() => rmSync(root, { recursive: true }));
 let paths = 0;
 
-let nodes: Nodes;
-beforeEach(async () => {
-  nodes = await Nodes.open();
-});
-afterEach(() => nodes.close());
+const nodes = useNodes();
 
 /** Makes an empty place. Its result returns a storage for that place. */
 type Backend = () => () => Storage;

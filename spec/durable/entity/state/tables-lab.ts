@@ -4,6 +4,7 @@ import type { AppendingStorage } from '../../../../src/durable/storage/contract/
 import type { RowRange } from '../../../../src/durable/storage/contract/rows.ts';
 import { entity, memory, type Storage } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import type { Any, Self } from './lab.ts';
 
 const [HOST, CALLER] = ['a@a.sim', 'caller@caller.sim'];
@@ -58,7 +59,7 @@ export async function start(setup: Code = () => {}, options: object = {}) {
     return { run: (at: number) => codes[at]!(self) as Any };
   });
   const write = (line: unknown) => void (/lab/.test(String(line)) && log.push(String(line)));
-  const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
+  const logger = warningsTo(write);
   await cluster.start(HOST, { entities: [Lab], storage: disk.storage, log: logger });
   const node = await cluster.start(CALLER);
   await cluster.until(converged, { withinMs: 30_000 });

@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, MINUTE, SECOND, world } from './world.ts';
 
@@ -39,7 +40,7 @@ async function shop({
   const common = {
     storage,
     discovery: hosts([A, B]),
-    log: { debug() {}, info() {}, warn: note, error: note },
+    log: warningsTo(note),
   };
   const node = await cluster.start(A, { ...common, entities: isLocal ? [Order, Printer] : [Order] });
   await cluster.start(B, { ...common, entities: isLocal ? [] : [Printer] });

@@ -13,6 +13,7 @@ import {
 } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import { type Any, sleep } from '../state/lab.ts';
 import { withOldHost } from './old-host.ts';
 
@@ -24,7 +25,7 @@ async function world(onA: Any[], onB: Any[] = []) {
   const cluster = new SimCluster({ record: false });
   const [storage, log] = [memory(), [] as string[]];
   const write = (line: unknown) => void log.push(String(line));
-  const logger = { debug: () => {}, info: () => {}, warn: write, error: write };
+  const logger = warningsTo(write);
   for (const [at, name] of NAMES.entries())
     await cluster.start(name, {
       entities: [onA, onB, []][at],

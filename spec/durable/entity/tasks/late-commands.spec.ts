@@ -6,11 +6,10 @@ import { commandTask } from '../../../../src/durable/entity/operations/commands.
 import { CommittedState } from '../../../../src/durable/entity/stateful/index.ts';
 import { type AnyEntity, entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { openCluster } from '../../../support/simulated.ts';
 
 async function start(entities: AnyEntity[]) {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1 });
   const node = await cluster.start('a@a.sim', { entities, storage: memory() });
   const ask = <T>(fn: string, ...args: unknown[]) =>
     cluster.run(node.rpc<T>(node.name, 'beamish', fn, ['job', '1', ...args]));

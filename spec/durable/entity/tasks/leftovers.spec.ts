@@ -1,16 +1,12 @@
 /** Work that a key still has when it is stuck, removed, or run by older code. */
-import { afterEach, beforeEach, expect, it, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { endings } from '../../../../src/core/platform/node/endings.ts';
 import { entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 import { world } from './world.ts';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1 });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1 });
 
 const refuse = () => {
   throw new ReplyError('no');

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, hosts, memory, states } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { warningsTo } from '../../../support/output.ts';
 import type { Any } from '../state/lab.ts';
 
 const [PARENTS, CHILDREN] = ['parents@a.sim', 'children@b.sim'];
@@ -44,7 +45,7 @@ async function world({
   const start = (name: string, options: Any = {}) =>
     cluster.start(name, {
       discovery: hosts([PARENTS, CHILDREN]),
-      log: { debug() {}, info() {}, warn: write, error: write },
+      log: warningsTo(write),
       entities: [name === PARENTS ? Parent : Child],
       storage: stored[name],
       ...options,

@@ -1,17 +1,13 @@
 /** A list of keys with `copies()` has the keys of all hosts, also while the node that asks is not connected to them. */
-import { afterEach, beforeEach, expect, it } from 'vitest';
+import { expect, it } from 'vitest';
 import { copies, entity, hosts } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const NAMES = ['a@10.0.0.1', 'b@10.0.0.2', 'c@10.0.0.3'];
 const KEYS = 30;
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1, latencyMs: 2, record: false });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1, latencyMs: 2, record: false });
 
 async function startHosts() {
   const Cart = entity('cart', { state: { count: 0 }, index: ['count'], storage: copies(2) }, (self) => ({

@@ -1,5 +1,5 @@
 /** With `copies()`, neither a removal nor an odd value costs an acknowledged save. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { setup } from 'xstate';
 import { checkAnswer, checkingArguments } from '../../../../src/durable/entity/host/protocol.ts';
 import {
@@ -10,17 +10,14 @@ import {
   type Node,
   statechart,
 } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import type { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const KEYS = Array.from({ length: 10 }, (_, i) => `k${i}`);
 const each = <T>(value: T) => KEYS.map(() => value);
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 1, record: false });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 1, record: false });
 
 function cells(options: EntityOptions = {}) {
   const rang: string[] = [];

@@ -1,11 +1,12 @@
 /** With `copies()`, a removal reaches every old copy of its key. */
 
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import type { Copy } from '../../../../src/durable/storage/backends/copies/copy.ts';
 import { holderOf } from '../../../../src/durable/storage/backends/copies/keeper.ts';
 import { inspectionOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { copies, entity } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { copyKeepers } from '../storage-backends.ts';
 import { wholeValue } from '../whole-value.ts';
@@ -20,14 +21,12 @@ describe('removed keys', () => {
   }));
   const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
 
-  let cluster: SimCluster;
+  const cluster = useCluster({ seed: 1, record: false });
   beforeEach(async () => {
-    cluster = new SimCluster({ seed: 1, record: false });
     for (const name of [A, B, C]) await cluster.start(name, { entities: [Cart] });
     await cluster.advance(3_000);
     await all('add');
   });
-  afterEach(() => cluster.dispose());
 
   const all = (method: 'add' | 'get' | 'remove', retry = false) =>
     cluster.run(Promise.all(KEYS.map((key) => cluster.node(A).client(Cart(key), { retry })[method]())));

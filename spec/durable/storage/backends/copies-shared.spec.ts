@@ -1,19 +1,18 @@
 /** Several nodes of one OS process may share one `copies()`. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { beforeEach, describe, expect, it } from 'vitest';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.ts';
 import { copies, entity, type Storage, states } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { useCluster } from '../../../support/simulated.ts';
 import { copyKeepers } from '../storage-backends.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 
 describe('the methods of a shared copies()', () => {
-  let cluster: SimCluster;
   let storage: Storage;
   let add: (key: string) => Promise<number>;
+  const cluster = useCluster({ seed: 1, record: false });
   beforeEach(async () => {
-    cluster = new SimCluster({ seed: 1, record: false });
     storage = copies(2);
     const Cart = entity('cart', { state: { n: 0 }, storage }, (self) => ({ add: () => ++self.state.n }));
     add = (key) => cluster.run(cluster.node(A).client(Cart(key)).add());
@@ -21,7 +20,6 @@ describe('the methods of a shared copies()', () => {
     await cluster.advance(3_000);
     await add('old');
   });
-  afterEach(() => cluster.dispose());
 
   it('use a running node after the last one to start has stopped', async () => {
     await cluster.stop(B);

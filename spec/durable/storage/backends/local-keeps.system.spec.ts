@@ -21,7 +21,7 @@ import { writeBackup } from '../../../../src/durable/storage/backup/index.ts';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { BLANK_MS } from '../../../../src/durable/storage/contract/sweeper.ts';
 import { entity, files, local, type Storage, sqlite, states } from '../../../../src/index.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { openNodes } from '../../../support/nodes.ts';
 
 const SHARD = { shard: 1, alarm: undefined };
 
@@ -50,8 +50,7 @@ function newRoot(): string {
 }
 
 async function start(storage: Storage) {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const node = await nodes.start({ entities: [Customer], storage });
   return { node, ada: node.client(Customer('ada')), ben: node.client(Customer('ben')) };
 }

@@ -12,7 +12,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import { whyNotShared } from '../../../../src/durable/storage/backends/sqlite/sharing.ts';
 import { abilitiesOf, indexOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import {
@@ -26,7 +26,7 @@ import {
   states,
 } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { openNodes } from '../../../support/nodes.ts';
 
 const parent = mkdtempSync(join(tmpdir(), 'beamish-local-'));
 afterAll(() => rmSync(parent, { recursive: true }));
@@ -39,8 +39,7 @@ const Order = entity('order', { state: { status: 'new' }, index: ['status'] }, (
 }));
 
 async function start(storage: Storage) {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   return { nodes, node: await nodes.start({ entities: [Order], storage }) };
 }
 
@@ -51,8 +50,7 @@ it('local() needs the path of a folder', () => {
 it('a node logs once which kind it uses and why, and finds its states again', async () => {
   const root = newRoot();
   const storage = local(root);
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const Other = entity('other', { state: {}, storage: local(root) }, () => ({}));
   const node = await nodes.start({ entities: [Order, Other], storage });
   const why = usesSqlite ? 'SQLite, because OS processes can share it' : 'files, because this runtime has';

@@ -7,7 +7,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { load } from '../../../../src/durable/storage/backends/sqlite/file.ts';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { entity, files, local, type Storage, sqlite, states } from '../../../../src/index.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { openNodes } from '../../../support/nodes.ts';
 import { SOON } from '../../../tools/task-cases.ts';
 
 const Till = entity('till', { state: { sales: 0 } }, (self) => ({ sell: () => ++self.state.sales }));
@@ -19,8 +19,7 @@ function newFolder() {
 }
 
 async function start(storage: Storage) {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const node = await nodes.start({ entities: [Till], storage, admin: { port: 0 } });
   const ready = async (): Promise<string> => {
     const response = await fetch(new URL('/ready', node.adminUrl));

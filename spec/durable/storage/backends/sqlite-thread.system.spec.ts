@@ -18,7 +18,7 @@ import { SimCluster } from '../../../../src/testing/index.ts';
 import { bundleInto } from '../../../support/bundle.ts';
 import { compiled } from '../../../support/compiled.ts';
 import { needs } from '../../../support/needs.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { openNodes } from '../../../support/nodes.ts';
 import { indexedCases } from '../../entity/operations/search/indexed-cases.ts';
 import { orderedCases } from '../../entity/operations/search/ordered-cases.ts';
 import { whereCases } from '../../entity/operations/search/where-cases.ts';
@@ -315,8 +315,7 @@ describe('the thread of SQLite', needsLocalSqlite, () => {
 
   it('looks up the idempotency keys of waiting calls together', async () => {
     const Till = entity('till', { state: { sales: 0 } }, (self) => ({ sell: () => ++self.state.sales }));
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
+    const nodes = await openNodes();
     const node = await nodes.start({ entities: [Till], storage: onThread(newFile()) });
     const sellAll = () =>
       Promise.all(

@@ -2,6 +2,7 @@ import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, copies, type EntitySelf, entity, type Node } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { overSeeds, seedsFor } from '../../../support/seeds.ts';
+import { startAll } from '../../../support/simulated.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
 const storage = copies(2);
@@ -40,7 +41,7 @@ const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const KEYS = Array.from({ length: 30 }, (_, i) => `k${i}`);
 
 const start = async (...names: readonly string[]): Promise<Node> => {
-  const nodes = await Promise.all(names.map((name) => cluster.start(name, { entities: [Account] })));
+  const nodes = await startAll(cluster, names, { entities: [Account] });
   return nodes[0]!;
 };
 const addToAll = (node: Node, amount: number): Promise<number[]> =>
@@ -165,7 +166,7 @@ describe('a state with two copies', () => {
         },
       );
       const names = [A, B, C, D];
-      const nodes = await Promise.all(names.map((name) => cluster.start(name, { entities: [Room] })));
+      const nodes = await startAll(cluster, names, { entities: [Room] });
       await cluster.advance(3_000);
       const join = (node: Node, who: string) =>
         cluster.run(Promise.all(KEYS.map((key) => node.call(Room(key), 'join', who))));

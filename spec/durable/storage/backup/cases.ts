@@ -6,7 +6,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Siblings } from '../../../../src/durable/entity/host/sharing/siblings.ts';
 import { statesIn } from '../../../../src/durable/entity/operations/states/index.ts';
 import { entity, files, local, memory, sqlite, states } from '../../../../src/index.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { Nodes, openNodes } from '../../../support/nodes.ts';
 import { freePort } from '../../../support/ports.ts';
 import { slowIf } from '../../../support/slow.ts';
 import { CLI, commandsOf, newFolder, newShell } from './manual.ts';
@@ -40,8 +40,7 @@ export async function prepared(kind: Kind, top = newFolder()) {
 }
 
 export async function startHost(folder: string, backend = local) {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   return await nodes.start({ entities: [Cart], storage: backend(folder) });
 }
 

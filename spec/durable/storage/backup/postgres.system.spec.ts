@@ -1,10 +1,10 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { postgres } from '../../../../src/durable/storage/backends/postgres/index.ts';
 import { states } from '../../../../src/index.ts';
 import { needs } from '../../../support/needs.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { openNodes } from '../../../support/nodes.ts';
 import { PostgresServer } from '../../../support/postgres.ts';
 import { runs } from '../../../support/seeds.ts';
 import { slowExcept } from '../../../support/slow.ts';
@@ -47,8 +47,7 @@ describe('with PostgreSQL', needs('PostgreSQL'), () => {
     tags: 'slow',
   }, async () => {
     const [original, copy] = [await shellFor('original'), await shellFor('copied')];
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
+    const nodes = await openNodes();
     const start = (url: string) => nodes.start({ entities: [Cart], storage: postgres(url) });
     await (await start(original.url)).client(Cart('ada')).add();
     await original.run(`${BACKUP} && pg_restore --dbname='${copy.url}' beamish.dump`);

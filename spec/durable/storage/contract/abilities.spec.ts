@@ -1,5 +1,5 @@
 /** What each kind of wrapper keeps of the abilities of each built-in storage. */
-import { describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, vi } from 'vitest';
 import { postgres } from '../../../../src/durable/storage/backends/postgres/index.ts';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import {
@@ -13,7 +13,7 @@ import {
   startNode,
   states,
 } from '../../../../src/index.ts';
-import { SimCluster } from '../../../../src/testing/index.ts';
+import { openCluster } from '../../../support/simulated.ts';
 
 /** None of them touches the disk or the network before its first use. */
 const STORAGES: Record<string, [make: () => Storage, inherited: string[]]> = {
@@ -74,8 +74,7 @@ describe.each(WRAPPERS)('%s', (_name, keeps, wrap) => {
     });
     const inner = memory();
     const save = vi.fn(inner.save);
-    const cluster = new SimCluster({ seed: 1 });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1 });
     const node = await cluster.start('a@a.sim', { entities: [Room], storage: wrap(inner, save) });
     for (const line of ['one', 'two', 'three']) await cluster.run(node.client(Room('1')).say(line));
     expect(save.mock.lastCall![1].events).toHaveLength(keeps === 'all' ? 1 : 3);

@@ -22,7 +22,7 @@ import { StateCodec } from '../../../../src/durable/storage/formats/state-codec.
 import { stepsOf, tasksIn } from '../../../../src/durable/storage/formats/stored-tasks.ts';
 import { files, local, memory, type Storage, singleton, sqlite, states } from '../../../../src/index.ts';
 import { needs } from '../../../support/needs.ts';
-import { Nodes } from '../../../support/nodes.ts';
+import { Nodes, openNodes } from '../../../support/nodes.ts';
 import type { Any } from '../../entity/state/lab.ts';
 import { storageAt, useServer } from '../backends/postgres/server.ts';
 import { copyKeepers } from '../storage-backends.ts';
@@ -233,8 +233,7 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     });
 
     // The host in the dump loses its shard.
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
+    const nodes = await openNodes();
     const Desk = singleton('desk', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
     const node = await nodes.start({ entities: [Desk], storage: open() });
     expect(await node.client(Desk(), SOON).add()).toBe(2);

@@ -1,4 +1,4 @@
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import {
   copies,
   type EntityOptions,
@@ -12,7 +12,7 @@ import {
 } from '../../../../../src/index.ts';
 import { runtimeOf } from '../../../../../src/node.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { openNodes } from '../../../../support/nodes.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
 const KEYS = Array.from({ length: 20 }, (_, at) => `k${at}`);
@@ -140,8 +140,7 @@ it('many long states move when their node stops', { tags: 'slow' }, async () => 
       length: () => text.length,
     };
   });
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   const options = { entities: [Text], limits: { highWaterBytes: 100_000, unsentBytes: 500_000 } };
   const a = await nodes.start(options);
   const long = 'x'.repeat(1_000_000);

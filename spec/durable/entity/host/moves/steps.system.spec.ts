@@ -3,6 +3,7 @@ import { describe, expect, it } from 'vitest';
 import { shardOf } from '../../../../../src/durable/storage/contract/shards.ts';
 import { actor, entity, hosts, limiter, memory, type Node } from '../../../../../src/index.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
+import { warningsTo } from '../../../../support/output.ts';
 import { type Any, MINUTE, SECOND } from '../../tasks/world.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'];
@@ -56,7 +57,7 @@ function world() {
   };
   const Job = jobOn('');
   const note = (_: string, { area, code }: Any) => area === 'process' && codes.push(code);
-  const log = { debug() {}, info() {}, warn: note, error: note };
+  const log = warningsTo(note);
   const start = (name: string, all = [A, B]) =>
     cluster.start(name, { entities: [jobOn(name), Gate], storage, discovery: hosts(all), log });
   const job = (node: Node, key: string, options = {}): Any => node.client(Job(key), options);

@@ -1,7 +1,7 @@
 /** Only a call of the running handler keeps its key from answering, so only such calls make a deadlock. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { entity, entityAt, memory } from '../../../../../src/index.ts';
-import { SimCluster } from '../../../../../src/testing/index.ts';
+import { openCluster } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 
 const KEYS = ['ada', 'ben'];
@@ -63,8 +63,7 @@ slowExcept(describe, 0, 1, 2).each([
   ['onSave', 2],
 ])('two keys with %s on %i nodes', (kind, nodes) => {
   async function run(make) {
-    const cluster = new SimCluster({ seed: 1, record: false });
-    onTestFinished(() => cluster.dispose());
+    const cluster = openCluster({ seed: 1, record: false });
     const [outcomes, ran] = [[] as string[], [] as string[]];
     const setup = (self, key) => {
       if (kind === 'onSave') self.onSave(() => 1);

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../../../src/index.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
+import { startAll } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
@@ -13,7 +14,7 @@ const Log = entity('log', { state: { lines: [] as string[] } }, (self) => ({
 /** Sends the call `first` to a key on `b`, which is frozen, and waits until `a` owns the key. */
 async function afterFailover(cluster: SimCluster, from: string, retry: boolean) {
   const options = { storage: memory(), discovery: hosts([A, B]) };
-  await Promise.all([A, B].map((name) => cluster.start(name, { ...options, entities: [Log] })));
+  await startAll(cluster, [A, B], { ...options, entities: [Log] });
   await cluster.start(C, options);
   await cluster.advance(15_000);
   const clients = [...'abcdefgh'].map((key) =>

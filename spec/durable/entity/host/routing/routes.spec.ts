@@ -2,6 +2,7 @@ import { expect, it, onTestFinished, vi } from 'vitest';
 import { Routes } from '../../../../../src/durable/entity/host/routing/routes.ts';
 import { entity } from '../../../../../src/index.ts';
 import { names, simulate } from '../../../../properties/common.ts';
+import { startAll } from '../../../../support/simulated.ts';
 
 const ownedBy = (host: string) => ({ version: host, entities: { room: { hosts: [host], owners: [0] } } });
 
@@ -47,7 +48,7 @@ it.each([
     load.call(this, { version, entities });
   });
   onTestFinished(() => damage.mockRestore());
-  const nodes = await Promise.all(names(2).map((name) => cluster.start(name, { entities: [Room] })));
+  const nodes = await startAll(cluster, names(2), { entities: [Room] });
   await cluster.advance(30_000);
   damage.mockRestore();
   const calls = nodes.map((node) => node.call(Room('1'), 'key'));

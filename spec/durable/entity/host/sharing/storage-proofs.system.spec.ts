@@ -1,18 +1,15 @@
 /** Hosts count each other only once they have proven that they share the storage. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { copies, entity, hosts, memory, type Node, type Storage, states } from '../../../../../src/index.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
 import { seedsFor } from '../../../../support/seeds.ts';
+import { useCluster } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { outcome } from '../../controlled.ts';
 import { expectApart, hasStopped } from './two-storages.ts';
 
-let cluster: SimCluster;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 5, latencyMs: [1, 3] });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
 
 const KEYS = Array.from({ length: 12 }, (_, i) => `k${i}`);
 const counter = (name: string) =>

@@ -1,16 +1,12 @@
 /** A host refuses code that would read the default of a renamed field. */
-import { afterEach, beforeEach, describe, expect, it } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { copies, entity, hosts, memory, type Storage, singleton, states } from '../../../../../src/index.ts';
-import { SimCluster } from '../../../../../src/testing/index.ts';
+import { useCluster } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 
-let cluster: SimCluster;
 let starts = 0;
-beforeEach(() => {
-  cluster = new SimCluster({ seed: 3, latencyMs: [1, 3] });
-});
-afterEach(() => cluster.dispose());
+const cluster = useCluster({ seed: 3, latencyMs: [1, 3] });
 
 type Fields = Record<string, unknown>;
 const REFUSAL = 'has lost the field credit and gained balance';

@@ -1,10 +1,11 @@
 /** How hosts drive the sweep. `spec/durable/storage/sweep-cases.ts` has what each backend deletes. */
 
-import { expect, it, onTestFinished, vi } from 'vitest';
+import { expect, it, vi } from 'vitest';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import type { Appended } from '../../../../../src/durable/storage/formats/appended.ts';
 import { copies, entity, hosts, memory, type Storage } from '../../../../../src/index.ts';
-import { SimCluster } from '../../../../../src/testing/index.ts';
+import { warningsTo } from '../../../../support/output.ts';
+import { openCluster } from '../../../../support/simulated.ts';
 import { wholeValue } from '../../../storage/whole-value.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -12,15 +13,14 @@ const [MINUTE, DAY] = [60_000, 86_400_000];
 const KEYS = ['1', '2', '3', '4', '5', '6'];
 
 function simulate() {
-  const cluster = new SimCluster({ seed: 1, record: false });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1, record: false });
   const [starts, warnings] = [[] as string[], [] as string[]];
   const Order = entity('order', { state: { count: 0 }, idleTimeout: MINUTE }, (self, key) => {
     starts.push(key);
     return { add: () => ++self.state.count, read: () => self.state.count };
   });
   const note = (...line: unknown[]) => void warnings.push(line.map((part) => JSON.stringify(part)).join());
-  const log = { debug: () => {}, info: () => {}, warn: note, error: note };
+  const log = warningsTo(note);
   const start = (name: string, storage: Storage, names: string[] = [A]) =>
     cluster.start(name, { entities: [Order], storage, discovery: hosts(names), log });
   const pay = (key: string) =>

@@ -1,17 +1,17 @@
 /** A host with an arbiter drains while its keys have no rows. `spec/properties/new-keys.ts` tries more. */
-import { describe, expect, it, onTestFinished } from 'vitest';
+import { describe, expect, it } from 'vitest';
 import { UnsavedKeys } from '../../../../../src/durable/entity/host/storage/unsaved-keys.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { shardOf, shardsOf } from '../../../../../src/durable/storage/contract/shards.ts';
 import { entity } from '../../../../../src/index.ts';
 import { Database } from '../../../../../src/testing/explore/database.ts';
 import { converged, SimCluster } from '../../../../../src/testing/index.ts';
+import { openCluster } from '../../../../support/simulated.ts';
 
 const SHARDS = shardsOf(false);
 
 async function start() {
-  const cluster = new SimCluster({ seed: 1 });
-  onTestFinished(() => cluster.dispose());
+  const cluster = openCluster({ seed: 1 });
   const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
   const Counter = entity('counter', {}, (self, _key, count: number = 0) => {
     self.onSave(() => count);

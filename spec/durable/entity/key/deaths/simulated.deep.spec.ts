@@ -4,6 +4,7 @@ import { copies, entity, hosts, memory, type Node, type Storage, states } from '
 import { runtimeOf } from '../../../../../src/node.ts';
 import { explore } from '../../../../../src/testing/index.ts';
 import { names, simulate } from '../../../../properties/common.ts';
+import { warningsTo } from '../../../../support/output.ts';
 import { isDeep, SEED } from '../../../../support/seeds.ts';
 import { controlled } from '../../controlled.ts';
 import { type Any, MINUTE, SECOND } from '../../tasks/world.ts';
@@ -93,7 +94,7 @@ async function world(
     const node = await cluster.start(name, {
       entities: [define(name)],
       storage: storage ?? disk.storage,
-      log: { debug() {}, info() {}, warn: note, error: note },
+      log: warningsTo(note),
       discovery: nodes > 1 ? hosts(all) : {},
     });
     running.set(name, node);

@@ -1,5 +1,5 @@
 /** The option `index`, and `entityKeys()` with the storage backends that it scans. */
-import { afterEach, beforeEach, describe, expect, expectTypeOf, it } from 'vitest';
+import { describe, expect, expectTypeOf, it } from 'vitest';
 import {
   copies,
   type Entity,
@@ -9,7 +9,7 @@ import {
   type Storage,
   singleton,
 } from '../../../../../src/index.ts';
-import { SimCluster } from '../../../../../src/testing/index.ts';
+import { useCluster } from '../../../../support/simulated.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { counts, Job, Order, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
 
@@ -74,11 +74,7 @@ it('a storage that fails makes the query fail, and gives no short result', async
 describe('in a cluster', () => {
   const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'] as const;
   const KEYS = Array.from({ length: 40 }, (_, at) => `k${at}`).sort();
-  let cluster: SimCluster;
-  beforeEach(() => {
-    cluster = new SimCluster({ seed: 5, latencyMs: [1, 3] });
-  });
-  afterEach(() => cluster.dispose());
+  const cluster = useCluster({ seed: 5, latencyMs: [1, 3] });
 
   const sleep = (ms: number) => new Promise<void>((resolve) => cluster.clock.setTimeout(resolve, ms));
   const start = (name: string, storage: Storage) => cluster.start(name, { entities: [Order, Job], storage });

@@ -1,7 +1,7 @@
 /** What `states()` does with the outbox, the queued runs and the many alarms of a key. */
-import { expect, it, onTestFinished } from 'vitest';
+import { expect, it } from 'vitest';
 import { entity, memory, type Storage, states } from '../../../../../src/index.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { openNodes } from '../../../../support/nodes.ts';
 import { bankOf } from '../../../../tools/compose-cases.ts';
 import { SOON } from '../../../../tools/task-cases.ts';
 import { done } from './cases.ts';
@@ -12,8 +12,7 @@ const SIZES = { small: { count: 2 }, mixed: { count: 6 }, large: { count: 3, pad
 /** @param make - returns a new, empty storage */
 export function keptCases(make: () => Storage): void {
   it('copy, rename and put keep many alarms, and a key goes on with them in each storage', async () => {
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
+    const nodes = await openNodes();
     const names = Array.from({ length: 100 }, (_, at) => `a${at}`);
     const rung: string[] = [];
     async function set(name: string, storage: Storage, some: string[], ms: number): Promise<void> {
@@ -41,8 +40,7 @@ export function keptCases(make: () => Storage): void {
   });
 
   it('copy and put keep queued runs and sends, also those of a removed key', async () => {
-    const nodes = await Nodes.open();
-    onTestFinished(() => nodes.close());
+    const nodes = await openNodes();
     const { world, entities, Till, Worker, stick } = bankOf();
     const [source, storage, back] = [memory(), make(), memory()];
     const first = await nodes.start({ entities, storage: source });

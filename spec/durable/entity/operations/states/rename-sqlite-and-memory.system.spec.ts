@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, limiter, local, memory, type Storage, states } from '../../../../../src/index.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import type { Nodes } from '../../../../support/nodes.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { bankOf } from '../../../../tools/compose-cases.ts';
 import { SOON } from '../../../../tools/task-cases.ts';
@@ -17,8 +17,7 @@ function onDisk(): Storage {
 }
 
 async function openNodes(): Promise<Nodes> {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   return nodes;
 }
 

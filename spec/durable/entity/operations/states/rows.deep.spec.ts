@@ -2,10 +2,10 @@
 import { cpSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
+import { afterAll, describe, expect, it } from 'vitest';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import { copies, files, memory, type Storage, states } from '../../../../../src/index.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { openNodes } from '../../../../support/nodes.ts';
 import { setUp } from '../../../../tools/cli/run-command.ts';
 import { runStates, statesJson } from '../../../../tools/cli/run-states.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
@@ -19,8 +19,7 @@ afterAll(() => rmSync(top, { recursive: true }));
 const newFolder = (): string => mkdtempSync(join(top, 'files-'));
 
 async function cluster() {
-  const nodes = await Nodes.open();
-  onTestFinished(() => nodes.close());
+  const nodes = await openNodes();
   return (storage: Storage) => nodes.start({ entities: [Board], storage });
 }
 

@@ -1,21 +1,17 @@
 /** The bank of `../../../../properties/bank.ts` on a real server, with sends from SQL. */
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { ACCOUNTS, bankOf, OPENING, Service } from '../../../../properties/bank.ts';
 import { needs } from '../../../../support/needs.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { useNodes } from '../../../../support/nodes.ts';
 import { newSchema, useServer } from './server.ts';
 
 const DAY = 86_400_000;
 
 describe('with a server', needs('PostgreSQL'), () => {
   const running = useServer();
-  let nodes: Nodes;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
-  });
-  afterEach(() => nodes.close());
+  const nodes = useNodes();
   const query = (sql: string, ...values: unknown[]) => running.server.query(sql, values);
   const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 45_000, interval: 25 });
 

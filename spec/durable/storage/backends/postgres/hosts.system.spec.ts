@@ -1,7 +1,7 @@
 /** The arbiter and the discovery of `postgres()`, with a real server. `spec/durable/entity/placement/arbiter.system.spec.ts` has the rules of hosts. */
 
 import * as fc from 'fast-check';
-import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { afterAll, beforeAll, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import { abilitiesOf } from '../../../../../src/durable/storage/contract/abilities.ts';
 import type { Renewal, Renewed } from '../../../../../src/durable/storage/contract/arbiter.ts';
@@ -9,7 +9,7 @@ import { entity, type Node, type NodeOptions } from '../../../../../src/index.ts
 import { runtimeOf } from '../../../../../src/node.ts';
 import { ArbiterTable } from '../../../../../src/testing/explore/arbiter-table.ts';
 import { needs } from '../../../../support/needs.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { useNodes } from '../../../../support/nodes.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { PostgresServer, startPgBouncer } from '../../../../support/postgres.ts';
 
@@ -25,7 +25,6 @@ const eventually = (check: () => unknown) => vi.waitFor(check, { timeout: 60_000
 
 describe('with a server', needs('PostgreSQL'), () => {
   let server: PostgresServer;
-  let nodes: Nodes;
   let schemas = 0;
   let schema: string;
   beforeAll(async () => {
@@ -34,11 +33,10 @@ describe('with a server', needs('PostgreSQL'), () => {
     });
   });
   afterAll(() => server?.close());
-  beforeEach(async () => {
-    nodes = await Nodes.open();
+  const nodes = useNodes();
+  beforeEach(() => {
     schema = `s${++schemas}`;
   });
-  afterEach(() => nodes.close());
 
   const sessionOf = (node: string) => abilitiesOf(postgres(server.url, { schema })).arbiter!(hostOf(node));
   /** Each node has a port mapper of its own, which knows no other node. */

@@ -3,7 +3,7 @@
 import { once } from 'node:events';
 import { type AddressInfo, connect, createServer } from 'node:net';
 import pg from 'pg';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import {
   type PostgresOptions,
   postgres,
@@ -12,7 +12,7 @@ import { abilitiesOf } from '../../../../../src/durable/storage/contract/abiliti
 import { entity, type Node, type NodeOptions } from '../../../../../src/index.ts';
 import { runtimeOf } from '../../../../../src/node.ts';
 import { needs } from '../../../../support/needs.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { useNodes } from '../../../../support/nodes.ts';
 import { freePort } from '../../../../support/ports.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { containing, DETAILS, fill, newSchema, storageAt, useServer } from './server.ts';
@@ -58,13 +58,11 @@ async function startCutter(port: number, cutAt: number, how: 'terminates' | 'clo
 describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
   const running = useServer();
   const query = (sql: string) => running.server.query(sql);
-  let nodes: Nodes;
   let schema: string;
-  beforeEach(async () => {
-    nodes = await Nodes.open();
+  const nodes = useNodes();
+  beforeEach(() => {
     schema = newSchema();
   });
-  afterEach(() => nodes.close());
 
   const start = async (from: string | pg.Pool, options: NodeOptions = {}, more: PostgresOptions = {}) => {
     const db = postgres(from, { schema, ...more });

@@ -1,7 +1,7 @@
 /** Sends from SQL count crashes. `spec/durable/entity/key/deaths/` has the rules, which they share with steps. */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ClusterTasks, UNFINISHED } from '../../../../../src/durable/entity/operations/cluster-tasks.ts';
 import { postgres } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
@@ -9,7 +9,7 @@ import { entity, type Node, ReplyError } from '../../../../../src/index.ts';
 import { Inspector } from '../../../../../src/tools/inspect/index.ts';
 import { compiled } from '../../../../support/compiled.ts';
 import { needs } from '../../../../support/needs.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { useNodes } from '../../../../support/nodes.ts';
 import { containing, newSchema, useServer } from './server.ts';
 
 /** The other keys are slower than `bad`, so each one that begins beside it is under way at its crash. */
@@ -41,16 +41,14 @@ const Job = entity('job', { state: { runs: 0 } }, (self, key) => ({
 
 describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
   const running = useServer();
-  let nodes: Nodes;
   let schema: string;
   const query = (sql: string, ...values: unknown[]) => running.server.query(sql, values);
+  const nodes = useNodes();
   beforeEach(async () => {
-    nodes = await Nodes.open();
     begun = [];
     schema = newSchema();
     await query(schemaScript(schema));
   });
-  afterEach(() => nodes.close());
 
   const send = (key: string, method: string, deaths = 0) =>
     query(

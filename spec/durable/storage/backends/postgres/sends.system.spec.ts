@@ -1,7 +1,7 @@
 /** Sends from SQL, with a real server. `sends.deep.spec.ts` has crashes, restarts and large backlogs. */
 import { inspect } from 'node:util';
 import pg from 'pg';
-import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
+import { beforeEach, describe, expect, it, onTestFinished, vi } from 'vitest';
 import { ClusterTasks, UNFINISHED } from '../../../../../src/durable/entity/operations/cluster-tasks.ts';
 import { statusText } from '../../../../../src/durable/entity/operations/task-text.ts';
 import { TAGGED, VERBATIM } from '../../../../../src/durable/storage/backends/postgres/functions/sends.ts';
@@ -26,7 +26,7 @@ import {
 import { runtimeOf } from '../../../../../src/node.ts';
 import { Inspector } from '../../../../../src/tools/inspect/index.ts';
 import { needs } from '../../../../support/needs.ts';
-import { Nodes } from '../../../../support/nodes.ts';
+import { useNodes } from '../../../../support/nodes.ts';
 import { EarlierRelease, needsCommit } from '../../../../support/releases/earlier.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { printSchema } from './print-schema.ts';
@@ -106,7 +106,6 @@ it('db.send() returns a statement with the context, and refuses what cannot be s
 
 describe('with a server', needs('PostgreSQL'), () => {
   const running = useServer({ settings: { default_transaction_isolation: 'serializable' } });
-  let nodes: Nodes;
   let schema: string;
   let table: string;
   const query = (sql: string, ...values: unknown[]) => running.server.query(sql, values);
@@ -114,13 +113,12 @@ describe('with a server', needs('PostgreSQL'), () => {
     [schema, table] = [name, `${quoted(name)}.entity_sends`];
     await query(schemaScript(name));
   };
+  const nodes = useNodes();
   beforeEach(async () => {
-    nodes = await Nodes.open();
     refused.clear();
     gates.clear();
     await useSchema(newSchema());
   });
-  afterEach(() => nodes.close());
 
   const sendSql = (key: string, args = '[]', method = 'add', to = 'list') =>
     `SELECT ${quoted(schema)}.send('${to}', '${key}', '${method}', '${args}');`;
