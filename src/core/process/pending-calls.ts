@@ -405,7 +405,7 @@ export class PendingCalls {
     this.forgetNumber(call);
     if (keepsTimeout || call.timeoutMs < 0) return;
     this.#stopTimeout(call);
-    call.deadlineMs = call.deadlineMs - call.timeoutMs;
+    call.deadlineMs -= call.timeoutMs;
     call.timeoutMs = -1;
   }
 
