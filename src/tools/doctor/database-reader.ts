@@ -5,13 +5,9 @@
 import type { Strategy } from '../../core/discovery/index.ts';
 import { Database } from '../../durable/storage/backends/postgres/connection/database.ts';
 import { seesAllRows } from '../../durable/storage/backends/postgres/connection/settings.ts';
+import { FUNCTIONS } from '../../durable/storage/backends/postgres/functions/index.ts';
 import { Hosts } from '../../durable/storage/backends/postgres/hosts/hosts.ts';
-import {
-  FUNCTIONS,
-  hasVersion,
-  TABLES,
-  VERSION,
-} from '../../durable/storage/backends/postgres/schema/schema.ts';
+import { hasVersion, TABLES, VERSION } from '../../durable/storage/backends/postgres/schema/schema.ts';
 import { LASTVAL, STAMP } from '../../durable/storage/backends/postgres/schema/tables.ts';
 
 export interface Server {

@@ -13,7 +13,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { DatabaseSync } from 'node:sqlite';
 import { afterAll, describe, expect, it, onTestFinished, vi } from 'vitest';
-import { losesCommits, Sharing } from '../../../../src/durable/storage/backends/sqlite/sharing.ts';
+import { OtherWriters } from '../../../../src/durable/storage/backends/sqlite/other-writers.ts';
+import { losesCommits } from '../../../../src/durable/storage/backends/sqlite/sharing.ts';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import {
   type EntitySelf,
@@ -70,9 +71,9 @@ describe('sqlite()', () => {
   it('warns once if another process writes the file, and its SQLite can lose commits then', () => {
     expect(['3.44.5', '3.47.2', '3.50.6', '3.51.2'].every(losesCommits)).toBe(true);
     expect(['3.44.6', '3.50.7', '3.51.3', '3.52.0', '4.0.0'].some(losesCommits)).toBe(false);
-    const [one, other] = [new Sharing('a.db'), new Sharing('a.db')];
+    const [one, other] = [new OtherWriters('a.db'), new OtherWriters('a.db')];
     for (const sharing of [one, other]) sharing.connected('3.50.4');
-    const write = (sharing: Sharing, dataVersion: number) => sharing.writes('inode', () => dataVersion);
+    const write = (sharing: OtherWriters, dataVersion: number) => sharing.writes('inode', () => dataVersion);
     // Another connection of this thread is no danger.
     expect([write(one, 1), write(one, 1), write(other, 1), write(one, 2)]).toEqual([
       undefined,

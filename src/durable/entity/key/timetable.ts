@@ -1,7 +1,7 @@
 /** The times of a key's alarms by name. No change, and no look at the earliest ones, reads all of them. */
 
-import { entriesIn, type SortedMap, without, withValue } from '../../storage/backends/sorted-map.ts';
 import { encodePart } from '../../storage/formats/key-order.ts';
+import { entriesIn, type SortedMap, without, withValue } from '../../storage/formats/sorted-map.ts';
 import type { Entry } from '../../storage/formats/stored-alarms.ts';
 
 /** `turn` orders the alarms of one time as they were set. */

@@ -1,7 +1,8 @@
 /** Merges the changes of a table with pages of its stored rows, for `rows.ts`. It changes nothing. */
-import { type Entry, entriesIn, type SortedMap } from '../../storage/backends/sorted-map.ts';
+
 import { ROWS_PER_PAGE, type RowPage } from '../../storage/contract/rows.ts';
 import { type Bounds, beyond, justAfter, narrowed } from '../../storage/formats/key-order.ts';
+import { type Entry, entriesIn, type SortedMap } from '../../storage/formats/sorted-map.ts';
 
 export const DELETED = Symbol('deleted');
 

@@ -15,10 +15,10 @@
  * the storage does not keep rows apart, they go to a map of all rows, which the process has loaded.
  */
 import { OptionsError } from '../../../core/errors.ts';
-import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../storage/backends/sorted-map.ts';
 import type { RowPage, RowRange } from '../../storage/contract/rows.ts';
 import type { Lists } from '../../storage/formats/envelope.ts';
 import type { Bounds, Ordered } from '../../storage/formats/key-order.ts';
+import { entriesIn, type SortedMap, valueAt, without, withValue } from '../../storage/formats/sorted-map.ts';
 import type { StoredRow } from '../../storage/formats/stored-rows.ts';
 import { outlivesKey } from '../../storage/formats/stored-sends.ts';
 import type { Life } from '../key/life.ts';

@@ -1,6 +1,4 @@
-/**
- * The next alarms of keys, by shard, so that `due` of `memory()` and `copies()` need not look at every key.
- */
+/** The next alarms of keys by shard, so that `due` of `memory()` and `copies()` need not scan all keys. */
 import type { SaveDetails } from '../index.ts';
 
 export class AlarmIndex {

@@ -61,13 +61,8 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
     rows ??= ofKind(ROW).sort((one, other) => byUnit(addressAt(bytes, one), addressAt(bytes, other)));
     return countWhile(rows, (at) => addressAt(bytes, at) < address);
   };
-  const pageOf = (
-    all: readonly number[],
-    from: number,
-    to: number,
-    limit: number,
-    reverse = false,
-  ): number[] => {
+  /** Returns the first positions from `all[from]` up to `all[to]`, or the last ones with `reverse`. */
+  const pageOf = (all: number[], from: number, to: number, limit: number, reverse = false): number[] => {
     const page: number[] = [];
     for (let size = 0; page.length < Math.min(limit, to - from) && size <= PAGE_BYTES;) {
       const at = all[reverse ? to - 1 - page.length : from + page.length]!;
@@ -81,11 +76,8 @@ export function snapshotOfBytes(codec: StateCodec, bytes: Buffer | undefined): S
     const all = ofKind(RECEIPT).sort((one, other) => tagOf(bytes, one) - tagOf(bytes, other));
     const idAt = (at: number): string => contentAt<Receipt>(codec, bytes, at).id;
     return all.filter((at, index) => {
-      for (
-        let next = index + 1;
-        next < all.length && tagOf(bytes, all[next]!) === tagOf(bytes, at);
-        next += 1
-      )
+      const tag = tagOf(bytes, at);
+      for (let next = index + 1; next < all.length && tagOf(bytes, all[next]!) === tag; next += 1)
         if (idAt(all[next]!) === idAt(at)) return false;
       return true;
     });

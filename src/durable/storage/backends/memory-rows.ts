@@ -2,9 +2,9 @@
 
 import type { RowPage, RowRange } from '../contract/rows.ts';
 import type { Appended } from '../formats/appended.ts';
+import { entriesIn, type SortedMap, without, withValue } from '../formats/sorted-map.ts';
 import type { StateCodec } from '../formats/state-codec.ts';
 import { isDeletion, type StoredRow } from '../formats/stored-rows.ts';
-import { entriesIn, type SortedMap, without, withValue } from './sorted-map.ts';
 
 /** By the id of each table. A value is encoded, with one character per byte. */
 export type MemoryRows = ReadonlyMap<string, SortedMap<string>>;

@@ -1,9 +1,12 @@
 /**
  * Replaces the states of a storage on disk with a checked copy of a backup.
  *
- * No single rename can do that: a database has logs, and the folder `keys` may be a link, so its contents are
- * exchanged. A mark is on the disk during the renames, and no host starts while it is there. A storage
- * that is new has the mark during the copy too.
+ * It first refuses what looks like a mistake, such as swapped arguments or a live source. Then it copies and
+ * checks the backup, asks whether a host runs, and exchanges the states.
+ *
+ * No single rename can exchange them: a database has logs, and the folder `keys` may be a link, so its
+ * contents are exchanged. A mark is on the disk during the renames, and no host starts while it is there. A
+ * storage that is new has the mark during the copy too.
  */
 import { existsSync, readFileSync, renameSync, rmSync, statSync } from 'node:fs';
 import { chmod } from 'node:fs/promises';

@@ -4,6 +4,8 @@
  * Times are milliseconds since 1970.
  *
  * The sends to one key form a *lane*, whose first send is its *head*. Only heads are attempted.
+ * A host calls `take` in a loop. Each call stores the outcomes of earlier attempts, and returns the next
+ * heads. A head that would start a job is *held back* in the database while the job has no free slot.
  */
 import { OptionsError } from '../../../core/errors.ts';
 import type { Heap } from '../../../core/platform/index.ts';

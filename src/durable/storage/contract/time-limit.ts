@@ -57,6 +57,7 @@ export class RunningCalls {
     return [this.#others.get(key), this.#writes.get(key)].find((call) => call && this.#running.has(call));
   }
 
+  /** Like `run`, but first waits for an unfinished write with the same token. */
   write(method: Method, key: string, token: unknown, work: () => Promise<void>): Promise<void> {
     const write = () => this.run(method, key, work, { token });
     const earlier = this.#hasLimit ? this.#writes.get(key) : undefined;
@@ -69,6 +70,8 @@ export class RunningCalls {
 
   run<T>(method: Method, subject: string, work: () => Promise<T>, write?: Call['write']): Promise<T> {
     return new Promise<T>((resolve, reject) => {
+      // `end` runs once, when the caller gets its outcome. `finish` runs when the storage answers, even
+      // later.
       const end = (hasFailed: boolean, outcome: unknown): void => {
         if (!this.#running.delete(call)) return;
         if (this.#others.get(subject) === call) this.#others.delete(subject);

@@ -1,12 +1,14 @@
 /**
  * A receipt has a hash of its call's bytes. Up to 0.3.0, the library `@msgpack/msgpack` encoded each call
- * with a rare value, such as a bigint, and it chooses the shortest head for each text and extension.
+ * with a rare value, such as a bigint, and it chooses the shortest head for each text and extension. So a
+ * repeated call is also compared with those bytes, or a receipt of 0.3.0 would refuse it as another call.
  */
 import { decode, ExtData, encode } from '@msgpack/msgpack';
 import { isPlain } from '../../../core/checks.ts';
 import { EXTENSION } from '../../../core/wire/payload/extension-types.ts';
 
 const { TUPLE, ATOM_MAP, MAP, SET, ERROR, IMPROPER_LIST, OBJECT, BARE_OBJECT, ERROR_REASON } = EXTENSION;
+/** The extensions whose data is MessagePack again. */
 const SEQUENCES = new Set<number>([
   TUPLE,
   ATOM_MAP,

@@ -68,14 +68,9 @@ export function wakeMsOf(envelope: Envelope): number | undefined {
 /** For a value with schedules, which the small envelope does not hold. */
 const NO_LISTS: Lists = { feeds: [], events: [], receipts: [], receiptsUntilMs: 0, savedMs: 0 };
 
-/** Returns this field alone. */
-export const deathsIn = ({
-  deaths,
-}: {
-  readonly deaths?: StoredDeaths | undefined;
-}): Pick<Envelope, 'deaths'> => (deaths ? { deaths } : {});
-
-/** Returns this field alone. */
+/** These two return their field alone, or no field if it is empty. */
+export const deathsIn = (from: { readonly deaths?: StoredDeaths | undefined }): Pick<Envelope, 'deaths'> =>
+  from.deaths ? { deaths: from.deaths } : {};
 export const deletedIn = ({ deleted }: Pick<Envelope, 'deleted'>): Pick<Envelope, 'deleted'> =>
   deleted?.length ? { deleted } : {};
 
@@ -120,26 +115,14 @@ export function open(stored: unknown): Envelope | undefined {
   if (stored === undefined || stored === null) return undefined;
   if (!hasMark(stored)) return { state: stored, version: 1, alarms: {} };
   if (!isAppended(stored)) return stored as Envelope;
-  const {
-    state,
-    stateVersion,
-    feeds,
-    events,
-    receipts,
-    receiptsUntilMs,
-    savedMs,
-    tasks,
-    tables,
-    rows,
-    kept,
-    asksMs,
-  } = stored as Appended & SavedAlarms;
+  const head = stored as Appended & Envelope;
+  const { state, stateVersion, tasks, tables, rows, kept, asksMs } = head;
   const lists = {
-    feeds,
-    events,
-    receipts,
-    receiptsUntilMs,
-    savedMs,
+    feeds: head.feeds,
+    events: head.events,
+    receipts: head.receipts,
+    receiptsUntilMs: head.receiptsUntilMs,
+    savedMs: head.savedMs,
     isAbsent: isAbsent(stored),
     ...(tasks && { tasks }),
     ...(tables && { tables }),
@@ -147,7 +130,6 @@ export function open(stored: unknown): Envelope | undefined {
     ...(kept && { kept }),
     ...(asksMs && { asksMs }),
   };
-  const head = stored as Appended & Envelope;
   return { state, version: stateVersion, ...alarmsIn(head), ...deathsIn(head), ...deletedIn(head), lists };
 }
 

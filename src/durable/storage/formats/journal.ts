@@ -31,6 +31,7 @@ export const ENTRY_BYTES = 17;
 
 const GROWTH = 3;
 const SLACK_BYTES = 32_768;
+/** A large journal is swept when this share of its receipts has expired. */
 const SWEPT_SHARE = 1 / 8;
 
 /** An encoded state begins with 0xC1. */
@@ -48,6 +49,7 @@ export function entry(kind: number, tag: number, number: number, content: Uint8A
   return bytes;
 }
 
+/** In this file, `at` is the position of an entry's first byte. */
 export const endOf = (bytes: Buffer, at: number): number => at + ENTRY_BYTES + bytes.readUInt32BE(at + 1);
 export const tagOf = (bytes: Buffer, at: number): number => bytes.readUInt32BE(at + 5);
 export const numberOf = (bytes: Buffer, at: number): number => bytes.readDoubleBE(at + 9);

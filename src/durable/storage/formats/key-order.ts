@@ -221,7 +221,7 @@ export const narrowed = (bounds: Bounds, { from = '', to = LAST }: Partial<Bound
 export const beyond = (bounds: Bounds, key: Ordered, reverse: boolean): Bounds =>
   narrowed(bounds, reverse ? { to: key } : { from: justAfter(key) });
 
-// ---- Values that are too long for an index ----
+// ---- Values that are too long for an index, which keeps only their beginning: the stem ----
 
 /** In hexadecimal digits: a string of `MAX_KEY_BYTES`, with its first and last byte. */
 const STEM_LENGTH = 2 * (MAX_KEY_BYTES + 2);
@@ -236,8 +236,8 @@ export const widened = ({ from, to }: Bounds): Bounds => ({
 });
 
 /**
- * Up to which value an index has listed all rows, when it has listed those up to this place. Among the rows
- * of one stem, any value may still come. The result is only for `<`, where `g` is above each digit.
+ * Up to which value an index has listed all rows, when it has listed those up to this sort key. Among the
+ * rows of one stem, any value may still come. The result is only for `<`, where `g` is above each digit.
  */
-export const reachedAt = (place: Ordered, reverse: boolean): Ordered =>
-  place.length < STEM_LENGTH ? place : stemOf(place) + (reverse ? 'g' : '');
+export const reachedAt = (sortKey: Ordered, reverse: boolean): Ordered =>
+  sortKey.length < STEM_LENGTH ? sortKey : stemOf(sortKey) + (reverse ? 'g' : '');

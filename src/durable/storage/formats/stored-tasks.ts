@@ -5,6 +5,9 @@
  * feed of the task, so a write of a long or wide run costs no more than one of a short run. Ended runs are
  * events of another feed. Large arguments are the only event of a third one, and a fourth has the rows that
  * the run's steps have read.
+ *
+ * `../../entity/tasks/` gives these fields their meaning. Open runs outlive a deploy, so a new field must be
+ * optional, and its absence must mean what earlier releases did.
  */
 import type { Bounds } from './key-order.ts';
 import type { KeptKeys, StoredCaller } from './stored-sends.ts';
@@ -159,9 +162,7 @@ export interface StoredTask {
   readonly stoppedMs?: number;
   /** When the key needs a process for it. For a stuck run, that is the timeout of a scope. */
   readonly wakeMs?: number;
-  /**
-   * Set while a `waiting` run has a step that waits for a slot of `perNode`. `wakeMs` is then in the past.
-   */
+  /** Set while a step of a `waiting` run waits for a slot of `perNode`. `wakeMs` is then in the past. */
   readonly awaitsSlot?: true;
   /** Why it is stuck, or has failed. */
   readonly error?: string;

@@ -8,8 +8,8 @@
  * record does.
  */
 import { isPromise } from '../../../../core/platform/listeners.ts';
-import { entriesIn, type SortedMap, without, withValue } from '../../../storage/backends/sorted-map.ts';
 import { encodePart } from '../../../storage/formats/key-order.ts';
+import { entriesIn, type SortedMap, without, withValue } from '../../../storage/formats/sorted-map.ts';
 import type { StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import type { Run } from '../run/run.ts';
 

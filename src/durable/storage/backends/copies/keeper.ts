@@ -47,9 +47,7 @@ export class CopyKeeper implements Keeper {
     return this.#client.storage(wanted, merge);
   }
 
-  /**
-   * The node calls this periodically. After a change of the hosts, it repeats removals and restores copies.
-   */
+  /** Call this periodically. After a change of the hosts, it repeats removals and restores copies. */
   tick(): void {
     this.#peers.tick();
     if (this.#store.known.size === 0) return;

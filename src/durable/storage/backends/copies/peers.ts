@@ -24,9 +24,7 @@ export class CopyPeers {
   readonly #store: CopyStore;
   /** The hosts that have answered `leaving`. */
   readonly #leaving = new Set<string>();
-  /**
-   * Hosts that are connected with other nodes but not with this node, each with the time when we noticed it.
-   */
+  /** The hosts that are connected with other nodes but not with this node, and since when. */
   readonly #absent = new Map<string, number>();
   #isStopped = false;
 

@@ -14,9 +14,7 @@ const SHARDS = shardsOf(false);
 export const COPIES_ARE_READ_ONLY =
   'copies() has states only while its nodes run, so only their methods can change them. Call a method, or copy the states to another storage';
 
-/**
- * An `open` fences the processes with earlier openings. No opening is earlier than this, so it only reads.
- */
+/** No opening is earlier than this one, so an `open` with it fences no process. */
 const READ_ONLY_OPENING: Opening = [0, ''];
 
 export function copiesReader(ask: Keeper['askHosts']): Reader {

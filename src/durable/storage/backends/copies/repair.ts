@@ -15,9 +15,7 @@ export class CopyRepair {
   readonly #store: CopyStore;
   readonly #peers: CopyPeers;
   #isRestoring = false;
-  /**
-   * The list of hosts, joined to one string, for which `#restore` has run. Undefined if it must run again.
-   */
+  /** The joined names of the hosts for which `#restore` has run. Undefined if it must run again. */
   #restoredFor: string | undefined;
 
   constructor(links: CopyLinks, store: CopyStore, peers: CopyPeers) {

@@ -15,9 +15,7 @@ import { exists, Removals } from './removals.ts';
 interface Known {
   /** The last call of `open` for this key. Only the process that made it can save. */
   opening: Opening;
-  /**
-   * The newest first. There are several if both sides of a partition have saved the key. Change it by `#set`.
-   */
+  /** The newest first. Only a partition leaves several. Change this field only with `#set`. */
   copies: readonly Copy[];
   /** What `#alarms` has for this key. */
   indexed: SaveDetails | undefined;

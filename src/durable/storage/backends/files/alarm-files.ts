@@ -156,9 +156,7 @@ export class AlarmFiles {
     return marks.every((mark) => mark?.toString() === origin.identity);
   }
 
-  /**
-   * Makes the index and the list of removed keys again if they are of a copy, and renews an old `.origin`.
-   */
+  /** Rebuilds the index and the list of removed keys after a copy, and renews an old `.origin`. */
   async #complete(closed: AbortSignal): Promise<void> {
     let origin = await this.#readOrigin();
     const isComplete = await this.#isComplete(origin);

@@ -1,6 +1,4 @@
-/**
- * Says why `files()` cannot use a folder, for a host's start, its health check, and a call that has failed.
- */
+/** Says why `files()` cannot use a folder: at a host's start, in its health check, and after a failure. */
 
 import { access, constants, stat } from 'node:fs/promises';
 import { dirname, join } from 'node:path';

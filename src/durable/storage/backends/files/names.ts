@@ -24,9 +24,7 @@ export function isHashed(key: string): boolean {
   return /~./.test(pathOf('', key));
 }
 
-/**
- * Returns a name that every file system can keep, even a file system that does not distinguish `a` and `A`.
- */
+/** Returns a name that every file system can keep, even if it does not distinguish `a` and `A`. */
 export function nameOf(text: string): string {
   const name = text.replace(/[^a-z0-9_-]/g, (unit) => {
     const code = unit.charCodeAt(0).toString(16);

@@ -1,6 +1,6 @@
 /**
- * Runs at most `parallel` pieces of work at a time. Of the waiting work, it starts one of each kind in turn,
- * so that no kind waits for all work of the other one.
+ * Limits how many opens and changes of `files()` run at a time. Of the waiting work, it starts one of each
+ * kind in turn, so that no kind waits for all work of the other one.
  */
 export function turns(parallel: number) {
   const waiting = { open: [] as (() => void)[], change: [] as (() => void)[] };

@@ -32,6 +32,7 @@ export interface Session {
 /** A function is called when the request leaves. */
 export type Arguments<List = readonly unknown[]> = List | (() => List);
 
+/** A session that the service knows. It ends with a `close` only if that is still its last request. */
 interface Begun {
   readonly id: number;
   lastRequest: number;

@@ -1,7 +1,7 @@
 /**
  * Whether several OS processes can share one database. They need memory that all of them map, which a network
  * volume does not give them, and an SQLite without the "WAL-reset bug" (sqlite.org/wal.html), which loses
- * commits. `local()` asks before it uses SQLite, and `sqlite()` warns when it meets another writer. Node.js
+ * commits. `local()` asks before it uses SQLite, and `sqlite()` warns (`other-writers.ts`). Node.js
  * brings a safe SQLite, but some builds of it, and other runtimes, use that of the operating system.
  */
 import { existsSync, realpathSync, statfsSync } from 'node:fs';
@@ -84,46 +84,10 @@ export function createDatabase(file: string): void {
 export const versionOf = (database: DatabaseSync): string =>
   String(database.prepare('SELECT sqlite_version() AS version').get()!.version);
 
-/** The connection of this thread that has written each file last. Connections of one thread do no harm. */
-const lastWriters = new Map<string, symbol>();
-
 export function losesCommits(version: string): boolean {
   const [major = 0, minor = 0, patch = 0] = version.split('.').map(Number);
   if (major !== 3) return major < 3;
   // Two older lines have the fix too.
   const firstFixed = { 44: 6, 50: 7, 51: 3 }[minor];
   return firstFixed === undefined ? minor < 51 : patch < firstFixed;
-}
-
-export class Sharing {
-  readonly #file: string;
-  /** Undefined if this SQLite is safe. */
-  #version: string | undefined;
-  #connection = Symbol();
-  #dataVersion: unknown;
-  #hasWarned = false;
-
-  constructor(file: string) {
-    this.#file = file;
-  }
-
-  connected(version: string): void {
-    this.#version = losesCommits(version) ? version : undefined;
-    this.#connection = Symbol();
-  }
-
-  /**
-   * Called in each transaction. Returns a warning, at most once. SQLite's `data_version` changes when another
-   * connection has written.
-   */
-  writes(fileId: string, readDataVersion: () => unknown): string | undefined {
-    if (this.#version === undefined) return undefined;
-    const before = this.#dataVersion;
-    this.#dataVersion = readDataVersion();
-    const isShared = lastWriters.get(fileId) === this.#connection && this.#dataVersion !== before;
-    lastWriters.set(fileId, this.#connection);
-    if (!isShared || this.#hasWarned) return undefined;
-    this.#hasWarned = true;
-    return `another OS process writes ${this.#file} too, and SQLite ${this.#version} can lose commits then. Use a runtime with SQLite 3.51.3 or later, or let only one process use the file`;
-  }
 }

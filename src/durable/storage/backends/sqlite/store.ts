@@ -19,10 +19,11 @@ import { Connection } from './connection.ts';
 import { corruption, explained, isLocked } from './errors.ts';
 import { endCreation, fileIdOf, isBeingCreated } from './file.ts';
 import { fromText, toText } from './key-text.ts';
+import { OtherWriters } from './other-writers.ts';
 import { abandonCopy, makeAllDue, REWRITE_PRAGMAS, rewriteStep } from './rewrite.ts';
 import { type EncodedRow, type FoundRows, TableRows } from './rows.ts';
 import { received, type SentBytes } from './sent-bytes.ts';
-import { Sharing, versionOf } from './sharing.ts';
+import { versionOf } from './sharing.ts';
 import { type Prepared, prepareAll } from './sql.ts';
 import { IS_BLANK, type SweepRequests, sweepRequests } from './sweep.ts';
 import { type IndexRequests, indexRequests, TermRows } from './terms.ts';
@@ -144,7 +145,7 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
   let rows: AppendedRows;
   let termRows: TermRows;
   let tableRows: TableRows;
-  const sharing = new Sharing(file);
+  const otherWriters = new OtherWriters(file);
   /** Whether an `open` has committed on this connection. */
   let hasOpened = false;
   /** Whether this session has changed a key, or swept something, since the last `makeAllDue`. */
@@ -164,14 +165,14 @@ export function storeRequests(setup: StoreSetup, warn: (warning: StorageWarning)
       else if (fileIdOf(file) !== '') used.add(setup);
       statements = prepareAll(database, STATEMENTS);
       forgetTables(database);
-      sharing.connected(versionOf(database));
+      otherWriters.connected(versionOf(database));
       hasOpened = false;
     },
     endangered: warn,
   });
   const transactions = new Transactions(file, connection, {
     began: () => {
-      const text = sharing.writes(connection.fileId, () => statements.dataVersion.get()!.data_version);
+      const text = otherWriters.writes(connection.fileId, () => statements.dataVersion.get()!.data_version);
       if (text !== undefined) warn({ code: 'SQLITE_VERSION_UNSAFE', text });
     },
     // A rollback may have undone the creation of tables.

@@ -70,7 +70,10 @@ export class Transactions {
     this.#hooks = hooks;
   }
 
-  /** Resolves after the commit. If `work` throws, other work in the same transaction may fail too. */
+  /**
+   * Resolves after the commit. If `work` throws, other work in the same transaction may fail too. After a
+   * rollback, `work` may run again, so let it change nothing outside the database that must happen only once.
+   */
   run<T>(work: (database: DatabaseSync) => T, needsSync: () => boolean = always, alone?: Alone): Promise<T> {
     return new Promise((resolve, reject) => {
       let result: T;

@@ -29,6 +29,7 @@ export interface Answer {
   readonly n: number;
 }
 
+/** One statement, and how requests `Q` become its values. Its rows are the answers `A`. */
 export interface Kind<Q, A> {
   readonly sql: string;
   values(requests: readonly Q[]): readonly unknown[];
@@ -37,6 +38,7 @@ export interface Kind<Q, A> {
    * is done and has no answer. Otherwise `sql` runs.
    */
   shortcut?(request: Q): Statement | undefined;
+  /** Whether the request must be sent again after a pause. */
   isLocked?(answer: A | undefined): boolean;
   /** The method of `Database` that runs the statement. Only `look` migrates nothing. */
   readonly method: 'query' | 'call' | 'look';
@@ -72,6 +74,7 @@ const OF_ALL = new RegExp(`^(25|53|3F|42P01|42883|${TOO_NEW})`);
 export class Batcher<Q extends Request, A extends Answer> {
   readonly #database: Database;
   readonly #kind: Kind<Q, A>;
+  /** A request waits here for the end of the turn, and then in `#queue`. `#halves` go before the queue. */
   readonly #arrived: Waiting<Q, A>[] = [];
   #queue: Waiting<Q, A>[] = [];
   #halves: Waiting<Q, A>[][] = [];
@@ -92,7 +95,7 @@ export class Batcher<Q extends Request, A extends Answer> {
     const waiting = { request, endMs: Number.POSITIVE_INFINITY, resolve, reject, skips: 0 };
     this.#unsettled += 1;
     promise.then(this.#settled, this.#settled);
-    if (this.#database.isPrepared || this.#kind.method === 'look') this.#enqueue(waiting);
+    if (this.#database.isMigrated || this.#kind.method === 'look') this.#enqueue(waiting);
     else this.#database.prepare().then(() => this.#enqueue(waiting), reject);
     return promise;
   }

@@ -137,6 +137,7 @@ export class Connections {
     return await this.#send(this.#own, statements, timeoutMs, how);
   }
 
+  /** Repeats the statements if a prepared one was lost, and with `repeats` after a stale connection. */
   async #send(pool: Pool, statements: readonly Statement[], timeoutMs: number, how: Sending): Promise<Row[]> {
     // The pool reports here that an idle connection was lost. Without a listener, that would end the program.
     if (pool.listenerCount('error') === 0) pool.on('error', ignore);
@@ -149,11 +150,8 @@ export class Connections {
       const isPrepared = how.isPrepared === true && this.keepsPrepared;
       this.#inUse += 1;
       try {
-        const rows = await within(
-          run(client, statements, { isPrepared, isShared }),
-          timeoutMs,
-          () => 'answer',
-        );
+        const trip = run(client, statements, { isPrepared, isShared });
+        const rows = await within(trip, timeoutMs, () => 'answer');
         checkIn(client);
         return rows;
       } catch (error) {

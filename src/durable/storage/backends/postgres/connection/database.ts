@@ -153,7 +153,7 @@ export class Database {
     timeoutMs: number,
     waitMs: number,
   ): Promise<R[]> {
-    if (!this.isPrepared) await this.prepare();
+    if (!this.isMigrated) await this.prepare();
     return (await this.#send(this.#own().pool, [[sql, values]], timeoutMs, waitMs, true)) as R[];
   }
 
@@ -168,7 +168,7 @@ export class Database {
     timeoutMs = this.timeoutMs,
     waitMs = timeoutMs,
   ): Promise<R[]> {
-    if (!this.isPrepared) await this.prepare();
+    if (!this.isMigrated) await this.prepare();
     return (await this.#send(this.#own().pool, statements, timeoutMs, waitMs)) as R[];
   }
 
@@ -177,7 +177,7 @@ export class Database {
    * three, unless the server's default isolation or row-level security fails it.
    */
   async block(code: string): Promise<void> {
-    if (!this.isPrepared) await this.prepare();
+    if (!this.isMigrated) await this.prepare();
     this.isClosed = false;
     const settings = `PERFORM set_config('lock_timeout', '${Math.ceil(this.timeoutMs)}', true),
       set_config('row_security', (${this.#appliesPolicies})::text, true), (${this.#versionCheck[0]})`;
@@ -209,16 +209,12 @@ export class Database {
   ): Promise<Row[]> {
     this.isClosed = false;
     const limits = [Math.max(1, Math.round(timeoutMs)), Math.round(waitMs + GRACE_MS)];
-    const checked = this.isPrepared ? [this.#versionCheck, ...statements] : statements;
-    const send = (): Promise<Row[]> =>
-      connections.send(
-        [ISOLATION, [this.#settings[isPrepared ? 'prepared' : 'plain'], limits], ...checked],
-        waitMs + GRACE_MS,
-        {
-          repeats: true,
-          isPrepared,
-        },
-      );
+    const checked = this.isMigrated ? [this.#versionCheck, ...statements] : statements;
+    const send = (): Promise<Row[]> => {
+      const settings: Statement = [this.#settings[isPrepared ? 'prepared' : 'plain'], limits];
+      const how = { repeats: true, isPrepared };
+      return connections.send([ISOLATION, settings, ...checked], waitMs + GRACE_MS, how);
+    };
     try {
       return await send();
     } catch (error) {
@@ -230,7 +226,8 @@ export class Database {
     }
   }
 
-  get isPrepared(): boolean {
+  /** Whether the schema is current. */
+  get isMigrated(): boolean {
     return this.#own().preparation.isDone;
   }
 
@@ -249,7 +246,7 @@ export class Database {
     const own = this.#singleConnection();
     return {
       query: async <R>(sql: string, values: readonly unknown[], timeoutMs: number) => {
-        if (!this.isPrepared) await this.prepare(own);
+        if (!this.isMigrated) await this.prepare(own);
         return (await own.send([ISOLATION, this.#versionCheck, [sql, values]], timeoutMs)) as R[];
       },
       close: () => own.close(),
@@ -261,7 +258,7 @@ export class Database {
     const own = this.#singleConnection({ idleTimeoutMillis: IDLE_MS });
     return {
       query: async <R>(sql: string, values: readonly unknown[]) => {
-        if (!this.isPrepared) await this.prepare(own);
+        if (!this.isMigrated) await this.prepare(own);
         return (await this.#send(own, [[sql, values]], this.timeoutMs)) as R[];
       },
       close: () => own.close(),

@@ -1,6 +1,4 @@
-/**
- * Checks the first argument of `postgres()`, a URL or a `Pool`. No error shows the URL: it has the password.
- */
+/** Checks the first argument of `postgres()`. No error may show the URL, which has the password. */
 import type { ConnectionOptions } from 'node:tls';
 import { isUint8Array } from 'node:util/types';
 import pg from 'pg';

@@ -1,7 +1,7 @@
 /**
  * The SQL functions of the table `entity_sends`. All of them run with the rights of their caller. Programs
- * call `send`, and `../sends/inbox.ts` calls the others. `../../../contract/inbox.ts` defines lanes and their
- * heads, and `../schema/tables.ts` has the columns and states of a send. Three of them sound alike:
+ * call `send`, and hosts call the others. `../../../contract/inbox.ts` defines lanes and their
+ * heads, and `../schema/tables.ts` has the columns and states of a send. Three terms sound alike:
  *
  * - A *held* send waits behind the head of its lane, and no search sees it.
  * - A head that is `held_back` waits until its job can get a slot.

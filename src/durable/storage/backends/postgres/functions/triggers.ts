@@ -22,9 +22,7 @@ import { settings } from './settings.ts';
  */
 export const IN_WRITE = 'beamish.in_write';
 
-/**
- * At a greater depth, the row was changed by a trigger of the application, and `write` does not know of it.
- */
+/** At a greater depth, a trigger of the app has changed the row, and `write` does not know that. */
 const LEAVE_TO_WRITE = `IF current_setting('${IN_WRITE}', true) = 'on' AND pg_trigger_depth() = 1 THEN
     RETURN NULL;
   END IF;`;

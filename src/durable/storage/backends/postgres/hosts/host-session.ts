@@ -138,7 +138,7 @@ export class HostSession implements Session {
     try {
       return (await this.#connection.query<R>(sql, values, renewalLimitMs(this.leaseMs)))[0]!;
     } catch (error) {
-      const isOfLease = isSlow(error) && this.#database.isPrepared;
+      const isOfLease = isSlow(error) && this.#database.isMigrated;
       throw isOfLease ? new Failure(this.#database.place, error.cause, error.code, SLOW) : error;
     }
   }

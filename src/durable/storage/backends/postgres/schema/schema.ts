@@ -10,7 +10,7 @@
  */
 
 import { EARLIER_MIGRATIONS } from '../../../earlier/postgres/migrations.ts';
-import { ALL_FUNCTIONS, FUNCTIONS, installFunctions, SEND_TYPES, SIGNATURES } from '../functions/index.ts';
+import { ALL_FUNCTIONS, installFunctions, SEND_TYPES, SIGNATURES } from '../functions/index.ts';
 import { lateIndexes } from './indexes.ts';
 import { literal, quoted } from './names.ts';
 import { createTables, LASTVAL, SENT_COLUMNS } from './tables.ts';
@@ -45,7 +45,6 @@ export const TABLES = [
   'entity_sends',
   'beamish_locks',
 ];
-export { FUNCTIONS };
 
 /** Statements of others queue behind a migration that waits for a lock, so it gives up soon. */
 const LOCK_MS = 100;

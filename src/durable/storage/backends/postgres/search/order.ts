@@ -15,9 +15,7 @@ export interface KeyRow {
   readonly size: number;
 }
 
-/**
- * The table `signatures` has those of the entity `$1`, and a NULL. It takes one look into the index for each.
- */
+/** Defines the table `signatures`: those of the entity `$1`, and a NULL. Each costs one index lookup. */
 export const withSignatures = (schema: string): string => `WITH RECURSIVE signatures (signature) AS (
   SELECT min(signature) FROM ${schema}.states WHERE entity = $1
   UNION ALL

@@ -10,6 +10,9 @@
  *
  * Only format 8 has inline lists, and 0.3.0 refuses a head of that format. `inline-sweep.ts` deletes inline
  * receipts that have expired. An entry is opaque here, except for the fields of `EncodedReceipt`.
+ *
+ * An open calls `knownAtOpen`. A save calls `appended` for the whole lists, `inlineOf` for the part that fits
+ * into the head, and `listRows` for the rest.
  */
 import { type Head, isAppended, MARK, type Receipt, type StoredEvent } from '../../../formats/appended.ts';
 import type { StateCodec } from '../../../formats/state-codec.ts';

@@ -43,7 +43,7 @@ const HEX: Packing = {
   unpack: (bytes: Uint8Array) => Buffer.from(bytes).toString('hex'),
 };
 
-/** A word as its position in the list. */
+/** A word as its position in the list. The position is stored, so add words only at the end. */
 const oneOf = (...words: readonly unknown[]): Packing => ({
   pack: (word) => (words.includes(word) ? words.indexOf(word) : undefined),
   unpack: (at: number) => words[at],

@@ -60,9 +60,7 @@ interface Token {
   uuid: string;
   /** Only a host has one. */
   readonly owner: OwnedKey | undefined;
-  /**
-   * Set from an open that has only read until the first acknowledged write (`../../../contract/new-keys.ts`).
-   */
+  /** Set for a new key, from its open until its first write is acknowledged. */
   unstored: { readonly opening: Opening; readonly claim: string } | undefined;
   /** Set while `keep` runs, which may replace `uuid`. It never rejects. */
   keeping?: Promise<void> | undefined;

@@ -41,7 +41,7 @@ export function inspectionIn(database: Database, states: () => States): Inspecti
     database.look<R>(sql, values).catch(adviseGrants);
 
   const checkSchema = async (): Promise<void> => {
-    if (database.isPrepared) return;
+    if (database.isMigrated) return;
     const [row] = await look(`SELECT ${hasVersion(database.schemaName)} AS found`);
     if (row!.found !== true)
       throw new MissingStorageError(`there is no ${database.place}. Check the URL and the schema`);

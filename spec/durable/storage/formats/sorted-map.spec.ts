@@ -6,7 +6,7 @@ import {
   valueAt,
   without,
   withValue,
-} from '../../../../src/durable/storage/backends/sorted-map.ts';
+} from '../../../../src/durable/storage/formats/sorted-map.ts';
 import { runs } from '../../../support/seeds.ts';
 
 const key = fc.string({ unit: fc.constantFrom(...'abc'), maxLength: 4 });
