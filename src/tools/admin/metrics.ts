@@ -4,7 +4,7 @@ import type { Connection } from '../../core/cluster/connection.ts';
 import { plainText } from '../../core/plain-text.ts';
 import { OPERATIONS, type Operation } from '../../durable/entity/host/storage/storage-meter.ts';
 import { type LimiterLoad, limiterLoads } from '../../durable/entity/limiters/limiter.ts';
-import type { TaskCounts } from '../../durable/entity/operations/task-view.ts';
+import type { TaskCounts } from '../../durable/entity/operations/work.ts';
 import type { EntityNumbers } from '../../index.ts';
 import type { Runtime } from '../../runtime.ts';
 import { Histogram, numberLabel, type Sample } from './histogram.ts';

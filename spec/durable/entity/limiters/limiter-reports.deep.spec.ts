@@ -5,6 +5,7 @@ import { runtimeOf } from '../../../../src/node.ts';
 import { explore } from '../../../../src/testing/index.ts';
 import { simulate } from '../../../properties/common.ts';
 import { ONE_SEED, PATIENT } from '../../../testing/explore/support.ts';
+import { readKey } from '../operations/search/read-key.ts';
 import { type Any, MINUTE, SECOND, warnings } from '../tasks/world.ts';
 
 const [JOBS, OTHER, LIMITS] = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
@@ -64,7 +65,9 @@ async function world(limiters: Any[], body?: Any) {
       await start(name, entities, own);
     },
     read: (name: string, key: string): Promise<Any> =>
-      cluster.run(runtimeOf(cluster.node(name === 'job' ? JOBS : LIMITS)).entities.search.read(name, key)),
+      cluster.run(
+        readKey(runtimeOf(cluster.node(name === 'job' ? JOBS : LIMITS)).entities.search, name, key),
+      ),
   };
 }
 

@@ -3,6 +3,7 @@ import { runtimeOf } from '../../../../src/node.ts';
 import { simulate } from '../../../properties/common.ts';
 import { SEED } from '../../../support/seeds.ts';
 import { controlled } from '../controlled.ts';
+import { readKey } from '../operations/search/read-key.ts';
 
 export const SECOND = 1_000;
 export const MINUTE = 60 * SECOND;
@@ -100,7 +101,8 @@ export async function world(
     advance: (ms: number) => cluster.advance(ms),
     command: (command: 'retry' | 'repeat' | 'confirm' | 'cancel' | 'end', key = '1') =>
       cluster.run(runtimeOf(node).entities.tasks.command('job', key, 'main', command)),
-    stored: async (): Promise<Any> => (await cluster.run(runtimeOf(node).entities.search.read('job', '1')))!,
+    stored: async (): Promise<Any> =>
+      (await cluster.run(readKey(runtimeOf(node).entities.search, 'job', '1')))!,
     deploy: async (program: Program | undefined, how: 'crash' | 'stop' = 'crash', downMs = 0) => {
       if (how === 'crash') cluster.crash(node.name);
       else await cluster.stop(node.name);

@@ -59,8 +59,7 @@ export class DeltaEncoding {
   }
 
   #peer(node: string): Peer {
-    if (!this.#peers.has(node)) this.#peers.set(node, {});
-    return this.#peers.get(node)!;
+    return this.#peers.getOrInsert(node, {});
   }
 
   // ---- Heartbeats ----

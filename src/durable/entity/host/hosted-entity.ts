@@ -79,6 +79,9 @@ export class HostedEntity implements KeyHost {
   /** The code of the processes that start from now on. */
   definition: Definition;
   readonly system: ProcessSystem;
+  readonly deathWatch: DeathWatch;
+  readonly meter: StorageMeter;
+  readonly search: KeyHost['search'];
   readonly storage: AppendingStorage | undefined;
   readonly leases: Leases | undefined;
   readonly appends: boolean;
@@ -121,13 +124,16 @@ export class HostedEntity implements KeyHost {
     this.definition = definition;
     this.#links = links;
     this.system = links.system;
+    this.deathWatch = links.deathWatch;
+    this.meter = links.storages.meter;
+    this.search = links.search;
     this.#upkeep = upkeepOf(links.system.clock);
     this.#unsendable = new Unsendable((key) => this.keyProcessOf(key), links);
     const { options } = definition;
     const { members, onPartition } = options;
     const { appends = false, arbiter } = abilitiesOf(options.storage);
     this.appends = appends;
-    if (options.upgrade !== undefined && (options.version ?? 1) === 1)
+    if (options.upgrade !== undefined && versionOf(definition) === 1)
       links.system.logger.report(
         'UPGRADE_NEVER_RUNS',
         `the option upgrade of ${definition.name} never runs, because its version is 1. Give it version: 2`,
@@ -153,10 +159,12 @@ export class HostedEntity implements KeyHost {
     const { kind, storage, pacer, search, sweep, starts, leases } = links.storages.attach(
       options.storage,
       options.merge && merge,
-      (name) => this.keyProcessOf(addressOf(name).key)?.resumes(),
-      this.fields,
-      () => {
-        this.isUnstamped = true;
+      {
+        fields: this.fields,
+        onStall: (name) => this.keyProcessOf(addressOf(name).key)?.resumes(),
+        onWrite: () => {
+          this.isUnstamped = true;
+        },
       },
     );
     this.storage = storage;
@@ -182,7 +190,7 @@ export class HostedEntity implements KeyHost {
       afterBackground: (go) => links.system.scheduler.background.add(this.name, go),
     });
     this.keys = new Keys(this.name, this.holdings, { storage: kind, merges: options.merge !== undefined });
-    this.handoff = new StateHandoff(this, this.keys, (key, event) => this.step(key, event), links);
+    this.handoff = new StateHandoff(this, links);
     this.idleStops = new IdleStops(this, links.system, links.budget);
     this.#swap = new CodeSwap(this, links.system);
   }
@@ -198,24 +206,12 @@ export class HostedEntity implements KeyHost {
     this.claimed([...(this.holdings.claims?.held ?? this.holdings.owned)]);
   }
 
-  get deathWatch(): DeathWatch {
-    return this.#links.deathWatch;
-  }
-
   get hasState(): boolean {
     return this.definition.options.state !== undefined;
   }
 
   get name(): string {
     return this.definition.name;
-  }
-
-  get meter(): StorageMeter {
-    return this.#links.storages.meter;
-  }
-
-  get shards(): number {
-    return this.holdings.shards;
   }
 
   /** When the lease ends, on the node's clock. */
@@ -248,10 +244,6 @@ export class HostedEntity implements KeyHost {
     return storage === undefined ? 'no storage' : (storage.place ?? 'a storage');
   }
 
-  get search(): KeyHost['search'] {
-    return this.#links.search;
-  }
-
   shardOf(key: string): number {
     return this.keys.shardOf(key);
   }
@@ -273,16 +265,15 @@ export class HostedEntity implements KeyHost {
   /** Returns a promise if the storage is busy. `receiver` resolves it early. */
   turn(key: string, lane: Lane): Promise<void> | undefined {
     if (this.pacer.hasRoom) return undefined;
-    if (!this.#turns.has(key)) {
-      const { promise, resolve } = Promise.withResolvers<void>();
-      const begin = (): void => {
-        if (this.#turns.get(key)?.begin === begin) this.#turns.delete(key);
-        resolve();
-      };
-      this.#turns.set(key, { promise, begin });
-      this.pacer.add(lane, 'storage call', begin);
-    }
-    return this.#turns.get(key)!.promise;
+    if (this.#turns.has(key)) return this.#turns.get(key)!.promise;
+    const { promise, resolve } = Promise.withResolvers<void>();
+    const begin = (): void => {
+      if (this.#turns.get(key)?.begin === begin) this.#turns.delete(key);
+      resolve();
+    };
+    this.#turns.set(key, { promise, begin });
+    this.pacer.add(lane, 'storage call', begin);
+    return promise;
   }
 
   keyProcessOf(key: string): KeyProcess | undefined {
@@ -318,12 +309,10 @@ export class HostedEntity implements KeyHost {
   }
 
   running(): string[] {
-    const keys: string[] = [];
-    for (const { key, hasBegun } of this.keyProcesses()) if (hasBegun) keys.push(key);
-    return keys;
+    return [...this.keyProcesses()].flatMap(({ key, hasBegun }) => (hasBegun ? key : []));
   }
 
-  /** Returns whole keys, such as `room/42`. */
+  /** Returns full keys. */
   keysWithState(): string[] {
     return [...this.keyProcesses()].flatMap((one) => (one.state.keepsState ? [one.fullKey] : []));
   }

@@ -69,6 +69,8 @@ export class Entities {
   readonly departure: Departure;
   readonly oldWork: OldWork;
   readonly siblings: Siblings;
+  readonly meter: StorageMeter;
+  readonly budget: HostCore['budget'];
   readonly #core: HostCore;
   readonly #messenger: Messenger;
   readonly #deadlocks: Deadlocks;
@@ -98,6 +100,8 @@ export class Entities {
     this.#storages = new Storages(core, this.oldWork, (machine, event) =>
       core.perform(core.decide((driver, around) => driver.arbitrate(machine, event, around))),
     );
+    this.meter = this.#storages.meter;
+    this.budget = core.budget;
     this.#uses = new StorageUses(system);
 
     // Queries, and answers for the tools.
@@ -159,14 +163,6 @@ export class Entities {
     }
   }
 
-  get meter(): StorageMeter {
-    return this.#storages.meter;
-  }
-
-  get budget(): HostCore['budget'] {
-    return this.#core.budget;
-  }
-
   hosted(name: string): HostedEntity | undefined {
     return this.#core.hosted.get(name);
   }
@@ -191,9 +187,8 @@ export class Entities {
   /** Hosts one more entity. Returns false if that needs a restart. */
   add(definition: Definition): boolean {
     if (!this.#mayAdd(definition)) return false;
-    this.#core.system.spawn(forwarderOf(definition, this.router, this.#core.system), [], {
-      name: entranceName(definition.name),
-    });
+    const { system } = this.#core;
+    system.spawn(forwarderOf(definition, this.router, system), [], { name: entranceName(definition.name) });
     const hosted = new HostedEntity(definition, this.#links);
     this.#core.add(hosted);
     this.#uses.add(hosted);
@@ -214,12 +209,12 @@ export class Entities {
 
   /** Resolves when each storage on disk has had its first check. */
   firstStorageCheck(): Promise<unknown> {
-    return this.#storages.firstCheck();
+    return Promise.all(this.#storages.health.map((health) => health.firstCheck()));
   }
 
   /** Why storages on disk cannot be used. */
   get unusableStorages(): string[] {
-    return this.#storages.unusable;
+    return this.#storages.health.flatMap(({ problem }) => problem ?? []);
   }
 
   services(): { readonly name: string; readonly actor: AnyActor; readonly args: readonly [] }[] {
@@ -289,7 +284,7 @@ export class Entities {
     if (isHost) {
       const nowMs = clock.nowMs();
       for (const hosted of core.hosted.values()) hosted.tick(nowMs);
-      this.#storages.check();
+      for (const health of this.#storages.health) void health.check();
       core.budget.tick(nowMs);
       this.search.indexer.tick(nowMs);
       this.#uses.tick(nowMs);
@@ -394,7 +389,7 @@ export class Entities {
     };
     const leases = Array.from(this.#storages.leases.values(), (one) => one.close());
     await Promise.all([...leases, ...[...this.#core.hosted.values()].map(close)]);
-    this.#storages.endChecks();
+    for (const health of this.#storages.health) health.close();
     this.siblings.close();
   }
 

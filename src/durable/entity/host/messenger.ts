@@ -102,7 +102,7 @@ export class Messenger {
   #checkKinds({ host, entities }: Report): void {
     const { system, hosted } = this.#core;
     for (const [name, { shards }] of Object.entries(entities)) {
-      const ours = hosted.get(name)?.shards ?? shards;
+      const ours = hosted.get(name)?.holdings.shards ?? shards;
       if (ours === shards) continue;
       const text = `${name} is an entity on one node and a singleton on another: compare the code of ${system.node} and ${host}`;
       system.logger.report('ENTITY_KIND_MISMATCH', text, { per: `${name} ${host}` });

@@ -10,7 +10,7 @@
 import { atMost } from '../../../core/platform/wait.ts';
 import { livingHosts } from '../../storage/backends/hosts/index.ts';
 import { abilitiesOf } from '../../storage/contract/abilities.ts';
-import type { Reader } from '../../storage/contract/reader.ts';
+import { entityOf, type Reader } from '../../storage/contract/reader.ts';
 import { dueMsOf, type Envelope, open } from '../../storage/formats/envelope.ts';
 import type { Storage } from '../../storage/index.ts';
 import type { RunningStep } from '../key/steps.ts';
@@ -25,7 +25,7 @@ const REST_FACTOR = 20;
 /** How long a node that stops waits for a check, whose reads have no time limit. */
 const PATIENCE_MS = 5_000;
 
-export interface OldWorkCount {
+interface OldWorkCount {
   readonly entity: string;
   readonly kind: 'hung' | 'unhosted';
   readonly count: number;
@@ -33,8 +33,6 @@ export interface OldWorkCount {
 
 /** By entity: how many keys have overdue work, and one of them. */
 type Findings = Map<string, { readonly count: number; readonly key: string }>;
-
-const entityOf = (fullKey: string): string => fullKey.split('/', 1)[0]!;
 
 /** While a step runs, its key is always due. So a key that was written lately has a host somewhere. */
 function isOverdue(envelope: Envelope | undefined, beforeMs: number): boolean {
@@ -57,7 +55,8 @@ export class OldWork {
   }
 
   counts(): OldWorkCount[] {
-    const [{ hosted, system }, counts] = [this.#core, [] as OldWorkCount[]];
+    const { hosted, system } = this.#core;
+    const counts: OldWorkCount[] = [];
     for (const [entity, { hasState, steps }] of hosted) {
       const count = [...hungAmong(steps.running, system.clock.nowMs())].length;
       if (hasState) counts.push({ entity, kind: 'hung', count });
@@ -155,7 +154,8 @@ export class OldWork {
     // Another program may host its own entities on this storage, without a connection to this node.
     const others = onDisk === undefined ? (users[0]?.leases?.listed ?? []) : await livingHosts(onDisk.path);
     const listed = new Set(others.flatMap(({ entities }) => entities));
-    const [findings, beforeMs] = [new Map() as Findings, system.clock.wallMs() - OVERDUE_MS];
+    const findings: Findings = new Map();
+    const beforeMs = system.clock.wallMs() - OVERDUE_MS;
     for (const shard of (await storage.dueShards?.(beforeMs)) ?? ours)
       for (const key of ours.has(shard) && !system.stopping ? await storage.due(shard, beforeMs) : []) {
         const entity = entityOf(key);

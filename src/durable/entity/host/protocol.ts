@@ -129,9 +129,7 @@ const METHODS = {
   ),
 };
 
-/**
- * The request `copies` contains one of these requests, for `src/durable/storage/backends/copies/protocol.ts`.
- */
+/** The request `copies` contains one of these, for `storage/backends/copies/protocol.ts`. */
 const COPIES: Readonly<Record<string, Method>> = {
   open: method([string, opening], fields({ opening, copies: listOf(copy) })),
   put: method([string, copy], stored),

@@ -17,9 +17,18 @@ import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/tas
 import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import type { LatestFailures } from './search/index.ts';
+import type { Details, RunRow, StepRow } from './task-details.ts';
 import { addressText } from './task-text.ts';
-import type { Details, ListedStatus, RunRow, StepRow, TaskCounts } from './task-view.ts';
-import { type Commanded, commandedOf, type Run, type TaskRow, type Work, workOf } from './work.ts';
+import {
+  type Commanded,
+  commandedOf,
+  type ListedStatus,
+  type Run,
+  type TaskCounts,
+  type TaskRow,
+  type Work,
+  workOf,
+} from './work.ts';
 
 export type { Commanded, LatestFailures, ListedStatus, Run, RunRow, StepRow, TaskCommand, TaskCounts, Work };
 
@@ -35,7 +44,7 @@ const PARALLEL = 16;
 /** How often a command looks for the owner of a key that moves. */
 const SEARCHES = 3;
 
-export interface PageQuery {
+interface PageQuery {
   /** Undefined: all entities. */
   readonly entity: string | undefined;
   readonly statuses: readonly ListedStatus[];
@@ -66,10 +75,7 @@ export interface TaskId {
   readonly task: string;
 }
 
-/**
- * The list has the stuck alarms of all entities, then the stuck sends of removed keys, stuck tasks, and the
- * others.
- */
+/** The list has, for all entities: stuck alarms, stuck sends of removed keys, stuck tasks, the others. */
 const PARTS = ['alarm', 'removed', 'stuck', 'other'] as const;
 
 /** A place in the list. */
@@ -78,6 +84,8 @@ interface Cursor {
   readonly entity: string;
   readonly key: string;
 }
+
+type Wanted = readonly ListedStatus[] | 'removed';
 
 interface Hosts {
   /** Undefined if no node hosts the entity. */
@@ -120,10 +128,8 @@ export class ClusterTasks {
       if (names !== '') this.#groups.set(names, [...(this.#groups.get(names) ?? []), node]);
     }
     for (const { node, answer } of answers)
-      for (const [
-        entity,
-        { isSingleton, hasState, keysWithStuckAlarms, removedKeysWithStuckSends },
-      ] of Object.entries(answer?.hosted ?? {})) {
+      for (const [entity, numbers] of Object.entries(answer?.hosted ?? {})) {
+        const { isSingleton, hasState, keysWithStuckAlarms, removedKeysWithStuckSends } = numbers;
         const { nodes = [], withStuckAlarms = [], withStuckSends = [] } = this.#hosts.get(entity) ?? {};
         if (hasState) nodes.push(node);
         if (keysWithStuckAlarms) withStuckAlarms.push(node);
@@ -189,12 +195,8 @@ export class ClusterTasks {
   }
 
   /** Returns more keys than `limit` if there is a further page. */
-  async listKeys({
-    entity,
-    statuses,
-    after,
-    limit,
-  }: PageQuery): Promise<{ keys: ListedKey[] } & Pick<TaskPage, 'failed'>> {
+  async listKeys(query: PageQuery): Promise<{ keys: ListedKey[] } & Pick<TaskPage, 'failed'>> {
+    const { entity, statuses, after, limit } = query;
     await this.findSends(entity);
     if (entity !== undefined) this.#hostsOf(entity);
     const from = after === undefined ? undefined : cursorOf(after);
@@ -250,16 +252,12 @@ export class ClusterTasks {
   }
 
   /** Each page has one list of tasks for each key. */
-  async *pages(
-    entity: string,
-    wanted: readonly ListedStatus[] | 'removed',
-    first: string | undefined,
-    most: number,
-  ) {
+  async *pages(entity: string, wanted: Wanted, first: string | undefined, most: number) {
     const { nodes, isSingleton } = this.#hostsOf(entity);
     if (nodes.length === 0) return;
+    let after = first;
     // Nothing comes after the only key of a singleton.
-    for (let [after, left] = [first, most]; left > 0 && !(isSingleton && after === ''); left -= PAGE_KEYS) {
+    for (let left = most; left > 0 && !(isSingleton && after === ''); left -= PAGE_KEYS) {
       const limit = Math.min(left, PAGE_KEYS);
       const place = [limit, ...(after === undefined ? [] : [after])];
       const page =

@@ -349,10 +349,7 @@ export class EntityView {
   }
 }
 
-/**
- * Returns the first `limit` keys in sorted order, without sorting all of them. A key that equals `search`
- * comes first.
- */
+/** Returns the first `limit` keys in order, without sorting all. A key that equals `search` comes first. */
 function firstKeys(keys: Iterable<string>, limit: number, search: string): readonly string[] {
   let first: string[] = [];
   let last: string | undefined;
@@ -371,7 +368,8 @@ function numbersOf(hosted: EntityOfHost, { clock, telemetry }: Host['system']): 
   const evictions = telemetry.counters()[`entity.evicted.${hosted.name}`];
   const { failing, stuckAlarms, stuckSends } = hosted.alarms;
   const newerKeys = hosted.newerKeys.list();
-  let [runningKeys, keysWithAlarms] = [0, 0];
+  let runningKeys = 0;
+  let keysWithAlarms = 0;
   for (const { hasBegun, state } of hosted.keyProcesses()) {
     if (hasBegun) runningKeys += 1;
     if (state.hasAlarms) keysWithAlarms += 1;

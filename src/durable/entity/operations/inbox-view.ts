@@ -16,11 +16,7 @@ import { isRetry, type TaskCommand, type TaskCommanded } from '../key/task-comma
 import { afterRetry, allows } from '../outbox/message-changes.ts';
 import { entryOfFailed } from '../outbox/summary.ts';
 import type { Host } from './host.ts';
-
-interface KeyWithTasks {
-  readonly key: string;
-  readonly tasks: readonly StoredTask[];
-}
+import type { KeyWithTasks } from './search/index.ts';
 
 const ANY = ['stuck', 'waiting', 'running'];
 
@@ -30,8 +26,9 @@ const taskOf = (send: FailedSend): StoredTask => ({
 });
 
 export class InboxView {
+  /** The result of the last `count`. */
+  counts: readonly InboxCounts[] = [];
   readonly #host: Host;
-  #counts: readonly InboxCounts[] = [];
   #counting: Promise<void> | undefined;
 
   constructor(host: Host) {
@@ -98,17 +95,12 @@ export class InboxView {
   /** Counts anew. A failure leaves no counts. */
   count(): Promise<void> {
     const counted = (counts: InboxCounts[][]): void => {
-      this.#counts = counts.flat();
+      this.counts = counts.flat();
       this.#counting = undefined;
     };
     this.#counting ??= Promise.all(this.#host.inboxes.map(({ table }) => table.counts())).then(counted, () =>
       counted([]),
     );
     return this.#counting;
-  }
-
-  /** The result of the last `count`. */
-  get counts(): readonly InboxCounts[] {
-    return this.#counts;
   }
 }

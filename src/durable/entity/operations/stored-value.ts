@@ -96,7 +96,8 @@ export async function latestSteps(
   task: StoredTask,
   limit: number,
 ): Promise<{ readonly count: number; readonly steps: StepRecord[] }> {
-  const [open, ended] = [new Map<number, StepRecord>(), new Map<number, StepRecord>()];
+  const open = new Map<number, StepRecord>();
+  const ended = new Map<number, StepRecord>();
   let count = 0;
   const add = (records: readonly StepRecord[]): void => {
     for (const step of records) {

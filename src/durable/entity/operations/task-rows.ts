@@ -5,8 +5,7 @@ import type { TaskCommand } from '../key/task-commands.ts';
 import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
 import { addressText, needsForceText, rerunText } from './task-text.ts';
-import type { ListedStatus } from './task-view.ts';
-import type { Work } from './work.ts';
+import type { ListedStatus, Work } from './work.ts';
 
 const DEFAULT_LIMIT = 50;
 

@@ -3,7 +3,7 @@
 import { MAX_COUNTED_SENDS } from '../../storage/contract/inbox.ts';
 import type { StepKind, Succeeded } from '../../storage/formats/stored-tasks.ts';
 import { isRetry, type RerunOutcome, type TaskCommand, type TaskCommanded } from '../key/task-commands.ts';
-import type { StepRow } from './task-view.ts';
+import type { StepRow } from './task-details.ts';
 import type { Commanded, Run, ScopeRow, ScopeState, Work } from './work.ts';
 
 const UNITS = [

@@ -11,6 +11,8 @@ import { kindOfEntry } from '../../storage/formats/stored-sends.ts';
 import type { RunStatus, StepKind } from '../../storage/formats/stored-tasks.ts';
 import type { TaskCommanded } from '../key/task-commands.ts';
 
+export type ListedStatus = Exclude<RunStatus, 'done'>;
+
 export type Work = Run | StuckAlarm | WaitingSends | OtherSends | HeldReceipts;
 
 /** The columns that all kinds have in a list. */
@@ -71,13 +73,13 @@ export interface StuckAlarm extends Row {
 }
 
 /** `outbox:ENTITY/KEY` or `inbox:sql`: a send that has failed, and the later ones to the same receiver. */
-export interface WaitingSends extends Row {
+interface WaitingSends extends Row {
   readonly kind: 'sends';
   readonly source: 'outbox' | 'sql';
 }
 
 /** `outbox:*`: the sends of a key that are under way, and the failed ones that have no row of their own. */
-export interface OtherSends extends Row {
+interface OtherSends extends Row {
   readonly kind: 'other sends';
 }
 

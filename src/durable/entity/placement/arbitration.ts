@@ -6,7 +6,8 @@
  * keys start only where the two agree. So no mistake of the coordinator can give a key two processes.
  *
  * Like `host-machine.ts`, it does no I/O, and all of its state is in plain fields. One renewal is in flight
- * at a time, and each carries at most one change.
+ * at a time, and each carries at most one change: a claim, a release, or the eviction of other hosts' rows.
+ * Each step handles its event, judges the host's standing, and then sends a renewal if one is due.
  */
 import { strict as assert } from 'node:assert';
 import {
@@ -60,7 +61,7 @@ export type ArbitrationAction =
   /** The coordinator must learn it. */
   | { readonly type: 'standing changed' };
 
-export interface ArbitrationAround extends Reach {
+interface ArbitrationAround extends Reach {
   readonly nowMs: number;
   readonly wallMs: number;
   /** Returns those of the shards that their processes still need. */
@@ -84,6 +85,7 @@ export class Arbitration {
   readonly others = new OtherHosts(this.entities);
   readonly admission = new Admission();
   private readonly id: string;
+  /** A *run* is the life of one row of this host. After a refusal, the next run replaces the row. */
   private runs = 1;
   private replaces: string | undefined;
   private number = 0;

@@ -1,7 +1,7 @@
 /**
- * Decides which node owns which shard (a group of keys). Each host (a node that runs entities) reports once a
- * second which shards it owns. As an answer it gets a lease (the right to run its processes for some
- * seconds), free shards, and orders to give shards to other hosts.
+ * Decides which host owns which shard. The host machine of the coordinator calls `renew` with each report.
+ * That records what the host owns, settles conflicts, and answers with leases, free shards and orders to
+ * move.
  *
  * The coordinator stores nothing. Another node that takes its place learns everything from the next reports.
  * `members.ts` keeps the reports, `owners.ts` the shards, and `term.ts` counts the votes for a quorum.
@@ -31,10 +31,7 @@ export interface Surroundings {
   inheritable?(entity: string): readonly (string | undefined)[];
   /** When a host last became silent. A host whose program has certainly ended does not count. */
   readonly lostAtMs: number;
-  /**
-   * Whether another node may run keys that this coordinator does not know: it has not answered yet, or is
-   * still connecting.
-   */
+  /** Whether a node that has not answered yet, or is still connecting, may run keys. */
   readonly mayGrow: boolean;
 }
 
@@ -63,10 +60,7 @@ export class Coordinator {
   private readonly sinceMs: number;
   private readonly members = new Members();
   private readonly entities = new Map<string, Owners>();
-  /**
-   * Hosts whose programs have ended, each with the time until which the reports of other hosts may still name
-   * it.
-   */
+  /** Hosts whose programs have ended, each with the time until which other reports may still name it. */
   private readonly gone = new Map<string, number>();
   /** Whether all hosts that may own shards have reported, so that free shards can get owners. */
   isSettled = false;
@@ -173,10 +167,7 @@ export class Coordinator {
     for (const [shard, to] of lost) give.push({ entity, shard, to, isConflict: true });
   }
 
-  /**
-   * Whether `host` keeps a shard that `owner` has too. The result does not depend on which of the two reports
-   * first.
-   */
+  /** Whether `host` keeps a shard that `owner` has too. It must not matter which host reports first. */
   private keeps(host: string, owner: string): boolean {
     assert(host !== owner, 'a conflict is between two hosts');
     const ours = this.members.byName.get(host)?.report;
@@ -288,7 +279,8 @@ export class Coordinator {
     // Begins with another shard each time, so that not always the same keys move.
     const first = Math.floor(nowMs);
     const rotation = Array.from({ length }, (_, i) => (first + i) % length);
-    const [busy, { pausing = [] }] = [new Set(report.entities[entity]!.busy), report.entities[entity]!];
+    const busy = new Set(report.entities[entity]!.busy);
+    const { pausing = [] } = report.entities[entity]!;
     for (const shard of new Set([...pausing, ...rotation.filter((one) => !busy.has(one))])) {
       if (surplus <= 0 || moves <= 0) break;
       if (!owners.mayMove(shard, host)) continue;

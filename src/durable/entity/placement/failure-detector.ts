@@ -86,10 +86,7 @@ export interface View {
   readonly coordinatorMs: number;
 }
 
-/**
- * Whether a message is too old to use. `heardMs` is the time of our last heartbeat that its sender had
- * received.
- */
+/** Whether a message is too old to use. `heardMs` is our last heartbeat that its sender had received. */
 export const isStale = (heardMs: number, nowMs: number): boolean => nowMs - heardMs > HEARD_MS + ANSWER_MS;
 
 function isBetter(one: View, other: View): boolean {
@@ -110,10 +107,7 @@ export class FailureDetector {
    * has heard the other one again, or has learned that its program has ended.
    */
   reunitedMs = Number.NEGATIVE_INFINITY;
-  /**
-   * Nodes whose program has ended, each with the time until which the heartbeats of other nodes may still
-   * mention it.
-   */
+  /** Nodes whose program has ended, each with the time until which heartbeats may still mention it. */
   private readonly gone = new Map<string, number>();
   /**
    * For each coordinator: its latest heartbeat that any node has mentioned, and when this node learned of it.
@@ -234,7 +228,7 @@ export class FailureDetector {
     return this.silent.has(name) || (heard !== undefined && nowMs - heard.atMs > SILENT_MS);
   }
 
-  /** For `other-hosts.ts`. A connection that is lost for a moment changes nothing here. */
+  /** For `contacts.ts`. A connection that is lost for a moment changes nothing here. */
   reach(name: string, creation: number, nowMs: number): 'heard' | 'silent' | 'ended' {
     if (name === this.self || this.gone.has(name)) return 'ended';
     const heard = this.heard.get(name);

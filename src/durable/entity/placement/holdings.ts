@@ -50,10 +50,7 @@ export interface Claims {
 export class Holdings {
   readonly shards: number;
   readonly owned = new Set<number>();
-  /**
-   * Shards on their way to another host. Calls to their keys wait, except to keys whose process still runs
-   * here.
-   */
+  /** Shards on their way to another host. Calls to their keys wait, unless a process still runs here. */
   readonly giving = new Map<number, string>();
   /** The shards in `giving` that this host has lost in a conflict. */
   readonly losing = new Set<number>();

@@ -15,10 +15,7 @@ import type { Give, Reply, Report, TableData } from './reports.ts';
 export interface MissingHost {
   /** Empty if the node has not said its name yet. */
   readonly name: string;
-  /**
-   * Whether the node has sent a datagram, accepted a connection or begun a handshake, and has not failed
-   * since.
-   */
+  /** Whether the node has sent a datagram, accepted a connection or begun a handshake, and not failed. */
   readonly isAlive: boolean;
   /** Whether it is alive, and an attempt to connect is under way. */
   readonly isConnecting: boolean;
@@ -85,10 +82,7 @@ export type HostEvent =
     }
   | { readonly type: 'report' }
   | { readonly type: 'report all' }
-  /**
-   * Another host reports, or a node passes its report on. The action `answer` with the same number answers
-   * it.
-   */
+  /** Another host reports, or passes a report on. The action `answer` with the same `id` answers it. */
   | { readonly type: 'reported'; readonly report: Report; readonly hops: number; readonly id: number }
   /** The coordinator has answered our own report, or has not. */
   | { readonly type: 'replied'; readonly reply: Reply | undefined }
@@ -138,9 +132,7 @@ export type HostAction =
   | { readonly type: 'got'; readonly entity: string; readonly shards: readonly number[] }
   /** `wasOver`: other hosts may have run the shards since the last lease. */
   | { readonly type: 'lease'; readonly entity: string; readonly wasOver: boolean }
-  /**
-   * This part of the cluster is too small for the entity, so its processes must end before their lease does.
-   */
+  /** The host may no longer run the entity, so its processes must end before their lease does. */
   | { readonly type: 'stop processes'; readonly entity: string }
   /** For longer than a lease, too few hosts have been connected for the entity. */
   | { readonly type: 'too few'; readonly entity: string }

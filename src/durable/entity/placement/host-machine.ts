@@ -25,10 +25,7 @@ import { Voter } from './voter.ts';
 const MEETING_MS = LEASE_MS;
 /** Each host has reported again within this time. */
 const REPORTED_MS = 2 * BEAT_MS;
-/**
- * A report that was passed on more often than this is dropped, because the nodes do not agree on the
- * coordinator.
- */
+/** A report that was passed on more often is dropped, because the nodes disagree on the coordinator. */
 const MAX_HOPS = 8;
 
 type Phase =

@@ -20,7 +20,7 @@ export interface Member {
 }
 
 /** The hosts that can take shards of an entity, and the sum of their weights. */
-export interface Takers {
+interface Takers {
   readonly members: readonly Member[];
   readonly weight: number;
   /** The part of `weight` that belongs to hosts that stand by. */
@@ -87,13 +87,10 @@ export class Members {
   }
 
   takers(entity: string): Takers {
-    const { takers } = this.summary;
-    if (!takers.has(entity)) {
-      const takes = ({ report: { isLeaving, entities } }: Member): boolean =>
-        !isLeaving && Object.hasOwn(entities, entity) && !isBarred(entities[entity]!.standing);
-      takers.set(entity, takersOf([...this.byName.values()].filter(takes)));
-    }
-    return takers.get(entity)!;
+    const takes = ({ report: { isLeaving, entities } }: Member): boolean =>
+      !isLeaving && Object.hasOwn(entities, entity) && !isBarred(entities[entity]!.standing);
+    const compute = (): Takers => takersOf([...this.byName.values()].filter(takes));
+    return this.summary.takers.getOrInsertComputed(entity, compute);
   }
 
   /** The takers with the latest release, which alone can read all keys of the entity. */

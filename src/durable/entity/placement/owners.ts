@@ -6,10 +6,7 @@ import type { EntityReport, TableData } from './reports.ts';
 
 export class Owners {
   readonly list: (string | undefined)[];
-  /**
-   * The new owners of shards that move. A new owner may report its shard before the old owner reports the
-   * move.
-   */
+  /** The new owners of moving shards. They may report a shard before its old owner reports the move. */
   readonly moving = new Map<number, string>();
   /** Whether an owner has changed since `encode`. */
   hasChanged = true;

@@ -46,14 +46,8 @@ export class PeerStates {
   // ---- What happens ----
 
   connected(name: string, creation: number, state: PeerState, nowMs: number): void {
-    this.peers.set(name, {
-      state,
-      answer: 'awaited',
-      creation,
-      port: undefined,
-      sinceMs: nowMs,
-      signMs: nowMs,
-    });
+    const times = { sinceMs: nowMs, signMs: nowMs };
+    this.peers.set(name, { state, answer: 'awaited', creation, port: undefined, ...times });
   }
 
   declared(name: string, state: PeerState, port: number | undefined, nowMs: number): void {

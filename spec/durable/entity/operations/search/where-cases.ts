@@ -19,6 +19,7 @@ import {
   states,
 } from '../../../../../src/index.ts';
 import { runtimeOf } from '../../../../../src/node.ts';
+import { readKey } from './read-key.ts';
 
 type Value = string | number | bigint | boolean | Date | null | undefined;
 export interface OrderState {
@@ -194,11 +195,11 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     expect(
       await search.tasks('job', { statuses: ['waiting', 'failed'], after: 'a', limit: 1 }),
     ).toMatchObject([{ key: 'b', tasks: [{ status: 'stuck' }, { status: 'waiting' }] }]);
-    expect((await search.read('job', 'a'))!.lists!.tasks![0]!.steps).toMatchObject([
+    expect((await readKey(search, 'job', 'a'))!.lists!.tasks![0]!.steps).toMatchObject([
       { name: 'count' },
       { name: 'release' },
     ]);
-    expect(await search.read('job', 'none')).toBeUndefined();
+    expect(await readKey(search, 'job', 'none')).toBeUndefined();
     await expect.poll(() => node.call(Chore(), 'status')).toBe('waiting');
     expect(await search.tasks('chore', { statuses: ['waiting'] })).toMatchObject([{ key: '' }]);
     expect(await search.tasks('chore', { statuses: ['waiting'], after: '' })).toEqual([]);
@@ -315,7 +316,7 @@ export function whereCases(make: () => Storage, { lasts = true, isRich = true }:
     });
     const next = await startWith(target, Job);
     expect(await searchOf(next).tasks('job', { statuses: ['waiting'] })).toMatchObject([{ key: 'a' }]);
-    const { lists } = (await searchOf(next).read('job', 'a'))!;
+    const { lists } = (await readKey(searchOf(next), 'job', 'a'))!;
     expect(stepsOf(lists!.tasks![0]!, lists!)).toHaveLength(41);
     await next.call(Job('a'), 'release');
     await expect.poll(() => next.call(Job('a'), 'status', 'one'), { interval: 5 }).toBe('done');

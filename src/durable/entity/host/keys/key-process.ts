@@ -348,10 +348,7 @@ export class KeyProcess implements Behaviour, HostedKey {
     if (this.host.leases === undefined) await this.state.check();
   }
 
-  /**
-   * If another process has replaced this process, only the running call fails. The waiting calls go to the
-   * new process.
-   */
+  /** If this process was replaced, only the running call fails. The waiting calls go to the new process. */
   #fenced(error: unknown): void {
     if (!(error instanceof FencedError)) throw error;
     const { current } = this.process;

@@ -26,19 +26,16 @@ export interface PauseSources {
   readonly whyBarred: string | undefined;
 }
 
-export const whyNoLease = ({ leases, whyBarred }: Pick<PauseSources, 'leases' | 'whyBarred'>): string =>
+export const whyNoLease = ({ leases, whyBarred }: PauseSources): string =>
   leases === undefined && whyBarred === undefined
     ? 'it waits until the coordinator confirms that its node still owns it'
     : `it has not started, because ${whyBarred ?? leases!.status.whyUnclaimed}`;
 
-export function whyPaused(
-  { process, clock }: Life,
-  phase: Phase,
-  { leases, meter, place, whyBarred }: PauseSources,
-): string | undefined {
+export function whyPaused({ process, clock }: Life, phase: Phase, sources: PauseSources): string | undefined {
+  const { leases, meter, place } = sources;
   if (leases?.hasLease === false) return `its node runs no handler, because ${leases.problem}`;
   if (phase === 'awaiting state') return 'it is moving, and waits for its state from its previous node';
-  if (phase === 'awaiting lease') return whyNoLease({ leases, whyBarred });
+  if (phase === 'awaiting lease') return whyNoLease(sources);
   const awaited = meter.awaitedBy(process.label);
   const busyMs = isBusy(process) ? clock.nowMs() - process.busySinceMs : 0;
   if (awaited === undefined || awaited.forMs < Math.max(ORDINARY_MS, Math.min(SLOW_MS, busyMs / 2)))

@@ -6,10 +6,7 @@ import type { AlarmSearch } from '../storage/alarm-search.ts';
 import type { KeyHost } from './key-host.ts';
 
 const RESTART_MS = 500;
-/**
- * The longest pause before a restart. A singleton that ran for longer than this starts again with the
- * shortest pause.
- */
+/** The longest pause before a restart. After a longer run, a singleton starts with the shortest again. */
 const STABLE_MS = 30_000;
 
 interface Entity extends Pick<KeyHost, 'definition' | 'system' | 'storage' | 'alarms' | 'shardOf'> {

@@ -19,7 +19,7 @@ const OVERSTAY_MS = 60_000;
 /** The precision of `longestWaitMs`. A time for each key would cost each job work and memory. */
 const MARK_MS = 60_000;
 
-export interface SlotLinks {
+interface SlotLinks {
   nowMs(): number;
   /** Undefined unless the host drains. Then only these keys, for which callers wait, may begin steps. */
   awaitedInDrain(): Iterable<string> | undefined;

@@ -8,9 +8,9 @@
  * little time left. These are refused shortly before their timeouts, so that a caller on another node also
  * learns that they have not run. A key whose calls are all gone never reaches the storage.
  *
- * A start counts only while it waits for the storage or the CPU. The user's code may wait for anything, also
- * for another key in this queue. Starts for alarms and moves do not come here: `../../key/pacer.ts` paces
- * them.
+ * A start has two *parts* (`start-limit.ts`): the open, and the first write. Each counts only while it waits
+ * for the storage or the CPU. The user's code may wait for anything, also for another key in this queue.
+ * Starts for alarms and moves do not come here: `../../key/pacer.ts` paces them.
  */
 import type { TimerHandle } from '../../../../core/platform/clock.ts';
 import {
@@ -28,7 +28,7 @@ import { LEAST, type Part, type Running, StartLimit } from './start-limit.ts';
 /** What a key needs before a message can go on: its turn here, first the lease of its shard, or nothing. */
 export type Need = 'turn' | 'lease' | 'nothing';
 
-export interface StartingEntity {
+interface StartingEntity {
   readonly name: string;
   needs(key: string): Need;
   /** Returns undefined while the node stops. */
@@ -36,7 +36,7 @@ export interface StartingEntity {
 }
 
 /** The messages that the router holds for one key. */
-export interface HeldMessages {
+interface HeldMessages {
   readonly to: EntityAddress;
   /** A cast has no `call`. The queue takes out the calls that it refuses. */
   readonly waiting: { readonly call: PendingCall | undefined }[];
@@ -177,10 +177,7 @@ export class StartQueue {
     this.#sweep();
   }
 
-  /**
-   * Called when a process has read its state. The open counts until the process gets the CPU for its first
-   * message.
-   */
+  /** Called when a process has read its state. The open counts until its first message gets the CPU. */
   opened(entity: string, key: { readonly process: Process; readonly weight: number }): void {
     const run = (): void => {
       this.#expect(entity, key.weight);

@@ -1,4 +1,7 @@
-/** The end of a host: a drain moves its keys to other hosts, and the processes that are left save and end. */
+/**
+ * The end of a host. A drain calls `leave`, which moves the keys to other hosts. Each stop then calls
+ * `finish`, in which the remaining processes save and end.
+ */
 
 import { CallTimeoutError } from '../../../../core/errors.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
@@ -6,9 +9,7 @@ import { entranceName, type ProcessSystem } from '../../../../core/process/index
 import { STOP_MS } from '../../../../core/process/shutdown.ts';
 import type { Scan } from '../../operations/search/scan.ts';
 import { ANSWER_MS } from '../../placement/failure-detector.ts';
-import type { HostMachine } from '../../placement/host-machine.ts';
 import type { HostCore } from '../core.ts';
-import type { HostedEntity } from '../hosted-entity.ts';
 import { dismissElixirCallers } from '../routing/elixir-callers.ts';
 import type { Router } from '../routing/router.ts';
 import { listed } from './unsendable.ts';
@@ -24,8 +25,6 @@ export class Departure {
   readonly #router: Router;
   readonly #scan: Scan;
   readonly #system: ProcessSystem;
-  readonly #machine: HostMachine;
-  readonly #hosted: ReadonlyMap<string, HostedEntity>;
   /** Set while a drain waits for the moves. */
   #left: (() => void) | undefined;
   #isDrained = false;
@@ -35,12 +34,10 @@ export class Departure {
     this.#router = router;
     this.#scan = scan;
     this.#system = core.system;
-    this.#machine = core.machine;
-    this.#hosted = core.hosted;
   }
 
   get #hasSteps(): boolean {
-    return [...this.#hosted.values()].some(({ steps }) => steps.holdsAny);
+    return [...this.#core.hosted.values()].some(({ steps }) => steps.holdsAny);
   }
 
   /**
@@ -51,9 +48,9 @@ export class Departure {
     this.#core.isEnding = true;
     const endMs = this.#system.clock.nowMs() + limitMs;
     const elixirCallers = dismissElixirCallers(this.#system);
-    const forwarders = Array.from(this.#hosted.keys(), (name) => this.#system.named(entranceName(name)));
+    const forwarders = Array.from(this.#core.hosted.keys(), (name) => this.#system.named(entranceName(name)));
     await Promise.all([
-      this.#machine.isOpen && this.#moveKeys(limitMs, endMs),
+      this.#core.machine.isOpen && this.#moveKeys(limitMs, endMs),
       this.#waitWhile(() => elixirCallers().length > 0, endMs),
     ]);
     this.#reportAwaited(
@@ -81,7 +78,7 @@ export class Departure {
 
   async #moveKeys(limitMs: number, endMs: number): Promise<void> {
     this.#isDrained = true;
-    for (const { holds } of this.#hosted.values()) holds.drain();
+    for (const { holds } of this.#core.hosted.values()) holds.drain();
     const { clock } = this.#system;
     const moved = new Promise<void>((resolve) => {
       this.#left = resolve;
@@ -91,9 +88,9 @@ export class Departure {
     // Without another host, nothing else notices the end of the last step at once.
     if (this.#hasSteps) void this.#waitWhile(() => this.#hasSteps, endMs).then(() => this.checkLeft());
     await atMost(clock, limitMs, left);
-    const isHeld = [...this.#hosted.values()].some(({ holds }) => holds.isAny);
+    const isHeld = [...this.#core.hosted.values()].some(({ holds }) => holds.isAny);
     const isLate = this.#left !== undefined;
-    for (const hosted of this.#hosted.values()) {
+    for (const hosted of this.#core.hosted.values()) {
       hosted.isOutOfTime = true;
       // If the drain still has time, a host that joins later must take no shard in which a step runs.
       if (isLate) hosted.steps.stopHolding();
@@ -104,7 +101,7 @@ export class Departure {
       await atMost(clock, LAST_MOVES_MS, left);
     }
     // A late table of the coordinator may still name this node.
-    if (this.#left === undefined && this.#machine.stay.length === 0)
+    if (this.#left === undefined && this.#core.machine.stay.length === 0)
       this.#core.routes.drop(this.#system.node);
     const table = this.#core.routes.data();
     // When all nodes have answered, no node sends calls for our keys to this node any more.
@@ -112,13 +109,10 @@ export class Departure {
     const tell = (node: string) => this.#core.peers.call(node, 'left', [this.#system.node, table], timeout);
     const peers = [...this.#core.peers.connected()];
     const answers = await Promise.allSettled(peers.map(tell));
-    const isSilent = answers.map(
-      (one) => one.status === 'rejected' && one.reason instanceof CallTimeoutError,
-    );
-    this.#reportAwaited(
-      peers.filter((_, at) => isSilent[at]),
-      'which is frozen or out of reach. Check that node',
-    );
+    const isLateAnswer = (answer: PromiseSettledResult<unknown>): boolean =>
+      answer.status === 'rejected' && answer.reason instanceof CallTimeoutError;
+    const silent = peers.filter((_, at) => isLateAnswer(answers[at]!));
+    this.#reportAwaited(silent, 'which is frozen or out of reach. Check that node');
   }
 
   /** Called whenever the last key may have gone. */
@@ -127,9 +121,9 @@ export class Departure {
     // Keys that stay for lack of another host wait for their steps too. One may start meanwhile, and take
     // them.
     let isBusy = !this.#core.sendQueue.isEmpty || this.#hasSteps;
-    for (const [name, { holdings, keys }] of this.#hosted) {
+    for (const [name, { holdings, keys }] of this.#core.hosted) {
       const { owned, giving, given } = holdings;
-      if (!this.#machine.stay.includes(name)) isBusy ||= owned.size > 0 || keys.machines.size > 0;
+      if (!this.#core.machine.stay.includes(name)) isBusy ||= owned.size > 0 || keys.machines.size > 0;
       isBusy ||= giving.size > 0 || given.length > 0;
     }
     if (isBusy) return;
@@ -137,10 +131,7 @@ export class Departure {
     this.#left = undefined;
   }
 
-  /**
-   * Called when the host has stopped. Saves the states of the processes that still run here, and ends these
-   * processes.
-   */
+  /** Call this when the host has stopped. The processes that still run here save their states and end. */
   async finish(): Promise<void> {
     await this.#endProcesses();
     const stamped = this.#core.stamps.renewLast();
@@ -151,7 +142,7 @@ export class Departure {
     const system = this.#system;
     this.#core.isEnding = true;
     if (this.#left !== undefined) this.#reportUnmoved();
-    const running = [...this.#hosted.values()].flatMap((hosted) => hosted.shutDown(this.#isDrained));
+    const running = [...this.#core.hosted.values()].flatMap((hosted) => hosted.shutDown(this.#isDrained));
     const reads = this.#scan.ended();
     if (running.length === 0 && reads === undefined) return;
     const ended = Promise.all([reads, ...running.map((process) => system.ended(process.pid))]);
@@ -165,8 +156,8 @@ export class Departure {
 
   /** Called when the time of a drain was too short. */
   #reportUnmoved(): void {
-    const lost = [...this.#hosted.values()]
-      .filter(({ name, storage }) => storage === undefined && !this.#machine.stay.includes(name))
+    const lost = [...this.#core.hosted.values()]
+      .filter(({ name, storage }) => storage === undefined && !this.#core.machine.stay.includes(name))
       .flatMap((hosted) => hosted.keysWithState());
     if (lost.length === 0) return;
     const line = `the state of ${listed(lost)} is lost: it has no storage, and no other node has taken it in time. Give stop() a longer drain time`;

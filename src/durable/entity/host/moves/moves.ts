@@ -1,3 +1,4 @@
+/** Remembers the latest moves of shards to this node, for the log and the tools. It decides nothing. */
 import type { ProcessSystem } from '../../../../core/process/index.ts';
 import type { EntityMove } from '../../operations/host.ts';
 
@@ -15,7 +16,6 @@ interface Current {
   endMs: number;
 }
 
-/** Remembers the latest moves of shards to this node, and writes them to the log. */
 export class Moves {
   readonly #system: ProcessSystem;
   #ended: readonly Current[] = [];

@@ -30,6 +30,12 @@ export interface HandoffLinks {
   readonly departure: { checkLeft(): void };
 }
 
+interface Entity {
+  readonly definition: Definition;
+  readonly keys: Keys;
+  step(key: string, event: KeyEvent): void;
+}
+
 interface SentState {
   readonly key: string;
   readonly state: Envelope | undefined;
@@ -38,23 +44,14 @@ interface SentState {
 }
 
 export class StateHandoff {
-  readonly #entity: { readonly definition: Definition };
-  readonly #keys: Keys;
-  readonly #step: (key: string, event: KeyEvent) => void;
+  readonly #entity: Entity;
   readonly #links: HandoffLinks;
   /** For each host: the states that were sent in this turn. */
   readonly #unconfirmed = new Map<string, SentState[]>();
   #isAsking = false;
 
-  constructor(
-    entity: { readonly definition: Definition },
-    keys: Keys,
-    step: (key: string, event: KeyEvent) => void,
-    links: HandoffLinks,
-  ) {
+  constructor(entity: Entity, links: HandoffLinks) {
     this.#entity = entity;
-    this.#keys = keys;
-    this.#step = step;
     this.#links = links;
   }
 
@@ -126,11 +123,12 @@ export class StateHandoff {
     const lost: string[] = [];
     for (const { key, state, lostMs = nowMs } of states) {
       // The key may have come back meanwhile.
-      const isWanted = !hasArrived && !system.stopping && this.#keys.machines.get(key)?.phase === 'sending';
+      const isWanted =
+        !hasArrived && !system.stopping && this.#entity.keys.machines.get(key)?.phase === 'sending';
       if (isWanted && nowMs - lostMs < LEASE_MS) this.#post(to, { key, state, lostMs });
       else {
         if (isWanted && state?.state !== undefined) lost.push(key);
-        this.#step(key, { type: 'sent', to });
+        this.#entity.step(key, { type: 'sent', to });
       }
     }
     this.reportLost(to, lost);
@@ -141,9 +139,14 @@ export class StateHandoff {
 
   arrived(from: string, key: string, state: Envelope | undefined, isRepeated: boolean): void {
     const { name } = this.#entity.definition;
-    const isExpected = this.#keys.machines.get(key)?.expects(from) === true;
-    this.#step(key, { type: 'arrived', from, state });
-    if (!isExpected && !isRepeated && state?.state !== undefined && this.#keys.traits.storage === 'none')
+    const isExpected = this.#entity.keys.machines.get(key)?.expects(from) === true;
+    this.#entity.step(key, { type: 'arrived', from, state });
+    if (
+      !isExpected &&
+      !isRepeated &&
+      state?.state !== undefined &&
+      this.#entity.keys.traits.storage === 'none'
+    )
       this.#links.system.logger.report(
         'STATE_DROPPED_AFTER_PARTITION',
         `${fullKey(name, key)} ran on two nodes while they were not connected, and one state is dropped. To keep both, give ${name} the option merge`,
@@ -155,21 +158,18 @@ export class StateHandoff {
   async askForLate(nowMs: number): Promise<void> {
     if (this.#isAsking) return;
     this.#isAsking = true;
-    await Promise.all(Array.from(this.#keys.late(nowMs), ([from, keys]) => this.#ask(from, keys)));
+    await Promise.all(Array.from(this.#entity.keys.late(nowMs), ([from, keys]) => this.#ask(from, keys)));
     this.#isAsking = false;
   }
 
   async #ask(from: string, keys: readonly string[]): Promise<void> {
     const answers = await this.#willSend(from, keys).catch(() => []);
-    const expects = (key: string): boolean => this.#keys.machines.get(key)?.expects(from) === true;
+    const expects = (key: string): boolean => this.#entity.keys.machines.get(key)?.expects(from) === true;
     const awaited = keys.filter(expects);
     for (const [at, key] of keys.entries())
-      this.#step(key, { type: 'answered', from, answer: answers[at] ?? 'no answer' });
-    if (answers.length === 0)
-      this.reportLost(
-        from,
-        awaited.filter((key) => !expects(key)),
-      );
+      this.#entity.step(key, { type: 'answered', from, answer: answers[at] ?? 'no answer' });
+    const givenUp = awaited.filter((key) => !expects(key));
+    if (answers.length === 0) this.reportLost(from, givenUp);
   }
 
   /** Asks another host whether it will send the states of these keys. */
@@ -180,7 +180,7 @@ export class StateHandoff {
   }
 
   reportLost(node: string, keys: readonly string[]): void {
-    if (keys.length === 0 || this.#keys.traits.storage !== 'none') return;
+    if (keys.length === 0 || this.#entity.keys.traits.storage !== 'none') return;
     const { name } = this.#entity.definition;
     const names = listed(keys.map((key) => fullKey(name, key)));
     const line = `the state of ${names} is lost: the connection to ${node} broke while it moved. To keep it, give ${name} a storage`;

@@ -96,7 +96,8 @@ export class HostedSteps implements StepHost {
   /** Lists only the shards that a move concerns, because a report that stays the same is cheaper to send. */
   toReport(): StepsReport {
     if (this.isDraining) return { busy: [...this.busyShards()], pausing: [] };
-    const [nowMs, pauses] = [this.#links.clock.nowMs(), this.#pauses];
+    const nowMs = this.#links.clock.nowMs();
+    const pauses = this.#pauses;
     for (const [shard, sinceMs] of pauses)
       if (nowMs - sinceMs >= PAUSE_PERIOD_MS || !this.#holdings.has(shard)) pauses.delete(shard);
     return {
@@ -138,9 +139,7 @@ export class HostedSteps implements StepHost {
     );
   }
 
-  /**
-   * Whether a key whose result is awaited should hold its next step back, because that lets its shard move.
-   */
+  /** Whether a key whose result is awaited should hold its next step back, so that its shard can move. */
   #waitsForMove(key: KeyWithSteps): boolean {
     if (!this.#links.hasOtherHosts()) return false;
     const isPatient = key.waitedMs >= PATIENT_MS;

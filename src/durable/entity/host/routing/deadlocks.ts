@@ -1,7 +1,15 @@
+/**
+ * Finds entities that call each other in a circle, so that each waits for the next. For each call that waits
+ * long, it follows the calls of the process that should answer, from node to node. If it comes back to where
+ * it began, one call of the circle fails.
+ *
+ * A call counts only while it holds a mailbox: it has the origin (`../../key/origins.ts`) of a handler that
+ * still runs. The key of a step, a generator or a timer answers other calls meanwhile.
+ */
 import {
+  addressOf,
   type Caller,
   canSendKey,
-  EntityAddress,
   type PendingCall,
   Process,
   type ProcessSystem,
@@ -15,14 +23,6 @@ import { KeyProcess } from '../keys/key-process.ts';
 /** In a longer circle of entities that wait for each other, the calls end with their timeouts. */
 const MAX_PATH = 16;
 
-/**
- * Finds entities that call each other in a circle, so that each waits for the next. For each call that waits
- * long, it follows the calls of the process that should answer, from node to node. If it comes back to where
- * it began, one call of the circle fails.
- *
- * A call counts only while it holds a mailbox: it has the origin (`../../key/origins.ts`) of a handler that
- * still runs. The key of a step, a generator or a timer answers other calls meanwhile.
- */
 export class Deadlocks {
   readonly #core: HostCore;
   /** The calls that waited at the last search, by the full key of the entity whose handler has made them. */
@@ -32,6 +32,7 @@ export class Deadlocks {
     this.#core = core;
   }
 
+  /** Called once a second. Only a call that has waited at two searches counts. */
   search(): void {
     // An entity may call itself with `node`, and not wait for the answer.
     for (const from of this.#waiting.keys())
@@ -101,7 +102,7 @@ export class Deadlocks {
   /** Does nothing if the key runs here. */
   #tellOwner(fullKey: string, method: 'waits' | 'deadlock', args: readonly unknown[]): void {
     const { system, hosted, routes, peers } = this.#core;
-    const { entity, key } = addressFrom(fullKey);
+    const { entity, key } = addressOf(fullKey);
     if (hosted.get(entity)?.processOf(key) !== undefined) return;
     const owner = routes.ownerOf(entity, key);
     if (owner !== undefined && owner !== system.node) peers.cast(owner, method, args);
@@ -126,17 +127,9 @@ export function keyHeldBy(system: ProcessSystem, origin: unknown): string | unde
   return behaviour instanceof KeyProcess && behaviour.origin === origin ? behaviour.fullKey : undefined;
 }
 
-function keyOf(process: Process): string | undefined {
-  return process.behaviour instanceof KeyProcess ? process.behaviour.fullKey : undefined;
-}
-
 /** Returns undefined if the call waits for a process that is no entity. */
 function targetOf({ routed, target }: PendingCall): string | undefined {
   if (routed !== undefined) return fullKey(routed.entity, routed.key);
-  return target instanceof Process ? keyOf(target) : undefined;
-}
-
-function addressFrom(key: string): EntityAddress {
-  const [entity = '', ...rest] = key.split('/');
-  return new EntityAddress(entity, rest.join('/'));
+  const behaviour = target instanceof Process ? target.behaviour : undefined;
+  return behaviour instanceof KeyProcess ? behaviour.fullKey : undefined;
 }

@@ -110,10 +110,7 @@ export class Resends {
     this.#router.settled(call);
   }
 
-  /**
-   * Called when the owner of these calls' keys could not be reached. So no handler has begun, and the calls
-   * can be sent again.
-   */
+  /** Called when the owner could not be reached. No handler has begun, so the calls are sent again. */
   unreachable(node: string, calls: readonly PendingCall[]): void {
     this.#core.routes.drop(node);
     this.#sendAgain(calls);

@@ -43,9 +43,7 @@ import { type Held, type KeyQueue, queueOf } from './key-queue.ts';
 import { Resends } from './resends.ts';
 import { lacksHost, whyWaiting } from './why-waiting.ts';
 
-/**
- * Begins each message to a key on another Beamish node, except calls: `{beamish_entity, Key, Message, Hops}`.
- */
+/** Begins each message to another Beamish node, except calls: `{beamish_entity, Key, Message, Hops}`. */
 export const ENTITY_MESSAGE = atom('beamish_entity');
 /** Announces that a node sends its refused calls again: `{beamish_entity_again, Node, Key}`. */
 export const SENDS_AGAIN = atom('beamish_entity_again');
@@ -193,12 +191,7 @@ export class Router implements AddressRouter {
   }
 
   relayOf(node: string): Caller {
-    let relay = this.#relays.get(node);
-    if (relay === undefined) {
-      relay = new Relay(this.#system.outside.pid);
-      this.#relays.set(node, relay);
-    }
-    return relay;
+    return this.#relays.get(node) ?? this.#relays.getOrInsert(node, new Relay(this.#system.outside.pid));
   }
 
   /** Called when a node announces that it sends its refused calls to this key again. */

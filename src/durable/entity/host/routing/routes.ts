@@ -1,15 +1,18 @@
+/**
+ * The table of owners, as this node knows it. The coordinator sends it whole, and moves and refusals mend it
+ * in between. If an entry is out of date, the former owner passes messages on, and refuses calls.
+ */
 import { shardOf } from '../../../storage/contract/shards.ts';
 import type { TableData } from '../../placement/reports.ts';
 
 /** A table is large, and after a crash, messages wait on all nodes at once. */
 const DOUBT_MS = 10_000;
 
-/**
- * The owner of each shard, as this node knows it. If an entry is out of date, the former owner passes
- * messages on, and refuses calls.
- */
+/** Each number in `owners` is a position in `hosts`, or -1. */
+type OfEntity = { readonly hosts: string[]; readonly owners: number[] };
+
 export class Routes {
-  #entities = new Map<string, { readonly hosts: string[]; readonly owners: number[] }>();
+  #entities = new Map<string, OfEntity>();
   /** Empty if this node needs the whole table. */
   version = '';
   #isDoubted = false;
@@ -84,10 +87,7 @@ export class Routes {
     );
   }
 
-  /**
-   * Changes the owner of a key's shard. If `owner` is undefined, the next table from the coordinator names
-   * it.
-   */
+  /** Changes the owner of a key's shard. Without `owner`, the coordinator's next table names it. */
   setKey(entity: string, key: string, owner: string | undefined): void {
     const routes = this.#entities.get(entity);
     if (routes === undefined) return;
@@ -101,11 +101,7 @@ export class Routes {
     if (routes !== undefined) for (const shard of shards) this.#set(routes, shard, owner);
   }
 
-  #set(
-    { hosts, owners }: { hosts: string[]; owners: number[] },
-    shard: number,
-    owner: string | undefined,
-  ): void {
+  #set({ hosts, owners }: OfEntity, shard: number, owner: string | undefined): void {
     if (owner === undefined) {
       owners[shard] = -1;
       this.version = '';
@@ -115,10 +111,7 @@ export class Routes {
     owners[shard] = index === -1 ? hosts.push(owner) - 1 : index;
   }
 
-  /**
-   * Called when a node has ended or cannot be reached. The next table from the coordinator names the new
-   * owners of its shards.
-   */
+  /** Called when a node has ended or is out of reach. The coordinator's next table names new owners. */
   drop(owner: string): void {
     for (const [name, { hosts, owners }] of this.#entities) {
       const index = hosts.indexOf(owner);

@@ -1,6 +1,6 @@
 /**
  * Makes one cluster of the OS processes that host an entity on the same `local()`, `sqlite()` or `files()`.
- * `storage/hosts/` lists them, and `storage-join.ts` connects to the earlier ones.
+ * `storage/backends/hosts/` lists them, and `storage-join.ts` connects to the earlier ones.
  *
  * A newcomer that has not asked for a cluster may be a script, which would abort the server's steps by taking
  * their keys. So that newcomer *stands by*: no rebalance gives it shards.
@@ -65,11 +65,8 @@ export class Siblings {
   connected(): Promise<void> {
     const { system, options } = this.#core;
     const tried = Promise.all(this.#joins.map(({ tried }) => tried));
-    return atMost(
-      system.clock,
-      START_MS,
-      tried.then(() => options.syncNames(START_MS)),
-    );
+    const synced = tried.then(() => options.syncNames(START_MS));
+    return atMost(system.clock, START_MS, synced);
   }
 
   #found({ node, isThisThread }: ListedHost, hosted: HostedEntity): void {

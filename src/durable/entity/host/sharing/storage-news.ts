@@ -14,9 +14,7 @@ import {
 const verdict = oneOf('open', 'counted', 'refused');
 export type Verdict = TypeOf<typeof verdict>;
 
-/**
- * One storage, with the host that has it and the entities that this host keeps there. `place` is for logs.
- */
+/** One storage, with its host and the entities that this host keeps there. `place` is only for logs. */
 const kept = fields({ node: string, place: string, entities: listOf(string), isStarting: boolean });
 export type Kept = TypeOf<typeof kept>;
 

@@ -89,22 +89,15 @@ export class AlarmSearch {
   async #searchIn(shards: ReadonlySet<number>): Promise<void> {
     const { clock } = this.#system;
     for (const searcher of this.#entities.values()) searcher.begins?.(shards);
-    await this.#someDue(
-      shards,
-      () => clock.wallMs() + ASK_MS,
-      (searcher, key) => {
-        searcher.found(key);
-        return false;
-      },
-      this.#onOther,
-    );
+    const visit = (searcher: Searcher, key: string): undefined => void searcher.found(key);
+    await this.#someDue(shards, () => clock.wallMs() + ASK_MS, visit, this.#onOther);
   }
 
   /** Calls `visit` with the keys that have an alarm up to `until()`, until it returns true. */
   async #someDue(
     shards: ReadonlySet<number>,
     until: () => number,
-    visit: (searcher: Searcher, key: string) => boolean,
+    visit: (searcher: Searcher, key: string) => boolean | undefined,
     onOther?: (entity: string) => void,
   ): Promise<boolean> {
     const { storage } = this.#entities.values().next().value!;
@@ -134,13 +127,10 @@ export class AlarmSearch {
     const shards = new Set([...this.#entities.values()].flatMap(({ owned }) => [...owned]));
     if (shards.size === 0) return limitMs;
     const startMs = Math.floor(this.#system.clock.wallMs());
-    const hasAlarm = (withinMs: number): Promise<boolean> =>
-      this.#someDue(
-        shards,
-        () => startMs + withinMs,
-        (searcher, key) => searcher.awaits(key),
-      );
-    let [clearMs, foundMs] = [0, Math.ceil(limitMs) + ASK_MS];
+    const isAwaited = (searcher: Searcher, key: string): boolean => searcher.awaits(key);
+    const hasAlarm = (withinMs: number) => this.#someDue(shards, () => startMs + withinMs, isAwaited);
+    let clearMs = 0;
+    let foundMs = Math.ceil(limitMs) + ASK_MS;
     try {
       if (!(await hasAlarm(foundMs))) return limitMs;
       while (foundMs - clearMs > ASK_MS / 2) {

@@ -1,7 +1,7 @@
 /**
- * Keeps a host from the entities of an unfinished `states copy` (`storage/formats/copy-marks.ts`). The host
- * looks for marks at its start. If that look decides nothing, it looks again before the first load of each
- * entity.
+ * Keeps a host from the entities of an unfinished `states copy`
+ * (`storage/contract/reserved-keys/copy-marks.ts`). The host looks for marks at its start. If that look
+ * decides nothing, it looks again before the first load of each entity.
  */
 import type { Clock } from '../../../../core/platform/clock.ts';
 import { atMost } from '../../../../core/platform/wait.ts';

@@ -58,7 +58,7 @@ const CLOSE_MS = 1_000;
 type Verdict =
   /** The storage has not answered yet. */
   | { readonly phase: 'open' }
-  /** The first load of one of these whole keys decides, or without a list that of any stored key. */
+  /** The first load of one of these full keys decides, or without a list that of any stored key. */
   | { readonly phase: 'awaits a load'; readonly keys?: ReadonlySet<string> }
   | { readonly phase: 'passed' }
   | { readonly phase: 'refused'; readonly error: OptionsError };
@@ -254,7 +254,7 @@ export class FieldCheck {
   }
 }
 
-/** Judges the fields by stored states. @param areAll - whether the entity has no other states */
+/** Judges the fields by stored states. `areAll`: the entity has no other states. */
 function verdictOn(
   definition: Definition,
   record: readonly FieldSet[],

@@ -33,9 +33,7 @@ export class StorageHealth {
     this.#health = health;
   }
 
-  /**
-   * Begins the first check if none has begun, and resolves at its end. Until then, `problem` says nothing.
-   */
+  /** Resolves at the end of the first check, which it begins if needed. Until then, ignore `problem`. */
   firstCheck(): Promise<void> {
     return this.#first ?? this.check();
   }

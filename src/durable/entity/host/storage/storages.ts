@@ -17,12 +17,11 @@ import { StartQueue } from '../keys/start-queue.ts';
 import type { Peers } from '../peers.ts';
 import { AlarmSearch } from './alarm-search.ts';
 import { CopyGuard } from './copy-guard.ts';
-import type { FieldCheck } from './field-check.ts';
 import { Leases } from './leases.ts';
 import { StorageHealth } from './storage-health.ts';
 import { StorageMeter } from './storage-meter.ts';
 import { Sweep } from './sweep.ts';
-import { watchedStorage } from './watched-storage.ts';
+import { type EntityWatchers, watchedStorage } from './watched-storage.ts';
 
 interface Shared {
   readonly pacer: Pacer;
@@ -32,7 +31,7 @@ interface Shared {
   readonly starts: StartQueue;
 }
 
-export interface Attached extends Shared {
+interface Attached extends Shared {
   readonly kind: Traits['storage'];
   /** What the processes of the entity call. */
   readonly storage: AppendingStorage | undefined;
@@ -58,39 +57,23 @@ export class Storages {
   readonly meter: StorageMeter;
   readonly leases = new Map<Arbiter, Leases>();
   readonly #shared = new Map<unknown, Shared>();
-  readonly #health: StorageHealth[] = [];
+  /** One for each storage on disk. */
+  readonly health: StorageHealth[] = [];
   readonly #guards = new Map<Storage | undefined, CopyGuard>();
-  readonly #system: ProcessSystem;
-  readonly #copies: CopyKeeper;
-  readonly #peers: Peers;
-  readonly #budget: KeyBudget;
+  readonly #host: Host;
   readonly #oldWork: OldWork;
   readonly #arbitrate: Arbitrate;
-  readonly #isSimulated: boolean;
 
-  constructor({ system, copies, peers, budget, options }: Host, oldWork: OldWork, arbitrate: Arbitrate) {
-    this.meter = new StorageMeter(system);
-    this.#system = system;
-    this.#copies = copies;
-    this.#peers = peers;
-    this.#budget = budget;
+  constructor(host: Host, oldWork: OldWork, arbitrate: Arbitrate) {
+    this.meter = new StorageMeter(host.system);
+    this.#host = host;
     this.#oldWork = oldWork;
     this.#arbitrate = arbitrate;
-    this.#isSimulated = options.isSimulated;
   }
 
-  /**
-   * Wraps the storage of an entity.
-   * @param waited - called with a full key that has waited for the storage
-   */
-  attach(
-    given: Storage | undefined,
-    merge: Merge | undefined,
-    waited: (key: string) => void,
-    fields: FieldCheck,
-    wrote: () => void,
-  ): Attached {
-    const system = this.#system;
+  /** Wraps the storage of an entity. */
+  attach(given: Storage | undefined, merge: Merge | undefined, ofEntity: EntityWatchers): Attached {
+    const { system, copies, peers, budget, options } = this.#host;
     const { arbiter, health, onDisk, onNode, prepare } = abilitiesOf(given);
     if (onDisk !== undefined) checkNoRestore(onDisk.path);
     const choice = prepare?.();
@@ -99,46 +82,29 @@ export class Storages {
       this.leases.set(arbiter, new Leases(system, arbiter, this.meter, this.#arbitrate));
     const leases = arbiter && this.leases.get(arbiter);
     const kind = given === undefined ? 'none' : onNode === undefined ? 'shared' : 'copies';
-    const identity = kind === 'copies' ? this.#copies : given;
+    const identity = kind === 'copies' ? copies : given;
     if (!this.#shared.has(identity)) {
-      const { sweeper } = kind === 'copies' ? this.#copies : abilitiesOf(given);
-      const sweep = sweeper && new Sweep(system, this.#peers, sweeper, arbiter !== undefined);
+      const { sweeper } = kind === 'copies' ? copies : abilitiesOf(given);
+      const sweep = sweeper && new Sweep(system, peers, sweeper, arbiter !== undefined);
       // In a simulation, the checks would use up the faults that are meant for loads and saves.
       if (health !== undefined && simulated.env?.() === undefined)
-        this.#health.push(new StorageHealth(system.logger, health()));
-      if (kind === 'shared' && !this.#isSimulated)
+        this.health.push(new StorageHealth(system.logger, health()));
+      if (kind === 'shared' && !options.isSimulated)
         this.#guards.set(given, new CopyGuard(given!, system.clock));
       this.#shared.set(identity, {
         pacer: new Pacer(system.clock),
         search: new AlarmSearch(system, (entity) => this.#oldWork.met(given!, entity)),
         sweep,
-        starts: new StartQueue(system, this.#budget),
+        starts: new StartQueue(system, budget),
       });
     }
-    const { pacer, search, sweep, starts } = this.#shared.get(identity)!;
+    const shared = this.#shared.get(identity)!;
     // `copies()` gets no time limit. It waits until each other node has answered or is lost.
     const hasLimit = onNode === undefined;
     const guard = this.#guards.get(given);
-    const watchers = {
-      hasLimit,
-      meter: this.meter,
-      pacer,
-      guard,
-      fields,
-      sweep,
-      leases,
-      onStall: waited,
-      onWrite: wrote,
-    };
-    return {
-      kind,
-      storage: given && watchedStorage(onNode?.(this.#copies, merge) ?? given, system.clock, watchers),
-      pacer,
-      search,
-      sweep,
-      starts,
-      leases,
-    };
+    const watchers = { ...ofEntity, ...shared, hasLimit, meter: this.meter, guard, leases };
+    const storage = given && watchedStorage(onNode?.(copies, merge) ?? given, system.clock, watchers);
+    return { ...shared, kind, storage, leases };
   }
 
   /**
@@ -147,7 +113,7 @@ export class Storages {
    */
   checkStart(entitiesOf: (storage: Storage | undefined) => string[]): Promise<unknown> | undefined {
     if (this.#guards.size === 0) return undefined;
-    const { node, creation } = this.#system;
+    const { node, creation } = this.#host.system;
     const checks = Array.from(this.#guards, async ([storage, guard], index) => {
       const { onDisk } = abilitiesOf(storage);
       if (onDisk !== undefined) await checkMaySync(onDisk);
@@ -158,25 +124,6 @@ export class Storages {
 
   checkCopied(storage: Storage, entity: string): Promise<void> | undefined {
     return this.#guards.get(storage)?.checkCopied(entity);
-  }
-
-  /** Called once a second. */
-  check(): void {
-    for (const health of this.#health) void health.check();
-  }
-
-  firstCheck(): Promise<unknown> {
-    return Promise.all(this.#health.map((health) => health.firstCheck()));
-  }
-
-  /** Why storages on disk cannot be used. */
-  get unusable(): string[] {
-    return this.#health.flatMap(({ problem }) => problem ?? []);
-  }
-
-  /** Called when the storages are closed. */
-  endChecks(): void {
-    for (const health of this.#health) health.close();
   }
 
   async endSweeps(): Promise<void> {

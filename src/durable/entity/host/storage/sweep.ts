@@ -24,7 +24,7 @@ const REWRITES_PER_BATCH = 32;
 /** How long a stop or a write waits for this work. */
 const PATIENCE_MS = 5_000;
 
-export interface SweptEntity {
+interface SweptEntity {
   readonly owned: ReadonlySet<number>;
   /** Whether this host may open the key, and has no process for it. */
   isDormant(key: string): boolean;

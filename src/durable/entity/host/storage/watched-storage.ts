@@ -22,18 +22,21 @@ import type { Sweep } from './sweep.ts';
 /** A call that takes longer has stalled its key. */
 const STALL_MS = 1_000;
 
-export interface Watchers {
+export interface EntityWatchers {
+  readonly fields: FieldCheck;
+  /** Gets the full key whose call has ended after a long time. */
+  onStall(key: string): void;
+  /** Called when a save or a removal has ended. */
+  onWrite(): void;
+}
+
+interface Watchers extends EntityWatchers {
   readonly hasLimit: boolean;
   readonly meter: StorageMeter;
   readonly pacer: Pacer;
   readonly guard: CopyGuard | undefined;
-  readonly fields: FieldCheck;
   readonly sweep: Sweep | undefined;
   readonly leases: Leases | undefined;
-  /** Gets the full name of a key whose call has ended after a long time. */
-  onStall(key: string): void;
-  /** Called when a save or a removal has ended. */
-  onWrite(): void;
 }
 
 const fenced = (key: string): FencedError =>

@@ -5,10 +5,8 @@
  * Times are milliseconds since 1970. Values are in the syntax of JavaScript, and long ones are cut. Keys and
  * names that come and go are `escaped`.
  */
-import { show, wrongOption } from '../../../../core/checks.ts';
 import { valueText } from '../../../../core/term/value-text.ts';
 import { exists } from '../../../storage/formats/envelope.ts';
-import type { Definition } from '../../key/definition.ts';
 import { escaped, unescaped } from '../escapes.ts';
 import type { Host } from '../host.ts';
 import type { Search } from '../search/index.ts';
@@ -39,19 +37,17 @@ export interface StoredKey {
 }
 
 export class KeyView {
-  readonly #hosted: Host['hosted'];
   readonly #node: string;
   readonly #search: Search;
 
-  constructor({ hosted, system }: Host, search: Search) {
+  constructor({ system }: Host, search: Search) {
     this.#node = system.node;
-    this.#hosted = hosted;
     this.#search = search;
   }
 
   /** Returns a sentence if no key of this entity can be read. */
   async stored(entity: string, key: string): Promise<StoredKey | string> {
-    const definition = this.#definitionOf(entity);
+    const definition = this.#search.definitionOf(entity);
     const why = whyUnreadable(definition);
     if (why !== undefined) return why;
     return await this.#search.look(entity, unescaped(key), 'head', async (value) => {
@@ -85,16 +81,10 @@ export class KeyView {
   }
 
   indexes(entity: string): readonly (readonly string[])[] {
-    return indexesOf(this.#definitionOf(entity));
+    return indexesOf(this.#search.definitionOf(entity));
   }
 
   indexed(entity: string, query: IndexQuery): Promise<IndexPage> {
-    return indexPage(this.#search, this.#definitionOf(entity), query);
-  }
-
-  #definitionOf(entity: string): Definition {
-    const hosted = this.#hosted.get(entity);
-    if (hosted === undefined) throw wrongOption('entity', 'an entity that this node hosts', show(entity));
-    return hosted.definition;
+    return indexPage(this.#search, this.#search.definitionOf(entity), query);
   }
 }

@@ -14,14 +14,12 @@
 
 import { show, wrongOption } from '../../../../core/checks.ts';
 import { OptionsError } from '../../../../core/errors.ts';
-import { atMost } from '../../../../core/platform/wait.ts';
 import { indexOf, inspectionOf, isCopies } from '../../../storage/contract/abilities.ts';
 import { FIELD_RECORDS } from '../../../storage/contract/reserved-keys/field-records.ts';
-import type { Envelope } from '../../../storage/formats/envelope.ts';
 import { startingWith } from '../../../storage/formats/key-order.ts';
 import { inBatches } from '../../../storage/formats/sorted-keys.ts';
 import type { RunStatus, StoredTask } from '../../../storage/formats/stored-tasks.ts';
-import { classOf, OTHER_WORK, type TaskClass, taskTerm } from '../../../storage/formats/task-terms.ts';
+import { OTHER_WORK, taskTerm } from '../../../storage/formats/task-terms.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
 import { failureTermsOf, hasFailed, placeOfFailure, startOfFailures } from '../../key/failure-places.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
@@ -29,14 +27,13 @@ import { fieldsOf, matches } from '../../key/indexed-fields.ts';
 import { fieldSetOf, recordIn, refusalOf, suspectsOf } from '../../state/declared-fields.ts';
 import type { EntityView } from '../entity-view.ts';
 import type { Host } from '../host.ts';
-import { withLists } from '../states/rows.ts';
 import type { Needs, Value } from '../stored-value.ts';
-import type { Counts } from '../work.ts';
 import { Indexer } from './indexer.ts';
 import { Lister, PARALLEL, proposed, type Terms } from './lister.ts';
 import { OrderedSearch } from './ordered.ts';
 import { fillPage } from './pager.ts';
 import { Scan } from './scan.ts';
+import { type Counted, TaskCounter } from './task-counter.ts';
 
 export interface KeyWithTasks {
   readonly key: string;
@@ -52,60 +49,20 @@ export interface LatestFailures<Task> {
   readonly rerunnable: number;
 }
 
-export interface Counted {
-  readonly counts: Counts;
-  /** When the count began. Undefined for an entity that has no tasks. */
-  readonly countedMs?: number | undefined;
-}
-
-/** The field of `Counts` for each class that is counted. Sends that are under way are not. */
-const FIELDS: { readonly [Class in TaskClass]?: keyof Counts } = {
-  running: 'running',
-  waiting: 'waiting',
-  stuck: 'stuck',
-  sends: 'failingSends',
-  receipts: 'receipts',
-};
-const COUNTED = Object.keys(FIELDS) as TaskClass[];
-
-interface Tally {
-  readonly status: TaskClass;
-  readonly shard: number;
-  readonly count: number;
-}
-
-interface Counting {
-  /** Set if the last count was slow. It covers at least `shards`. */
-  kept?:
-    | { readonly tallies: readonly Tally[]; readonly untilMs: number; readonly shards: Set<number> }
-    | undefined;
-  running?: Promise<readonly Tally[]> | undefined;
-  /** When the last successful count began. */
-  countedMs?: number;
-}
-
-/**
- * A count that takes longer is kept, for `KEPT_TIMES` its duration, or until the node gets more shards. So a
- * node spends at most a tenth of the time on the slow counts of an entity, however many people look.
- */
-const SLOW_MS = 50;
-const KEPT_TIMES = 10;
-/** If the renewal of a kept count takes longer, the kept count is the answer. */
-const RENEWAL_MS = 500;
-
 export class Search {
   readonly scan: Scan;
   readonly indexer: Indexer;
   readonly #host: Host;
   readonly #lister: Lister;
   readonly #checked = new WeakSet<AnyEntity>();
-  readonly #countings = new Map<string, Counting>();
+  readonly #counter: TaskCounter;
 
   constructor(host: Host, view: EntityView) {
     this.#host = host;
     this.scan = new Scan(host, view);
     this.indexer = new Indexer(host);
     this.#lister = new Lister(host, this.scan);
+    this.#counter = new TaskCounter(host, this.#lister);
   }
 
   /** `node.entityKeys()`. */
@@ -152,11 +109,8 @@ export class Search {
    */
   async #checkFields(entity: AnyEntity, definition: Definition): Promise<void> {
     const { name, options } = definition;
-    if (
-      options.state !== undefined &&
-      inspectionOf(options.storage!) !== undefined &&
-      !isCopies(options.storage!)
-    ) {
+    const storage = options.storage!;
+    if (options.state !== undefined && inspectionOf(storage) !== undefined && !isCopies(storage)) {
       const record = await this.scan.head({ ...definition, name: FIELD_RECORDS }, name);
       const set = fieldSetOf(definition);
       const renamed = suspectsOf(recordIn(record?.state), set).find(({ version }) => version === set.version);
@@ -188,7 +142,7 @@ export class Search {
     entity: string,
     { statuses, ...page }: Page & { readonly statuses: readonly Exclude<RunStatus, 'done'>[] },
   ): Promise<KeyWithTasks[]> {
-    const definition = this.#definitionOf(entity);
+    const definition = this.definitionOf(entity);
     if (definition.options.state === undefined || statuses.length === 0) return [];
     const others = statuses.includes('running') || statuses.includes('waiting') ? OTHER_WORK : [];
     const terms = [...statuses, ...others].map((name) => taskTerm(entity, name));
@@ -205,7 +159,7 @@ export class Search {
     entity: string,
     limit: number,
   ): Promise<LatestFailures<{ readonly key: string; readonly task: StoredTask }> | undefined> {
-    const index = indexOf(this.#definitionOf(entity).options.storage);
+    const index = indexOf(this.definitionOf(entity).options.storage);
     if (index === undefined) return undefined;
     const terms = [taskTerm(entity, 'failed'), ...failureTermsOf(entity)];
     const counts = await index.count(terms, entity, true);
@@ -215,14 +169,8 @@ export class Search {
     if (total !== rerunnable + others) return undefined;
     if (total === 0) return { tasks: [], total, rerunnable };
     const bounds = startingWith(startOfFailures(entity));
-    const { sorted } = await index.range({
-      entity,
-      ...bounds,
-      reverse: true,
-      limit,
-      trusted: [],
-      maxUntrusted: 0,
-    });
+    const query = { entity, ...bounds, reverse: true, limit, trusted: [], maxUntrusted: 0 };
+    const { sorted } = await index.range(query);
     async function* source() {
       for (const some of inBatches(sorted, PARALLEL)) yield { keys: some.map(proposed) };
     }
@@ -238,42 +186,13 @@ export class Search {
     return { tasks, total, rerunnable };
   }
 
-  /** Counts the tasks in the shards of this node. A slow count is kept for a while. */
-  async taskCounts(entity: string): Promise<Counted> {
-    const counts: Counts = { running: 0, waiting: 0, stuck: 0 };
-    if (this.#definitionOf(entity).options.state === undefined) return { counts };
-    const { clock } = this.#host.system;
-    const counting = this.#countings.get(entity) ?? {};
-    this.#countings.set(entity, counting);
-    const { kept } = counting;
-    const { owned } = this.#host.hosted.get(entity)!.holdings;
-    const startMs = clock.nowMs();
-    const isCurrent = kept !== undefined && startMs < kept.untilMs && owned.isSubsetOf(kept.shards);
-    if (counting.running === undefined && !isCurrent) {
-      const shards = new Set(owned);
-      const ended = (tallies?: readonly Tally[]): void => {
-        const tookMs = clock.nowMs() - startMs;
-        const untilMs = startMs + tookMs * KEPT_TIMES;
-        counting.kept = tallies && tookMs >= SLOW_MS ? { tallies, untilMs, shards } : undefined;
-        counting.running = undefined;
-        if (tallies) counting.countedMs = startMs;
-      };
-      counting.running = this.#tally(entity);
-      counting.running.then(ended, () => ended());
-    }
-    const { running } = counting;
-    if (kept && running) await atMost(clock, RENEWAL_MS, running);
-    // The renewal may have replaced or dropped the kept count. If none is kept, a count has just run.
-    for (const { status, shard, count } of counting.kept?.tallies ?? (await running!)) {
-      const field = FIELDS[status];
-      if (field !== undefined && count > 0 && owned.has(shard)) counts[field] = (counts[field] ?? 0) + count;
-    }
-    return { counts, countedMs: counting.countedMs };
+  taskCounts(entity: string): Promise<Counted> {
+    return this.#counter.count(entity);
   }
 
   /** Returns the last run of each task of a key, with only the steps that are in its head. */
   async tasksOf(entity: string, key: string): Promise<readonly StoredTask[]> {
-    const definition = this.#definitionOf(entity);
+    const definition = this.definitionOf(entity);
     if (definition.options.state === undefined) return [];
     return (await this.scan.head(definition, key))?.lists?.tasks ?? [];
   }
@@ -285,47 +204,12 @@ export class Search {
     needs: Needs,
     work: (value: Value | undefined) => Promise<T>,
   ): Promise<T> {
-    return this.scan.look(this.#definitionOf(entity), key, needs, work);
+    return this.scan.look(this.definitionOf(entity), key, needs, work);
   }
 
-  /** Loads a key with all its events, for tests. Tools use `look`, because a key may not fit into memory. */
-  async read(entity: string, key: string): Promise<Envelope | undefined> {
-    if (this.#definitionOf(entity).options.state === undefined) return undefined;
-    return await this.look(
-      entity,
-      key,
-      'lists',
-      async (value) => value && (await withLists(value, Number.POSITIVE_INFINITY)),
-    );
-  }
-
-  #definitionOf(entity: string): Definition {
+  definitionOf(entity: string): Definition {
     const hosted = this.#host.hosted.get(entity);
     if (hosted === undefined) throw wrongOption('entity', 'an entity that this node hosts', show(entity));
     return hosted.definition;
-  }
-
-  async #tally(entity: string): Promise<readonly Tally[]> {
-    const hosted = this.#host.hosted.get(entity)!;
-    const { definition } = hosted;
-    const index = indexOf(definition.options.storage);
-    if (index !== undefined) {
-      const terms = COUNTED.map((status) => taskTerm(entity, status));
-      return (await index.count(terms, entity)).map((row) => ({
-        ...row,
-        status: COUNTED[terms.indexOf(row.term)]!,
-      }));
-    }
-    const tallies = new Map<string, Tally>();
-    const pick = (key: string, { lists }: Envelope): undefined => {
-      for (const status of lists?.tasks?.map(classOf) ?? []) {
-        const shard = hosted.shardOf(key);
-        const id = `${status} ${shard}`;
-        tallies.set(id, { status, shard, count: (tallies.get(id)?.count ?? 0) + 1 });
-      }
-    };
-    const source = this.#lister.scanned(definition, (key) => hosted.owns(key));
-    await fillPage(this.#host.system.logger, entity, source, { pick });
-    return [...tallies.values()];
   }
 }

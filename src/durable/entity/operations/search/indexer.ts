@@ -55,7 +55,7 @@ export class Indexer {
   async #pass(definition: Definition): Promise<void> {
     const { system } = this.#host;
     try {
-      await this.#catchUp(definition, [], fieldsOf(definition).orders, 0);
+      await this.catchUp(definition, [], fieldsOf(definition).orders, 0);
     } catch (error) {
       if (system.stopping) return;
       this.#passMs.set(definition, system.clock.nowMs() + RETRY_MS);
@@ -69,16 +69,15 @@ export class Indexer {
     if (this.#passes.size > 0) await atMost(this.#host.system.clock, PATIENCE_MS, Promise.all(this.#passes));
   }
 
-  /** For a query that needs these fields and orders. Returns the signatures that it can trust then. */
-  catchUp(definition: Definition, fields: readonly string[], orders: readonly Order[]): Promise<string[]> {
-    return this.#catchUp(definition, fields, orders, 1);
-  }
-
-  async #catchUp(
+  /**
+   * Returns the signatures that can then be trusted for these fields and orders.
+   * @param queries - 0 for the pass, for which nobody waits
+   */
+  async catchUp(
     definition: Definition,
     fields: readonly string[],
     orders: readonly Order[],
-    queries: number,
+    queries = 1,
   ): Promise<string[]> {
     const { name, options } = definition;
     const index = indexOf(options.storage)!;

@@ -130,7 +130,8 @@ export class OrderedSearch {
     one === other ? 0 : one < other === this.#reverse ? 1 : -1;
 
   readonly #rowOf = (key: string, envelope: Envelope): Row | undefined => {
-    const [fields, orderBy] = [fieldsOf(this.#definition), this.#orderBy];
+    const fields = fieldsOf(this.#definition);
+    const orderBy = this.#orderBy;
     const state = fields.loaded(key, envelope);
     fields.checkVersion(this.#logger, key, envelope);
     if (!matches(state, this.#where)) return undefined;
@@ -161,7 +162,8 @@ export class OrderedSearch {
   }
 
   async *#byKey(lister: Lister): AsyncGenerator<Batch> {
-    const [isInOrder, reverse] = [this.#orderBy === undefined, this.#reverse];
+    const isInOrder = this.#orderBy === undefined;
+    const reverse = this.#reverse;
     const pages = lister.pages(this.#definition, BATCH, {
       after: isInOrder ? this.#after?.key : undefined,
       limit: isInOrder ? this.#limit : BATCH,
@@ -187,8 +189,8 @@ export class OrderedSearch {
     for (let round = 0; round < ROUNDS; round += 1) {
       const trusted = await indexer.catchUp(definition, [], this.#orders);
       const rangeAt = async (start: Ordered, limit: number): Promise<Range & Pick<Batch, 'reached'>> => {
-        const [from, to] = [start + bounds.from, start + bounds.to];
-        const query = { entity: definition.name, from, to, reverse, limit, trusted };
+        const within = { from: start + bounds.from, to: start + bounds.to };
+        const query = { entity: definition.name, ...within, reverse, limit, trusted };
         const range = await index.range({ ...query, maxUntrusted: MAX_UNTRUSTED });
         return { ...range, reached: range.sorted[limit - 1]?.sortKey.slice(start.length) };
       };

@@ -1,7 +1,7 @@
 /** Reads the stored values of keys one by one, in the way that their storage allows. */
 
 import { CallTimeoutError, messageOf } from '../../../../core/errors.ts';
-import { waitFor } from '../../../../core/platform/wait.ts';
+import { within } from '../../../../core/platform/wait.ts';
 import { EntityAddress } from '../../../../core/process/index.ts';
 import { copiesReader } from '../../../storage/backends/copies/reader.ts';
 import { inspectionOf, isCopies } from '../../../storage/contract/abilities.ts';
@@ -69,7 +69,8 @@ export class Scan {
     const why = whyUnreadable(definition);
     if (why !== undefined) throw new Error(why);
     const { name } = definition;
-    const [reader, address] = [this.#readerOf(definition), fullKey(name, key)];
+    const reader = this.#readerOf(definition);
+    const address = fullKey(name, key);
     if (reader === undefined) {
       const envelope = normalized(await this.#ask(name, key, PARTS[needs]));
       return await work(envelope && { envelope });
@@ -96,16 +97,9 @@ export class Scan {
   /** Waits for a read. The reader is closed when the read ends, which may be after the time limit. */
   #limited<T>(reader: Reader, address: string, read: Promise<T>): Promise<T> {
     const text = `the storage has not answered within ${STORAGE_MS / 1_000} s: a read of ${address}. Check that it is reachable and not overloaded`;
-    const limit = {
-      clock: this.#host.system.clock,
-      timeoutMs: STORAGE_MS,
-      late: () => new CallTimeoutError(text, STORAGE_MS),
-    };
-    const start = (resolve: (value: T) => void, reject: (error: unknown) => void) => {
-      read.finally(() => reader.close?.()).then(resolve, reject);
-      return () => {};
-    };
-    return waitFor([], start, limit);
+    const late = (): Error => new CallTimeoutError(text, STORAGE_MS);
+    const limit = { clock: this.#host.system.clock, timeoutMs: STORAGE_MS, late };
+    return within([], () => read.finally(() => reader.close?.()), limit);
   }
 
   /** Asks the owner of the key, until one can tell. */

@@ -1,4 +1,10 @@
-/** One operation's use of one storage: it reads, keeps hosts away before it changes, and cleans up. */
+/**
+ * One operation's use of one storage, for the functions of `index.ts`. Keys are full keys.
+ *
+ * Before the first change, call `reserve`, which keeps hosts away, and before each key call `reserved`. A
+ * change then needs the token from `open`. With `readsByOpening`, reserve before reads too. `close` comes
+ * last.
+ */
 
 import { randomBytes, randomUUID } from 'node:crypto';
 import { isListening } from '../../../../core/cluster/index.ts';
@@ -115,7 +121,7 @@ export class Access {
     return this.#reader === undefined;
   }
 
-  /** Yields whole keys in any order. A user's storage lists a singleton only if it has an alarm. */
+  /** Yields keys in any order. A user's storage lists a singleton only if it has an alarm. */
   async *keyPages(query: KeyFilter): AsyncGenerator<string[]> {
     for await (const page of this.#reader ? this.#reader.keyPages(query) : [await this.#listedKeys(query)])
       yield page.filter((key) => !isPlaceMark(key) && !isCopyMark(key) && !isFieldRecord(key));
@@ -164,10 +170,8 @@ export class Access {
     try {
       await mark([...new Set([...this.#entities, ...lacking])], true);
       await work();
-      await mark(
-        this.#entities.filter((entity) => !lacking.has(entity)),
-        false,
-      );
+      const complete = this.#entities.filter((entity) => !lacking.has(entity));
+      await mark(complete, false);
     } finally {
       copyTargets.delete(keeper);
     }
@@ -343,11 +347,8 @@ export class Access {
     const { sweeper } = abilitiesOf(this.#given);
     // Such a sweeper changes only the keys of its host.
     if (sweeper === undefined || sweeper.usesTokens) return;
-    const host = {
-      nowMs: () => 0,
-      slowestClock: async () => ({ ms: 0, hosts: 1 }),
-      holderOf: () => undefined,
-    };
+    const slowestClock = async () => ({ ms: 0, hosts: 1 });
+    const host = { nowMs: () => 0, slowestClock, holderOf: () => undefined };
     for await (const _ of sweeper.sweep(host));
     await sweeper.finish?.();
   }

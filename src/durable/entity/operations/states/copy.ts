@@ -150,7 +150,8 @@ export async function copy(source: Access, target: Access, options: CopyOptions)
   const conflicts: string[] = [];
   /** The entities of the source whose keys the target has. */
   const arrived = new Set<string>();
-  let [done, failuresInARow] = [0, 0];
+  let done = 0;
+  let failuresInARow = 0;
   const copyAndCount = async (key: string): Promise<void> => {
     await proceed();
     try {

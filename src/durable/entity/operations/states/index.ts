@@ -133,7 +133,8 @@ export interface States {
  * ```ts
  * import { memory, states } from 'beamish';
  *
- * const [old, next] = [memory(), memory()];
+ * const old = memory();
+ * const next = memory();
  * await states(old).put('cart/ada', { items: ['tea'] });
  * await states(old).copy(next, { entities: ['cart'], as: 'basket' });
  * console.log(await states(next).list()); // [ 'basket/ada' ]

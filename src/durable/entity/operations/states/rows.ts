@@ -58,13 +58,15 @@ async function* rowsOf({ envelope, rows: readRows }: Value): AsyncGenerator<Row>
 
 /** Each page but the last has more than `maxBytes`. The last one may be empty. */
 async function* pagesOf(value: Value, maxBytes: number): AsyncGenerator<{ rows: Row[]; isLast: boolean }> {
-  let [rows, bytes]: [Row[], number] = [[], 0];
+  let rows: Row[] = [];
+  let bytes = 0;
   for await (const row of rowsOf(value)) {
     rows.push(row);
     bytes += weightOfRow(row);
     if (bytes <= maxBytes) continue;
     yield { rows, isLast: false };
-    [rows, bytes] = [[], 0];
+    rows = [];
+    bytes = 0;
   }
   yield { rows, isLast: true };
 }
@@ -92,7 +94,8 @@ export async function withLists(value: Value, maxBytes: number): Promise<Envelop
     if (bytes > maxBytes) return undefined;
     pages.push(page);
   }
-  const [events, receipts] = [pages.flatMap((page) => page.events), pages.flatMap((page) => page.receipts)];
+  const events = pages.flatMap((page) => page.events);
+  const receipts = pages.flatMap((page) => page.receipts);
   return normalized({ ...envelope, lists: { ...envelope.lists!, events, receipts } });
 }
 

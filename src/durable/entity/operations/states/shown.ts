@@ -78,20 +78,14 @@ export async function shown(value: Value | undefined): Promise<StoredState | und
   };
 }
 
-export function documentOf({
-  state,
-  version,
-  alarms,
-  feeds,
-  idempotencyKeys,
-  tasks,
-  tables,
-}: StoredState): Record<string, unknown> {
-  const times = alarms.map((alarm) => ({ ...alarm, at: new Date(alarm.at).toJSON() }));
+export function documentOf(stored: StoredState): Record<string, unknown> {
+  const { version, feeds, idempotencyKeys, tasks, tables } = stored;
+  const alarms = stored.alarms.map((alarm) => ({ ...alarm, at: new Date(alarm.at).toJSON() }));
+  const state = toJson(stored.state);
   return {
-    state: toJson(state),
+    state,
     version,
-    alarms: times,
+    alarms,
     feeds,
     idempotencyKeys,
     ...(tasks && { tasks }),
