@@ -21,7 +21,8 @@ describeBeam('connections with an Erlang node', () => {
     // The connection from the node with the greater name stays. `alpha` is smaller than the name of the Erlang node, `omega` is greater.
     it.each(['alpha', 'omega'])(
       'have one connection and lose no message in each of 150 attempts, if the Beamish node has the name %s',
-      { tags: 'slow' },
+      // This time limit only ends a test that hangs.
+      { tags: 'slow', timeout: 600_000 },
       async (alive) => {
         const node = await lab.node(alive);
         await beam.eval(`
@@ -59,8 +60,6 @@ describeBeam('connections with an Erlang node', () => {
         );
         await node.stop();
       },
-      // This time limit only ends a test that hangs.
-      600_000,
     );
   });
 

@@ -15,7 +15,9 @@ export class FarNode {
   }
 
   static async start(
-    options: Pick<NodeOptions, 'cookie' | 'epmd' | 'netTickTime' | 'hidden'> & { readonly name: string },
+    options: Pick<NodeOptions, 'cookie' | 'epmd' | 'netTickTime' | 'hidden' | 'registry'> & {
+      readonly name: string;
+    },
   ): Promise<FarNode> {
     const args = [compiled('spec/support/far/program'), JSON.stringify(options)];
     const child = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });

@@ -73,7 +73,9 @@ it('`rerun` stops on a terminal if the description fails', async () => {
 });
 
 it('`rerun` works on a terminal if the host lacks the function that describes it', async () => {
-  const lack = new Error('cannot describe', { cause: new ExitError(atom('undef')) });
+  const lack = new Error('cannot describe', {
+    cause: new ExitError(atom('undef'), host.name, 'no such function'),
+  });
   const describe = vi.spyOn(ClusterTasks.prototype, 'describeRerun').mockRejectedValue(lack);
   onTestFinished(() => describe.mockRestore());
   await shop.place(host, ['declined', 'lost']);

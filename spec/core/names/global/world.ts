@@ -406,6 +406,8 @@ export class World {
       case 'disconnect':
         this.disconnect(name, action.node);
         return;
+      // This world has no witnesses to ask.
+      case 'inquire':
       case 'expelled':
         return;
       case 'resolve': {

@@ -532,7 +532,6 @@ export class World {
       case 'renew':
         this.database!.send(host.name, host.creation, action.renewal, this.nowMs);
         break;
-      case 'ask':
       case 'wake':
       case 'claimed':
       case 'run ends':

@@ -8,7 +8,7 @@ import { HostMachine } from '../../../../../src/durable/entity/placement/host-ma
 
 // In a simulation, timers are never late. On a busy machine, any step can be the first after a renewal is due.
 it('a renewal that is due when shards begin to move is sent', async () => {
-  const holdings = new Holdings({ shards: 1, version: { version: 1, format: 1 }, members: undefined }, true);
+  const holdings = new Holdings({ shards: 1, version: 1, members: undefined }, true);
   const arbitration = new Arbitration('run', 0);
   arbitration.entities.set('room', holdings);
   const host = new HostMachine({
@@ -21,11 +21,13 @@ it('a renewal that is due when shards begin to move is sent', async () => {
   });
   const keys = new Keys('room', holdings, { storage: 'shared', merges: false });
   const performed: Action[] = [];
-  const transfers = new Transfers({
+  const core = {
     hosted: new Map(),
     decide: (ask) => ask(new Driver(host, new Map([['room', keys]]), [arbitration]), { nowMs: 0, wallMs: 0 }),
     perform: (actions: Action[]) => performed.push(...actions),
-  } as never);
+  };
+  // No shard moves, so the router and the scan are not used.
+  const transfers = new Transfers(core as never, {} as never, {} as never);
   await transfers.give([]);
   expect(performed).toContainEqual(expect.objectContaining({ type: 'renew' }));
 });

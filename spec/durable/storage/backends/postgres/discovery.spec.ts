@@ -26,7 +26,7 @@ describe.each([
       open: () => ({
         renew: async () => {
           if (error !== undefined) throw error;
-          return { hosts, claimed: {} };
+          return { hosts, claimed: [] };
         },
         close: async () => {},
       }),

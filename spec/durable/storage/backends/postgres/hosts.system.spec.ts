@@ -16,6 +16,7 @@ import { PostgresServer, startPgBouncer } from '../../../../support/postgres.ts'
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
   add: () => ++self.state.count,
   get: () => self.state.count,
+  pid: () => self.pid,
 }));
 const KEYS = Array.from({ length: 20 }, (_, at) => `key ${at}`);
 const ALL_SHARDS = Array.from({ length: 1_024 }, (_, shard) => shard);
@@ -51,7 +52,7 @@ describe('with a server', needs('PostgreSQL'), () => {
       ...options,
     });
   };
-  const all = (node: Node, method: 'add' | 'get') =>
+  const all = (node: Node, method: 'add' | 'get' | 'pid') =>
     Promise.all(KEYS.map((key) => node.client(Counter(key), { timeout: 60_000 })[method]()));
   const owners = () => server.query(`SELECT host, count(*) FROM ${schema}.shards GROUP BY 1 ORDER BY 1`);
 
@@ -162,13 +163,13 @@ describe('with a server', needs('PostgreSQL'), () => {
   it('a node is not ready while the database is down, and keeps its processes through a crash of it', async () => {
     const node = await start({ discovery: {} });
     await all(node, 'add');
-    const pid = await node.whereis(Counter(KEYS[0]!));
+    const pids = await all(node, 'pid');
     await server.stop('immediate');
     await eventually(() => expect(runtimeOf(node).notReady).toEqual([expect.stringContaining('no lease')]));
     const waiting = all(node, 'add');
     await server.start();
     expect(await waiting).toEqual(KEYS.map(() => 2));
-    expect(await node.whereis(Counter(KEYS[0]!))).toEqual(pid!);
+    expect((await all(node, 'pid')).map(String)).toEqual(pids.map(String));
     await eventually(() => expect(runtimeOf(node).notReady).toEqual([]));
   });
 });

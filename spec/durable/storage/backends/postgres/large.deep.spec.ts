@@ -9,6 +9,7 @@ import type { Appended, StoredEvent } from '../../../../../src/durable/storage/f
 import { FencedError, memory, type Storage, states } from '../../../../../src/index.ts';
 import { needs } from '../../../../support/needs.ts';
 import { APPEND, receipt, written } from '../../storage-appends.ts';
+import { wholeValue } from '../../whole-value.ts';
 import { DETAILS, fill, impatientAt, newSchema, storageAt, useServer } from './server.ts';
 
 const KEY = 'room/1';
@@ -106,7 +107,7 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     const other = await holdingValue(storageAt(running.server.url, { schema }), after(0));
     const { token } = await other.open(KEY, true);
     const storage = await interruptedAt(schema, (n) => other.save(KEY, after(n, 999 + n), token, APPEND));
-    const value = (await inspectionOf(storage)!.reader().read(KEY)) as Appended;
+    const value = (await wholeValue(inspectionOf(storage)!.reader(), KEY)) as Appended;
     expect(value.state).toBeGreaterThan(1);
     expectSame(value.events, after(value.state as number).events);
   });
