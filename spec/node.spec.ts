@@ -331,8 +331,8 @@ describe('a start that fails', () => {
 describe('a node', () => {
   it('lists the connected nodes: all of them, or only the visible or the hidden nodes', async () => {
     const a = await nodes.start();
-    const b = await nodes.start({ name: nodes.name('b') });
-    const c = await nodes.start({ name: nodes.name('c'), hidden: true });
+    const b = await nodes.named('b');
+    const c = await nodes.named('c', { hidden: true });
     await a.connect(b.name);
     await a.connect(c.name);
     expect(a.nodes()).toEqual([b.name]);
@@ -346,8 +346,8 @@ describe('a node', () => {
 
   it('sends NodeUp and NodeDown to a process that monitors nodes, for the type of nodes that the process has chosen', async () => {
     const a = await nodes.start();
-    const b = await nodes.start({ name: nodes.name('b') });
-    const c = await nodes.start({ name: nodes.name('c'), hidden: true });
+    const b = await nodes.named('b');
+    const c = await nodes.named('c', { hidden: true });
     /** Starts a process on the node `on` that monitors nodes. Resolves to its events when the node `last` is disconnected. */
     const told = (on: Node, last: Node, nodeType?: 'visible' | 'hidden' | 'all') =>
       new Promise<string[]>((resolve) => {

@@ -62,12 +62,14 @@ export class Nodes {
     return node;
   }
 
+  /** Starts a node whose name begins with `alive`. */
+  named(alive: string, options: NodeOptions = {}): Promise<Node> {
+    return this.start({ name: this.name(alive), ...options });
+  }
+
   /** The two nodes are not connected. The first node has the smaller name. */
   async pair(options: NodeOptions = {}): Promise<[Node, Node]> {
-    return [
-      await this.start({ name: this.name('a'), ...options }),
-      await this.start({ name: this.name('b'), ...options }),
-    ];
+    return [await this.named('a', options), await this.named('b', options)];
   }
 
   /** Calls `close` at the end of the test, before the nodes stop. */

@@ -122,7 +122,7 @@ describe('a node that accepts connections', () => {
 
   it('never refuses connections from an address from which a node with the right cookie has connected', async () => {
     const node = await nodes.start({ limits: { failedHandshakes: 2 } });
-    const friend = await nodes.start({ name: nodes.name('b') });
+    const friend = await nodes.named('b');
     expect(await friend.ping(node.name)).toBe('pong');
     friend.disconnect(node.name);
     const guess = () =>

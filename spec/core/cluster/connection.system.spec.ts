@@ -105,7 +105,7 @@ async function impostor(): Promise<[RawListener, string]> {
 describe('a wrong cookie', () => {
   it('fails the handshake on both sides, and both nodes continue', async () => {
     const [a, b] = await nodes.pair();
-    const c = await nodes.start({ name: nodes.name('c'), cookie: 'another-secret-one' });
+    const c = await nodes.named('c', { cookie: 'another-secret-one' });
     const refused = await c.connect(a.name).catch((error: unknown) => error);
     expect(refused).toBeInstanceOf(HandshakeError);
     expect(refused).toMatchObject({ stage: 'recv_challenge_ack', peer: a.name });
@@ -125,7 +125,7 @@ describe('a wrong cookie', () => {
   });
 
   it('is not used if the option `cookies` has the right cookie for the peer', async () => {
-    const b = await nodes.start({ name: nodes.name('b'), cookie: 'theirs' });
+    const b = await nodes.named('b', { cookie: 'theirs' });
     const a = await nodes.start({ cookies: { [b.name]: 'theirs' } });
     expect(await a.ping(b.name)).toBe('pong');
     a.disconnect(b.name);
@@ -229,7 +229,7 @@ describe('a peer that has not proven that it knows the cookie', () => {
     for (let i = 0; i < 20; i++) flood.push(await raw(a));
     await Promise.all(flood.slice(0, 12).map((peer) => peer.closed));
     expect(a.inspect().counters['connection.refused.unauthenticated']).toBe(12);
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     expect(await b.ping(a.name)).toBe('pong');
     expect(nodes.log.filter(({ message }) => message.includes('limits.unauthenticatedSockets'))).toHaveLength(
       1,

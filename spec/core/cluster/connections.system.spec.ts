@@ -75,9 +75,7 @@ describe('two nodes that connect to each other at the same time', () => {
   }, 300_000);
 
   it('are connected afterwards, also if all other nodes of the cluster connect to each other at that time', async () => {
-    const all = await Promise.all(
-      Array.from({ length: 5 }, (_, i) => nodes.start({ name: nodes.name(`n${i}`) })),
-    );
+    const all = await Promise.all(Array.from({ length: 5 }, (_, i) => nodes.named(`n${i}`)));
     await Promise.all(all.flatMap((a) => all.filter((b) => b !== a).map((b) => a.connect(b.name))));
     for (const node of all) expect(node.nodes()).toHaveLength(4);
   });
@@ -135,7 +133,7 @@ describe('a node to which another node connects', () => {
   });
 
   it('answers `nok` if it has begun to connect to the peer too, and has the greater name', async () => {
-    const m = await nodes.start({ name: nodes.name('m') });
+    const m = await nodes.named('m');
     const { name, call, done } = await dialledBy(m, 'a');
     const [status, peer] = await statusFor(m, name);
     expect(status).toBe('nok');
@@ -146,7 +144,7 @@ describe('a node to which another node connects', () => {
   });
 
   it('answers `ok_simultaneous` if the peer has the greater name, and closes its own connection when the peer has connected', async () => {
-    const m = await nodes.start({ name: nodes.name('m') });
+    const m = await nodes.named('m');
     const { name, call, done } = await dialledBy(m, 'z');
     const [status] = await statusFor(m, name);
     expect(status).toBe('ok_simultaneous');
@@ -161,8 +159,7 @@ describe('a node to which another node connects', () => {
     const env = platformEnv();
     const setTimeout: typeof env.clock.setTimeout = (fn, ms) =>
       ms === lengthMs ? undefined : env.clock.setTimeout(fn, ms);
-    return nodes.start({
-      name: nodes.name('m'),
+    return nodes.named('m', {
       env: { ...env, clock: { ...env.clock, setTimeout }, log: { write: nodes.write } },
     });
   }
@@ -181,7 +178,7 @@ describe('a node to which another node connects', () => {
   });
 
   it('keeps its own connection if a peer with a lesser name completes another connection meanwhile', async () => {
-    const m = await nodes.start({ name: nodes.name('m') });
+    const m = await nodes.named('m');
     const ups = history(m);
     const listener = await RawListener.open();
     const name = nodes.name('a');
@@ -214,7 +211,7 @@ describe('a node to which another node connects', () => {
   });
 
   it('waits for the connection that the peer has opened if its own connection fails', async () => {
-    const m = await nodes.start({ name: nodes.name('m') });
+    const m = await nodes.named('m');
     const { name, call, done } = await dialledBy(m, 'z');
     const theirs = await RawPeer.dial(m.port!);
     nodes.atEnd(() => theirs.close());
@@ -228,7 +225,7 @@ describe('a node to which another node connects', () => {
   });
 
   it('reports the error of its own connection if the connection that the peer has opened fails too', async () => {
-    const m = await nodes.start({ name: nodes.name('m') });
+    const m = await nodes.named('m');
     const { name, call, done } = await dialledBy(m, 'z');
     const [, peer] = await statusFor(m, name);
     call.close();
@@ -237,7 +234,7 @@ describe('a node to which another node connects', () => {
   });
 
   it('waits until the peer connects if the peer answers `nok`', async () => {
-    const m = await nodes.start({ name: nodes.name('m') });
+    const m = await nodes.named('m');
     const { name, call, done } = await dialledBy(m, 'z');
     await call.frame(2);
     call.write(Buffer.from('\0\x04snok', 'latin1'));
@@ -360,7 +357,7 @@ describe('a name to which a node cannot connect', () => {
 
 describe('the option `allow`', () => {
   it('prevents connections in both directions, and both sides get the reason', async () => {
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     const a = await nodes.start({ allow: [nodes.name('c'), 'elsewhere.org'] });
     await expect(b.connect(a.name)).rejects.toMatchObject({
       code: 'HandshakeError',
@@ -382,7 +379,7 @@ describe('the option `allow`', () => {
     ['its host', () => '127.0.0.1'],
     ['its name at any host', (name: string) => name.slice(0, name.indexOf('@') + 1)],
   ])('allows a node by %s', async (_, entry) => {
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     const a = await nodes.start({ allow: [entry(b.name)] });
     expect(await b.ping(a.name)).toBe('pong');
     expect(a.disconnect(b.name)).toBe(true);
@@ -391,12 +388,12 @@ describe('the option `allow`', () => {
 
   it('allows no node if it is empty', async () => {
     const a = await nodes.start({ allow: [] });
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     expect(await b.ping(a.name)).toBe('pang');
   });
 
   it('does not allow a node by a part of its name', async () => {
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     const a = await nodes.start({
       allow: ['127.0.0', '0.0.1', b.name.slice(0, -1), 'b@', b.name.split('@')[0]!],
     });
@@ -456,7 +453,7 @@ describe('a node without a port mapper', () => {
 
   it('is found at the port that is passed to hosts()', async () => {
     const port = await freePort();
-    const b = await nodes.start({ name: nodes.name('b'), epmd: off });
+    const b = await nodes.named('b', { epmd: off });
     const a = await startNode(
       nodes.options({ epmd: { ...off, port }, discovery: hosts([{ name: b.name, port: b.port! }]) }),
     );
@@ -496,7 +493,7 @@ describe('connect()', () => {
 
   it('works only in one direction if a node has `listen: false`', async () => {
     const a = await nodes.start();
-    const b = await nodes.start({ name: nodes.name('b'), listen: false });
+    const b = await nodes.named('b', { listen: false });
     expect(b.port).toBeUndefined();
     await expect(a.connect(b.name)).rejects.toThrow(/no node named/);
     expect(await b.ping(a.name)).toBe('pong');

@@ -10,7 +10,7 @@ import { CertificateTls, checkTls, type Tls, type TlsSettings } from '../../../s
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { hasProvenKey } from '../../../src/core/platform/node/tls-key.ts';
 import type { SharedKey, Stream } from '../../../src/core/platform/streams.ts';
-import { actor, at, gossip, type Node, type NodeOptions, type TlsOptions } from '../../../src/index.ts';
+import { actor, at, gossip, type Node, type TlsOptions } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, Files } from '../../support/certificates.ts';
 import { compiled } from '../../support/compiled.ts';
@@ -25,8 +25,7 @@ const certificates: TlsOptions = { ...certificate, ca: authority.cert };
 
 const nodes = useNodes();
 
-const start = (alive: string, more: NodeOptions = {}): Promise<Node> =>
-  nodes.start({ name: nodes.name(alive), tls: 'cookie', ...more });
+const start = (alive: string, more = {}) => nodes.named(alive, { tls: 'cookie', ...more });
 
 async function refusal(from: Node, to: Node): Promise<string> {
   const message = await from.connect(to.name).then(
@@ -136,7 +135,7 @@ describe('an attacker between two nodes', () => {
     expect(blind.text).not.toContain('sink');
     const { env } = nodes.options();
     const withoutTls = { ...env!, streams: { ...env!.streams, sharesKeys: false } };
-    const plain = await talk((alive) => nodes.start({ name: nodes.name(alive), env: withoutTls }));
+    const plain = await talk((alive) => nodes.named(alive, { env: withoutTls }));
     expect(plain.text).toContain(secret);
   });
 
@@ -207,7 +206,7 @@ describe('a peer without the cookie', () => {
 
   it('is refused if it does not use TLS, and both sides mention the option `tls`', async () => {
     const a = await start('a');
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     expect(await refusal(a, b)).toMatch(/\(option tls\)/);
     await nodes.logged(/the peer speaks TLS, and this node does not \(option tls\)/);
     expect(await refusal(b, a)).toMatch(/the peer speaks TLS, and this node does not \(option tls\)/);

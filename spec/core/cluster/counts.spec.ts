@@ -32,8 +32,8 @@ async function pair(
   options: NodeOptions = {},
   receiver: NodeOptions = options,
 ): Promise<{ a: Node; b: Node; seen: (count: number) => Promise<void> }> {
-  const a = await nodes.start({ name: nodes.name('a'), ...options });
-  const b = await nodes.start({ name: nodes.name('b'), ...receiver });
+  const a = await nodes.named('a', options);
+  const b = await nodes.named('b', receiver);
   let count = 0;
   let wake = (): void => {};
   const Sink = actor('sink', (self) => {

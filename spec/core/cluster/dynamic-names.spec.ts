@@ -79,7 +79,7 @@ describe('a node that gets its name from another node', () => {
       message: expect.stringContaining('not_allowed'),
     });
     expect(await nameless(giver, { name: 'undefined@10.9.9.9' })).toBeDefined();
-    const open = await nodes.start({ name: nodes.name('b') });
+    const open = await nodes.named('b');
     await expect(nameless(open, { cookie: 'another' })).rejects.toThrow(/cookies may differ/);
     await expect(nameless(open, { namedBy: nodes.name('nobody') })).rejects.toThrow(/no node named/);
     expect(open.nodes('connected')).toEqual([]);

@@ -5,7 +5,7 @@ import { CertificateTls, checkTls, type TlsSettings } from '../../../src/core/cl
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { tlsReason } from '../../../src/core/platform/node/tls-errors.ts';
 import type { TlsClientOptions } from '../../../src/core/platform/streams.ts';
-import { at, type Node, type NodeOptions, OptionsError, type TlsOptions } from '../../../src/index.ts';
+import { at, type Node, OptionsError, type TlsOptions } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, type Certificate, Files } from '../../support/certificates.ts';
 import { collector, once, useNodes } from '../../support/nodes.ts';
@@ -23,8 +23,8 @@ const good = () => authority.issue({ commonName: 'node', hosts: HOSTS });
 
 const nodes = useNodes();
 
-const start = (alive: string, options: TlsOptions, more: NodeOptions = {}): Promise<Node> =>
-  nodes.start({ name: nodes.name(alive), tls: options, ...more });
+const start = (alive: string, options: TlsOptions, more = {}) =>
+  nodes.named(alive, { tls: options, ...more });
 
 const logged = () => nodes.log.map(({ message }) => message).join('\n');
 
@@ -405,7 +405,7 @@ describe('the option `checkNodeName`', () => {
 
 describe('a node with TLS', () => {
   it('and a node without TLS cannot connect to each other, and both report the reason', async () => {
-    const [a, b] = [await start('a', tls(good())), await nodes.start({ name: nodes.name('b') })];
+    const [a, b] = [await start('a', tls(good())), await nodes.named('b')];
     expect((await refused(a, b)).message).toMatch(/closed during the TLS handshake .*\(option tls\)/);
     await nodes.logged(/the peer speaks TLS, and this node does not \(option tls\)/);
     expect((await refused(b, a)).message).toMatch(

@@ -159,10 +159,10 @@ describe('the tree of system processes', () => {
   });
 
   it('when the discovery process is killed, the strategies restart and connections stay open', async () => {
-    const [b] = [await nodes.start({ name: nodes.name('b') })];
+    const [b] = [await nodes.named('b')];
     let peer: string | undefined = b.name;
     const strategy = counting(() => peer);
-    const a = await nodes.start({ name: nodes.name('a'), discovery: strategy });
+    const a = await nodes.named('a', { discovery: strategy });
     const atA = history(a);
     await until(() => a.nodes('connected').length === 1);
     peer = undefined;

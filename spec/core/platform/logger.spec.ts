@@ -20,10 +20,7 @@ describe('a log function of the program', () => {
     ],
     ['rejects', (async () => Promise.reject(new Error('disk full'))) as () => void],
   ])('that %s loses only the current line, and the node continues to work', async (_, write) => {
-    const node = await nodes.start({
-      name: nodes.name('mute'),
-      env: { ...platformEnv(), log: { write } },
-    });
+    const node = await nodes.named('mute', { env: { ...platformEnv(), log: { write } } });
     const failures = channel('beamish:log.failed');
     const failed = new Promise<unknown>((resolve) => {
       const hear = (event: unknown): void => {

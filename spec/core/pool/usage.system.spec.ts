@@ -239,7 +239,7 @@ describe('a process of a worker', () => {
   it('gets a message when another node connects or disconnects', async () => {
     const client = pool.client();
     await client.monitorNodes();
-    const other = await nodes.start({ name: nodes.name('other') });
+    const other = await nodes.named('other');
     await node.connect(other.name);
     await expect.poll(() => client.nodesSeen()).toEqual([`up ${other.name}`]);
     // Nodes that are still exchanging their names and groups would connect again.

@@ -94,8 +94,7 @@ beforeEach(() => {
 
 type Order = ReturnType<typeof orders>;
 
-const start = (Order: Order, ...names: readonly string[]): Promise<Node[]> =>
-  startAll(cluster, names, { entities: [Order] });
+const start = (Order: Order, ...names: string[]) => startAll(cluster, names, { entities: [Order] });
 
 const stateOf = async (node: Node, Order: Order, key: string): Promise<unknown> =>
   (await cluster.run(node.call(Order(key), 'snapshot'))).value;

@@ -199,7 +199,7 @@ describe('/metrics', () => {
   }));
 
   it('counts connections, bytes, messages, calls, restarts, names and groups', async () => {
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     const node = await nodes.start({ admin: {}, discovery: hosts([{ name: b.name, port: b.port! }]) });
     await node.connect(b.name);
     const Team = supervisor('team', {}, () => [child(Worker, [], { name: 'worker' })]);

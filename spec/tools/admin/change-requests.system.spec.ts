@@ -165,8 +165,8 @@ describe('the dashboard with the option write', () => {
 
 describe('the messages of a process', () => {
   it('appear while somebody follows them, and are not traced afterwards', async () => {
-    const depot = await nodes.start({ name: nodes.name('depot') });
-    const office = await nodes.start({ name: nodes.name('office'), admin: {} });
+    const depot = await nodes.named('depot');
+    const office = await nodes.named('office', { admin: {} });
     await office.connect(depot.name);
     depot.spawn(Stock, [], { name: 'stock' });
     const place = { node: depot.name, pid: 'stock' };

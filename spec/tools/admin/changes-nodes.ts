@@ -58,9 +58,9 @@ export async function change(
 
 /** The first node has the dashboard. The second one runs the supervisor `shop` with the process `stock`. */
 export async function pair(): Promise<[Node, Node]> {
-  const depot = await nodes.start({ name: nodes.name('depot') });
+  const depot = await nodes.named('depot');
   await depot.client(Shop, depot.spawn(Shop)).whichChildren();
-  const office = await nodes.start({ name: nodes.name('office'), admin: { write: true } });
+  const office = await nodes.named('office', { admin: { write: true } });
   await office.connect(depot.name);
   return [office, depot];
 }

@@ -165,8 +165,8 @@ describe('the page of the dashboard', needs('Chromium'), () => {
 
   it('calls a method of a key that sleeps, which starts its process', { tags: 'slow' }, async () => {
     const Room = entity('room', (_self, key) => ({ name: () => `the room ${key}` }));
-    const host = await nodes.start({ name: nodes.name('host'), entities: [Room] });
-    const node = await nodes.start({ name: nodes.name('shop'), admin: { write: true } });
+    const host = await nodes.named('host', { entities: [Room] });
+    const node = await nodes.named('shop', { admin: { write: true } });
     await node.connect(host.name);
     await host.call(Room('1'), 'name');
     const { page, errors } = await openPage(browser, nodes, node.adminUrl!);

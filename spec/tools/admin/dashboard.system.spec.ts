@@ -123,7 +123,7 @@ describe('the server of the dashboard', () => {
   });
 
   it('says which mailbox grows, and why a node is not connected', { tags: 'slow' }, async () => {
-    const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
+    const other = await nodes.named('other', { cookie: 'another' });
     const node = await nodes.start({
       admin: {},
       discovery: hosts([{ name: other.name, port: other.port! }]),
@@ -406,10 +406,10 @@ describe('`beamish dashboard`', () => {
   it('shows a cluster whose nodes have no option admin, and why another node is not part of it', {
     tags: 'slow',
   }, async () => {
-    const shop = await nodes.start({ name: nodes.name('shop') });
-    const depot = await nodes.start({ name: nodes.name('depot') });
+    const shop = await nodes.named('shop');
+    const depot = await nodes.named('depot');
     await depot.connect(shop.name);
-    const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
+    const other = await nodes.named('other', { cookie: 'another' });
     let stop = (): void => {};
     let print = (_line: string): void => {};
     const printed = new Promise<string>((resolve) => {
@@ -765,7 +765,7 @@ describe('the page of the dashboard', needs('Chromium'), () => {
 
   it('has no text that is hard to read, in light and in dark colours', { tags: 'slow' }, async () => {
     const Room = entity('room', (_self, key) => ({ name: () => key }));
-    const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
+    const other = await nodes.named('other', { cookie: 'another' });
     const node = await nodes.start({
       admin: { write: true },
       entities: [Room],

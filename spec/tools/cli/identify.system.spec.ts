@@ -8,8 +8,6 @@ import { nodes, run, setUp, shop } from './run-command.ts';
 
 setUp();
 
-const start = (name: string, more = {}): Promise<Node> => nodes.start({ name: nodes.name(name), ...more });
-
 /** Resolves when a command has connected to the node. */
 const reached = (node: Node): Promise<unknown> => new Promise((resolve) => node.on('nodeup', resolve));
 
@@ -19,9 +17,9 @@ const Order = entity('order', { state: {} }, (self) => {
 });
 
 it('a command names the clusters of this machine, and changes none of them', async () => {
-  const production = await start('production', { entities: [Order], storage: memory() });
+  const production = await nodes.named('production', { entities: [Order], storage: memory() });
   await production.connect(shop.name);
-  const drill = await start('drill', { entities: [Order], storage: memory() });
+  const drill = await nodes.named('drill', { entities: [Order], storage: memory() });
   const orders = [production, drill].map((node) => node.client(Order('1')));
   for (const order of orders) await order.place();
 
@@ -33,7 +31,7 @@ it('a command names the clusters of this machine, and changes none of them', asy
 });
 
 it('a command that only reads uses one of several clusters, and says which', async () => {
-  const drill = await start('drill');
+  const drill = await nodes.named('drill');
   const { code, out, err } = await run(['nodes', '--json']);
   expect(err).toMatch(/^Using \S+, although /);
   expect(err).toContain(`[${drill.name}] and [${shop.name}]`);
@@ -41,7 +39,7 @@ it('a command that only reads uses one of several clusters, and says which', asy
 });
 
 it('a change waits for a new node to join the cluster', async () => {
-  const newcomer = await start('newcomer', { entities: [Order], storage: memory() });
+  const newcomer = await nodes.named('newcomer', { entities: [Order], storage: memory() });
   await newcomer.client(Order('1')).place();
   const isAsked = reached(newcomer);
   const cancelled = run(['tasks', 'cancel', 'order/1']);
@@ -51,8 +49,8 @@ it('a change waits for a new node to join the cluster', async () => {
 });
 
 it('a change goes on when a node that has answered stops', async () => {
-  const leaving = await start('leaving');
-  const production = await start('production', { entities: [Order], storage: memory() });
+  const leaving = await nodes.named('leaving');
+  const production = await nodes.named('production', { entities: [Order], storage: memory() });
   await production.connect(shop.name);
   await production.client(Order('1')).place();
   const summary = Inspector.prototype.summary;
@@ -85,7 +83,7 @@ async function registerSilent(name: string): Promise<Server> {
 }
 
 it('a frozen node prevents a change, but a stale registration does not', async () => {
-  const production = await start('production', { entities: [Order], storage: memory() });
+  const production = await nodes.named('production', { entities: [Order], storage: memory() });
   await production.connect(shop.name);
   await production.client(Order('1')).place();
   const frozen = await registerSilent('drill');
@@ -100,7 +98,7 @@ it('a frozen node prevents a change, but a stale registration does not', async (
 it('a frozen node prevents a change with TLS too, but a node without TLS does not', {
   tags: 'slow',
 }, async () => {
-  const production = await start('production', { entities: [Order], storage: memory(), tls: 'cookie' });
+  const production = await nodes.named('production', { entities: [Order], storage: memory(), tls: 'cookie' });
   await production.client(Order('1')).place();
   const frozen = await registerSilent('drill');
   const cancel = ['tasks', 'cancel', 'order/1', '--tls', 'cookie', '--timeout', '2000'];
@@ -113,13 +111,13 @@ it('a frozen node prevents a change with TLS too, but a node without TLS does no
 });
 
 it('a hidden node belongs to the cluster that it is connected to', async () => {
-  await (await start('hidden', { hidden: true })).connect(shop.name);
+  await (await nodes.named('hidden', { hidden: true })).connect(shop.name);
   expect(await run(['names'])).toMatchObject({ code: 0, err: '' });
 });
 
 it('a command that is connected to two clusters does not make them one', async () => {
-  const drill = await start('drill');
-  const command = await start('command', { hidden: true, listen: false });
+  const drill = await nodes.named('drill');
+  const command = await nodes.named('command', { hidden: true, listen: false });
   for (const { name } of [shop, drill]) await command.connect(name);
   expect((await run(['names'])).err).toContain(`[${drill.name}] and [${shop.name}]`);
 });
@@ -141,7 +139,7 @@ it('a command works while a node drains', async () => {
       return new Promise<void>((resolve) => (finish = resolve));
     },
   }));
-  const leaving = await start('leaving', { entities: [Slow], storage: memory() });
+  const leaving = await nodes.named('leaving', { entities: [Slow], storage: memory() });
   await leaving.connect(shop.name);
   const work = leaving.client(Slow('1'), { timeout: 60_000 }).work();
   await begun;

@@ -64,7 +64,7 @@ describe('`beamish call`', () => {
 });
 
 it('commands find a process by its global name, on any node', async () => {
-  const depot = await nodes.start({ name: nodes.name('depot') });
+  const depot = await nodes.named('depot');
   await depot.connect(shop.name);
   const pid = depot.spawn(Stock, [1]);
   await depot.global.register('stock', pid);
@@ -91,7 +91,7 @@ it('commands find a process by its global name, on any node', async () => {
 
 describe('`beamish ps`', () => {
   it('does not call the parent of an unsupervised actor its supervisor, and shows each monitoring process once', async () => {
-    const depot = await nodes.start({ name: nodes.name('depot'), actors: [Stock] });
+    const depot = await nodes.named('depot', { actors: [Stock] });
     const pid = await shop.spawnOn(depot.name, Stock, [1]);
     await new Promise((resolve) =>
       depot.spawn(async function watcher(self) {
@@ -113,7 +113,7 @@ describe('`beamish ps`', () => {
   });
 
   it('lists the processes of all nodes, the longest mailbox first', async () => {
-    const depot = await nodes.start({ name: nodes.name('depot') });
+    const depot = await nodes.named('depot');
     await depot.connect(shop.name);
     const printer = depot.spawn(Printer, [], { name: 'printer' });
     shop.spawn(Stock, [1], { name: 'stock' });
@@ -280,8 +280,8 @@ describe('`beamish trace`', () => {
 
 describe('`beamish top`', () => {
   it('prints the nodes, why nodes are missing, and the processes, if the output is not a terminal', async () => {
-    const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
-    const alone = await nodes.start({ name: nodes.name('alone') });
+    const other = await nodes.named('other', { cookie: 'another' });
+    const alone = await nodes.named('alone');
     const { nodes: rows } = await json<{ nodes: Record<string, unknown>[] }>('top', shop.name);
     expect(rows[0]).toMatchObject({ name: shop.name, isMember: true, slowestMs: expect.any(Number) });
     const problemOf = ({ name }: Node) => rows.find((row) => row.name === name)?.problem;
@@ -335,11 +335,8 @@ describe('`beamish top`', () => {
 
   it('shows a node whose gossip has another secret', async () => {
     const lan = { port: await freeUdpPort(), multicastIf: '127.0.0.1' };
-    const depot = await nodes.start({ name: nodes.name('depot'), discovery: gossip(lan) });
-    const other = await nodes.start({
-      name: nodes.name('other'),
-      discovery: gossip({ ...lan, secret: 'another' }),
-    });
+    const depot = await nodes.named('depot', { discovery: gossip(lan) });
+    const other = await nodes.named('other', { discovery: gossip({ ...lan, secret: 'another' }) });
     const problem = async (): Promise<unknown> => {
       const { nodes: rows } = await json<{ nodes: Record<string, unknown>[] }>('top', depot.name);
       return rows.find(({ name }) => name === other.name)?.problem;
@@ -405,7 +402,7 @@ class Screen {
 }
 
 it('a command without the argument NODE uses a node of this machine that accepts the cookie', async () => {
-  await nodes.start({ name: nodes.name('a'), cookie: 'another' });
+  await nodes.named('a', { cookie: 'another' });
   for (const command of ['names', 'nodes', 'entities'])
     expect(await json(command)).toEqual(await json(command, shop.name));
   const { code, err } = await run(['names', '--cookie', 'a-third-one']);
@@ -430,7 +427,7 @@ it('a command without the argument NODE says that the port mapper does not answe
 });
 
 it('`beamish epmd --full` prints the full names of the nodes, which other commands need', async () => {
-  const other = await nodes.start({ name: nodes.name('other'), cookie: 'another' });
+  const other = await nodes.named('other', { cookie: 'another' });
   expect((await run(['epmd', '--full'])).out.toSorted()).toEqual([other.name, shop.name].toSorted());
 });
 

@@ -49,7 +49,7 @@ export async function json<T = Record<string, unknown>[]>(...args: string[]): Pr
 export function setUp(): void {
   beforeEach(async () => {
     nodes = await Nodes.open();
-    shop = await nodes.start({ name: nodes.name('shop') });
+    shop = await nodes.named('shop');
   });
   afterEach(() => nodes.close());
 }

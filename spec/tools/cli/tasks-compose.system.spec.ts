@@ -20,7 +20,7 @@ let storage: Storage;
 let host: Node;
 
 async function startHost(alive: string): Promise<Node> {
-  const node = await nodes.start({ name: nodes.name(alive), entities: bank.entities, storage });
+  const node = await nodes.named(alive, { entities: bank.entities, storage });
   await node.connect(shop.name);
   return node;
 }
@@ -185,13 +185,13 @@ it('a cancel without TASK drops no send of a key that has a task', async () => {
 
 it('a cancel without TASK ignores sends that are under way', async () => {
   await host.stop();
-  host = await nodes.start({ name: nodes.name('tills'), entities: [bank.Till, bank.Worker], storage });
+  host = await nodes.named('tills', { entities: [bank.Till, bank.Worker], storage });
   let release = () => {};
   const released = new Promise<void>((resolve) => {
     release = resolve;
   });
   const Slow = entity('account', { state: {} }, () => ({ add: () => released }));
-  const accounts = await nodes.start({ name: nodes.name('accounts'), entities: [Slow], storage });
+  const accounts = await nodes.named('accounts', { entities: [Slow], storage });
   for (const { name } of [shop, accounts]) await host.connect(name);
   await host.client(bank.Till('1')).send(['ada'], ['note'], 0, false);
   await host.client(bank.Till('1')).close('w');
@@ -207,7 +207,7 @@ it('a step says for which limiter it waits, and the metrics count it', async () 
     const work = self.task('work', ({ step }) => step('ask', ask, { limiter: Model('acme') }));
     return { start: () => work.start(), remove: () => self.remove() };
   });
-  const node = await nodes.start({ name: nodes.name('jobs'), entities: [Model, Job], storage });
+  const node = await nodes.named('jobs', { entities: [Model, Job], storage });
   const metrics = new Metrics(runtimeOf(node));
   nodes.atEnd(() => metrics.stop());
   const numbers = async () =>

@@ -23,7 +23,7 @@ const idle = (node: Node, onMessage: (message: unknown) => void = () => {}): Pid
 /** The aliases begin the node names, so they decide which node has the smaller name. */
 async function cluster(...aliases: string[]): Promise<Node[]> {
   const started: Node[] = [];
-  for (const alias of aliases) started.push(await nodes.start({ name: nodes.name(alias) }));
+  for (const alias of aliases) started.push(await nodes.named(alias));
   await joined(started);
   return started;
 }
@@ -54,9 +54,9 @@ describe('a node without global names', () => {
 
   it('throws errors that name its option `registry` as the reason, and gets no names from other nodes if it is hidden', async () => {
     const [a, b] = await cluster('a', 'b');
-    const without = await nodes.start({ name: nodes.name('c'), registry: false });
+    const without = await nodes.named('c', { registry: false });
     await expect(without.global.register('x', idle(without))).rejects.toThrow(/registry: false/);
-    const hidden = await nodes.start({ name: nodes.name('d'), hidden: true });
+    const hidden = await nodes.named('d', { hidden: true });
     await a!.connect(hidden.name);
     expect(await a!.global.register('x', idle(a!))).toBe(true);
     expect(b!.global.whereis('x')).toBeDefined();
@@ -199,8 +199,8 @@ function open(): { promise: Promise<void>; resolve: () => void } {
 
 describe('two nodes that connect and use the same global name', () => {
   async function clash(resolve: Resolve, onMessage: (of: string, message: unknown) => void = () => {}) {
-    const a = await nodes.start({ name: nodes.name('a') });
-    const b = await nodes.start({ name: nodes.name('b') });
+    const a = await nodes.named('a');
+    const b = await nodes.named('b');
     const ours = idle(a, (message) => onMessage('a', message));
     const theirs = idle(b, (message) => onMessage('b', message));
     await a.global.register('x', ours, { resolve });
@@ -288,7 +288,7 @@ describe('two nodes that connect and use the same global name', () => {
 
   it('ask the node that has the function `resolve`, even if a third node has made the connection', async () => {
     const [a, c] = await cluster('a', 'c');
-    const b = await nodes.start({ name: nodes.name('b') });
+    const b = await nodes.named('b');
     const asked: string[] = [];
     const [ours, theirs] = [idle(c!), idle(b)];
     await c!.global.register('x', ours, {

@@ -21,7 +21,7 @@ import { collector, once, useNodes } from '../../../support/nodes.ts';
 
 const nodes = useNodes();
 
-const start = (alive: string) => nodes.start({ name: nodes.name(alive), hidden: false });
+const start = (alive: string) => nodes.named(alive, { hidden: false });
 const idle = (node: Node): Pid => node.spawn(async (self: Self) => void (await self.receive()));
 const end = (node: Node, pid: Pid) => node.exit(pid, 'kill');
 
@@ -310,7 +310,7 @@ describe('groups on several nodes', () => {
 
   it('are not shared with hidden nodes', async () => {
     const a = await start('a');
-    const hidden = await nodes.start({ name: nodes.name('h'), hidden: true });
+    const hidden = await nodes.named('h', { hidden: true });
     await a.groups.join('room', idle(a));
     await hidden.groups.join('room', idle(hidden));
     await hidden.connect(a.name);
@@ -425,7 +425,7 @@ describe('groups on several nodes', () => {
   });
 
   it('monitor their members until they leave', async () => {
-    const a = await nodes.start({ name: nodes.name('a'), exports: { erlang: true } });
+    const a = await nodes.named('a', { exports: { erlang: true } });
     const pid = idle(a);
     const watchers = async () => {
       const answer = await a.rpc(a.name, 'erlang', 'process_info', [pid, atom('monitored_by')]);

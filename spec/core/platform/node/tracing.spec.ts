@@ -73,7 +73,7 @@ describe('with the SDK of OpenTelemetry', () => {
   });
 
   const another = async (options: NodeOptions = {}): Promise<Node> => {
-    const node = await nodes.start({ name: nodes.name('b'), ...options });
+    const node = await nodes.named('b', options);
     node.spawn(Stock, [], { name: 'stock' });
     return node;
   };
@@ -246,7 +246,7 @@ describe('with the SDK of OpenTelemetry', () => {
       };
     });
     const b = await another({ entities: [Parent] });
-    await (await nodes.start({ name: nodes.name('c'), entities: [Child] })).connect(b.name);
+    await (await nodes.named('c', { entities: [Child] })).connect(b.name);
     await inSpan(() => b.call(Parent('1'), 'start'));
     const pathOf = (span: ReadableSpan | undefined): string[] =>
       span

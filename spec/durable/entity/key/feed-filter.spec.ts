@@ -16,6 +16,7 @@ import {
   withContext,
 } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
+import { startHosts } from '../../../support/simulated.ts';
 
 interface Said {
   text: string;
@@ -65,9 +66,7 @@ const WithOnSave = entity('room', (self, _key, saved?: FeedState<Said>) => {
 
 async function start(cluster: SimCluster, Room: typeof WithState) {
   const entities = [Room.with({ storage: memory() })];
-  const hosts = [await cluster.start('a@a.sim', { entities }), await cluster.start('b@b.sim', { entities })];
-  const node = await cluster.start('reader@reader.sim');
-  await cluster.until(converged, { withinMs: 30_000 });
+  const [node] = await startHosts(cluster, ['a@a.sim', 'b@b.sim'], { entities }, ['reader@reader.sim']);
   const room = node.client(Room('tea'));
   const facts = () => cluster.run(node.client(Room('tea'), { timeout: 30_000 }).facts());
   const { node: name } = await facts();
@@ -75,7 +74,7 @@ async function start(cluster: SimCluster, Room: typeof WithState) {
     await cluster.run(Promise.resolve(work).catch(() => {}));
     await cluster.advance(1_000);
   };
-  return { node, room, facts, after, host: hosts.find((host) => host.name === name)! };
+  return { node, room, facts, after, host: cluster.node(name) };
 }
 
 function follow<T>(stream: AsyncIterable<T>) {

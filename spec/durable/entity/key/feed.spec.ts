@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { expect, it } from 'vitest';
 import { entity, type FeedPosition, type FeedState, memory, type Storage } from '../../../../src/index.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
+import { startHosts } from '../../../support/simulated.ts';
 
 const NAMES = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
 const READER = 'reader@reader.sim';
@@ -48,9 +49,7 @@ const Room = entity('room', (self, _key, saved?: Saved) => {
 
 async function start(cluster: SimCluster, hosts: readonly string[], options: object = { storage: memory() }) {
   const entities = [Room.with(options)];
-  for (const name of hosts) await cluster.start(name, { entities });
-  const node = await cluster.start(READER);
-  await cluster.until(converged, { withinMs: 30_000 });
+  const [node] = await startHosts(cluster, hosts, { entities }, [READER]);
   const room = node.client(Room('tea'));
   const patient = node.client(Room('tea'), { timeout: 30_000 });
   await cluster.run(patient.facts());

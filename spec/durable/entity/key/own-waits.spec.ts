@@ -45,8 +45,12 @@ async function start(kind: (typeof KINDS)[number], define: (room: Any) => Any, o
     });
   const Room: Any = kind === 'state' ? entity('room', { state: { count: 0 } }, setup) : entity('room', setup);
   const write = (line: unknown) => void (/room\//.test(String(line)) && log.push(String(line)));
-  const logger = warningsTo(write);
-  const host = await cluster.start('a@a.sim', { entities: [Room], storage, log: logger, ...options.node });
+  const host = await cluster.start('a@a.sim', {
+    entities: [Room],
+    storage,
+    log: warningsTo(write),
+    ...options.node,
+  });
   const caller = await cluster.start('b@b.sim');
   await cluster.run(caller.connect(host.name));
   await cluster.advance(3_000);

@@ -25,9 +25,8 @@ async function world(limits: Any, { ms = 300, count = 60, hasHost = true } = {})
   const cluster = new SimCluster({ record: false });
   const [storage, log] = [memory(), [] as string[]];
   const write = (line: unknown) => void log.push(String(line));
-  const logger = warningsTo(write);
   for (const [at, entities] of [[Job], hasHost ? [Model] : []].entries())
-    await cluster.start(NAMES[at]!, { entities, storage, discovery: hosts(NAMES), log: logger });
+    await cluster.start(NAMES[at]!, { entities, storage, discovery: hosts(NAMES), log: warningsTo(write) });
   await cluster.advance(3_000);
   const keys = Array.from({ length: count }, (_, at) => `${at}`);
   const job = (key: string) => cluster.node(NAMES[0]!).client(Job(key));

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, entityAt, memory, type Node, singleton } from '../../../../src/index.ts';
 import type { SimNodeOptions } from '../../../../src/testing/index.ts';
-import { useCluster } from '../../../support/simulated.ts';
+import { startAll, useCluster } from '../../../support/simulated.ts';
 
 const storage = memory();
 const Room = entity(
@@ -37,9 +37,7 @@ const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const cluster = useCluster({ seed: 3 });
 
 const start = (names: readonly string[], options: SimNodeOptions = {}): Promise<Node[]> =>
-  Promise.all(
-    names.map((name) => cluster.start(name, { entities: [Room, Ledger, Note, Queue], ...options })),
-  );
+  startAll(cluster, names, { entities: [Room, Ledger, Note, Queue], ...options });
 
 async function connected(): Promise<readonly [Node, Node, Node]> {
   const nodes = await start([A, B, C]);

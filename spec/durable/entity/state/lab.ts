@@ -47,11 +47,10 @@ export async function start(
   const asInProduction = () => {
     if (!keepsFaults) runtimeOf(cluster.node(NODE)).processes.calls.pending.listener = undefined;
   };
-  const logger = warningsTo(write);
   await cluster.start(NODE, {
     entities: [Account, Mailer],
     storage: memory(),
-    log: logger,
+    log: warningsTo(write),
     aroundCall,
     ...(strict && { strict }),
   });

@@ -3,8 +3,9 @@
 import type { AppendingStorage } from '../../../../src/durable/storage/contract/appending.ts';
 import type { RowRange } from '../../../../src/durable/storage/contract/rows.ts';
 import { entity, memory, type Storage } from '../../../../src/index.ts';
-import { converged, SimCluster } from '../../../../src/testing/index.ts';
+import { SimCluster } from '../../../../src/testing/index.ts';
 import { warningsTo } from '../../../support/output.ts';
+import { startHosts } from '../../../support/simulated.ts';
 import type { Any, Self } from './lab.ts';
 
 const [HOST, CALLER] = ['a@a.sim', 'caller@caller.sim'];
@@ -59,10 +60,8 @@ export async function start(setup: Code = () => {}, options: object = {}) {
     return { run: (at: number) => codes[at]!(self) as Any };
   });
   const write = (line: unknown) => void (/lab/.test(String(line)) && log.push(String(line)));
-  const logger = warningsTo(write);
-  await cluster.start(HOST, { entities: [Lab], storage: disk.storage, log: logger });
-  const node = await cluster.start(CALLER);
-  await cluster.until(converged, { withinMs: 30_000 });
+  const onHost = { entities: [Lab], storage: disk.storage, log: warningsTo(write) };
+  const [node] = await startHosts(cluster, [HOST], onHost, [CALLER]);
   const call = (code: Code, more = {}): Any =>
     node.client(Lab('k'), { timeout: 60_000, ...more }).run(codes.push(code) - 1);
   /** Resolves with the result, or with the message of the error. */

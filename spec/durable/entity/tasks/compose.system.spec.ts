@@ -25,13 +25,12 @@ async function world(onA: Any[], onB: Any[] = []) {
   const cluster = new SimCluster({ record: false });
   const [storage, log] = [memory(), [] as string[]];
   const write = (line: unknown) => void log.push(String(line));
-  const logger = warningsTo(write);
   for (const [at, name] of NAMES.entries())
     await cluster.start(name, {
       entities: [onA, onB, []][at],
       storage,
       discovery: hosts(NAMES),
-      log: logger,
+      log: warningsTo(write),
     });
   await cluster.advance(3_000);
   const web = cluster.node('web@web.sim');

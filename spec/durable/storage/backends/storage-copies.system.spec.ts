@@ -40,10 +40,7 @@ afterEach(() => cluster.dispose());
 const [A, B, C, D] = ['a@a.sim', 'b@b.sim', 'c@c.sim', 'd@d.sim'] as const;
 const KEYS = Array.from({ length: 30 }, (_, i) => `k${i}`);
 
-const start = async (...names: readonly string[]): Promise<Node> => {
-  const nodes = await startAll(cluster, names, { entities: [Account] });
-  return nodes[0]!;
-};
+const start = async (...names: string[]) => (await startAll(cluster, names, { entities: [Account] }))[0]!;
 const addToAll = (node: Node, amount: number): Promise<number[]> =>
   cluster.run(Promise.all(KEYS.map((key) => node.call(Account(key), 'add', amount))));
 const all = (balance: number): number[] => KEYS.map(() => balance);

@@ -1,8 +1,8 @@
 /** Casts while their host drains. */
 import { expect, it } from 'vitest';
 import { entity, memory } from '../../../../../src/index.ts';
-import { converged } from '../../../../../src/testing/index.ts';
 import { names, simulate } from '../../../../properties/common.ts';
+import { startHosts } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
@@ -17,8 +17,7 @@ slowExcept(it, 0).each([19, 21])(
     using cluster = simulate(seed, { latencyMs: [1, 20], record: false });
     const hosts = names(3);
     const entities = [Counter.with({ storage: memory() })];
-    for (const name of hosts) await cluster.start(name, { entities });
-    await cluster.until(converged, { withinMs: 30_000 });
+    await startHosts(cluster, hosts, { entities });
     await cluster.advance(3_000);
     const caster = cluster.node(hosts[2]!);
     let [sent, isStopped] = [0, false];

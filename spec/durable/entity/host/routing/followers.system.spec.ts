@@ -3,10 +3,10 @@ import { describe, expect, it } from 'vitest';
 import { WebSocket } from 'ws';
 import { connect } from '../../../../../src/bridges/browser/index.ts';
 import { entity, memory } from '../../../../../src/index.ts';
-import { converged } from '../../../../../src/testing/index.ts';
 import { worldOf } from '../../../../bridges/web/rooms-world.ts';
 import { simulate } from '../../../../properties/common.ts';
 import { SEED } from '../../../../support/seeds.ts';
+import { startHosts } from '../../../../support/simulated.ts';
 
 const HOSTS = ['a@a.sim', 'b@b.sim'];
 const OUTSIDER = 'reader@reader.sim';
@@ -39,9 +39,7 @@ function follow<T>(stream: AsyncIterable<T>): T[] {
 async function start(frozen: string, reader: string) {
   const cluster = simulate(SEED);
   const entities = [Room.with({ storage: memory() })];
-  for (const name of HOSTS) await cluster.start(name, { entities });
-  if (reader === OUTSIDER) await cluster.start(OUTSIDER);
-  await cluster.until(converged, { withinMs: 30_000 });
+  await startHosts(cluster, HOSTS, { entities }, reader === OUTSIDER ? [OUTSIDER] : []);
   await cluster.advance(5_000);
   const clientOf = (node: string, key: number) => cluster.node(node).client(Room(`k${key}`));
   let key = 0;

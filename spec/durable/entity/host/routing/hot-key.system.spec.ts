@@ -2,8 +2,8 @@
 import { expect, it, vi } from 'vitest';
 import { KeyQueue } from '../../../../../src/durable/entity/host/routing/key-queue.ts';
 import { entity, memory } from '../../../../../src/index.ts';
-import { converged } from '../../../../../src/testing/index.ts';
 import { names, simulate } from '../../../../properties/common.ts';
+import { startHosts } from '../../../../support/simulated.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
 
@@ -11,8 +11,7 @@ async function timesHeld(calls, silently) {
   using cluster = simulate(1, { record: false });
   const hosts = names(3);
   const entities = [Counter.with({ storage: memory() })];
-  for (const name of hosts) await cluster.start(name, { entities });
-  await cluster.until(converged, { withinMs: 30_000 });
+  await startHosts(cluster, hosts, { entities });
   await cluster.advance(3_000);
   const first = cluster.node(hosts[0]);
   await cluster.run(first.call(Counter('hot'), 'add'));

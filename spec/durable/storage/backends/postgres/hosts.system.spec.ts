@@ -10,8 +10,8 @@ import { runtimeOf } from '../../../../../src/node.ts';
 import { ArbiterTable } from '../../../../../src/testing/explore/arbiter-table.ts';
 import { needs } from '../../../../support/needs.ts';
 import { useNodes } from '../../../../support/nodes.ts';
-import { freePort } from '../../../../support/ports.ts';
 import { PostgresServer, startPgBouncer } from '../../../../support/postgres.ts';
+import { startOn } from './server.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({
   add: () => ++self.state.count,
@@ -40,18 +40,8 @@ describe('with a server', needs('PostgreSQL'), () => {
   });
 
   const sessionOf = (node: string) => abilitiesOf(postgres(server.url, { schema })).arbiter!(hostOf(node));
-  /** Each node has a port mapper of its own, which knows no other node. */
-  const start = async (options: NodeOptions = {}, url = server.url) => {
-    const db = postgres(url, { schema });
-    const epmd = { port: await freePort() };
-    return await nodes.start({
-      entities: [Counter],
-      storage: db,
-      discovery: db.discovery(),
-      epmd,
-      ...options,
-    });
-  };
+  const start = (options: NodeOptions = {}, url = server.url) =>
+    startOn(nodes, postgres(url, { schema }), { entities: [Counter], ...options });
   const all = (node: Node, method: 'add' | 'get' | 'pid') =>
     Promise.all(KEYS.map((key) => node.client(Counter(key), { timeout: 60_000 })[method]()));
   const owners = () => server.query(`SELECT host, count(*) FROM ${schema}.shards GROUP BY 1 ORDER BY 1`);

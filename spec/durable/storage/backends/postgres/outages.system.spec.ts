@@ -13,9 +13,8 @@ import { entity, type Node, type NodeOptions } from '../../../../../src/index.ts
 import { runtimeOf } from '../../../../../src/node.ts';
 import { needs } from '../../../../support/needs.ts';
 import { useNodes } from '../../../../support/nodes.ts';
-import { freePort } from '../../../../support/ports.ts';
 import { slowExcept } from '../../../../support/slow.ts';
-import { containing, DETAILS, fill, newSchema, storageAt, useServer } from './server.ts';
+import { containing, DETAILS, fill, newSchema, startOn, storageAt, useServer } from './server.ts';
 
 const Counter = entity('counter', { state: { count: 0 } }, (self) => ({ add: () => ++self.state.count }));
 const KEYS = Array.from({ length: 20 }, (_, at) => `key ${at}`);
@@ -64,17 +63,8 @@ describe('with a server', needs('PostgreSQL', 'PgBouncer'), () => {
     schema = newSchema();
   });
 
-  const start = async (from: string | pg.Pool, options: NodeOptions = {}, more: PostgresOptions = {}) => {
-    const db = postgres(from, { schema, ...more });
-    const epmd = { port: await freePort() };
-    return await nodes.start({
-      entities: [Counter],
-      storage: db,
-      discovery: db.discovery(),
-      epmd,
-      ...options,
-    });
-  };
+  const start = (from: string | pg.Pool, options: NodeOptions = {}, more: PostgresOptions = {}) =>
+    startOn(nodes, postgres(from, { schema, ...more }), { entities: [Counter], ...options });
   const addAll = (node: Node) =>
     Promise.all(KEYS.map((key) => node.client(Counter(key), { timeout: 120_000, retry: true }).add()));
   const notReady = (node: Node) => runtimeOf(node).notReady.join();

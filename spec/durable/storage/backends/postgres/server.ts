@@ -6,6 +6,9 @@ import {
   postgres,
 } from '../../../../../src/durable/storage/backends/postgres/index.ts';
 import type { AppendingStorage } from '../../../../../src/durable/storage/contract/appending.ts';
+import type { Node, NodeOptions } from '../../../../../src/index.ts';
+import type { Nodes } from '../../../../support/nodes.ts';
+import { freePort } from '../../../../support/ports.ts';
 import {
   type PgBouncer,
   PostgresServer,
@@ -37,6 +40,16 @@ export function storageAt(database: string | PostgresPool, options: PostgresOpti
   const storage = postgres(database, { timeout: 60_000, connectTimeout: 60_000, ...options });
   onTestFinished(() => storage.close!());
   return storage;
+}
+
+/** Starts a node that finds others only through `db`, because its own port mapper knows no other node. */
+export async function startOn(
+  nodes: Nodes,
+  db: ReturnType<typeof postgres>,
+  options: NodeOptions,
+): Promise<Node> {
+  const epmd = { port: await freePort() };
+  return await nodes.start({ storage: db, discovery: db.discovery(), epmd, ...options });
 }
 
 /** Saves a state for each key, and returns a function that saves another one with the same token. */
