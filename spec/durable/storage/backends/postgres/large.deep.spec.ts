@@ -100,15 +100,25 @@ describe('postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await expect(storage.open(KEY)).rejects.toThrow(FencedError);
   });
 
-  it('reads one version of a large feed that changes between all statements', async () => {
+  it('reads one version of a large feed that changes between all pages', async () => {
     const [schema, events] = [newSchema(), eventsOf(0, 1_100, 5_000)];
     const after = (writes: number, from = writes) =>
       written({ state: writes, firsts: [writes + 1], events: events.slice(from, 1_000 + writes) });
     const other = await holdingValue(storageAt(running.server.url, { schema }), after(0));
     const { token } = await other.open(KEY, true);
-    const storage = await interruptedAt(schema, (n) => other.save(KEY, after(n, 999 + n), token, APPEND));
-    const value = (await wholeValue(inspectionOf(storage)!.reader(), KEY)) as Appended;
-    expect(value.state).toBeGreaterThan(1);
-    expectSame(value.events, after(value.state as number).events);
+    const reader = inspectionOf(storageAt(running.server.url, { schema }))!.reader();
+    onTestFinished(() => reader.close!());
+    const read = await reader.snapshot!(KEY, async ({ lists }) => {
+      const all: StoredEvent[] = [];
+      for (let page = 1; page <= 11; page += 1) {
+        await other.save(KEY, after(page, 999 + page), token, APPEND);
+        all.push(
+          ...(await lists!.events({ feed: 0, from: all.length + 1, to: 1_100, reverse: false, limit: 100 })),
+        );
+      }
+      return all;
+    });
+    expectSame(read, after(0).events);
+    expectSame(((await wholeValue(reader, KEY)) as Appended).events, after(11).events);
   });
 });
