@@ -9,6 +9,7 @@ const CALLERS = 'durable/entity/tasks/callers/callers.ts';
 const CANCELLED = 'durable/entity/tasks/scopes/cancelled-steps.ts';
 const CHILD_MESSAGES = 'durable/entity/tasks/children/child-messages.ts';
 const CHILDREN = 'durable/entity/tasks/children/children.ts';
+const DISPATCHER = 'durable/entity/outbox/dispatcher.ts';
 const FAILURES = 'durable/entity/tasks/steps/failures.ts';
 const LANES = 'durable/entity/outbox/lanes.ts';
 const MESSAGE_CHANGES = 'durable/entity/outbox/message-changes.ts';
@@ -141,8 +142,8 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant(
     'a caller gets the error of a run as its result',
     CALLERS,
-    "outcome: outcome.outcome === 'value' ? 'answer' : 'error',",
-    "outcome: 'answer',",
+    "kind = outcome.outcome === 'value' ? 'answer' : 'error';",
+    "kind = 'answer';",
     1,
   ),
   mutant(
@@ -218,23 +219,23 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   mutant('the sends of a handler that throws are delivered', OUTBOX, 'this.#undoAfter(0);', '', 1),
   mutant(
     'a send leaves before its commit is durable',
-    OUTBOX,
+    DISPATCHER,
     'gate.pass({ send: () => life.process.ownScope.run(() => queueMicrotask(begin)) });',
     'life.process.ownScope.run(() => queueMicrotask(begin));',
     1,
   ),
   mutant(
     'each attempt of a send has a new idempotency key',
-    OUTBOX,
+    DISPATCHER,
     '{ id, sinceMs: sinceMs!,',
     '{ id: String(Math.random()), sinceMs: sinceMs!,',
     1,
   ),
   mutant(
     'a send that has failed is dropped',
-    OUTBOX,
-    'if (failure === undefined) this.#acknowledge',
-    "if (failure === undefined || (isSend(this.#get(number)) && failure.error.name !== 'ReplyError')) this.#acknowledge",
+    DISPATCHER,
+    'if (failure === undefined) this.messages.acknowledge',
+    "if (failure === undefined || (isSend(this.messages.get(number)) && failure.error.name !== 'ReplyError')) this.messages.acknowledge",
     'a send outlasts a crash of its sender and an outage of its receiver',
   ),
   mutant(
@@ -244,10 +245,10 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     '      this.#release(number);',
     3,
   ),
-  mutant('a send has no context', OUTBOX, 'inContext(contextFrom(context), ', 'inContext(undefined, ', 1),
+  mutant('a send has no context', DISPATCHER, 'inContext(contextFrom(context), ', 'inContext(undefined, ', 1),
   mutant(
     'the outbox does not wake its key',
-    OUTBOX,
+    DISPATCHER,
     'return this.isWorking ? 1 : this.#retryMs;',
     'return undefined;',
     'a send outlasts a crash of its sender and an outage of its receiver',
@@ -261,9 +262,9 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'a stuck send holds back the sends to all receivers',
-    OUTBOX,
+    DISPATCHER,
     'if (queue.running >= MAX_ATTEMPTS ||',
-    'if (this.#stuck.size > 0 && this.#get(number).id !== undefined) continue;\n if (queue.running >= MAX_ATTEMPTS ||',
+    'if (this.#stuck.size > 0 && this.messages.get(number).id !== undefined) continue;\n if (queue.running >= MAX_ATTEMPTS ||',
     'a stuck send holds back neither other receivers nor the outcome of a child',
   ),
   mutant(
@@ -310,9 +311,9 @@ export const RUN_MUTANTS: readonly Mutant[] = [
   ),
   mutant(
     'the outcome of a child is sent only once',
-    OUTBOX,
-    'if (failure === undefined) this.#acknowledge',
-    'if (failure === undefined || !isSend(this.#get(number))) this.#acknowledge',
+    DISPATCHER,
+    'if (failure === undefined) this.messages.acknowledge',
+    'if (failure === undefined || !isSend(this.messages.get(number))) this.messages.acknowledge',
     'the outcome of a child outlasts an outage of its parent',
   ),
   mutant(

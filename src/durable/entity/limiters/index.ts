@@ -1,10 +1,9 @@
 /**
  * Limiters: a concurrency limit and a rate for the steps of tasks, in the whole cluster. A limiter is an
  * entity with tables, an alarm and an outbox (`limiter.ts`). This folder knows nothing of runs: a step is
- * only a `Holder` (`protocol.ts`). `../tasks/steps/step-permits.ts` connects a run with it.
+ * only a `Holder` (`protocol.ts`). `../tasks/admission/step-permits.ts` connects a run with it.
  *
- * Each attempt of a step needs one *permit*. An *outbox* stores messages with the changes of its key, and
- * repeats them until they have arrived. A rate allows `count` starts of attempts in `per` milliseconds.
+ * Each attempt of a step needs one *permit*. A rate allows `count` starts of attempts in `per` milliseconds.
  *
  * **Normal operation.** A step that is due *asks* through its outbox (`requests.ts`), and needs no process
  * while it waits. The limiter *grants* permits in order, through its own outbox. The step stores that it has

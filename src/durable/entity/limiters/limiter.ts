@@ -2,9 +2,8 @@
  * The entity that `limiter()` defines: one key's queue of waiting steps, and its permits. `index.ts` has the
  * story.
  *
- * A step of a task, the *holder*, asks for a *permit* to run one attempt, and is a *waiter* until the grant.
- * The permit is then *held* until the holder releases it, or has not renewed it for `RETURNS_MS`. At most
- * `concurrency` permits are held. A rate allows `count` starts in `per` milliseconds: a permit *counts*
+ * A step, the *holder*, is a *waiter* until its grant. Its permit is then *held* until the holder releases
+ * it, or has not renewed it for `RETURNS_MS`. At most `concurrency` permits are held. A permit *counts*
  * against the rate from its grant until `per` after this limiter has heard that its attempt has *begun*.
  *
  * | A permit is | in `#held` | counts against the rate by | its row in `permits` |
@@ -18,10 +17,9 @@
  * rebuilt from `permits` at each start. Each method is a handler, and must not throw, because an undo would
  * not restore those maps. Most end with `advance`, which grants what the limits allow and sets the alarm.
  *
- * `#nowMs()` is the wall clock, for all that is stored. `#clock.nowMs()` is monotonic, for renewals.
+ * `#parts.nowMs` is the wall clock, for all that is stored. `#clock.nowMs()` is monotonic, for renewals.
  */
 import type { Clock } from '../../../core/platform/clock.ts';
-import type { Logger } from '../../../core/platform/logger.ts';
 import type { ProcessSystem } from '../../../core/process/index.ts';
 import { Due } from '../key/own-messages.ts';
 import type { Outbox, SendingParts } from '../outbox/index.ts';
@@ -111,13 +109,9 @@ const nameOf = ({ address, task, label }: Holder): string =>
 class Limiter {
   readonly #self: LimiterSelf;
   readonly #limits: Limits;
-  readonly #name: string;
-  readonly #key: string;
-  readonly #address: string;
+  readonly #parts: SendingParts;
   readonly #outbox: Outbox;
-  readonly #logger: Logger;
   readonly #clock: Clock;
-  readonly #nowMs: () => number;
   readonly #queue: Table<Waiter, number>;
   /** The place of each waiter in `#queue`. The keys here and in the next three fields are permit ids. */
   readonly #places: Table<number>;
@@ -139,13 +133,9 @@ class Limiter {
   constructor(self: LimiterSelf, parts: SendingParts, limits: Limits) {
     this.#self = self;
     this.#limits = limits;
-    this.#name = parts.life.definition.name;
-    this.#key = parts.key;
-    this.#address = parts.fullKey;
+    this.#parts = parts;
     this.#outbox = parts.outbox;
-    this.#logger = parts.life.system.logger;
     this.#clock = parts.life.clock;
-    this.#nowMs = () => parts.nowMs;
     this.#queue = self.table('queue');
     this.#places = self.table('places');
     this.#permits = self.table('permits');
@@ -168,9 +158,10 @@ class Limiter {
 
   get load(): LimiterLoad {
     const sinceMs = this.#front[0]?.value.sinceMs;
-    const longestWaitMs = sinceMs === undefined ? 0 : Math.max(0, this.#nowMs() - sinceMs);
-    const [name, key, isPaused] = [this.#name, this.#key, this.#isPaused];
-    return { name, key, isPaused, permits: this.#held.size, waiters: this.#waiting, longestWaitMs };
+    const longestWaitMs = sinceMs === undefined ? 0 : Math.max(0, this.#parts.nowMs - sinceMs);
+    const { key, life } = this.#parts;
+    const counts = { permits: this.#held.size, waiters: this.#waiting };
+    return { name: life.definition.name, key, isPaused: this.#isPaused, ...counts, longestWaitMs };
   }
 
   // ---- The methods ----
@@ -181,14 +172,15 @@ class Limiter {
    * @param mayBeDuplicate - whether the outbox may have delivered this very request before
    */
   async ask(holder: Holder, isRepeat: boolean, mayBeDuplicate: boolean): Promise<void> {
-    const [{ state }, permitId] = [this.#self, permitIdOf(holder)];
+    const { state } = this.#self;
+    const permitId = permitIdOf(holder);
     // Ignore a request that is granted or queued already. A first request cannot be in the queue, which
     // spares it the read of `places`.
     if (this.#held.has(permitId)) return;
     if ((isRepeat || mayBeDuplicate) && (await this.#places.get(permitId)) !== undefined) return;
     if (isRepeat) this.#logUnknown(holder);
     this.#expire();
-    if (state.waiting === 0) state.movedMs = this.#nowMs();
+    if (state.waiting === 0) state.movedMs = this.#parts.nowMs;
     if (state.waiting === 0 && this.#hasRoom) {
       // This grant gets a place too, to which its step can return.
       this.#grant(holder, state.next++);
@@ -198,7 +190,7 @@ class Limiter {
     // taken, or not reached yet, if this key has been removed since then and has numbered its places anew.
     const { place = state.next } = holder;
     const getsOldPlace = place < state.next && (await this.#queue.get(place)) === undefined;
-    const row = { key: getsOldPlace ? place : state.next++, value: { holder, sinceMs: this.#nowMs() } };
+    const row = { key: getsOldPlace ? place : state.next++, value: { holder, sinceMs: this.#parts.nowMs } };
     // An old place may lie inside the cache. A new one may be appended only if the cache is the whole queue.
     if (getsOldPlace) this.#front = [];
     else if (this.#front.length === state.waiting && state.waiting < FRONT) this.#front.push(row);
@@ -245,7 +237,7 @@ class Limiter {
     if (!state.isPaused) return false;
     delete state.isPaused;
     // The time of the pause is no standstill.
-    state.movedMs = this.#nowMs();
+    state.movedMs = this.#parts.nowMs;
     await this.advance();
     return true;
   }
@@ -257,7 +249,7 @@ class Limiter {
     const { waiting, movedMs, isPaused } = this.#self.state;
     const isUnused = waiting + this.#held.size + this.#counting.size === 0 && !isPaused;
     // `Math.abs`, because the wall clock may have been set back.
-    if (isUnused && Math.abs(this.#nowMs() - movedMs) >= AWAKE_MS) void this.#self.remove();
+    if (isUnused && Math.abs(this.#parts.nowMs - movedMs) >= AWAKE_MS) void this.#self.remove();
     else await this.advance();
   }
 
@@ -282,13 +274,14 @@ class Limiter {
   }
 
   #grant(holder: Holder, place: number): void {
-    const [permitId, atMs] = [permitIdOf(holder), this.#nowMs()];
+    const permitId = permitIdOf(holder);
+    const atMs = this.#parts.nowMs;
     // A duplicate request may have been queued. A permit that is held or still counts is not granted again.
     if (this.#held.has(permitId) || this.#counting.has(permitId)) return;
     this.#hold(permitId, holder);
     this.#permits.set(permitId, holder);
     this.#self.state.movedMs = atMs;
-    const grant = { limiter: this.#address, atMs, hasRate: this.#limits.rate !== undefined, place };
+    const grant = { limiter: this.#parts.fullKey, atMs, hasRate: this.#limits.rate !== undefined, place };
     this.#outbox.addUndoableSystemMessage(holder.address, GRANTED, [holder, grant]);
   }
 
@@ -296,7 +289,7 @@ class Limiter {
   #markBegun(permitId: string): void {
     this.#held.get(permitId)!.hasBegun = true;
     this.#unbegun -= 1;
-    if (this.#limits.rate !== undefined) this.#counting.set(permitId, this.#nowMs());
+    if (this.#limits.rate !== undefined) this.#counting.set(permitId, this.#parts.nowMs);
   }
 
   /**
@@ -317,7 +310,7 @@ class Limiter {
 
   /** Takes back the permits of silent holders, and forgets the starts that have left the rate's period. */
   #expire(): void {
-    const nowMs = this.#nowMs();
+    const nowMs = this.#parts.nowMs;
     for (const [permitId, { heardMs }] of this.#held) {
       if (heardMs + RETURNS_MS > this.#clock.nowMs()) break;
       // The holder may have begun its attempt before it fell silent.
@@ -358,9 +351,10 @@ class Limiter {
       this.#unqueue(key, permitIdOf(value.holder));
       this.#grant(value.holder, key);
     }
-    [this.#waiting, this.#isPaused] = [state.waiting, state.isPaused === true];
+    this.#waiting = state.waiting;
+    this.#isPaused = state.isPaused === true;
     this.#setAlarm();
-    if (state.waiting > 0 && this.#nowMs() - state.movedMs >= STANDSTILL_MS) this.#logStandstill();
+    if (state.waiting > 0 && this.#parts.nowMs - state.movedMs >= STANDSTILL_MS) this.#logStandstill();
   }
 
   /**
@@ -381,35 +375,33 @@ class Limiter {
 
   /** The key stays for at least a minute, so that one in regular use is not removed after each job. */
   get #removalMs(): number {
-    return this.#nowMs() + Math.max(AWAKE_MS, this.#counting.size > 0 ? this.#countsForMs : 0);
+    return this.#parts.nowMs + Math.max(AWAKE_MS, this.#counting.size > 0 ? this.#countsForMs : 0);
   }
 
   /** Returns a time on the wall clock. */
   #nextChangeMs(hasWaiters: boolean): number {
     const leftMs = (firstOf(this.#held)?.heardMs ?? Infinity) + RETURNS_MS - this.#clock.nowMs();
-    const expiresMs = this.#nowMs() + Math.ceil(leftMs);
+    const expiresMs = this.#parts.nowMs + Math.ceil(leftMs);
     const rateHasRoomMs =
       hasWaiters && this.#isAtRate ? (firstOf(this.#counting) ?? Infinity) + this.#countsForMs : Infinity;
     // `advance` has more to grant.
-    if (hasWaiters && this.#hasRoom) return this.#nowMs();
-    return Math.min(expiresMs, rateHasRoomMs, this.#nowMs() + AWAKE_MS);
+    if (hasWaiters && this.#hasRoom) return this.#parts.nowMs;
+    return Math.min(expiresMs, rateHasRoomMs, this.#parts.nowMs + AWAKE_MS);
   }
 
   #logUnknown(holder: Holder): void {
-    const line = `the limiter ${this.#address} does not know ${nameOf(holder)}, which has waited for an hour or more, and queues it now. If the limiter had a host all that time, its stored key was lost: check its storage`;
-    this.#logger.report('LIMITER_WAITER_UNKNOWN', line, { key: this.#address });
+    const line = `the limiter ${this.#parts.fullKey} does not know ${nameOf(holder)}, which has waited for an hour or more, and queues it now. If the limiter had a host all that time, its stored key was lost: check its storage`;
+    this.#parts.life.report('LIMITER_WAITER_UNKNOWN', line);
   }
 
-  /**
-   * Logs only if the concurrency limit is the cause, because a long wait for a rate or a pause is ordinary.
-   */
+  /** Logs only at the concurrency limit, because a long wait for a rate or a pause is ordinary. */
   #logStandstill(): void {
     if (this.#held.size < this.#limits.concurrency || this.#isPaused) return;
     const holders = [...this.#held.values()].map(({ holder }) => holder);
     const named = holders.slice(0, NAMED_HOLDERS).map(nameOf);
     const more = holders.length > NAMED_HOLDERS ? `, and ${holders.length - NAMED_HOLDERS} more` : '';
-    const line = `the limiter ${this.#address} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. If they hang, give them a timeout and pass their signal to your I/O`;
-    this.#logger.report('LIMITER_STALLED', line, { key: this.#address, per: this.#address });
+    const line = `the limiter ${this.#parts.fullKey} has granted nothing for ten minutes, and its queue has a length of ${this.#waiting}. Its permits are held by ${named.join(', ')}${more}. If they hang, give them a timeout and pass their signal to your I/O`;
+    this.#parts.life.report('LIMITER_STALLED', line, { per: this.#parts.fullKey });
   }
 }
 
@@ -430,7 +422,7 @@ export async function startLimiter(self: LimiterSelf, parts: LimiterParts, limit
   const limiter = new Limiter(self, parts, limits);
   // The process must stay, because each new one would give the permit of a dead holder its full time again.
   parts.staysWhile = () => limiter.load.permits > 0;
-  const { system } = parts.life.process;
+  const { system } = parts.life;
   const all = running.get(system) ?? new Set();
   running.set(system, all.add(limiter));
   const unused = idle.get(system) ?? new Map<string, LimiterLoad>();

@@ -1,8 +1,7 @@
 /**
- * The holder's side of a limiter: one permit, from its grant until the function of its attempt has ended.
- * A permit lets a step of a task make one attempt. It is a lease: the limiter takes it back unless a timer
- * here renews it. A permit uses only the node, not the step's key, because that function may outlast the
- * process of its key.
+ * The holder's side of a limiter: one permit, from its grant until the function of its attempt has ended. A
+ * permit is a lease: the limiter takes it back unless a timer here renews it. A permit uses only the node,
+ * not the step's key, because that function may outlast the process of its key.
  *
  * The step calls `stored` when the storage knows that it has taken the grant, `whenHeld` and `during` for its
  * attempt, and `abandon` when it no longer wants the permit. If the limiter takes the permit back or stays
@@ -47,9 +46,8 @@ export class Permit {
   #phase: 'granted' | 'running' | 'released' = 'granted';
   /** Independent of the phase. A lost permit is no longer renewed, but is released like any other. */
   #isLost = false;
-  /** Whether `stored` was called. */
+  /** `stored` and `abandon` set these two, in either order. */
   #isStored = false;
-  /** Whether `abandon` was called. That can happen before or after `stored`. */
   #isAbandoned = false;
   /** Whether the limiter is known to have held the permit at `#sinceMs`, on the clock of this node. */
   #isConfirmed: boolean;
@@ -167,7 +165,8 @@ export class Permit {
   };
 
   #ask(method: string, hasBegun: boolean): Promise<unknown> {
-    const [system, to] = [this.#system, addressOf(this.#grant.limiter)];
+    const system = this.#system;
+    const to = addressOf(this.#grant.limiter);
     const ask = () => system.ask(this.#caller, to, method, [this.#id, hasBegun], { timeout: LOST_MS });
     // The call belongs to no request of the user, so it gets neither a context nor a trace.
     return inContext(undefined, () => system.tracing?.detached(ask) ?? ask());
@@ -178,8 +177,10 @@ export class Permit {
     const answered = (answer: unknown): void => {
       // The attempt may have begun while the renewal was on its way.
       const isHeld = answer === true || (answer === PAUSED && this.#phase !== 'granted');
-      if (isHeld) [this.#isConfirmed, this.#sinceMs] = [true, Math.max(this.#sinceMs, sentMs)];
-      else this.#lose(answer === PAUSED ? 'is paused' : 'has taken the permit back');
+      if (isHeld) {
+        this.#isConfirmed = true;
+        this.#sinceMs = Math.max(this.#sinceMs, sentMs);
+      } else this.#lose(answer === PAUSED ? 'is paused' : 'has taken the permit back');
       const begin = this.#onConfirmed;
       this.#onConfirmed = undefined;
       if (begin !== undefined) this.whenHeld(begin);

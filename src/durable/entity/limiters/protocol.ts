@@ -1,9 +1,4 @@
-/**
- * The messages between a step of a task and its limiter. The step asks for a *permit* to run one attempt, and
- * the limiter grants it. The step renews the permit while the attempt runs, and then releases it.
- *
- * These messages are stored in outboxes, so keep their names and arguments.
- */
+/** The messages between a step and its limiter. Outboxes store them, so keep their names and arguments. */
 import { OWN_METHOD } from '../../../core/process/index.ts';
 
 /**
@@ -38,10 +33,7 @@ export interface Holder {
   readonly count: number;
   /** The name of the step, for the log. */
   readonly label: string;
-  /**
-   * The `place` of an earlier grant that the step has not used up. The step gets that place in the queue
-   * back.
-   */
+  /** The `place` of an earlier grant that the step has not used up. The step returns to that place. */
   readonly place?: number;
 }
 

@@ -1,7 +1,5 @@
 /**
- * How a step of a task enters and leaves the queue of a limiter, in which it waits for a *permit* to run one
- * attempt. The messages go through the outbox of the step's key, which stores them and retries them without
- * end. Only an *optional* message is dropped after a few failures.
+ * How a step of a task enters and leaves the queue of a limiter, through the outbox of the step's key.
  *
  * The undo of a handler that throws does not take these messages back. So call the functions only during a
  * commit, or in a handler that cannot throw.
@@ -44,16 +42,14 @@ function logIfNoLimiter(
 ): void {
   // The request was withdrawn, so no step waits.
   if (isOptional) return;
-  const { router, logger } = life.system;
+  const { router } = life.system;
   const address = addressOf(to);
-  const [{ entity }, { task, label }] = [address, args[0] as Holder];
-  const log = (cause: string, why: string): unknown =>
-    logger.report('LIMITER_NOT_HOSTED', `a step of ${fullKey} waits for the limiter ${to}, but ${why}`, {
-      key: fullKey,
-      task,
-      step: label,
-      per: `${entity} ${cause}`,
-    });
+  const { entity } = address;
+  const { task, label } = args[0] as Holder;
+  const log = (cause: string, why: string): void => {
+    const line = `a step of ${fullKey} waits for the limiter ${to}, but ${why}`;
+    life.report('LIMITER_NOT_HOSTED', line, { task, step: label, per: `${entity} ${cause}` });
+  };
   if (router!.lacksHost(address))
     log('no host', `no connected node hosts it. Add ${entity} to the option entities of a node`);
   else if (error instanceof ExitError && isMissingMethod(error.reason))

@@ -1,6 +1,6 @@
 /**
  * Lets a send of an outbox, or a `call()` of a task, wait in line at a busy receiver, so that the wait uses
- * no retry. The receiver is a *key*, one instance of an entity, and its *host* is the node that runs it.
+ * no retry.
  *
  * An attempt first calls with its ordinary timeout. If that call times out or meets a full mailbox, the
  * sender asks the receiver's host when the key last answered a call. If the key has answered others
@@ -136,14 +136,11 @@ export function waitInLine(
   const callAgain = async (line: Line): Promise<unknown> => {
     const hung = new AbortController();
     const giveUp = (): void => hung.abort(first);
+    const waitMs = Math.max(timeout, IN_LINE_MS);
     line.waiting.set(giveUp, id);
     try {
       return await within([signal, hung.signal], (ended) =>
-        deliver(system, caller, message, {
-          ...delivery,
-          waitMs: Math.max(timeout, IN_LINE_MS),
-          signal: ended,
-        }),
+        deliver(system, caller, message, { ...delivery, waitMs, signal: ended }),
       );
     } finally {
       line.waiting.delete(giveUp);

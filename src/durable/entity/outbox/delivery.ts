@@ -4,7 +4,6 @@
  * 0.3.0 keeps it only for a limited time. So a message that such a host may have got says since when
  * (`sinceMs`), and the receiver refuses it if it may have forgotten it.
  */
-
 import {
   addressOf,
   type Caller,

@@ -6,6 +6,9 @@
  * slots, the table *holds back* its sends. The host then *resumes* them in the order of their numbers, and
  * only as fast as keeps its queue short, until none is left.
  *
+ * `inbox.ts` calls `plan` before each of its SQL *statements*, `took` after it, `ended` after each attempt,
+ * and `renewed` at each renewal of the host's lease.
+ *
  * Meanwhile, the router lets each message to the entity wait at a *gate*, until the next statement has looked
  * for sends to its key, and those are delivered. The gate also opens if a send or the statement fails, or if
  * the key defers its reply to the send, because that reply may need the message.
@@ -13,6 +16,7 @@
 import { addressOf, type Caller } from '../../../core/process/index.ts';
 import type { BacklogRequest, BacklogResult, TakenSend } from '../../storage/contract/inbox.ts';
 
+/** From this many waiting jobs on, the table holds a method's sends back. */
 const LONG_QUEUE = 1_000;
 /** Resumed sends fill the queue up to this length, when half of it is free. */
 const SHORT_QUEUE = 250;
@@ -22,14 +26,14 @@ const LAST_SENDS = 50;
 const GATES = 500;
 
 /** The slots of one task. */
-export interface JobQueue {
+interface JobQueue {
   readonly queueLength: number;
   /** How many slots have been taken so far. */
   readonly served: number;
   isQueued(key: string): boolean;
 }
 
-export interface BacklogLinks {
+interface BacklogLinks {
   /** Returns the queues of the tasks that a key has started since this time. */
   queuesOf(key: string, sinceMs: number): JobQueue[];
   /** Whether the key has deferred its reply to the send with this id. */
@@ -41,6 +45,7 @@ export interface BacklogLinks {
 class JobMethod {
   /** Empty after a restart, until the first sends are delivered. */
   readonly queues = new Set<JobQueue>();
+  /** Whether the table holds this method's sends back. */
   isHeld = false;
   /** The number of the last resumed send. Each renewal goes back to 0, for sends that were passed over. */
   after = 0;
@@ -66,6 +71,7 @@ interface Gate {
   readonly waiting: (() => void)[];
   /** The number of the last send that goes first. Undefined until a statement has looked. */
   upTo: number | undefined;
+  /** Whether the next statement must look for the key's held-back sends. */
   needsLook: boolean;
 }
 
@@ -94,6 +100,7 @@ export class Backlog {
     this.#inbox = { caller, wake };
   }
 
+  /** Recomputes `isOn`. Call this after a change of anything that it reads. */
   #update(): void {
     const isHeld =
       this.#hasRows || this.#resumed.size > 0 || this.#methods.values().some((one) => one.isHeld);
@@ -187,10 +194,8 @@ export class Backlog {
     }
     this.#update();
     if (!this.isOn) return { count };
-    return {
-      request: { jobs: [...this.#methods.keys()], held, resumes, awaited: this.#awaited(running) },
-      count,
-    };
+    const request = { jobs: [...this.#methods.keys()], held, resumes, awaited: this.#awaited(running) };
+    return { request, count };
   }
 
   #awaited(running: readonly TakenSend[]): BacklogRequest['awaited'] {
@@ -199,12 +204,8 @@ export class Backlog {
       const key = keyOf(send);
       if (this.#gates.has(key) && this.#links.hasDeferred(key, send.id)) this.#open(key);
     }
-    const gates = [
-      ...this.#gates
-        .entries()
-        .filter(([, gate]) => gate.needsLook)
-        .take(GATES),
-    ];
+    const waiting = this.#gates.entries().filter(([, gate]) => gate.needsLook);
+    const gates = waiting.take(GATES).toArray();
     for (const [, gate] of gates) gate.needsLook = false;
     return gates.map(([key, { upTo }]) => ({ key, upTo }));
   }
@@ -220,7 +221,8 @@ export class Backlog {
     }
     this.#update();
     for (const [at, { key }] of awaited.entries()) {
-      const [gate, upTo] = [this.#gates.get(key), result.upTos[at] ?? undefined];
+      const gate = this.#gates.get(key);
+      const upTo = result.upTos[at] ?? undefined;
       if (upTo === undefined) this.#open(key);
       else if (gate !== undefined) gate.upTo = upTo;
     }

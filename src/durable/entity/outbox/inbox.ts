@@ -63,7 +63,7 @@ const QUESTIONS_MS = 100;
 /** How long a node that stops waits for its last outcomes to be stored. */
 const CLOSE_MS = 1_000;
 
-export interface InboxHost {
+interface InboxHost {
   readonly system: ProcessSystem;
   readonly isEnding: boolean;
   readonly heap?: Heap | undefined;
@@ -77,13 +77,14 @@ export interface InboxHost {
 
 /** The work for one entity. */
 interface Rounds {
-  /** By lane: the sends whose outcomes are not stored yet. */
+  /** By lane, which names a key: the sends whose outcomes are not stored yet. */
   readonly taken: Map<string, TakenSend>;
+  /** Each has a send and its new row. An outcome without a new row deletes the send. */
   readonly outcomes: InboxChange[];
-  /** The marks that are not stored yet. */
+  /** The crash marks (`inbox-trials.ts`) that are not stored yet. */
   readonly marks: (readonly [marks: InboxMarks, onStored: () => void])[];
   /** The lane at which the present round stands. Undefined between rounds. */
-  after: string | undefined;
+  after?: string | undefined;
   /** Whether a send may have become due since the last round began. */
   needsRound: boolean;
   /** Whether the backlog has asked for a statement since the last one was planned. */
@@ -91,6 +92,8 @@ interface Rounds {
   /** Set from a failed statement until the next renewal. The outcomes are kept, and other entities go on. */
   hasFailed?: boolean;
 }
+
+const newRounds = (): Rounds => ({ taken: new Map(), outcomes: [], marks: [], needsRound: false });
 
 const hasChanges = ({ outcomes, marks }: Rounds): boolean => outcomes.length > 0 || marks.length > 0;
 
@@ -154,15 +157,7 @@ export class Inbox implements InboxListener {
   }
 
   #roundsOf(entity: string): Rounds {
-    if (!this.#rounds.has(entity))
-      this.#rounds.set(entity, {
-        taken: new Map(),
-        outcomes: [],
-        marks: [],
-        after: undefined,
-        needsRound: false,
-      });
-    return this.#rounds.get(entity)!;
+    return this.#rounds.getOrInsertComputed(entity, newRounds);
   }
 
   #storeMarks(marks: InboxMarks): Promise<void> {
@@ -216,6 +211,7 @@ export class Inbox implements InboxListener {
 
   /** Stores an entity's changes, and begins its next attempts. Returns false if there is nothing to do. */
   async #exchange(entity: string, rounds: Rounds): Promise<boolean> {
+    // Attempts add to these two lists during the statement. So only what it has stored is removed below.
     const outcomes = [...rounds.outcomes];
     const marks = rounds.marks.map(([marks]) => marks);
     const ended = new Set(outcomes.map(([{ lane }]) => lane));
@@ -235,11 +231,7 @@ export class Inbox implements InboxListener {
       return false;
     }
     if (count > 0 && rounds.after === undefined) rounds.needsRound = false;
-    const {
-      sends,
-      after,
-      backlog: result,
-    } = await this.table.take({
+    const took = await this.table.take({
       ...{ entity, outcomes, marks, count, after: rounds.after ?? '' },
       bytes: Math.min(bytes, BATCH_BYTES),
       busy: running.map(({ lane }) => lane),
@@ -249,15 +241,15 @@ export class Inbox implements InboxListener {
       host: this.#watch.mark,
       backlog: request,
     });
-    if (count > 0) rounds.after = after;
+    if (count > 0) rounds.after = took.after;
     rounds.outcomes.splice(0, outcomes.length);
     for (const [{ lane, id }, next] of outcomes) {
       if (next === undefined) this.#host.sendEnded(addressOf(rounds.taken.get(lane)!.to), receiptIdOf(id));
       rounds.taken.delete(lane);
     }
     for (const [, onStored] of rounds.marks.splice(0, marks.length)) onStored();
-    if (request !== undefined) backlog!.took(request, result!, sends);
-    for (const send of sends)
+    if (request !== undefined) backlog!.took(request, took.backlog!, took.sends);
+    for (const send of took.sends)
       if (!this.#host.system.stopping) this.#begin(rounds, send);
       // The statement has marked a send that will not begin here.
       else if (send.marks === undefined) rounds.marks.push([{ ...send, marks: [] }, () => {}]);
@@ -344,17 +336,16 @@ export class Inbox implements InboxListener {
       this.#pauseUntilRoom();
       return mayBeCommitted(error, isFirst) ? send : untried;
     }
-    const [nowMs, host] = [clock.wallMs(), this.#watch.mark];
+    const nowMs = clock.wallMs();
+    const host = this.#watch.mark;
     let next = afterFailure(send, { error, isFirst, nowMs, host })!;
     // Only another start of a node can have more heap.
     if (error instanceof LimitError && error.limit === 'max-old-space-size') {
       const { dueMs: _, ...failed } = next;
       next = { ...failed, stuck: { atMs: nowMs, host } };
     }
-    const [subject, fields] = [
-      `the send of ${method} from SQL to ${key}`,
-      { key, per: `SQL ${method}`, thrown: error },
-    ];
+    const subject = `the send of ${method} from SQL to ${key}`;
+    const fields = { key, per: `SQL ${method}`, thrown: error };
     if (next.stuck === undefined) {
       const line = `${subject} has failed in attempt ${next.failures}, and is retried: ${next.error}`;
       logger.report('OUTBOX_MESSAGE_FAILED', line, fields);

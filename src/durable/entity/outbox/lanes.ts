@@ -1,6 +1,5 @@
 /**
  * Keeps the order of an outbox's messages to each receiver. Messages are named by their numbers, which rise.
- * A *send* is a message of the user, and a *system message* is one of Beamish's own.
  *
  * The sends to one receiver form a *lane*, and only the first send of a lane may be attempted. A system
  * message waits for the sends with lower numbers. But once the first send has failed, system messages pass

@@ -2,12 +2,8 @@
  * The changes of one stored message after a failure or an operator's retry. These functions do no I/O, and
  * return a new record, because a write may still need the old one.
  *
- * A *send* is a message of the user, and has an idempotency key (`id`). Its `sinceMs` says since when the
- * receiver may have committed it. A send that is *stuck* waits for an operator: with `stuck.host` it has no
- * retries left, and without that field the receiver has refused it.
- *
- * A *system message* is one of Beamish's own, and is retried without end unless it is optional. It has an
- * `asker` if its receiver has asked for it after a failure.
+ * A send's `sinceMs` says since when the receiver may have committed it. A stuck send with `stuck.host` has
+ * no retries left, and one without that field was refused. `system-messages.ts` explains `asker`.
  */
 import { ReplyError } from '../../../core/errors.ts';
 import { unstoredNeedsForce } from '../../storage/earlier/index.ts';
@@ -35,7 +31,7 @@ const OPTIONAL_POLICY: RetryPolicy = { ...SYSTEM_POLICY, retries: 2 };
 /** After this many failures a message loses its `asker`, which makes the outbox tell that asker. */
 const ASKER_FAILURES = DEFAULT_POLICY.retries;
 
-export interface FailedAttempt {
+interface FailedAttempt {
   readonly error: unknown;
   /** Whether no earlier attempt can have reached the receiver. */
   readonly isFirst: boolean;

@@ -1,8 +1,6 @@
 /**
  * The retry policy that the outbox shares with the steps and calls of tasks: which failures are retried, how
  * often, and after which pause. This file does no I/O and reads no clock.
- *
- * A `ReplyError` is a deliberate answer of the receiver, and `aroundCall` is the middleware around a method.
  */
 import {
   BeamishError,
@@ -49,7 +47,7 @@ export const pauseAfter = ({ backoff, maxBackoff }: RetryPolicy, failures: numbe
  * - `denied`: the receiver's `aroundCall` has thrown a `ReplyError`, so the method has not run.
  * - `final`: each attempt with this idempotency key would fail in the same way.
  */
-export type FailureKind = 'transient' | 'answered' | 'denied' | 'final';
+type FailureKind = 'transient' | 'answered' | 'denied' | 'final';
 
 /** Whether the receiver has committed the call without an answer, or may have and has forgotten that. */
 export const hasLostOutcome = (error: unknown): error is ExitError =>
@@ -92,6 +90,7 @@ export const short = (text: string): string => cut(text, ERROR_CHARACTERS).toWel
 /** Returns the text to store for a failure. `fetch failed` says nothing without its cause. */
 export function textOf(error: unknown): string {
   const cause = error instanceof Error ? error.cause : undefined;
-  const [text, why] = [messageOf(error), cause === undefined ? '' : messageOf(cause)];
+  const text = messageOf(error);
+  const why = cause === undefined ? '' : messageOf(cause);
   return short(text.includes(why) ? text : `${text}: ${why}`);
 }

@@ -3,13 +3,9 @@
  * marked with `isOutbox`. So each storage wakes the key for its outbox, and the tools list failed sends
  * beside tasks.
  *
- * A *send* is a message of the user, and a *system message* is one of Beamish's own. A message that has
- * failed is *backing off* until its retry, or is a *stuck* send, which waits for an operator.
- *
  * Each receiver whose message has failed is one entry, `outbox:account/ada`, also during a retry. The entry
  * `outbox:*` stands for the messages that are under way, and for failing receivers beyond `MAX_SHOWN`.
  */
-
 import { valueText } from '../../../core/term/value-text.ts';
 import { OTHER_SENDS, type StoredSend, taskOfSends } from '../../storage/formats/stored-sends.ts';
 import type { StoredTask } from '../../storage/formats/stored-tasks.ts';

@@ -2,8 +2,7 @@
  * How a higher layer tells the outbox what is special about its system messages. The outbox looks these rules
  * up by the name of the method, and never reads the arguments itself. Rules are not required.
  *
- * A *system message* is one that Beamish itself sends between keys, such as a request for a permit. It may
- * arrive twice, and is retried without end. There are two special kinds:
+ * A system message is retried without end, but there are two special kinds:
  *
  * - An *optional* message is dropped after three failed attempts.
  * - A *hurried* message has failed, and then its receiver, the *asker*, has asked for it (`Outbox.hurry`). It

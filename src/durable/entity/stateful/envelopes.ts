@@ -79,7 +79,7 @@ export function envelopeOf(key: StoredParts, isWhole: boolean): Envelope | undef
   const hasWorkRecords = workRecords.length > 0;
   const asksMs = key.usedHeld?.storedWakeMs;
   key.usedHeld?.taken();
-  key.usedOutbox?.taken();
+  key.usedOutbox?.messages.taken();
   const hasReceipts = receiptsUntilMs > 0 || asksMs !== undefined;
   const feeds = key.exists ? key.usedFeeds?.stored(isWhole) : undefined;
   const lists: Lists = {

@@ -118,7 +118,7 @@ export class KeyStore implements WriteSource, RowsOwner {
 
   written(envelope: Envelope | undefined): void {
     this.#key.usedRows?.written();
-    this.#key.usedOutbox?.written();
+    this.#key.usedOutbox?.messages.written();
     this.#key.usedReceipts?.written(envelope?.lists?.receipts ?? []);
     this.wakeMs = envelope === undefined || isFinished(envelope.lists) ? undefined : dueMsOf(envelope);
     this.#key.owner.alarms.set(this.life.key, this.wakeMs);

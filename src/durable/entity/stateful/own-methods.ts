@@ -34,9 +34,9 @@ function mayRepeat(
 ): string[] {
   dueQuestions?.came(questions.length);
   // The answer must wait until the storage knows of each outcome that it is based on.
-  if (questions.some(({ id, step }) => step !== undefined || usedOutbox?.hasArrived(id)))
+  if (questions.some(({ id, step }) => step !== undefined || usedOutbox?.messages.hasArrived(id)))
     store.writer.flushSoon();
-  const sends = usedOutbox?.openIdsTo(to) ?? [];
+  const sends = usedOutbox?.messages.openIdsTo(to) ?? [];
   const isOpen = ({ id, step }: Question): boolean =>
     step === undefined ? sends.includes(id) : isOpenCall(tasks, id, ...step);
   return questions.filter(isOpen).map(({ id }) => id);

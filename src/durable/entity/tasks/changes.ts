@@ -1,8 +1,7 @@
 /**
  * The changes of tasks that the running handler has asked for: starts, cancellations, a removal, the end of a
- * *turn* (a handler in which a task's body runs), or an operator's command. They wait here until the *commit
- * point* at the end of the handler applies them in order, so an undo only has to forget them. Meanwhile, this
- * file tells the handler how its tasks will be after those changes.
+ * turn, or an operator's command. They wait here until the commit point applies them in order, so an undo
+ * only has to forget them. Meanwhile, this file tells the handler how its tasks will be after those changes.
  */
 import { hasEnded, type RunStatus } from '../../storage/formats/stored-tasks.ts';
 import type { Origin } from '../key/origins.ts';

@@ -53,13 +53,11 @@ export type AttemptPlan = CallPlan | StepPlan;
 export interface CallPlan extends Message {
   readonly kind: 'call';
   readonly retry: Retry;
-  /**
-   * Whether the body has set a timeout and handles its end. Such a call does not wait for a busy receiver.
-   */
+  /** Whether the body handles the end of its own timeout. The call then waits for no busy receiver. */
   readonly hasDeadline: boolean;
 }
 
-export interface StepPlan {
+interface StepPlan {
   readonly kind: 'step';
   readonly run: (context: StepContext) => unknown;
   readonly retry: Retry;

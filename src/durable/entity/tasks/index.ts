@@ -1,53 +1,45 @@
 /**
- * Tasks: work of an entity with `state` that lasts for days. They are built on its commit points
- * (`../state/`), its outbox and limiters. They know nothing of shards or storages.
+ * Tasks: work of an entity with `state` that lasts for days. They are built on its commit points, its outbox
+ * and limiters, and know nothing of shards or storages. All files of this folder use these terms:
  *
- * A *key* is one instance of an entity. Its *process* is an actor that runs one *handler* at a time, such as
- * a method. A *commit point* is the end of a handler: all its changes are applied, and then stored together.
+ * - A *key* is one instance of an entity. Its *process* runs one *handler* at a time, such as a method.
+ * - A *commit point* is the end of a handler: its changes are applied, and then stored together. The key's
+ *   *gate* holds its outputs back until that write is durable (`../state/`).
+ * - A *run* is the record of one start of a task: a *head* with its status, and its steps. It is *open* until
+ *   it ends. An open run is *stuck* while it waits for an operator or for new code, and otherwise *active*.
+ * - A *body* is the user's function in one process. Each new process runs it from its start, and gives it the
+ *   recorded results, one at a time and in the recorded order. That is a *replay*.
+ * - A *step* is the record of one `step`, `call`, `update`, `sleep` or `until`. A *wait* is a step for which
+ *   the body has a pending promise, and its *plan* is the function, call or condition that the body gave.
+ * - An *attempt* is one call of a step's function, or one delivery of a `call()`. It runs beside the
+ *   handlers.
+ * - A *turn* is a handler that gives the body results, and lasts until the body waits again.
+ * - `end.order` numbers a run's steps as they end, and a step's `given` is how many results the body had got
+ *   when it began that step. So if `a.given <= b.end.order`, the body began `a` without the result of `b`.
  *
- * **A run** (`run.ts`) is the record of one start: a *head* with its status, and its *steps*, one for each
- * `step`, `call`, `update`, `sleep` or `until`. Only `run-machine.ts` and `step-machine.ts` change these. **A
- * body** (`body.ts`) is the user's function in one process. It gets the results of its steps one at a time,
- * in the recorded order. So a new process reaches the same place with the same variables.
+ * **The way of a plain step.** `start()` (`task-api.ts`) adds to the changes of its handler (`changes.ts`).
+ * The commit point begins the run (`task.ts`), and `tasks.ts` schedules a turn (`body/turn.ts`). Then:
  *
- * **A start.** `start()` (`task-api.ts`) adds to the changes of its handler (`changes.ts`). The commit point
- * applies those, and the task (`task.ts`) begins or queues the run.
+ * 1. **Look up** (`body/`). The body calls `step()`, and `replay.ts` looks for its record. A recorded result
+ *    goes back to the body. Otherwise the turn ends, and its commit point adds a new step to the run.
+ * 2. **Run** (`steps/`). That commit point finds the step due (`open-steps.ts`), and prepares an attempt
+ *    (`attempts.ts`). The function begins when the commit point is durable, and its end asks for a turn.
+ * 3. **Store** (`run/`). That turn records the result in the run (`run.ts`), and gives it to the body. The
+ *    result, the body's updates and its next steps are one commit point.
  *
- * **A turn** (`turn.ts`) is a handler that gives the body a result, and lasts until the body waits again. The
- * result, the updates and the new steps are one commit point. `tasks.ts` schedules the turns.
+ * **A crash.** The stored key has a time at which a task needs a process. While a step runs, that time is in
+ * the past. The next process replays the body, and repeats the attempts that have no recorded end.
  *
- * **Each commit point** checks the conditions and times of the steps that have not ended (`open-steps.ts`),
- * and prepares an *attempt*, one call of a step's function, for those that are due (`attempts.ts`). That
- * function runs only when the commit point is durable.
+ * Beside that way:
  *
- * **A planned move** of the key to another node waits for the running steps. Meanwhile, new ones are held
- * back (`held-steps.ts`).
- *
- * **A crash.** The stored key has a time at which a task needs a process. While a step runs, that
- * time is in the past. The next process repeats the attempts that have no recorded end.
- *
- * **Runs compose.** A run may have a caller, who gets its outcome (`callers.ts`). A `call()` is a step that
- * its receiver commits once. If the receiver's method returns a run, that run is a child (`children.ts`,
- * `child-messages.ts`). Ended runs go to the history (`history.ts`), from which an operator can start a
- * failed one anew (`rerun.ts`, `repeats.ts`).
- *
- * **A scope** (`scopes.ts`, `scope-machine.ts`) owns the steps that begin in its function. At its timeout or
- * its end, it cancels them in the same way as `cancel()` does for the whole run (`cancelled-steps.ts`). A
- * *shield* is safe from that, comes last after an error (`compensations.ts`), and gets its time
- * (`shield-timeouts.ts`).
- *
- * **A step with a limiter** waits for a permit before each attempt (`step-permits.ts`, `grants.ts`). With
- * the option `perNode`, it then waits for a slot of its node (`step-slots.ts`).
- *
- * **A row** that other code has changed since a step read it is safe from that step's run (`row-guard.ts`).
- *
- * **The context** of a start is stored with the run, if the task has that option. The body and each attempt
- * run in exactly that context, never in that of the handler which has woken them.
- *
- * **A run is stuck** if a step has no attempts left, or if the body breaks a rule or no longer fits its
- * record. The turn is undone, and the record stays. An operator (`commands.ts`) lets the run go on. So does
- * each other start of a node, because that node may have new code. But a step that keeps ending its OS
- * process (`../key/deaths/`) waits for the operator.
+ * | Folder | Its job | Begin with |
+ * |---|---|---|
+ * | `admission/` | A step that is due waits: for the *permit* of a limiter, a *slot* of `perNode`, or a move of its key | `held-steps.ts` |
+ * | `callers/` | The *caller* of `run()` gets the run's *outcome* | `callers.ts` |
+ * | `children/` | A `call()` is a step that its receiver commits once. If that method returns a run, the run is a *child*, and the calling run is its *parent* | `children.ts` |
+ * | `scopes/` | A *scope* cancels its steps at its timeout or its end, as `cancel()` does for a run. A *shield* is a scope that no cancellation from outside reaches | `cancelled-steps.ts` |
+ * | `rows/` | A run may not overwrite a row that other code has changed since a step read it | `row-guard.ts` |
+ * | `recovery/` | Stuck runs, an operator's commands, reruns, and results that the storage refuses | `stuck.ts` |
  */
 export type { TaskCode } from './definition.ts';
 export { declareTask } from './task-api.ts';

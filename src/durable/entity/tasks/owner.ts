@@ -1,7 +1,4 @@
-/**
- * What the parts of a *run*, one execution of a task, need from above: from their *key* (one instance of an
- * entity), from the tasks of that key, and from their task.
- */
+/** What the parts of a run need from above: from their key, from all its tasks, and from their own task. */
 import type { ProcessSystem, TaskEvent } from '../../../core/process/index.ts';
 import { labelOf } from '../../storage/formats/stored-tasks.ts';
 import type { LostWrites } from '../key/alarm-starts.ts';

@@ -1,8 +1,7 @@
 /**
- * Warnings about a `start()` or `run()` of a task that will not do what its code expects. They change
- * nothing. `changes` has the starts, cancellations and removals of the running handler, which are not applied
- * yet. A run is *open* until it has ended, and *stuck* while it waits for an operator or for new code. With
- * `overlap: 'skip'`, the default, a start is *skipped* if the task has an open run.
+ * Warnings about a `start()` or `run()` of a task that will not do what its code expects. Only
+ * `refuseRemovedStarts` throws. `changes` has the starts, cancellations and removals of the running handler,
+ * which are not applied yet.
  */
 import type { Life } from '../key/life.ts';
 import { here, warn } from '../key/warnings.ts';
@@ -17,11 +16,7 @@ const USE_TOOL = '`beamish tasks` can retry or cancel it';
 /** @param text - continues the name of the task */
 function logStart({ name, owner }: Task, cause: string, text: string): void {
   const line = `start() of the task "${name}" of ${owner.parts.fullKey} ${text}`;
-  owner.system.logger.report('TASK_START_BLOCKED', line, {
-    key: owner.parts.fullKey,
-    task: name,
-    per: cause,
-  });
+  owner.parts.life.report('TASK_START_BLOCKED', line, { task: name, per: cause });
 }
 
 /**

@@ -5,9 +5,11 @@
  * Any code may call them, so they first ask `access`, which knows whether a handler, a task's body or other
  * code is running, and what that code may read and change.
  *
- * A *run* is one execution of a task. It is *open* until it ends, even while it is *stuck*, which means that
- * it waits for an operator or for new code. The option `overlap` says what a start does while a run is open:
- * `skip` drops the start, `queue` lets it wait, and `replace` cancels the open run first.
+ * The option `overlap` says what a start does while a run is open: `skip` drops the start, `queue` lets it
+ * wait, and `replace` cancels the open run first.
+ *
+ * A cancelled run must not start its own successor. So `cancelledTasks` names the tasks whose cancelled runs
+ * have caused the running code, and such code cannot start those tasks.
  *
  * `task.code` is always set here. Only a stored task that the program no longer defines lacks it.
  */
@@ -43,7 +45,7 @@ type Input = Pick<QueuedRun, 'args' | 'trace' | 'context' | 'cancelledTasks'>;
 const IDLE: Status = { status: 'idle', error: undefined };
 
 /** The key. `../stateful/durable-key.ts` implements this. */
-export interface DeclaringKey extends TaskParts {
+interface DeclaringKey extends TaskParts {
   /** What the setup has declared. */
   taskCodes: readonly TaskCode[];
   /** Undefined until `useTasks` makes them. */
@@ -140,7 +142,7 @@ class TaskHandle implements TaskApi<unknown[]> {
   readonly run = (...args: unknown[]): never => {
     const { task, changes } = this.#use();
     // Nobody gets the answer to a send.
-    if (sendersOfRunning(this.#key)?.includes(task.name)) return undefined as never;
+    if (cancelledTasksOfSend(this.#key)?.includes(task.name)) return undefined as never;
     const input = inputOf(task, args, this.#key.tasks!.cancelledTasks);
     // A run that waits for its own successor is refused as a deadlock.
     if (input.cancelledTasks?.includes(task.name) && !isInRun(task)) {
@@ -177,8 +179,9 @@ function request(
   return isPossible;
 }
 
-/** Returns the `cancelledTasks` of the running handler's message, if that comes from the key's outbox. */
-export function sendersOfRunning({ handlers: { running }, usedOutbox }: TaskParts): Input['cancelledTasks'] {
+/** Returns `cancelledTasks` if the running handler's message comes from the key's own outbox. */
+export function cancelledTasksOfSend({ handlers, usedOutbox }: TaskParts): Input['cancelledTasks'] {
+  const { running } = handlers;
   return isCall(running) ? usedOutbox?.cancelledTasksOf(running.cause?.()) : undefined;
 }
 

@@ -28,7 +28,8 @@ import { cancelled, type RunOutcome, withoutRecipient } from './run/outcome.ts';
 import type { Problem, Result } from './run/results.ts';
 import { Run } from './run/run.ts';
 import { loadReads, storeLongArgs, storeOlderSteps, storeReads } from './run/run-feeds.ts';
-import { isActive, type RunEnd } from './run/run-machine.ts';
+import { isActive } from './run/run-machine.ts';
+import type { RunFailure } from './run/thrown.ts';
 import { interrupt, interruptRun } from './scopes/cancelled-steps.ts';
 import { isCancelled, isShielded } from './scopes/scope-machine.ts';
 import { OpenSteps } from './steps/open-steps.ts';
@@ -44,10 +45,7 @@ export class Task implements RunOwner, RunningTask {
   slots: TaskSlots | undefined;
   /** The open run, or else the last one. */
   run: Run | undefined;
-  /**
-   * The failed writes that have ended earlier processes of this key, as known when the run was loaded. If
-   * they repeat, the storage may be refusing a result of this run. Cleared by a new run, and by `probe`.
-   */
+  /** If these repeat, the storage may be refusing a result of this run. A new run and `probe` clear it. */
   lostWrites: RunningTask['lostWrites'];
   /** Undefined unless a step of the open run has read from a table. */
   rowReads: RowReads | undefined;
@@ -56,9 +54,7 @@ export class Task implements RunOwner, RunningTask {
   #queue: KeptList<QueuedRun> | undefined;
   /** Set from `markStuck` until `committed`, which tells the callers who wait. */
   #isNewlyStuck = false;
-  /**
-   * Set while the run waits for a slot and needs no process. `dueMs` is its next other time, as of a timeout.
-   */
+  /** Set while the run waits for a slot and needs no process. `dueMs` is its next timer, if it has one. */
   #slotWait: { readonly dueMs: number | undefined } | undefined;
   /**
    * Set during a `probe`, in which the task gets no turn. `asked` lasts until the commit, and `writing` until
@@ -109,7 +105,7 @@ export class Task implements RunOwner, RunningTask {
 
   /** For the running turn: returns the body and its open steps, and makes them at the first turn. */
   useSteps(code: TaskCode): OpenSteps {
-    this.#steps ??= new OpenSteps(this, this.owner, this.run!, new Body(this.run!, code, this.owner));
+    this.#steps ??= new OpenSteps(this, this.run!, new Body(this.run!, code, this.owner));
     return this.#steps;
   }
 
@@ -238,11 +234,11 @@ export class Task implements RunOwner, RunningTask {
    * @param usual - how many runs may be dropped without a warning
    */
   #clearQueue(why: string, usual = 0): void {
-    const { system, parts } = this.owner;
+    const { parts } = this.owner;
     const { queued } = this;
     if (queued > usual) {
       const line = `the task "${this.name}" of ${parts.fullKey} drops ${queued} queued ${queued === 1 ? 'run' : 'runs'}: each ${why}`;
-      system.logger.report('QUEUED_RUNS_DROPPED', line, { key: parts.fullKey, task: this.name });
+      parts.life.report('QUEUED_RUNS_DROPPED', line, { task: this.name });
     }
     for (const number of [...(this.#queue?.entries.keys() ?? [])]) this.#unqueue(number, why);
   }
@@ -257,7 +253,7 @@ export class Task implements RunOwner, RunningTask {
   }
 
   /**
-   * Cancels all steps outside of shields (`cancelled-steps.ts`). A stuck run resumes, so that its body can
+   * Cancels all steps outside of shields (`scopes/`). A stuck run resumes, so that its body can
    * get the cancellation. A body that first uses a result that is not plain data is stuck again, because a
    * deploy can cure that. Only the first call for a run does anything.
    */
@@ -311,10 +307,7 @@ export class Task implements RunOwner, RunningTask {
   // ---- The end of a run ----
 
   /** Ends the run, and begins the next queued one. @param outcome - for the run's caller */
-  finish(
-    outcome: RunOutcome,
-    { stack, ...end }: RunEnd & { readonly stack?: string | undefined } = {},
-  ): void {
+  finish(outcome: RunOutcome, { stack, ...end }: Partial<RunFailure> = {}): void {
     const run = this.run!;
     const { feeds, nowMs, transaction } = this.owner.parts;
     const hasInput = end.error !== undefined && this.code?.keepInput === true;
@@ -325,8 +318,7 @@ export class Task implements RunOwner, RunningTask {
     // A small record without steps stays, for the task's status.
     this.run = finished;
     if (run.cancelPhase === 'none' && end.code !== 'TaskCancelledError') this.owner.allowStartsOf(this.name);
-    // Only a value can be too large to store. If the write with it succeeds, earlier failed writes were an
-    // outage.
+    // Only a value can be too large to store. If its write succeeds, earlier failed writes were an outage.
     if (outcome.value !== undefined) this.owner.failedWrites.forgetAfterNextWrite();
     const status = end.error === undefined ? 'done' : 'failed';
     this.count(status === 'done' ? 'entity.task_done' : 'entity.task_failed');
@@ -381,7 +373,7 @@ export class Task implements RunOwner, RunningTask {
   /**
    * Tests whether writes fail because the storage is down, or because it refuses the run's outcome. Undo the
    * turn that would end the run first. This writes the run without that turn, and then replays the body. If
-   * this write succeeds and the outcome fails again, `turn.ts` blames the outcome.
+   * this write succeeds and the outcome fails again, `body/turn.ts` blames the outcome.
    */
   probe(): void {
     if (!this.isActive) return;

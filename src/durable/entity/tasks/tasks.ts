@@ -1,21 +1,13 @@
 /**
- * All tasks of one *key* (an instance of an entity), in its process. This is their scheduler, and their part
- * in the key's *commit points*: at the end of each handler, `commit` applies what the handler has asked of
- * the tasks, or `undo` forgets it. `committed` follows each commit. A key has this object only if the
- * storage has a run, or once its code has used a task.
+ * All tasks of one key, in its process. This is their scheduler, and their part in the key's commit points:
+ * at the end of each handler, `commit` applies what the handler has asked of the tasks, or `undo` forgets it.
+ * `committed` follows each commit. A key has this object only if the storage has a run, or once its code has
+ * used a task.
  *
- * A task's body, the user's function, goes on only in a *turn*, which is a handler of its own. Whatever may
- * let a task go on calls `wake`: the end of a step's attempt, a timer, or a commit point. That posts a
- * message, and before each message the process calls `takeTurns`. So turns go before the mailbox, and a body
- * sees the state that has fulfilled its condition.
- *
- * - A *run* is one execution of a task, and its *head* has its status. A *step* is a recorded operation of a
- *   run, and an *attempt* is one try of a step. Attempts run outside of handlers.
- * - A *permit* is what a limiter grants to a step. The limiter is another key, and needs the permit back.
- * - The *gate* holds the key's outputs back until the commit points before them are durable.
- * - A *stuck* run waits for an operator, or for new code.
+ * Whatever may let a task go on calls `wake`: the end of a step's attempt, a timer, or a commit point. That
+ * posts a message, and before each message the process calls `takeTurns`. So turns go before the mailbox, and
+ * a body sees the state that has fulfilled its condition.
  */
-
 import type { TimerHandle } from '../../../core/platform/clock.ts';
 import { queueMicrotask } from '../../../core/platform/microtasks.ts';
 import { atMost } from '../../../core/platform/wait.ts';
@@ -45,7 +37,7 @@ import { Run } from './run/run.ts';
 import { refuseRemovedStarts, warnOfResumingStart } from './start-warnings.ts';
 import type { Attempts } from './steps/attempts.ts';
 import { Task } from './task.ts';
-import { isInRun, sendersOfRunning } from './task-api.ts';
+import { cancelledTasksOfSend, isInRun } from './task-api.ts';
 
 /** After this many turns in a row, the mailbox and the event loop get theirs. */
 const MAX_TURNS = 100;
@@ -53,19 +45,18 @@ const MAX_TURNS = 100;
 /** Any message makes the process call `takeTurns`, so this one does nothing itself. */
 const LOOK = new Due(() => {});
 
+/** `owner.ts` documents the members of `TaskOwner`. */
 export class Tasks implements TaskOwner, WorkingPart {
   readonly parts: TaskParts;
   readonly system: ProcessSystem;
   readonly entity: string;
   readonly shard: number;
-  /** The crash counts of the key's steps, and the node's watch for crash loops. */
   readonly deaths: DeathCounts;
   readonly deathWatch: DeathWatch;
   /** What the running handler has asked of the tasks. */
   readonly changes = new TaskChanges();
   /** Counts the failed writes of the key across its processes, to notice a result that cannot be stored. */
   readonly failedWrites: FailedWrites;
-  /** The permits that steps have given back, until the limiter has answered their release. */
   readonly droppedPermits = new Set<Permit>();
   /** Whether a task has had a turn. */
   hasRun = false;
@@ -133,7 +124,7 @@ export class Tasks implements TaskOwner, WorkingPart {
       if ((head?.cancel ?? head?.cancelledTasks) === undefined || !isInRun(task)) continue;
       return head!.cancel === undefined ? head!.cancelledTasks : [...(head!.cancelledTasks ?? []), task.name];
     }
-    return sendersOfRunning(this.parts);
+    return cancelledTasksOfSend(this.parts);
   }
 
   allowStartsOf(task: string): void {
@@ -205,7 +196,6 @@ export class Tasks implements TaskOwner, WorkingPart {
     if (dueMs !== this.#timer?.atMs) this.#setTimer(dueMs);
   }
 
-  /** Calls `begin` when the last commit point is durable, unless the process leaves before. */
   whenDurable(begin: () => void): void {
     // `begin` must neither inherit the async context of a handler, nor run in the middle of a commit.
     const send = (): void =>
@@ -325,7 +315,6 @@ export class Tasks implements TaskOwner, WorkingPart {
     return this.parts.usedCallers?.awaited.waitedMs ?? 0;
   }
 
-  /** If the host says no, it calls `wake` as soon as steps may begin. */
   mayBeginSteps(): boolean {
     return this.#phase === 'running' && this.parts.owner.steps.admits(this);
   }

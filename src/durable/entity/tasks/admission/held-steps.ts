@@ -1,13 +1,14 @@
 /**
- * The steps of one run that are due, and may not begin yet. `open-steps.ts` asks `holds` before each
- * *attempt*, which is one call of a step's function or one delivery of a `call()`. There are two reasons:
+ * The steps of one run that are due, and may not begin yet. `../steps/open-steps.ts` asks `holds` before each
+ * attempt. There are two reasons:
  *
  * - The host has *paused* the key's steps, because the key is about to move (`../../host/moves/steps.ts`).
  * - The run's *window* of calls is full. Without it, a parent with 100,000 children would start all their
  *   keys at once. A call holds its place only during an attempt, and not while its child runs.
  *
  * A held step uses no attempt, and its timeout has not begun. Nothing looks at it again until `release` adds
- * it to `run.touched`, the steps that the next commit checks.
+ * it to `run.touched`, the steps that the next commit checks. A step that is not held may still have to wait
+ * for a permit (`step-permits.ts`), and then for a slot (`step-slots.ts`).
  */
 import type { StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { Line } from '../../key/line.ts';
@@ -18,7 +19,7 @@ import { phaseOf } from '../steps/step-machine.ts';
 const CALL_WINDOW = 1_000;
 
 export class HeldSteps {
-  /** How many attempts of calls are open. `attempts.ts` keeps this count. */
+  /** How many attempts of calls are open. `../steps/attempts.ts` keeps this count. */
   openCalls = 0;
   /** This set and the next one have indexes of steps. A step may have ended since it was added. */
   readonly paused = new Set<number>();
@@ -67,9 +68,7 @@ export class HeldSteps {
     return true;
   }
 
-  /**
-   * A new step is `running` from the start. A cancellation would take it for an interrupted one, and run it.
-   */
+  /** A new step is `running` from the start, so a cancellation would repeat it as an interrupted step. */
   postponeIfNew(step: StepRecord): void {
     if (this.isNew(step) && phaseOf(step) === 'running')
       this.#run.changeStep(step.index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });

@@ -1,14 +1,10 @@
 /**
- * The permits of one run's steps, in one process. A step with a *limiter* needs a permit for each attempt of
- * its function. It sends a request, and waits in the limiter's queue for the *grant*
- * (`../../limiters/index.ts`). A run whose steps have no limiter makes no such object.
+ * The permits of one run's steps, in one process. `../../limiters/index.ts` tells how they are granted. A run
+ * whose steps have no limiter makes no such object.
  *
  * A grant arrives in a handler, and becomes a `Permit`. The commit point at the end of that handler either
  * prepares an attempt with the permit, or *drops* the permit, which gives it back to the limiter. The end of
  * the attempt drops it too.
- *
- * While a step waits, its phase is `awaiting permit`, and its record has these three fields: `limiter` is
- * where it has asked, `permits` is the number of that request, and `asksMs` is when it asks again.
  */
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import {
@@ -25,21 +21,18 @@ import type { Run } from '../run/run.ts';
 import { warnOfRun } from '../run/run-warnings.ts';
 import { isCancelled } from '../scopes/scope-machine.ts';
 import type { Attempt } from '../steps/attempt.ts';
-import { isQueuedAt, phaseOf } from '../steps/step-machine.ts';
+import { awaitsPermit, isQueuedAt } from '../steps/step-machine.ts';
 
 /** Tells the limiter that a step in the phase `awaiting permit` gives up. Call this only during a commit. */
 export function withdraw({ outbox }: SendingParts, { head }: Run, step: StepRecord): void {
-  withdrawRequest(
-    outbox,
-    step.limiter!,
-    permitIdOf({ run: head.run, index: step.index, count: step.permits! }),
-  );
+  const permitId = permitIdOf({ run: head.run, index: step.index, count: step.permits! });
+  withdrawRequest(outbox, step.limiter!, permitId);
 }
 
 export class StepPermits {
   readonly #owner: TaskOwner;
   readonly #run: Run;
-  /** The open attempts, which `attempts.ts` maintains. All three maps are by the index of the step. */
+  /** The open attempts, which `Attempts` maintains. All three maps are by the index of the step. */
   readonly #attempts: ReadonlyMap<number, Attempt>;
   /** The permits that have arrived, and are not dropped. */
   readonly #held = new Map<number, Permit>();
@@ -74,7 +67,7 @@ export class StepPermits {
     const run = this.#run;
     const { parts } = this.#owner;
     const isQueuedHere = isQueuedAt(step, limiter);
-    const isQueuedElsewhere = !isQueuedHere && phaseOf(step) === 'awaiting permit';
+    const isQueuedElsewhere = !isQueuedHere && awaitsPermit(step);
     if (isQueuedElsewhere) withdraw(parts, run, step);
     if (limiter === undefined) {
       run.changeStep(step.index, { type: 'leave queue' });
@@ -89,9 +82,7 @@ export class StepPermits {
     return false;
   }
 
-  /**
-   * @param isRepeat - whether the step is queued already, and asks again in case the limiter has lost that
-   */
+  /** @param isRepeat - see `requestPermit` */
   #request(index: number, limiter: string, isRepeat: boolean): void {
     const { outbox, fullKey: address, nowMs } = this.#owner.parts;
     const step = this.#run.changeStep(index, { type: 'request permit', limiter, nowMs });
@@ -113,11 +104,7 @@ export class StepPermits {
       const attempt = this.#held.get(holder.index) === permit ? this.#attempts.get(holder.index) : undefined;
       const line = `the step "${holder.label}" of the task "${holder.task}" of ${parts.fullKey} is aborted: ${reason.message}`;
       if (attempt?.hasBegun)
-        system.logger.report('PERMIT_LOST', line, {
-          key: parts.fullKey,
-          task: holder.task,
-          step: holder.label,
-        });
+        parts.life.report('PERMIT_LOST', line, { task: holder.task, step: holder.label });
       if (attempt !== undefined) attempt.revoke(reason);
       // The step waits for a slot, and asks the limiter again when its turn has come.
       else if (this.#held.get(holder.index) === permit) this.drop(holder.index);
@@ -130,11 +117,7 @@ export class StepPermits {
     this.#arrived.set(holder.index, permit);
   }
 
-  /**
-   * Called after each commit. Tells the new permits when that commit is durable, which is when the `gate`
-   * calls `send`. Only then may a permit be released: if the write fails, the key's next process may get the
-   * same grant again, and would run with a permit that the limiter has given to another step.
-   */
+  /** Call this after each commit. A new permit may be released only when that is durable: see `Permit`. */
   committed(): void {
     const { gate, life } = this.#owner.parts;
     for (const permit of this.#arrived.values())

@@ -9,10 +9,8 @@
  *
  * The body must be deterministic: it awaits only its steps, and uses the entity only in an `update`. If the
  * code breaks a rule, the body gets a `problem`, and the run becomes stuck. The code never sees that as an
- * error that it could catch: its waits just do not end. A forgotten `await` can be a problem too
- * (`unawaited.ts`).
+ * error that it could catch: its waits just do not end.
  */
-
 import { strict as assert } from 'node:assert';
 import { checkName, checkOneOf } from '../../../../core/checks.ts';
 import { stackOf, watchReplyErrors } from '../../../../core/errors.ts';
@@ -104,7 +102,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   // ---- Where the body stands ----
 
-  /** Whether the turn must end, to store new steps. No turn follows `self.remove()`, so scopes leave first. */
+  /** Whether the turn must end and store steps. No turn follows `self.remove()`, so scopes leave first. */
   get mustCommit(): boolean {
     const isLastChance = this.scopes?.leaving !== undefined && this.#owner.parts.transaction.isRemoving;
     return (this.replay.hasNewSteps && !isLastChance) || this.mustClose;
@@ -214,7 +212,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.scopes?.addWait(wait);
     if (hasAttempts(plan.kind)) this.#withAttempts.set(step.index, wait);
     else this.results.unawaited.addWait(step, wait.promise);
-    // `touched` tells `open-steps.ts` that the body has reached this open step.
+    // `touched` tells `../steps/open-steps.ts` that the body has reached this open step.
     if (step.end === undefined) this.#run.touched.add(step.index);
     return wait.promise;
   }
@@ -230,11 +228,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   ): StepRecord | undefined {
     checkName(name, `a name, as in ${kind}('charge', …)`);
     if (oldRuns !== undefined) checkOneOf('oldRuns', oldRuns, ['skip', 'run']);
-    if (this.isUpdating)
-      this.fail(
-        `${kind}("${name}") is called inside of an update. Call it in the body`,
-        labelOf(this.updates.running!),
-      );
+    const update = this.updates.running;
+    if (update !== undefined)
+      this.fail(`${kind}("${name}") is called inside of an update. Call it in the body`, labelOf(update));
     else if (!this.isCurrent)
       this.fail(`${kind}("${name}") is called inside of a step or a callback. Call it in the body`, name);
     else if (!this.isInTurn) this.fail(FOREIGN_AWAIT, name);
@@ -244,16 +240,9 @@ export class Body extends TaskBodyScope implements RejectionOwner {
       this.fail(`${kind}("${name}") ${EARLY_CLEANUP}`, name);
     if (this.problem !== undefined) return undefined;
     const { scopes } = this;
-    const isTooLate = oldRuns === 'run' && hasAttempts(kind) && scopes?.replaysFailure;
-    const step = this.replay.visit({
-      kind,
-      name,
-      oldRuns: isTooLate ? 'skip' : oldRuns,
-      ms,
-      scope: scopes?.ownerOfNew,
-      isShield,
-      to,
-    });
+    // An added step must not run in a scope that has failed, and may be compensated by now.
+    if (oldRuns === 'run' && hasAttempts(kind) && scopes?.replaysFailure) oldRuns = 'skip';
+    const step = this.replay.visit({ kind, name, oldRuns, ms, scope: scopes?.ownerOfNew, isShield, to });
     scopes?.visited(step);
     this.results.unawaited.visited(step);
     this.#strict?.visits(step, step.index >= this.#run.steps.length);
@@ -291,7 +280,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     this.scopes ??= new Scopes();
     const pending = new Pending(record.given, this.scopes.current?.pending, this.#run.head.rules);
     this.results.unawaited.addWait(record, pending.promise);
-    // `touched` tells `open-steps.ts` to watch the deadline.
+    // `touched` tells `../steps/open-steps.ts` to watch the deadline.
     this.#run.touched.add(record.index);
     this.scopes.enter(record, pending, (scope) => {
       const gate = this.#hasGate(record) && this.wait(GATE, { kind: 'sleep' }, {}, 0);
@@ -300,7 +289,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
     return pending.promise;
   }
 
-  /** Whether a scope is a compensation (`compensations.ts`). */
+  /** Whether a scope is a compensation (`../scopes/compensations.ts`). */
   #hasGate({ index, isShield, isInserted }: StepRecord): boolean {
     const { steps, head } = this.#run;
     // A replay follows the record, because a deploy may have changed what runs beside the scope.
@@ -352,7 +341,7 @@ export class Body extends TaskBodyScope implements RejectionOwner {
 
   /**
    * Whether the function has ended, and no step keeps the run open. What the run waits for depends on the
-   * phase of its cancellation. Its *children* are the runs that its calls started.
+   * phase of its cancellation.
    *
    * | Cancellation | The run waits for |
    * |---|---|
@@ -420,17 +409,15 @@ export class Body extends TaskBodyScope implements RejectionOwner {
   unhandledRejection(error: unknown): void {
     const text = 'a function that the body has not awaited has thrown';
     const { name } = this.#run.head;
-    const { parts, system } = this.#owner;
+    const { parts } = this.#owner;
     if (endingErrorOf(error) !== undefined) {
       this.results.unawaited.helperFailed(error);
       // Node.js reports the rejections of the last turn only after that turn's commit point.
       if (this.#phase === 'done') this.results.unawaited.reportMissed(this.#owner, this.#run);
     } else if (this.problem === undefined) this.fail(text, undefined, error);
-    else if (this.end !== undefined)
-      system.logger.report(
-        'STEP_NOT_AWAITED',
-        `the task "${name}" of ${parts.fullKey} has ended, and ${text}: ${stackOf(error)}`,
-        { key: parts.fullKey, task: name, thrown: error, per: 'rejection' },
-      );
+    else if (this.end !== undefined) {
+      const line = `the task "${name}" of ${parts.fullKey} has ended, and ${text}: ${stackOf(error)}`;
+      parts.life.report('STEP_NOT_AWAITED', line, { task: name, thrown: error, per: 'rejection' });
+    }
   }
 }

@@ -2,7 +2,6 @@
  * The six functions that a body gets. They check their arguments, make the step's plan, and pass it to
  * `Body`.
  */
-
 import {
   checkBoolean,
   checkFunction,
@@ -43,7 +42,6 @@ export function contextOf(body: Body, code: TaskCode, parts: KeyParts): TaskCont
     parts.refuseMerge('a task with call()');
     checkOptions('', options, [...RETRY_OPTIONS, 'oldRuns']);
     const retry = retryOf(options, { ...code.retry, timeout: DELIVERY_MS });
-    // If the body has set a timeout and handles its error, the call does not wait for a busy receiver.
     const hasDeadline = options.timeout !== undefined && retry.onExhausted === 'throw';
     const onAwaitWithoutMethod = (): void =>
       body.fail(`call("${name}") calls no method. Write await call(name, Entity(key)).method(…)`, name);

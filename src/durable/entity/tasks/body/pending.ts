@@ -1,4 +1,4 @@
-/** The promises that a *body*, the user's function of a task, gets for its steps and scopes. */
+/** The promises that a body gets for its steps and scopes. */
 import type { StoredTask } from '../../../storage/formats/stored-tasks.ts';
 
 export type Rules = StoredTask['rules'];

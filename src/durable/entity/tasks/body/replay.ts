@@ -10,7 +10,6 @@
  *
  * Code that does not fit calls `body.fail`, which returns. The run becomes stuck when the turn ends.
  */
-
 import { isTimestamp } from '../../../../core/checks.ts';
 import { kindOf, labelOf, type StepKind, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import type { KeyParts } from '../../state/index.ts';
@@ -25,7 +24,7 @@ import { hasAttempts } from '../steps/step-machine.ts';
 import { ResultOrder } from './result-order.ts';
 
 /** One call of `step`, `call`, `update`, `sleep`, `until` or `scope`. */
-export interface Visit {
+interface Visit {
   readonly kind: StepKind;
   readonly name: string;
   readonly oldRuns: AddedOptions['oldRuns'];

@@ -1,10 +1,8 @@
 /**
- * Chooses which result a *body*, the user's function of a task, gets next. A *wait* is a step for which the
- * body has a pending promise. This file does no I/O.
+ * Chooses which result a body gets next, for `replay.ts`. This file does no I/O.
  *
- * A body gets one result at a time, in the order in which the steps have ended. That order is stored as
- * `end.order`, so a new process that runs the body again resolves its promises as the first process did, and
- * each `Promise.race` has the same winner. A step's `given` is this class's `given` at the time of its call.
+ * Results come in the order of `end.order`. So a replay resolves its promises as the first process did, and
+ * each `Promise.race` has the same winner.
  *
  * The exception is a wait that a deploy has *inserted* before recorded steps. Its branch had gone further in
  * the first process, so the inserted wait goes first. Otherwise another branch could overtake that branch,

@@ -6,7 +6,6 @@
  * A replay must reach the same decisions. So the fields here may depend only on the results that the body has
  * got, and never on a clock.
  */
-
 import { type ReplyParts, replyFrom } from '../../../../core/process/index.ts';
 import { copyAgain } from '../../../../core/term/copy.ts';
 import {

@@ -1,14 +1,11 @@
 /**
- * One *turn* of a task: a handler that gives the *body*, the user's function, the results of its steps, and
- * lasts until the body has begun a new step or has nothing more to get. So a whole replay, in which a new
- * process runs the body again with the recorded results, is one turn.
+ * One turn of a task, which `../tasks.ts` schedules. A turn lasts until the body has begun a new step or has
+ * nothing more to get, so a whole replay is one turn.
  *
- * While the body runs, its updates change the state, and its new steps are only noted. The *commit point* at
- * the end of the turn records those steps, and ends the run if the body is over. If the body has broken a
- * rule instead, the turn is undone, and the commit point only marks the run as *stuck*: it then waits for an
- * operator or for new code.
+ * `play` lets the body go on, and returns a *verdict*. Meanwhile the body's updates change the state, and its
+ * new steps are only noted. `apply` carries the verdict out during the commit: it stores those steps, and
+ * ends the run if the body is over. If the body has broken a rule, the turn is undone, and the run is stuck.
  */
-
 import { LimitError, ReplyError, StepFailedError } from '../../../../core/errors.ts';
 import { methodError, partsOfReply } from '../../../../core/process/index.ts';
 import { argsFeedOf, feedOf } from '../../../storage/formats/stored-tasks.ts';
@@ -33,19 +30,16 @@ const FAR_OVER = 1.5;
 /** So many steps of a cancelled run get `SPARE_BYTES` each. */
 const SPARE_STEPS = 1_000;
 
+type Ending = { readonly body: Body; readonly outcome: RunOutcome };
+
 /** What the commit point of a turn must do. */
 type Verdict =
   /** Record the new steps. The run stays open. */
   | { readonly type: 'continue'; readonly body: Body }
   /** Record the new steps, and end the run with the outcome of its body. */
-  | { readonly type: 'finish'; readonly body: Body; readonly outcome: RunOutcome }
+  | ({ readonly type: 'finish' } & Ending)
   /** Record the new steps, and end a cancelled run whose outcome cannot be stored. */
-  | {
-      readonly type: 'finish as cancelled';
-      readonly body: Body;
-      readonly outcome: RunOutcome;
-      readonly problem: Problem;
-    }
+  | ({ readonly type: 'finish as cancelled'; readonly problem: Problem } & Ending)
   /** Undo the turn, and test the storage. The turn may remove the key, so no part of it may commit alone. */
   | { readonly type: 'probe' }
   /** Let a stuck run go on, because the timeout of a scope has reached its step. */
@@ -144,9 +138,7 @@ function verdictAtEnd(task: Task, body: Body): Verdict {
     const problem = body.problem ?? { text: 'its caller cannot get what the body has returned', cause };
     return withoutOutcome(task, body, problem, body.end!.value);
   }
-  // `lostWrites` are the failed writes of earlier processes. If they repeat, the storage may be refusing the
-  // value of the outcome. So first *probe* with a write that lacks the outcome. If that succeeded for this
-  // run, and writes have failed again, the outcome is the cause. `head.run` is the id of the run.
+  // The storage may be refusing the value of the outcome: see `../recovery/failed-writes.ts`.
   const { lostWrites } = task;
   if (outcome.value === undefined || !writesKeepFailing(lostWrites)) return { type: 'finish', body, outcome };
   if (lostWrites.probedRun !== run.head.run) return { type: 'probe' };

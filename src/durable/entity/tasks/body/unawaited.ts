@@ -1,8 +1,6 @@
 /**
- * Finds the steps and waits that a *body*, the user's function of a task, has never awaited. A forgotten
- * `await` would silently lose a step's error, or skip a `sleep`. Here a *wait* is a `sleep`, an `until` or a
- * `scope`. A *helper* is an async function that the body has called. A `Problem` makes the run *stuck*: it
- * then waits for an operator or for new code.
+ * Finds the steps that a body has never awaited. A forgotten `await` would silently lose a step's error, or
+ * skip a `sleep`. A *helper* is an async function that the body has called.
  */
 import { messageOf, ReplyError, StepFailedError } from '../../../../core/errors.ts';
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
@@ -41,12 +39,15 @@ export class UnawaitedSteps {
   #helperError: unknown;
   /** One more than the highest index of the steps that the body has begun. */
   #begun = 0;
-  /** The last error that the body has awaited, with `#begun` at that error, and at the error before. */
+  /**
+   * The last error that the body has awaited. That error excuses the steps with an index below `begun`.
+   * `begunBefore` is that number for the awaited error before, because no error excuses its own step.
+   */
   #seen: { readonly error: unknown; readonly begun: number; readonly begunBefore: number } | undefined;
-  /** The waits, which the body may await at any time before its end. */
+  /** Each `sleep`, `until` and `scope`. The body may await these at any time before its end. */
   readonly #waits: Watched[] = [];
 
-  /** The waits that the body has not awaited. */
+  /** Those of `#waits` that the body has not awaited. */
   get waits(): StepRecord[] {
     return this.#waits.filter(({ promise }) => !promise.isHandled).map(({ step }) => step);
   }
@@ -85,7 +86,7 @@ export class UnawaitedSteps {
   }
 
   /** For a body that has returned. Returns a problem if it has surely missed an error, and logs a doubt. */
-  reportMissed({ parts, system }: TaskOwner, run: Run): Problem | undefined {
+  reportMissed({ parts }: TaskOwner, run: Run): Problem | undefined {
     const { head } = run;
     const missed = this.#failed.filter(({ promise }) => !promise.isHandled);
     const refused = missed.find((one) => this.#needsAwait(run, one));
@@ -99,11 +100,10 @@ export class UnawaitedSteps {
         : `"${labelOf(step)}" has failed, and the body has never awaited it. Add await or catch(), or use Promise.allSettled`;
     if (refused !== undefined) return { text, step: labelOf(refused.step), cause: error };
     const line = `the task "${head.name}" of ${parts.fullKey} is done, but ${text}: ${messageOf(error)}`;
-    system.logger.report('STEP_NOT_AWAITED', line, {
-      per: 'error',
-      key: parts.fullKey,
+    parts.life.report('STEP_NOT_AWAITED', line, {
       task: head.name,
       step: step && labelOf(step),
+      per: 'error',
     });
     return undefined;
   }

@@ -1,5 +1,5 @@
 /**
- * Makes a task's `update` store *copies* of the objects of the *body*, the task's function. After a restart,
+ * Makes a task's `update` store *copies* of the objects of its body. After a restart,
  * the body runs again but its updates do not, so the body's variables are not objects of the state. With
  * copies, the first process behaves the same:
  *

@@ -1,9 +1,7 @@
 /**
- * Runs the functions of `update()` for one *body*, the user's function of a task, and checks that the body
- * changes the state nowhere else. The body runs only in a *turn*, a handler of its entity. Each update is a
- * part of that handler, and begins at a *savepoint*, to which a `ReplyError` undoes it.
+ * Runs the functions of `update()` for one body, and checks that the body changes the state nowhere else.
+ * Each update is a part of a turn, and begins at a *savepoint*, to which a `ReplyError` undoes it.
  */
-
 import { types } from 'node:util';
 import { ReplyError } from '../../../../core/errors.ts';
 import { isPromise } from '../../../../core/platform/listeners.ts';

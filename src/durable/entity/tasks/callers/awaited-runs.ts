@@ -5,7 +5,6 @@
  * A client may wait *here*, by reading a stream, or *above*: for an ancestor of a child that runs here. Each
  * `call()` tells its child until when a client above counts as waiting.
  */
-
 import type { StoredCaller } from '../../../storage/formats/stored-sends.ts';
 import type { KeyParts } from '../../state/index.ts';
 import { recipientOf } from '../run/outcome.ts';

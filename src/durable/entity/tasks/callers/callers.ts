@@ -12,7 +12,6 @@
  * | parent | `HAS_RUN` | through the outbox (`../children/`) |
  * | nobody | `HAS_RUN` | nowhere |
  */
-
 import { OWN_METHOD } from '../../../../core/process/index.ts';
 import { holderFor, type Parent, type StoredCaller } from '../../../storage/formats/stored-sends.ts';
 import type { SendingParts } from '../../outbox/index.ts';
@@ -42,10 +41,7 @@ export class Callers {
   readonly streams: ResultStreams;
   readonly awaited: AwaitedRuns;
   readonly #parts: SendingParts;
-  /**
-   * By call id: the runs that are open or queued, as of the last commit point. `call` is the hash of the
-   * method and its arguments, as in a receipt.
-   */
+  /** By call id: the open and queued runs, as of the last commit point. `call` is as in a receipt. */
   readonly #open = new Map<string, { readonly call: string; readonly owner: RunOwner }>();
 
   constructor(parts: SendingParts) {
@@ -71,13 +67,10 @@ export class Callers {
     this.#open.delete(callId);
     this.awaited.delete(callId);
     const recipient = recipientOf(caller);
-    if (recipient === 'client')
-      parts.write({
-        ...receipt,
-        outcome: outcome.outcome === 'value' ? 'answer' : 'error',
-        value: outcome.value,
-      });
-    else {
+    if (recipient === 'client') {
+      const kind = outcome.outcome === 'value' ? 'answer' : 'error';
+      parts.write({ ...receipt, outcome: kind, value: outcome.value });
+    } else {
       if (recipient === 'parent') tellParent(parts, caller.parent!, callId, outcome);
       const held = recipient === 'parent' && caller.isHeld && { heldFor: holderFor(caller.parent!) };
       parts.write({ ...receipt, outcome: 'begun', value: HAS_RUN, ...held });

@@ -4,7 +4,6 @@
  *
  * A stream ends only through `#give`, so no client learns of an outcome before its receipt is durable.
  */
-
 import { ExitError } from '../../../../core/errors.ts';
 import {
   FORGOTTEN,

@@ -1,5 +1,4 @@
 /** Ends a `call()` with an outcome that is no answer to an attempt: a child's, or an operator's. */
-
 import { ReplyError } from '../../../../core/errors.ts';
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { resume } from '../recovery/stuck.ts';

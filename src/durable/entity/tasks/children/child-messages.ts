@@ -1,11 +1,10 @@
 /**
- * Handles the system messages between a *parent*, a run that has used `call()`, and its *child*, the run that
- * the called method has started. The parent may ask whether the child still exists, or cancel it
- * (`children.ts`). The child's key sends the outcome (`callers.ts`), or says that none will come.
+ * Handles the system messages between a parent and its child. The parent may ask whether the child still
+ * exists, or cancel it (`children.ts`). The child's key sends the outcome (`../callers/callers.ts`), or says
+ * that none will come.
  *
- * The *call id* names one call at both keys. The child's key stores a *receipt* under that id, which
- * remembers that the call has committed, and with what answer. While a child is open or queued,
- * it has no receipt, and `callers.find` finds it instead.
+ * The call id names one call at both keys. The child's key has a receipt under that id once the call has
+ * committed. But an open or queued child has no receipt, and `callers.find` finds it instead.
  *
  * Each message may come twice, late, or before the answer to the call. The handlers change runs and the
  * outbox directly, which nothing can undo, so they must not throw after a change.
@@ -94,9 +93,8 @@ function onCancelChild(
   sinceMs = Infinity,
   isSure = false,
 ): unknown {
-  const isAwaited = parent !== null;
   const open = parts.callers.find(callId);
-  if (open !== undefined) return open.owner.cancelRunOf(callId, isAwaited);
+  if (open !== undefined) return open.owner.cancelRunOf(callId, parent !== null);
   const isHeld = isSure && parts.life.definition.options.merge === undefined;
   return cancelByReceipt(parts, callId, parent, isHeld ? Infinity : sinceMs);
 }
@@ -129,10 +127,14 @@ async function cancelByReceipt(
 
 // ---- At the parent's key ----
 
-/**
- * Returns the step of a call. After a restore, a call with a named key can have another index than before.
- */
-function stepOfCall(run: Run, index: number, callId: string | undefined): StepRecord | undefined {
+/** Returns the step of a call. After a restore, a call with a named key can have another index. */
+function stepOfCall(
+  run: Run | undefined,
+  id: string,
+  index: number,
+  callId?: string,
+): StepRecord | undefined {
+  if (run?.head.run !== id) return undefined;
   const step = run.steps[index];
   if (!hasNamedKeys(run.head) || callId === undefined) return step;
   const isMeant = (one: StepRecord): boolean => callIdOf(run.head, one) === callId;
@@ -147,8 +149,7 @@ export function isOpenCall(
   runId: string,
   index: number,
 ): boolean {
-  const run = tasks?.named(name)?.run;
-  const step = run?.head.run === runId ? stepOfCall(run, index, callId) : undefined;
+  const step = stepOfCall(tasks?.named(name)?.run, runId, index, callId);
   return step !== undefined && step.end === undefined;
 }
 
@@ -161,7 +162,7 @@ function onChildEnded(
   callId?: string,
 ): void {
   const task = parts.tasks?.named(name);
-  const step = task?.run?.head.run === runId ? stepOfCall(task.run, index, callId) : undefined;
+  const step = stepOfCall(task?.run, runId, index, callId);
   // The outcome may come before the answer to the call. So `awaitsChild` would be too strict here.
   const isAwaited = step !== undefined && step.end === undefined && mayHaveChild(step);
   if (isAwaited) takeOutcome(task!, step, outcome);

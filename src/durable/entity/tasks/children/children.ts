@@ -2,9 +2,8 @@
  * The parent's side of `call()`: what a run sends to the receivers of its calls. `child-messages.ts` has what
  * arrives. Except for an attempt, all of it goes through the outbox, so call it only during a commit.
  *
- * An *attempt* is one delivery of the call. If the receiver's method returns a run, that run is a *child*,
- * and the step then waits for the child's outcome, without an attempt or a process. A run's *ancestors* are
- * its parent, that run's parent, and so on.
+ * Once the receiver's method has returned a run, the step waits for that child's outcome, without an attempt
+ * or a process. A run's *ancestors* are its parent, that run's parent, and so on.
  *
  * From the first attempt on, a child may exist, whatever the attempts have said. So a run that gives a call
  * up sends a cancellation, which also makes the receiver refuse the call if that arrives later. While a child
@@ -15,7 +14,6 @@
  * now and then. Only a receiver that cannot give an outcome answers. That child is then *lost*, and the run
  * is stuck. The body gets no error, not even a cancellation, because the child may have done its work.
  */
-
 import { ReplyError } from '../../../../core/errors.ts';
 import { OWN_METHOD } from '../../../../core/process/index.ts';
 import { atom } from '../../../../core/term/atom.ts';
@@ -83,14 +81,13 @@ export function attemptOfCall(
     parent: { ...parentOf(fullKey, head, step), ancestors, ...(awaitedUntilMs && { awaitedUntilMs }) },
     timeout: plan.retry.timeout,
   };
+  // A busy receiver uses up no retry, unless the body has set a timeout and handles its end.
   const call = async (signal: AbortSignal): Promise<unknown> => {
     const caller = callerOn(system);
     const attempt = { ...delivery, signal };
     try {
       return await deliver(system, caller, plan, attempt);
     } catch (error) {
-      // A timeout or a full mailbox means a busy receiver. The attempt then waits, and uses no retry,
-      // unless the body has set a timeout and handles its end (`hasDeadline`).
       if (!isOfLoad(error) || plan.hasDeadline) throw error;
       return await waitInLine(system, caller, plan, attempt, error);
     }
@@ -129,14 +126,17 @@ export function hasOtherReceiver(step: StepRecord, to: string): boolean {
 }
 
 /**
- * Returns the `sinceMs` for a question. A receiver without a record of a recent call would say that the call
- * has not committed. If a child has started, that is wrong, so the call counts as too old for this answer.
+ * Returns the arguments of `CANCEL_CHILD` and `ASK_CHILD`.
+ * @param parent - null if the step wants no answer
  */
-const sinceOfQuestion = (step: StepRecord): number =>
-  step.hadChild ? Number.MIN_SAFE_INTEGER : step.sinceMs!;
-
-/** Whether a receiver without a receipt has surely not committed the call, however old that is. */
-const isSure = ({ isHeld, hadChild }: StepRecord): boolean => isHeld === true && !hadChild;
+function questionOf(head: Head, step: StepRecord, parent: Parent | null): unknown[] {
+  // A receiver without a record of a recent call would say that the call has not committed. If a child has
+  // started, that is wrong, so the call counts as too old for this answer.
+  const sinceMs = parent !== null && step.hadChild ? Number.MIN_SAFE_INTEGER : step.sinceMs;
+  // Whether a receiver without a receipt has surely not committed the call, however old that is.
+  const isSure = step.isHeld === true && !step.hadChild;
+  return [callIdOf(head, step), parent, sinceMs, isSure];
+}
 
 /**
  * Cancels the child of a call, or makes the receiver refuse that call if it has not arrived yet.
@@ -144,13 +144,7 @@ const isSure = ({ isHeld, hadChild }: StepRecord): boolean => isHeld === true &&
  */
 export function cancelChild(parts: SendingParts, head: Head, step: StepRecord, awaits: boolean): void {
   const parent = awaits ? parentOf(parts.fullKey, head, step) : null;
-  const sinceMs = awaits ? sinceOfQuestion(step) : step.sinceMs;
-  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, [
-    callIdOf(head, step),
-    parent,
-    sinceMs,
-    isSure(step),
-  ]);
+  parts.outbox.addSystemMessage(step.to!, CANCEL_CHILD, questionOf(head, step, parent));
 }
 
 /**
@@ -179,12 +173,7 @@ function askChild({ outbox, fullKey }: SendingParts, run: Run, index: number): v
   if (phaseOf(step) === 'child lost') run.changeStep(index, { type: 'ask child' });
   // A cancellation may wait for a call that has never arrived. To repeat the cancellation asks as well.
   const method = step.givesUp || isCancelled(run, step) ? CANCEL_CHILD : ASK_CHILD;
-  const args = [
-    callIdOf(run.head, step),
-    parentOf(fullKey, run.head, step),
-    sinceOfQuestion(step),
-    isSure(step),
-  ];
+  const args = questionOf(run.head, step, parentOf(fullKey, run.head, step));
   // The outbox may drop the question after a few failures, because the run will ask again.
   const isOptional = true;
   outbox.addSystemMessage(step.to!, method, args, isOptional);

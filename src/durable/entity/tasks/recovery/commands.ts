@@ -1,5 +1,4 @@
-/** What the commands of `beamish tasks` and the dashboard do to a task. */
-
+/** What the commands of `beamish tasks` and the dashboard do to a task. `../tasks.ts` passes them on. */
 import { labelOf } from '../../../storage/formats/stored-tasks.ts';
 import type { TaskCommand } from '../../key/task-commands.ts';
 import type { TaskChanges } from '../changes.ts';
@@ -67,6 +66,7 @@ function canRetry(task: Task): boolean {
 function retry(task: Task, isForced: boolean): void {
   const run = task.run!;
   const { nowMs } = task.owner.parts;
+  const isStuckAt = (step: StepRecord): boolean => labelOf(step) === run.head.step;
   if (isForced) {
     reopenUnstored(task);
     retryLostChildren(run, nowMs);
@@ -74,11 +74,7 @@ function retry(task: Task, isForced: boolean): void {
   for (const { index } of run.openSteps().filter(awaitsPermit))
     run.changeStep(index, { type: 'retry permit', nowMs });
   for (const step of run.openSteps().filter(isFailing))
-    run.changeStep(step.index, {
-      type: 'retry attempt',
-      nowMs,
-      isForced: isForced && labelOf(step) === run.head.step,
-    });
+    run.changeStep(step.index, { type: 'retry attempt', nowMs, isForced: isForced && isStuckAt(step) });
   resumeByCommand(task);
 }
 

@@ -5,9 +5,9 @@
  * for ever. So the host counts the failed writes of each key across its processes, until a result is durable.
  * From the second failure on, the result itself may be the cause:
  *
- * - A step fails without running again (`attempts.ts`). The record of that failure is small.
- * - The end of a run first *probes* the storage, with a write that lacks only that end (`turn.ts`). If that
- *   write succeeds and the next ones fail again, the storage is not down, and the run is stuck.
+ * - A step fails without running again (`../steps/attempts.ts`). The record of that failure is small.
+ * - The end of a run first *probes* the storage, with a write that lacks only that end (`../body/turn.ts`).
+ *   If that write succeeds and the next ones fail again, the storage is not down, and the run is stuck.
  */
 import { backoffMs } from '../../../../core/platform/wait.ts';
 import type { LostWrites } from '../../key/alarm-starts.ts';

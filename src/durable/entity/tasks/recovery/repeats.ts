@@ -1,6 +1,8 @@
 /**
- * What a rerun would repeat, and which idempotency keys it keeps. It needs `force` if it could have an effect
- * a second time.
+ * Decides which steps a *rerun* of a failed run would repeat, and which idempotency keys it keeps. A rerun
+ * needs `force` if it could have an effect a second time. `../run/history.ts` stores the answer when a run
+ * fails, and `rerun.ts` reads it. In this file a *key* is always an idempotency key, and a `Succeeded` lists
+ * the steps that may have had their effect.
  *
  * A step is *doubtful* if an attempt may have run, and has given neither a result nor a `ReplyError`. The
  * rerun gives such a step the same key, so the service has its effect once. But a later step or update may
@@ -158,7 +160,7 @@ export const effectsOfRuns = (
 const doubtsOf = ({ input }: EndedRun): Succeeded | undefined =>
   named(input?.keys?.map(([label]) => label) ?? []);
 
-/** Returns its other steps that may have had an effect. Without kept keys, only the last ones tell. */
+/** Returns the steps beside `doubtsOf` that may have acted. Without kept keys, only `past` can tell. */
 export function effectsOfEnded({ input, succeeded, past }: EndedRun): Succeeded | undefined {
   if (input?.keys !== undefined) return input.succeeded;
   const mayHaveActed = ([, kind, , , , outcome]: PastStep): boolean =>

@@ -5,7 +5,6 @@
  *
  * Call these functions only for a task with an open run, and only where `../task.ts` allows changes.
  */
-
 import { describeThrown } from '../../../../core/process/index.ts';
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { taskIn, type Work, whyStuck as whyCrashLoop } from '../../key/deaths/work.ts';
@@ -47,16 +46,13 @@ export function makeStuck(task: RunningTask, problem: Problem, crashingWork?: Wo
   logStuck(task, problem, crashingWork);
 }
 
-function logStuck(
-  task: RunningTask,
-  { text, step, cause, code = 'TASK_STUCK', per }: Problem,
-  crashingWork: Work | undefined,
-): void {
-  const { parts, system, deathWatch } = task.owner;
+function logStuck(task: RunningTask, problem: Problem, crashingWork: Work | undefined): void {
+  const { text, step, cause, code = 'TASK_STUCK', per } = problem;
+  const { parts, deathWatch } = task.owner;
   const why = cause === undefined ? text : `${text}: ${describeThrown(cause)}`;
   const line = `the task "${task.name}" of ${parts.fullKey} is stuck, and \`beamish tasks\` can retry or cancel it: ${why}`;
   if (crashingWork !== undefined) deathWatch.logStuck(crashingWork, parts.fullKey, line);
-  else system.logger.report(code, line, { key: parts.fullKey, task: task.name, step, thrown: cause, per });
+  else parts.life.report(code, line, { task: task.name, step, thrown: cause, per });
 }
 
 /** Lets a stuck run go on. This does nothing for other runs. */

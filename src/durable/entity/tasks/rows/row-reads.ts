@@ -3,7 +3,9 @@
  * I/O. All its changes are entries of a log, from which the next process restores it.
  *
  * The newest `get` of a row counts. For a row without a `get`, the newest listing that has it counts. So a
- * run that reads a row again has seen the change, but a count of the rows does not renew a `get`.
+ * run that reads a row again has seen the change, but a count of the rows does not renew a `get`. A read's
+ * `since` says what has changed the row after that read. `gets` counts the gets that no write of the run has
+ * followed, up to 2. `row-guard.ts` is the only judge of both.
  */
 import type { Bounds, Ordered } from '../../../storage/formats/key-order.ts';
 import type { ListingRead, RowRead, TableRead } from '../../../storage/formats/stored-tasks.ts';

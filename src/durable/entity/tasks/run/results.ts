@@ -1,7 +1,4 @@
-/**
- * How the parts of a task can end, in the form that is stored: an *attempt* (one call of a step's function),
- * an `update`, or the *body* (the task's own function).
- */
+/** How an attempt, an `update` or a body can end, in the form that is stored. */
 import { messageOf, type ReplyError } from '../../../../core/errors.ts';
 import type { WarningCode } from '../../../../core/platform/logger.ts';
 import { partsOfReply } from '../../../../core/process/index.ts';
@@ -22,13 +19,7 @@ export const weightOfResult = ({ weight, value }: Result): number => weight ?? w
 /** The end of an attempt without a result. */
 export interface Failure {
   readonly error: unknown;
-  /**
-   * - `transient`: the retry policy decides.
-   * - `final`: another attempt would fail in the same way, and could repeat the side effect.
-   * - `lost`: the attempt ran in an earlier process, and the storage did not take its result.
-   * - `revoked`: the attempt has lost its permit. That may be the limiter's fault, so the first
-   *   loss uses no retry.
-   */
+  /** `../steps/failures.ts` says what each kind means, and what follows. */
   readonly kind: 'transient' | 'final' | 'lost' | 'revoked';
 }
 

@@ -3,7 +3,6 @@
  * small: long arguments, older records of steps, and the log of rows that steps have read. `../task.ts` calls
  * these functions, during a commit unless they only read.
  */
-
 import {
   argsFeedOf,
   feedOf,

@@ -1,7 +1,7 @@
 /**
- * The life of one *run*, an execution of a task's function (its *body*), as a machine without I/O. Its state
- * is the run's *head*: the stored task without its steps. `nextHead` is the only code that changes a head,
- * and it asserts that each event comes in a phase that allows it. The phase is the stored `status`.
+ * The life of one run, as a machine without I/O. Its state is the run's head. `nextHead` is the only code
+ * that changes a head, and it asserts that each event comes in a phase that allows it. The phase is the
+ * stored `status`.
  *
  * | Phase | The run | What comes next |
  * |---|---|---|
@@ -9,9 +9,6 @@
  * | waiting | needs no process before `wakeMs`, a message, a change of the state, or a free slot of `perNode` | `running`, `stuck`, `done`, `failed` |
  * | stuck | keeps its steps, and waits for an operator, for new code, or for a scope's timeout at `wakeMs` | `running`; `failed` by force |
  * | done, failed | has ended. Only its times and its error stay | |
- *
- * An *attempt* is one call of a step's function, or one delivery of a `call()`. A *child* is a run that such
- * a call has started. A run is *open* until it is done or failed.
  *
  * Beside the phase, an open run goes through the phases of a cancellation:
  *
@@ -24,7 +21,6 @@
  * If the body ends while scopes are open, the run is *closing*. Like a scope, it then cancels all steps
  * outside of shields, including later ones, and awaits them. That does not change the run's outcome.
  */
-
 import { strict as assert } from 'node:assert';
 import type { QueuedRun } from '../../../storage/formats/stored-sends.ts';
 import type { RunStatus, StoredTask } from '../../../storage/formats/stored-tasks.ts';
@@ -113,9 +109,7 @@ export function firstHead(name: string, { trace, ...run }: NewRun, nowMs: number
   return { name, status: 'running', startedMs: nowMs, ...run, wakeMs: nowMs, ...(trace && { trace }) };
 }
 
-/**
- * Returns the head after an event. That is the same object if nothing changes, so that no write is needed.
- */
+/** Returns the head after an event. That is the same object if nothing changes, which spares a write. */
 export function nextHead(head: Head, event: RunEvent): Head {
   if (!RUN_EVENTS[event.type].includes(head.status))
     assert.fail(
@@ -131,17 +125,8 @@ export function nextHead(head: Head, event: RunEvent): Head {
       return changed(head, { status: 'waiting', wakeMs: head.startedMs, awaitsSlot: true });
     case 'get stuck': {
       const { nowMs: stoppedMs, host: stuckOn, error, step, isExhausted, usesUnstored, wakeMs } = event;
-      return changed(head, {
-        status: 'stuck',
-        stoppedMs,
-        stuckOn,
-        wakeMs,
-        error,
-        step,
-        isExhausted,
-        usesUnstored,
-        awaitsSlot: undefined,
-      });
+      const reason = { error, step, isExhausted, usesUnstored };
+      return changed(head, { status: 'stuck', stoppedMs, stuckOn, wakeMs, ...reason, awaitsSlot: undefined });
     }
     case 'resume':
       return changed(head, { ...NOT_STUCK, status: 'running', wakeMs: head.startedMs });
@@ -192,12 +177,13 @@ const NOT_STUCK: Fields = {
 /** Returns a copy with these fields, or `head` itself if each of them is identical already. */
 function changed(head: Head, fields: Fields): Head {
   // Each commit of a run comes here, and `Object.entries` would take five times as long as these loops.
-  const [before, given] = [head, fields] as Record<string, unknown>[];
+  const before: Record<string, unknown> = head;
+  const given: Record<string, unknown> = fields;
   let isSame = true;
-  for (const name in given) isSame &&= before![name] === given[name];
+  for (const name in given) isSame &&= before[name] === given[name];
   if (isSame) return head;
   const after: Record<string, unknown> = {};
-  for (const name in before) if (!(name in given!)) after[name] = before[name];
+  for (const name in before) if (!(name in given)) after[name] = before[name];
   for (const name in given) if (given[name] !== undefined) after[name] = given[name];
   return after as unknown as Head;
 }

@@ -1,17 +1,11 @@
 /**
- * What the log says about a run that ends, or should have ended. Most lines point to a *body* (the user's
- * function) that does not do what its author expects, such as a swallowed cancellation or a step that the end
- * of the run aborts. Nothing here changes a run.
- *
- * The records show what happened in parallel. `end.order` numbers the steps as they end. When the body began
- * a step, it had got the results whose order is below that step's `given`. So if `a.given <= b.end.order`,
- * the body began `a` without knowing how `b` ends. Otherwise it began `a` after that.
+ * What the log says about a run that ends, or should have ended. Most lines point to a body that does not do
+ * what its author expects, such as a swallowed cancellation or a step that the end of the run aborts. Nothing
+ * here changes a run.
  *
  * `hiddenAt` is the first step that has thrown the cancellation into the body. It is undefined once the body
- * has tested that error's class or code. A *child* is a run that a `call()` has started. A *shield* is a
- * scope that no cancellation reaches, and in which a body cleans up.
+ * has tested that error's class or code.
  */
-
 import { messageOf, ReplyError, StepFailedError } from '../../../../core/errors.ts';
 import type { WarningCode } from '../../../../core/platform/logger.ts';
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
@@ -40,7 +34,7 @@ const failedBefore = (run: Run, later: StepRecord): StepRecord | undefined =>
 
 /** @param text - continues the name of the task */
 export function warnOfRun(
-  { system, parts }: TaskOwner,
+  { parts }: TaskOwner,
   { head }: Run,
   code: WarningCode,
   text: string,
@@ -48,7 +42,7 @@ export function warnOfRun(
   per?: string,
 ): void {
   const line = `the task "${head.name}" of ${parts.fullKey} ${text}`;
-  system.logger.report(code, line, { key: parts.fullKey, task: head.name, step: labelOf(step), per });
+  parts.life.report(code, line, { task: head.name, step: labelOf(step), per });
 }
 
 /** Call this only if the body has ended. An error other than the two named here is its cancellation. */
@@ -63,18 +57,9 @@ export function logEnd(owner: TaskOwner, run: Run, body: Body): void {
 }
 
 /** For a cancelled run that ends without the outcome of its body. */
-export function logLostResult(
-  { system, parts }: TaskOwner,
-  { head }: Run,
-  { text, step, cause }: Problem,
-): void {
+export function logLostResult({ parts }: TaskOwner, { head }: Run, { text, step, cause }: Problem): void {
   const line = `the task "${head.name}" of ${parts.fullKey} counts as cancelled, although its body has run to its end: ${text}: ${short(messageOf(cause))}`;
-  system.logger.report('CANCELLED_RUN_RESULT_LOST', line, {
-    key: parts.fullKey,
-    task: head.name,
-    step,
-    thrown: cause,
-  });
+  parts.life.report('CANCELLED_RUN_RESULT_LOST', line, { task: head.name, step, thrown: cause });
 }
 
 /**
@@ -100,13 +85,8 @@ export function logAborted(owner: TaskOwner, run: Run, index: number): void {
   const why = owner.deathWatch.isLeaving()
     ? 'its node stops. Give stop() a drain time that is longer than your steps'
     : `the process of its key ends (${owner.parts.life.order})`;
-  warnOfRun(
-    owner,
-    run,
-    'STEP_ABORTED',
-    `aborts its step "${labelOf(step)}", which will run again, because ${why}`,
-    step,
-  );
+  const text = `aborts its step "${labelOf(step)}", which will run again, because ${why}`;
+  warnOfRun(owner, run, 'STEP_ABORTED', text, step);
 }
 
 /** Warns if the body acts on a condition that no longer holds. */
@@ -145,14 +125,12 @@ function logDone(owner: TaskOwner, run: Run, { cancelled: { hiddenAt }, results 
 }
 
 /** For a run that nobody has cancelled, and that has ended by the cancellation of one of its scopes. */
-function logEscaped({ system, parts }: TaskOwner, { head }: Run, error: Error): void {
+function logEscaped({ parts }: TaskOwner, { head }: Run, error: Error): void {
   const line = `the task "${head.name}" of ${parts.fullKey} has failed, because it awaits a step outside of the scope that has cancelled this step. Begin shared steps before the scope: ${error.message}`;
-  system.logger.report('TASK_FAILED', line, { key: parts.fullKey, task: head.name });
+  parts.life.report('TASK_FAILED', line, { task: head.name });
 }
 
-/**
- * A cancellation is ordinary. But if it has hit a step that began after an error, it may have cut a cleanup.
- */
+/** A cancellation is ordinary. But at a step that began after an error, it may have cut a cleanup. */
 function logCancelled(
   owner: TaskOwner,
   run: Run,
@@ -189,18 +167,12 @@ function logOpenChild(owner: TaskOwner, run: Run): void {
   warnOfRun(owner, run, 'CHILD_CANCELLED_BY_ERROR', text, child);
 }
 
-function logFailed(
-  owner: TaskOwner,
-  run: Run,
-  error: ReplyError | StepFailedError,
-  step: string | undefined,
-): void {
-  const { system, parts } = owner;
+function logFailed({ parts }: TaskOwner, run: Run, error: ReplyError | StepFailedError, step?: string): void {
   const after = step === undefined ? '' : ` after an error of "${step}"`;
   // The default code says nothing.
   const code = error.code === 'ReplyError' ? '' : ` (code ${messageOf(error.code)})`;
   const line = `the task "${run.head.name}" of ${parts.fullKey} has failed${after}: ${short(messageOf(error))}${code}`;
   // A caller gets the error, which may be an everyday refusal.
   const warning = run.head.caller === undefined ? 'TASK_FAILED' : 'TASK_FAILED_WITH_CALLER';
-  system.logger.report(warning, line, { key: parts.fullKey, task: run.head.name, step, thrown: error });
+  parts.life.report(warning, line, { task: run.head.name, step, thrown: error });
 }

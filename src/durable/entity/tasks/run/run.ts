@@ -1,13 +1,12 @@
 /**
- * The record of one run of a task: its *head* (status, times, arguments), its steps and its scopes. The
- * three machines beside this file decide each change. This file keeps the results, indexes them, and decides
+ * The record of one run. `run-machine.ts`, `../steps/step-machine.ts` and `../scopes/scope-machine.ts` decide
+ * each change of its head, its steps and its scopes. This file keeps the results, indexes them, and decides
  * which records a write has. It knows nothing of the user's code, and reads no clock.
  *
  * Each write has the whole stored task, so that holds only the recent records of steps. Older records move to
- * the task's *feed*, an append-only list in which a later record of a step replaces an earlier one. The
- * caller must append to the feed whatever `takeOlder` and `takeAll` return.
+ * the task's *feed*, an append-only list in which a later record of a step replaces an earlier one.
+ * `run-feeds.ts` must append to the feed whatever `takeOlder` and `takeAll` return.
  */
-
 import { strict as assert } from 'node:assert';
 import { type CallContext, contextFrom } from '../../../../core/platform/call-context.ts';
 import {
@@ -55,7 +54,7 @@ export class Run {
   readonly openScopes = new Set<number>();
   /** The indexes of the calls that wait for a child, the run that their receiver has started. */
   readonly children = new Set<number>();
-  /** The indexes of the steps that the next commit must look at. `agenda.ts` empties this set. */
+  /** The indexes of the steps that the next commit must look at. `../steps/agenda.ts` empties this set. */
   readonly touched = new Set<number>();
   readonly context: CallContext | undefined;
   /** How many scopes with `shield` are open, and when one has last ended. */
@@ -151,10 +150,7 @@ export class Run {
   }
 
   addStep(step: StepRecord): void {
-    assert(
-      step.index === this.steps.length && step.end === undefined,
-      'a new step is open, and the last one',
-    );
+    assert(step.index === this.steps.length && step.end === undefined, 'a new step is open, and comes last');
     this.#record(step);
   }
 
@@ -176,7 +172,8 @@ export class Run {
     const needsWrite = this.#needsWrite;
     this.changeStep(index, { type: 'note child' });
     this.changeStep(index, { type: 'await child' });
-    [this.#needsWrite, this.#hasNewChild] = [needsWrite, true];
+    this.#needsWrite = needsWrite;
+    this.#hasNewChild = true;
   }
 
   endStep(index: number, atMs: number, { isUnstored, weight, ...result }: Result): void {
@@ -192,9 +189,8 @@ export class Run {
   }
 
   endScope(index: number, atMs: number, outcome: StepEnd['outcome']): void {
-    this.#record(
-      nextScope(this.steps[index]!, { type: 'end', end: { order: this.#nextOrder, atMs, outcome } }),
-    );
+    const end = { order: this.#nextOrder, atMs, outcome };
+    this.#record(nextScope(this.steps[index]!, { type: 'end', end }));
   }
 
   #record(step: StepRecord): void {
@@ -277,7 +273,8 @@ export class Run {
   /** Returns all records, for a feed that begins anew. */
   takeAll(): readonly StepRecord[] {
     this.#recentOpen.clear();
-    [this.#recent, this.#recentBytes] = [[], 0];
+    this.#recent = [];
+    this.#recentBytes = 0;
     return this.steps;
   }
 

@@ -2,7 +2,6 @@
  * What is stored of an error: of a step's last attempt, and of a failed run. Also the error that a body gets
  * from a step's record.
  */
-
 import { isError, messageOf, nameOf, ReplyError, StepFailedError, stackOf } from '../../../../core/errors.ts';
 import { cut } from '../../../../core/term/print.ts';
 import { showData } from '../../../../core/term/value-text.ts';
@@ -38,13 +37,8 @@ export function textOfThrown(thrown: unknown): string {
 /** Returns the first frames of the user's code and its libraries, one in each line. Undefined without any. */
 export function framesOf(error: Error): string | undefined {
   const lines = stackOf(error).split('\n');
-  return (
-    lines
-      .filter((one) => FRAME.test(one) && !INTERNAL.test(one))
-      .slice(0, FRAMES)
-      .map(line)
-      .join('\n') || undefined
-  );
+  const frames = lines.filter((one) => FRAME.test(one) && !INTERNAL.test(one));
+  return frames.slice(0, FRAMES).map(line).join('\n') || undefined;
 }
 
 /** Returns what is stored of an error beside its text. The stack of a call's error has only our own code. */
@@ -62,15 +56,13 @@ export function thrownOf(error: unknown, { kind }: AttemptPlan): Thrown | undefi
   };
 }
 
+export type RunFailure = RunEnd & { readonly stack: string | undefined };
+
 /**
  * Returns what is stored of the error with which a body has ended.
  * @param label - of the last step that has thrown into the body
  */
-export function failureOf(
-  run: Run,
-  error: Error,
-  label: string | undefined,
-): RunEnd & { readonly stack: string | undefined } {
+export function failureOf(run: Run, error: Error, label: string | undefined): RunFailure {
   // The tools know a cancelled run by this code, also if its body has wrapped the cancellation.
   const isCancelled = run.cancelPhase !== 'none' || isCancellation(error);
   const code = isCancelled ? 'TaskCancelledError' : codeOf(error)?.toString();

@@ -1,14 +1,13 @@
 /**
  * Brings cancellations to the steps of one run. The *canceller* is a scope that has timed out or whose
  * function has ended, or the run itself, after `cancel()` or when it closes at the end of its body.
- * `scope-machine.ts` says which steps it reaches. The *body* is the user's function, and a *wait* is a step
- * for which the body has a pending promise.
+ * `scope-machine.ts` says which steps it reaches.
  *
  * 1. `interrupt` aborts the signals of running steps, and asks the receivers of calls to cancel.
  * 2. The steps whose outcome is unknown go on until it is known, and their successes count. All other steps
  *    are *parked*: they stay open, and nothing happens to them.
- * 3. When all waits inside of the canceller are parked, they end as `cancelled`, and so throw in the body.
- *    A running step, a child, a wait in a shield and a result that the body has not got yet all delay that.
+ * 3. When all waits inside of the canceller are parked, they end as `cancelled`, and so throw in the body. A
+ *    running step, a child, a wait in a shield and a result that the body has not got yet all delay that.
  *
  * A scope stays cancelled, so each later wait inside goes through 2 and 3 too. So does a closing run.
  * `cancel()` throws only once.
@@ -49,7 +48,7 @@ export function interrupt(
     const reasonOnce = (): Error => (reason ??= cancellation(run, cancellerOf(run, step)));
     if (mayHaveChild(step)) {
       attempts?.drop(index, reasonOnce);
-      // `true`: the step goes on waiting, for the child's outcome or for a confirmation.
+      // The step goes on waiting, for the child's outcome or for a confirmation.
       cancelChild(parts, run.head, run.changeStep(index, { type: 'await child' }), true);
     }
     attempts?.open.get(index)?.cancel(reasonOnce());
@@ -72,7 +71,6 @@ export function hasUnknownOutcome(run: Run, step: StepRecord, by: Canceller): bo
 
 export class CancelledSteps {
   readonly #task: RunningTask;
-  readonly #owner: TaskOwner;
   readonly #run: Run;
   readonly #body: Body;
   readonly #attempts: Attempts;
@@ -85,9 +83,8 @@ export class CancelledSteps {
   /** How often this process has ended the steps of each such set. */
   readonly #throws = new WeakMap<Set<number>, number>();
 
-  constructor(task: RunningTask, owner: TaskOwner, run: Run, body: Body, attempts: Attempts) {
+  constructor(task: RunningTask, run: Run, body: Body, attempts: Attempts) {
     this.#task = task;
-    this.#owner = owner;
     this.#run = run;
     this.#body = body;
     this.#attempts = attempts;
@@ -103,7 +100,7 @@ export class CancelledSteps {
       const phase = scopePhaseOf(run.steps[index]!);
       // In a replay, the record may be ahead of the body.
       if (scope.phase === 'left' && phase !== 'ended')
-        run.endScope(index, this.#owner.parts.nowMs, scope.outcome!);
+        run.endScope(index, this.#task.owner.parts.nowMs, scope.outcome!);
       else if (scope.phase === 'closing') this.#close(scope, run.steps[index]!);
       if (scope.parked.size > 0) this.#toCheck.add(scope);
     }
@@ -122,7 +119,7 @@ export class CancelledSteps {
     const body = this.#body;
     if (body.scopes?.open.get(scope.index)?.waitCount === 0 && !body.canGoOn) {
       const text = `cannot end the scope "${labelOf(scope)}" at its timeout, because that scope awaits a promise from outside. Begin the steps inside of the scope's function`;
-      warnOfRun(this.#owner, this.#run, 'SCOPE_AWAITS_OUTER_PROMISE', text, scope);
+      warnOfRun(this.#task.owner, this.#run, 'SCOPE_AWAITS_OUTER_PROMISE', text, scope);
     }
     return this.#cancel(scope.index, 'cancel');
   }
@@ -132,7 +129,7 @@ export class CancelledSteps {
     run.changeScope(index, { type });
     // This leaves out the steps in shields, and those that a cancellation from further out has reached.
     const steps = run.openStepsIn(index).filter((step) => cancellerOf(run, step) === index);
-    interrupt(this.#owner, run, this.#attempts, steps);
+    interrupt(this.#task.owner, run, this.#attempts, steps);
     return steps;
   }
 
@@ -196,17 +193,12 @@ export class CancelledSteps {
     const record = this.#run.steps[index]!;
     const phase = scopePhaseOf(record);
     const scope = `the scope "${labelOf(record)}"`;
+    const why =
+      phase === 'cancelled'
+        ? `${scope} is cancelled. That is right for a queued job, as in p-limit. ${USE_SHIELD}`
+        : `${scope} has ended. Await promises from outside before the scope, and not inside`;
     if (phase === 'cancelling') this.#run.changeScope(index, { type: 'throw' });
-    else if (phase === 'cancelled')
-      this.#logSkipped(
-        parked,
-        `${scope} is cancelled. That is right for a queued job, as in p-limit. ${USE_SHIELD}`,
-      );
-    else
-      this.#logSkipped(
-        parked,
-        `${scope} has ended. Await promises from outside before the scope, and not inside`,
-      );
+    else this.#logSkipped(parked, why);
     this.#end(parked, record.cancel!.isOfRun ? 'run' : index);
   }
 
@@ -216,13 +208,8 @@ export class CancelledSteps {
 
   #logSkipped(parked: Set<number>, why: string): void {
     const step = this.#firstOf(parked);
-    warnOfRun(
-      this.#owner,
-      this.#run,
-      'WAIT_IN_CANCELLED_SCOPE',
-      `skips "${labelOf(step)}", because ${why}`,
-      step,
-    );
+    const text = `skips "${labelOf(step)}", because ${why}`;
+    warnOfRun(this.#task.owner, this.#run, 'WAIT_IN_CANCELLED_SCOPE', text, step);
   }
 
   #end(parked: Set<number>, by: Cause): void {

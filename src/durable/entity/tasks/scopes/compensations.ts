@@ -2,7 +2,7 @@
  * Lets cleanup come last. After a `Promise.all` has failed, the steps of its other branches are still under
  * way, and could book what the cleanup releases. So a shield that begins after an error is a *compensation*,
  * whose function waits until the run has no such *sibling*. It waits in its *gate*: a recorded sleep of 0 ms,
- * which this file holds. `body.ts` decides which shields get a gate. A run without `rules` has none.
+ * which this file holds. `../body/body.ts` decides which shields get a gate. A run without `rules` has none.
  *
  * A child, a wait or a step that is retried without end may last for months, and is no sibling.
  */

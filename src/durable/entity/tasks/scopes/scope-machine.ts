@@ -12,15 +12,15 @@
  * | cancelled | has thrown its cancellation into the waits inside, and does so for each later one | `ended` |
  * | ended | has returned or thrown. A branch that it has left behind stays cancelled | |
  *
- * A *shield* is a scope that no cancellation from outside reaches. A scope ends as `skipped` if a deploy has
- * put it around steps that the run had already left behind. A skipped scope has no effect.
+ * A scope ends as `skipped` if a deploy has put it around steps that the run had already left behind. A
+ * skipped scope has no effect.
  */
 import { strict as assert } from 'node:assert';
 import { earliest, type StepEnd, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { cancelPhaseOf, type Head } from '../run/run-machine.ts';
 import { without } from '../steps/step-machine.ts';
 
-export type ScopePhase = 'open' | 'cancelling' | 'cancelled' | 'ended';
+type ScopePhase = 'open' | 'cancelling' | 'cancelled' | 'ended';
 
 export function scopePhaseOf({ end, cancel }: StepRecord): ScopePhase {
   if (end !== undefined) return 'ended';

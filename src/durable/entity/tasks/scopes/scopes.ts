@@ -1,7 +1,7 @@
 /**
- * The calls of `scope()` that one *body*, the user's function of a task, has made in one process. A *wait* is
- * a step for which the body has a pending promise. A wait belongs to the scope in whose async context it has
- * begun. `scope-machine.ts` has the stored half of a scope, and `cancelled-steps.ts` cancels its steps.
+ * The calls of `scope()` that one body has made in one process. A wait belongs to the scope in whose async
+ * context it has begun. `scope-machine.ts` has the stored half of a scope, and `cancelled-steps.ts` cancels
+ * its steps.
  *
  * | Phase | The scope's function | The scope |
  * |---|---|---|
@@ -12,8 +12,8 @@
  * | left | | has settled its promise |
  *
  * The result of a scope is not stored. A new process runs the function again, and the scope goes through the
- * same phases, because **these depend only on the results that the body has got**. So nothing here may read
- * a clock, or a field of a record that can still change.
+ * same phases, because **these depend only on the results that the body has got**. So nothing here may read a
+ * clock, or a field of a record that can still change.
  */
 import { AsyncLocalStorage } from 'node:async_hooks';
 import { ReplyError } from '../../../../core/errors.ts';
@@ -84,9 +84,8 @@ export class Scope {
   }
 
   get canLeave(): boolean {
-    return (
-      this.phase === 'passing' || (this.phase === 'closing' && this.waitCount + this.mustFinishCount === 0)
-    );
+    if (this.phase === 'passing') return true;
+    return this.phase === 'closing' && this.waitCount + this.mustFinishCount === 0;
   }
 
   /**
@@ -168,10 +167,8 @@ export class Scopes {
 
   /** Whether the running code is a branch that has awaited a promise from outside past its scope's end. */
   get isLeftBehind(): boolean {
-    return (
-      findOutwards(this.current, ({ outcome }) => outcome !== undefined && outcome !== 'skipped') !==
-      undefined
-    );
+    const hasLeft = ({ outcome }: Scope): boolean => outcome !== undefined && outcome !== 'skipped';
+    return findOutwards(this.current, hasLeft) !== undefined;
   }
 
   /** Whether the running code replays a scope that has thrown, and whose steps may be compensated by now. */

@@ -1,7 +1,7 @@
 /**
- * Knows which open steps and scopes of a run need a look at a commit point (the end of each handler), so that
- * a commit point costs no more in a run with thousands of open steps. Only each condition of an `until` must
- * be called, because it may read anything, such as a variable of the body or the status of a task.
+ * Knows which open steps and scopes of a run need a look at a commit point, so that a commit point costs no
+ * more in a run with thousands of open steps. Only each condition of an `until` must be called, because it
+ * may read anything, such as a variable of the body or the status of a task.
  *
  * `take` hands steps out and forgets them. The caller must `keep` each one that goes on waiting for a time or
  * a condition. Any other step comes back only when its index is added to `run.touched`, as each change of its

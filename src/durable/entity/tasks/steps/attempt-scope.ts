@@ -1,7 +1,7 @@
 /**
- * The async context of one attempt, which is one call of a step's function. It watches the calls that the
- * function makes, and logs two mistakes: two calls that share one idempotency key, and a call that middleware
- * refuses because the run has no *context*, the data that `withContext()` attaches to calls.
+ * The async context of one attempt. It watches the calls that the function makes, and logs two mistakes: two
+ * calls that share one idempotency key, and a call that middleware refuses because the run has no *context*,
+ * the data that `withContext()` attaches to calls.
  */
 import type { WarningCode } from '../../../../core/platform/logger.ts';
 import type { TracedStep } from '../../../../core/platform/tracing.ts';
@@ -42,9 +42,7 @@ export class AttemptScope extends StepScope {
     return this.#watch?.step;
   }
 
-  /**
-   * Warns if one receiver answers twice for one idempotency key. A second call after a failure is a retry.
-   */
+  /** Warns if a receiver answers twice for one idempotency key. A call after a failure is only a retry. */
   override callEnded({ method, options, routed }: PendingCall, hasFailed: boolean, outcome: unknown): void {
     if (this.#watch === undefined || method === undefined) return;
     if (hasFailed) {

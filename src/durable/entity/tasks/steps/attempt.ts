@@ -1,14 +1,11 @@
 /**
- * An *attempt* is one call of a step's function, or one delivery of a `call()`. It runs concurrently with the
- * entity's handlers. `attempts.ts` makes an attempt, begins it later, and records its *outcome*: a result for
- * the task's body, or a failure. A `transient` failure may be retried, and a `final` one is not. A thrown
- * `ReplyError` is a result.
+ * Runs the function of one attempt, with its timeout and its signal, for `attempts.ts`. The attempt's
+ * *outcome* is a result for the body, or a failure. A thrown `ReplyError` is a result.
  *
  * An attempt can be interrupted in three ways. After `cancel`, its signal is aborted, but its outcome still
  * counts. After `giveUp`, it has no outcome, and its function can no longer commit. `revoke` and the timeout
  * give it up too, but set a failure as its outcome.
  */
-
 import { strict as assert } from 'node:assert';
 import { ReplyError } from '../../../../core/errors.ts';
 import { type CallContext, inContext } from '../../../../core/platform/call-context.ts';

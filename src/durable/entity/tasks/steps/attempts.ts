@@ -12,7 +12,6 @@
  * Other changes of a run wait for the commit at the end of their handler, so that an undo need not touch the
  * run. Outcomes are recorded earlier, because they are facts, whatever the body does with them.
  */
-
 import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { whyStuck } from '../../key/deaths/work.ts';
 import type { Slot } from '../../key/steps.ts';
@@ -64,11 +63,11 @@ export class Attempts implements Room {
   /** The weight of their results. */
   #endedWeight = 0;
 
-  constructor(task: RunningTask, owner: TaskOwner, run: Run) {
-    this.held = new HeldSteps(owner, run);
-    this.slots = task.slots && new StepSlots(task.slots, owner.parts.key, run);
+  constructor(task: RunningTask, run: Run) {
+    this.held = new HeldSteps(task.owner, run);
+    this.slots = task.slots && new StepSlots(task.slots, task.owner.parts.key, run);
     this.#task = task;
-    this.#owner = owner;
+    this.#owner = task.owner;
     this.#run = run;
   }
 
@@ -80,9 +79,7 @@ export class Attempts implements Room {
     return this.#ended.size > 0;
   }
 
-  /**
-   * Whether the run needs its process: attempts are open or held, or a step with a permit waits for a slot.
-   */
+  /** Whether the run needs its process: for open or held attempts, or a permit that awaits a slot. */
   get areUnderWay(): boolean {
     return (
       this.#open.size > 0 || this.held.isAny || (this.slots?.isAny === true && this.permits?.isAny === true)
@@ -237,10 +234,10 @@ export class Attempts implements Room {
       // The advice for a step that needs a context and has none. Only a task with code has attempts.
       noContext: run.context ? undefined : task.code!.keepsContext ? STARTED_WITHOUT : ADD_CONTEXT,
       warn: (warning, text) =>
-        system.logger.report(
+        parts.life.report(
           warning,
           `the step "${name}" of the task "${task.name}" of ${parts.fullKey} ${text}`,
-          { key: parts.fullKey, task: task.name, step: labelOf(step) },
+          { task: task.name, step: labelOf(step) },
         ),
     });
   }
@@ -357,9 +354,7 @@ export class Attempts implements Room {
     if (this.slots?.forget(index)) this.permits?.drop(index);
   }
 
-  /**
-   * Whether a step that is due keeps its permit without an attempt. The host ends a pause or a slot's wait.
-   */
+  /** Whether a due step keeps its permit without an attempt, because it waits only for the host. */
   keepsPermit(index: number): boolean {
     return this.held.paused.has(index) || this.slots?.first.has(index) === true;
   }
@@ -396,8 +391,7 @@ export class Attempts implements Room {
 
   /**
    * For a process that leaves: records the results that have arrived, and aborts the other attempts. Failures
-   * are discarded, because the end of this process may have caused them. The next process repeats those
-   * steps.
+   * are discarded, because this process's end may have caused them. The next process repeats those steps.
    */
   leave(reason: Error): void {
     for (const [index, attempt] of this.#open) {

@@ -4,11 +4,10 @@
  * | Kind | Cause | What follows |
  * |---|---|---|
  * | transient | an error or a timeout | a retry. With none left, `onExhausted` says: stuck, or throw |
- * | final | a retry would fail alike | stuck |
- * | lost | the result was not stored | a retry, always for the first in a row. With none left, stuck |
- * | revoked | the limiter's permit is lost | repeated for free the first time, then as `transient` |
+ * | final | a retry would fail alike, and could repeat the effect | stuck |
+ * | lost | the storage did not take an earlier process's result | a retry, always for the first in a row. With none left, stuck |
+ * | revoked | the permit is lost, perhaps by the limiter's fault | repeated for free the first time, then as `transient` |
  */
-
 import { isTimestamp } from '../../../../core/checks.ts';
 import { RetryAfterError } from '../../../../core/errors.ts';
 import { describeThrown } from '../../../../core/process/index.ts';
@@ -16,9 +15,8 @@ import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.
 import { isExhausted, mayBeCommitted, pauseAfter, sinceAfter } from '../../outbox/retry.ts';
 import { cancelChild } from '../children/children.ts';
 import type { AttemptPlan } from '../definition.ts';
-import type { RunningTask, TaskOwner } from '../owner.ts';
+import type { RunningTask } from '../owner.ts';
 import { exhaustionOf, type Failure, type Problem } from '../run/results.ts';
-import type { Run } from '../run/run.ts';
 import { textOfThrown, thrownOf } from '../run/thrown.ts';
 import { isCancelled } from '../scopes/scope-machine.ts';
 import type { Attempt } from './attempt.ts';
@@ -60,7 +58,6 @@ function countFailure(
   const wasLastAttempt = pauseMs === undefined;
   task.count('entity.step_failed');
   // Only for a call: whether its receiver may have committed it, in this attempt or an earlier one.
-  // `mayHaveChild` means that the step has a `sinceMs`.
   const mayHaveRun = mayHaveChild(before) && mayBeCommitted(error, !mayBeDuplicate);
   const step = run.changeStep(index, {
     type: 'failure',
@@ -69,8 +66,6 @@ function countFailure(
     retryAtMs: parts.nowMs + (pauseMs ?? 0),
     isLost: kind === 'lost',
     isRefused: kind === 'final' && plan.kind === 'call',
-    // Since when the receiver may have the call. `sinceAfter` keeps that time, unless the receiver has
-    // refused the call as too old: it must then stay too old, even with a longer `idempotencyTtl`.
     sinceMs: mayHaveRun ? sinceAfter(error, before.sinceMs!) : undefined,
   });
   task.tell('failure', step.name, step.error);
@@ -80,10 +75,9 @@ function countFailure(
   const isRepeat = step.unstored !== undefined;
   if (wasLastAttempt && !isRepeat && (plan.retry.onExhausted === 'stuck' || kind !== 'transient'))
     return { text: exhaustionOf(step), step: labelOf(step), cause: error, isExhausted: true };
-  logFailure(task.owner, run, step, failure, pauseMs);
+  logFailure(task, step, error, pauseMs);
   if (!wasLastAttempt) return undefined;
-  // The body would undo a call that has committed. So the receiver must first cancel it, or give its
-  // result.
+  // The body would undo a call that has committed. So the receiver must first cancel it, or answer.
   if (mayHaveRun) cancelChild(parts, run.head, run.changeStep(index, { type: 'give up' }), true);
   else task.endStep(index, { outcome: 'exhausted' });
   return undefined;
@@ -96,14 +90,12 @@ function countFailure(
 function pauseBeforeRetry(
   step: StepRecord,
   { retry }: AttemptPlan,
-  failure: Failure,
+  { error, kind }: Failure,
   nowMs: number,
 ): number | undefined {
-  const { error, kind } = failure;
   // `forgiven` are the failures before an operator's last retry.
   const failures = (step.failures ?? 0) + 1 - (step.forgiven ?? 0);
-  // `lost`: the storage did not take the result. The first such failure in a row is always retried, so that
-  // one outage makes no run stuck, even with `retries: 0`.
+  // One outage of the storage must make no run stuck, even with `retries: 0`.
   const isSpared = kind === 'lost' && step.wasLost !== true;
   if (kind === 'final' || (isExhausted(retry, failures) && !isSpared)) return undefined;
   if (error instanceof RetryAfterError && Number.isFinite(error.ms) && !isTimestamp(error.ms, nowMs))
@@ -116,19 +108,12 @@ function pauseBeforeRetry(
  * @param step - the record after this failure is counted, so `failures` is the number of the failed attempt
  * @param pauseMs - undefined if the step has no attempts left, and throws into the body
  */
-function logFailure(
-  owner: TaskOwner,
-  run: Run,
-  step: StepRecord,
-  { error }: Failure,
-  pauseMs: number | undefined,
-): void {
-  const { system, parts } = owner;
-  const task = run.head.name;
+function logFailure(task: RunningTask, step: StepRecord, error: unknown, pauseMs: number | undefined): void {
+  const { parts } = task.owner;
   const label = labelOf(step);
   const next = pauseMs === undefined ? 'has no retries left' : `is retried in ${Math.round(pauseMs)} ms`;
   const hasTime = error instanceof RetryAfterError && isTimestamp(error.ms, parts.nowMs);
   const why = hasTime ? ` (RetryAfterError takes a duration, and ${error.ms} is a time)` : '';
-  const text = `the step "${label}" of the task "${task}" of ${parts.fullKey} has failed in attempt ${step.failures}, and ${next}${why}: ${describeThrown(error)}`;
-  system.logger.report('STEP_FAILED', text, { key: parts.fullKey, task, step: label, thrown: error });
+  const text = `the step "${label}" of the task "${task.name}" of ${parts.fullKey} has failed in attempt ${step.failures}, and ${next}${why}: ${describeThrown(error)}`;
+  parts.life.report('STEP_FAILED', text, { task: task.name, step: label, thrown: error });
 }

@@ -24,7 +24,7 @@ import { earliest, labelOf, type StepRecord } from '../../../storage/formats/sto
 import type { Body } from '../body/body.ts';
 import { askChildren } from '../children/children.ts';
 import type { AttemptPlan, Plan } from '../definition.ts';
-import type { RunningTask, TaskOwner } from '../owner.ts';
+import type { RunningTask } from '../owner.ts';
 import type { Run } from '../run/run.ts';
 import { watchCancellation } from '../run/run-warnings.ts';
 import { CancelledSteps, hasUnknownOutcome } from '../scopes/cancelled-steps.ts';
@@ -33,7 +33,7 @@ import { cancellerOf, isCancelled } from '../scopes/scope-machine.ts';
 import { ShieldTimeouts } from '../scopes/shield-timeouts.ts';
 import { Agenda, type Condition } from './agenda.ts';
 import { Attempts } from './attempts.ts';
-import { awaitsChild, hasAttempts, isGate, phaseOf } from './step-machine.ts';
+import { awaitsChild, awaitsPermit, hasAttempts, isGate, phaseOf } from './step-machine.ts';
 
 /**
  * Orders the steps of one commit point. After an outage, waits and scopes must end in the order of their
@@ -51,7 +51,6 @@ export class OpenSteps {
   /** When the run next needs a look, in milliseconds since 1970. */
   dueMs: number | undefined;
   readonly #task: RunningTask;
-  readonly #owner: TaskOwner;
   readonly #run: Run;
   #agenda: Agenda;
   /** Undefined until the run has a scope, or is cancelled. */
@@ -65,11 +64,10 @@ export class OpenSteps {
   /** A look at one step can make the run stuck, which closes this object in the middle of the loop. */
   #isClosed = false;
 
-  constructor(task: RunningTask, owner: TaskOwner, run: Run, body: Body) {
+  constructor(task: RunningTask, run: Run, body: Body) {
     this.body = body;
-    this.attempts = new Attempts(task, owner, run);
+    this.attempts = new Attempts(task, run);
     this.#task = task;
-    this.#owner = owner;
     this.#run = run;
     this.#agenda = new Agenda(run);
     this.#firstNew = run.steps.length;
@@ -79,7 +77,7 @@ export class OpenSteps {
   get hasNews(): boolean {
     const { hasOutcomes, held, slots } = this.attempts;
     if (hasOutcomes) return true;
-    const isDue = this.dueMs !== undefined && this.dueMs <= this.#owner.parts.nowMs;
+    const isDue = this.dueMs !== undefined && this.dueMs <= this.#task.owner.parts.nowMs;
     return isDue || held.canRelease || slots?.hasNews === true;
   }
 
@@ -99,7 +97,7 @@ export class OpenSteps {
   #lookAtSteps(): void {
     const run = this.#run;
     const { body } = this;
-    const { parts } = this.#owner;
+    const { parts } = this.#task.owner;
     const { nowMs } = parts;
     const isBehind = body.replay.unvisited !== undefined;
     if (run.openShields > 0) this.#watchShields(nowMs);
@@ -128,7 +126,7 @@ export class OpenSteps {
     this.dueMs = earliest(
       this.#agenda.dueMs,
       asksChildren ? askChildren(parts, run) : undefined,
-      watchCancellation(this.#owner, run, body),
+      watchCancellation(this.#task.owner, run, body),
     );
   }
 
@@ -171,7 +169,7 @@ export class OpenSteps {
   /** Prepares the attempt of a step that is due, unless the step is held or must wait for a permit. */
   #attempt(step: StepRecord, plan: AttemptPlan): void {
     const limiter = plan.kind === 'step' ? plan.limiter : undefined;
-    const isQueued = phaseOf(step) === 'awaiting permit';
+    const isQueued = awaitsPermit(step);
     // A pause does not take a step out of its limiter's queue.
     const staysQueued = isQueued && limiter !== undefined;
     // If `holds` says yes, it has noted the step, which comes back through `releaseHeld`.
@@ -188,7 +186,7 @@ export class OpenSteps {
 
   /** Runs the condition of an `until`. If the condition throws, the run is stuck. */
   #checkCondition(step: StepRecord, condition: Condition): boolean {
-    const { handlers, transaction } = this.#owner.parts;
+    const { handlers, transaction } = this.#task.owner.parts;
     try {
       const result = handlers.inside(() => condition(transaction.value));
       if (!isPromise(result)) return Boolean(result);
@@ -228,7 +226,7 @@ export class OpenSteps {
   // ---- Beside the way: scopes, shields and cancellations ----
 
   #useCancelled(): CancelledSteps {
-    this.#cancelled ??= new CancelledSteps(this.#task, this.#owner, this.#run, this.body, this.attempts);
+    this.#cancelled ??= new CancelledSteps(this.#task, this.#run, this.body, this.attempts);
     return this.#cancelled;
   }
 
@@ -274,7 +272,7 @@ export class OpenSteps {
     if (by === undefined) return false;
     // A new step is `running` from the start, so the next process would take it for an interrupted one.
     if (index >= this.#firstNew && step.kind === 'step' && phaseOf(step) === 'running')
-      run.changeStep(index, { type: 'postpone', nowMs: this.#owner.parts.nowMs });
+      run.changeStep(index, { type: 'postpone', nowMs: this.#task.owner.parts.nowMs });
     else if (hasUnknownOutcome(run, step, by)) return false;
     this.#agenda.forget(step);
     this.attempts.forgetWaiting(index);

@@ -1,6 +1,4 @@
-/**
- * The idempotency keys of the steps and calls of a run. A run keeps its formula from its start to its end.
- */
+/** The idempotency keys of steps and calls. A run keeps its formula from its start to its end. */
 import { hash } from 'node:crypto';
 import { positionalStepKey } from '../../../storage/earlier/index.ts';
 import type { StepRecord } from '../../../storage/formats/stored-tasks.ts';

@@ -12,28 +12,13 @@
  * | child lost | will never get that outcome, so its run is stuck | `awaiting child`, `scheduled`, `running`, `ended` |
  * | ended | has its result | `scheduled`, only if that result is unstored and the run is stuck at it |
  *
- * An *attempt* is one call of a step's function, or one delivery of a `call`. A *child* is a run that the
- * receiver of a `call` has started. An `unstored` step has ended with a result that could not be stored. The
- * *body* is the task's function, which a new process *replays* with the recorded results. A *limiter* lets
- * only so many steps run, each with a *permit*.
- *
- * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the stored
- * fields. The fields whose names say least:
- *
- * - `sinceMs`: since when the receiver of a `call` may have committed it.
- * - `permits`: the number of the step's latest request to its limiter. `place`: its last place in that queue.
- * - `forgiven`: how many of its `failures` came before an operator's last retry.
- * - `wasLost`: the last attempt has failed only because the storage did not take its result.
- * - `wasRevoked`: an attempt has lost its permit. Each further loss counts as a failure.
- * - `isRefused`: the receiver has refused the `call` for good. `refusals` counts the new idempotency keys
- *   that the call has got from an operator's retries.
- * - `givesUp`: the `call` has no retries left, and has asked its receiver whether it has committed.
- * - `lostChild`: the receiver knows no such child (`unknown`), or no longer has its outcome (`ended`).
+ * A new `step` or `call` is `running`. The phase is not stored: `phaseOf` derives it from the stored fields,
+ * which `StepRecord` explains.
  */
 import { strict as assert } from 'node:assert';
 import type { StepEnd, StepRecord, Thrown, Unstored } from '../../../storage/formats/stored-tasks.ts';
 
-export type StepPhase =
+type StepPhase =
   'waiting' | 'running' | 'scheduled' | 'awaiting permit' | 'awaiting child' | 'child lost' | 'ended';
 
 /** Whether steps of this kind have attempts, failures and retries. */
@@ -72,7 +57,7 @@ export const isFailing = (step: StepRecord): boolean =>
 export const isQueuedAt = (step: StepRecord, limiter: string | undefined): boolean =>
   awaitsPermit(step) && step.limiter === limiter;
 
-/** The name of the sleep in which a compensation waits for its siblings (`compensations.ts`). */
+/** The name of the sleep in which a compensation waits for its siblings (`../scopes/`). */
 export const GATE = '(other steps)';
 export const isGate = (step: StepRecord | undefined): boolean => step?.kind === 'sleep' && step.name === GATE;
 
@@ -142,14 +127,8 @@ export type StepEvent =
   | { readonly type: 'wrap'; readonly scope: number }
   | { readonly type: 'end'; readonly end: StepEnd; readonly isUnstored?: true | undefined };
 
-const OPEN: readonly StepPhase[] = [
-  'waiting',
-  'running',
-  'scheduled',
-  'awaiting permit',
-  'awaiting child',
-  'child lost',
-];
+const CHILD: readonly StepPhase[] = ['awaiting child', 'child lost'];
+const OPEN: readonly StepPhase[] = ['waiting', 'running', 'scheduled', 'awaiting permit', ...CHILD];
 
 /** The phases in which each event may come. */
 export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[]>> = {
@@ -162,11 +141,11 @@ export const STEP_EVENTS: Readonly<Record<StepEvent['type'], readonly StepPhase[
   'request permit': ['running', 'scheduled', 'awaiting permit'],
   granted: ['awaiting permit'],
   'leave queue': ['awaiting permit'],
-  'await child': ['running', 'scheduled', 'awaiting child', 'child lost'],
+  'await child': ['running', 'scheduled', ...CHILD],
   'note child': ['running', 'scheduled'],
   'give up': ['scheduled'],
-  'child cancelled': ['awaiting child', 'child lost'],
-  'child lost': ['awaiting child', 'child lost'],
+  'child cancelled': CHILD,
+  'child lost': CHILD,
   'ask child': ['child lost'],
   'retry attempt': ['scheduled', 'awaiting permit'],
   'retry permit': ['awaiting permit'],

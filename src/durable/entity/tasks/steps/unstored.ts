@@ -2,12 +2,12 @@
  * The result of a step that cannot be stored, such as the result of `pg` or `fetch`.
  *
  * The step has had its effect, so it is done, and is recorded with the plain fields of its result, such as
- * `rows`. The task's function gets a *stand-in* with those fields, in the first process and in each replay.
- * Any other use of the stand-in makes the run stuck, so that it waits for an operator.
+ * `rows`. The body gets a *stand-in* with those fields, in the first process and in each replay. Any other
+ * use of the stand-in makes the run stuck, so that it waits for an operator.
  *
  * A result for which the key has no room is *dropped*, but for a few small fields, such as the id that an
  * undo needs. Its step still succeeds, so that a saga notes that undo. In a cancelled run, any other use
- * throws the cancellation (`body.ts`).
+ * throws the cancellation (`../body/step-results.ts`).
  */
 import { inspect, types } from 'node:util';
 import { isPlain, show } from '../../../../core/checks.ts';
