@@ -236,7 +236,7 @@ describe('an edit', () => {
       const node = await load([counter(1)])();
       await load([counter(1), Alone, lock('shared', 3)])();
       expect(await node.call(Alone('a'), 'ping')).toBe('pong');
-      expect(log).toEqual([expect.stringMatching('the entity shared is new.*Restart the server')]);
+      expect(log).toEqual([expect.stringMatching('shared.*APP_RESTART_NEEDED')]);
     }));
 
   it.each<[string, NodeOptions]>([
@@ -252,7 +252,7 @@ describe('an edit', () => {
       await load([counter(2)], options)();
       await load([counter(10)], options)();
       expect(await node.call(a, 'add')).toBe(11);
-      expect(log).toEqual([expect.stringMatching(`${text}.*Restart the server`)]);
+      expect(log).toEqual([expect.stringMatching(`${text}.*APP_RESTART_NEEDED`)]);
       expect(log.join()).not.toContain('a-secret');
     }),
   );
@@ -261,7 +261,7 @@ describe('an edit', () => {
     inProgram(async (load, log) => {
       const node = await load([counter(1)])();
       await expect(load([counter(2), counter(3)])()).rejects.toThrow('a name that no other entity has');
-      expect(log).toEqual([expect.stringContaining('cannot take the new code')]);
+      expect(log).toEqual([expect.stringMatching(/entities\[1\].*APP_RELOAD_FAILED/)]);
       expect(await node.call(a, 'add')).toBe(1);
       expect(await load([counter(10)])()).toBe(node);
     }));
@@ -278,7 +278,7 @@ describe('an edit', () => {
       expect(await node.call(ada, 'add')).toBe('credit 1');
 
       await expect(load([counter(10), wallet('balance')])()).rejects.toThrow('credit and gained balance');
-      expect(log).toEqual([expect.stringContaining('cannot take the new code')]);
+      expect(log).toEqual([expect.stringMatching(/wallet.*APP_RELOAD_FAILED/)]);
       expect([await node.call(ada, 'add'), await node.call(a, 'add')]).toEqual(['credit 2', 1]);
 
       const upgrade = ({ credit }: { credit: number }) => ({ balance: credit });
@@ -292,7 +292,7 @@ describe('an edit', () => {
       if (hasStarted) await getNode();
       load([counter(1, 'other')]);
       await (await getNode()).stop();
-      const warnings = () => log.filter((line) => line.includes('List all entities in one appNode()'));
+      const warnings = () => log.filter((line) => line.includes('APP_NODE_DUPLICATE'));
       expect(warnings()).toEqual([expect.stringMatching(/\[other\] replaces .*\[counter\]/)]);
       await load([counter(1, 'third')])();
       expect(warnings()).toHaveLength(1);
@@ -367,9 +367,9 @@ describe('the life of the node', () => {
       await load([], {}, () => () => Promise.reject(new Error('a typo')))();
       await (await getNode()).stop();
       expect(log).toEqual([
-        expect.stringContaining('the setup of appNode() has not finished'),
-        expect.stringContaining('the cleanup of appNode() has not finished'),
-        expect.stringMatching(/cleanup of appNode\(\) failed.*a typo/),
+        expect.stringMatching(/setup.*APP_HOOK_TIMEOUT/),
+        expect.stringMatching(/cleanup.*APP_HOOK_TIMEOUT/),
+        expect.stringMatching(/cleanup.*a typo.*APP_HOOK_FAILED/),
       ]);
     }));
 

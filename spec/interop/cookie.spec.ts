@@ -52,7 +52,7 @@ describeBeam('a wrong cookie', () => {
   it('is reported if only some Erlang nodes have it, but not after a multicall has changed it on all nodes', {
     tags: 'slow',
   }, async () => {
-    const warnings = () => lab.log.filter((line) => line.includes('different cookies'));
+    const warnings = () => lab.log.filter((line) => line.includes('ERLANG_COOKIES_MIXED'));
     const start = async (round: number) => {
       const old = await lab.beam(`old${round}`);
       const node = await lab.node(`rotating${round}`, { cookie: ['fresh', lab.cookie] });
@@ -108,7 +108,7 @@ describeBeam('a wrong cookie', () => {
     const web = await lab.node('web', { exports: { session: { set_cookie } }, hidden: true });
     await beam.eval(`rpc:cast('${web.name}', session, set_cookie, [theme, dark])`);
     await expect.poll(() => web.inspect().counters['rpc.failed_cast']).toBe(1);
-    expect(lab.log.join('\n')).toMatch(/session:set_cookie\/2 from another node failed: .*the jar is full/);
+    expect(lab.log.join('\n')).toMatch(/session:set_cookie\/2 .*the jar is full.*RPC_CAST_FAILED/);
   });
 
   it('does not prevent later connections between nodes with equal cookies', async () => {

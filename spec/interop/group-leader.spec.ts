@@ -55,7 +55,7 @@ describeBeam('group leaders', () => {
             output += text;
           },
         },
-        log: { write: ({ level, message }) => onLine(`${level} ${message}`) },
+        log: { write: ({ level, code, message }) => onLine(`${code ?? level} ${message}`) },
       },
       actors: [Speaker],
       exports: {
@@ -141,8 +141,16 @@ describeBeam('group leaders', () => {
         return self.receive();
       });
       expect(await crash).toMatch(
-        /^error logged on speaker@127\.0\.0\.1 \(#Pid<speaker@127\.0\.0\.1\.\d+\.\d+>\): Error in process/,
+        /^ERLANG_ERROR .*speaker@127\.0\.0\.1 \(#Pid<speaker@127\.0\.0\.1\.\d+\.\d+>\): Error in process/,
       );
+    });
+
+    it('logs the warnings of Erlang processes that the Beamish node spawns', async () => {
+      const warning = new Promise<string>((resolve) => {
+        onLine = (line) => line.includes('low on tea') && resolve(line);
+      });
+      await inProcess(node, (self) => self.spawnOn(beam.name, mfa('logger', 'warning', ['low on tea']), []));
+      expect(await warning).toMatch(/^ERLANG_WARNING .*speaker@127\.0\.0\.1/);
     });
 
     it('prints the output of local processes', async () => {

@@ -1,4 +1,5 @@
 import { fileURLToPath } from 'node:url';
+import { textOfLine } from '../../src/core/platform/logger.ts';
 import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { type Node, type NodeOptions, type Self, startNode } from '../../src/index.ts';
 import { type Beam, type BeamOptions, type Epmd, startBeam, startEpmd } from '../support/beam.ts';
@@ -31,7 +32,7 @@ export class Lab {
       name: `${alive}@127.0.0.1`,
       cookie: this.cookie,
       epmd: { mode: 'external', port: this.epmdPort },
-      env: { ...platformEnv(), log: { write: (record) => this.log.push(record.message) } },
+      env: { ...platformEnv(), log: { write: (record) => this.log.push(textOfLine(record)) } },
       ...options,
     });
     this.#nodes.push(node);

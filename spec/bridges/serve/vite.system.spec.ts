@@ -7,7 +7,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { createBuilder, createServer, type InlineConfig } from 'vite';
+import { createBuilder, createLogger, createServer, type InlineConfig } from 'vite';
 import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vitest';
 import { createVitest } from 'vitest/node';
 import { beamish } from '../../../src/bridges/serve/vite.ts';
@@ -80,6 +80,17 @@ class Caller {
 const https = () => new Authority().issue({ commonName: 'shop.example.com' });
 
 describe('the plugin, while the development server of Vite runs,', () => {
+  it("writes to Vite's log if it cannot create its output folder", async () => {
+    rmSync(join(root, 'priv/js'), { recursive: true });
+    write('priv/js', 'a file, not a folder');
+    const { promise: logged, resolve: error } = Promise.withResolvers<string>();
+    const customLogger = { ...createLogger('silent'), error };
+    const vite = await createServer({ root, configFile: false, customLogger, plugins: [plugin()] });
+    onTestFinished(() => vite.close());
+    await vite.listen();
+    expect(await logged).toMatch(/priv\/js.*VITE_SOURCES_UNAVAILABLE/);
+  });
+
   it.each<[string, () => InlineConfig]>([
     ['no options', () => ({})],
     ['server.https', () => ({ server: { https: https() } })],

@@ -81,4 +81,5 @@ it('a browser misses an event for which a function throws, and gets the later on
   const parsed = await live.room('tea').broken();
   expect([(await parsed.next()).value, parsed.missed]).toEqual([1, 0]);
   expect([(await parsed.next()).value, parsed.missed, calls]).toEqual([3, 1, 1]);
+  await nodes.logged(/room\/tea.*no JSON/, 'STREAM_CALLBACK_FAILED');
 });

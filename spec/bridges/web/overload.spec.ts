@@ -19,7 +19,7 @@ async function world(cluster: SimCluster, server = 'its host') {
       await new Promise((resolve) => setTimeout(resolve, ms));
     },
   }));
-  const host = await cluster.start('a@a.sim', { entities: [Sale], storage: memory(), log: 'silent' });
+  const host = await cluster.start('a@a.sim', { entities: [Sale], storage: memory(), log: 'warn' });
   const node =
     server === 'its host' ? host : await cluster.start('b@b.sim', { discovery: hosts([host.name]) });
   await cluster.advance(3_000);
@@ -87,9 +87,10 @@ async function world(cluster: SimCluster, server = 'its host') {
 it.each(['its host', 'another node'])(
   'an overloaded key answers browsers of %s at its capacity, and refuses the other calls before they run',
   async (server) => {
-    await using cluster = new SimCluster({ seed: 1, record: false });
+    await using cluster = new SimCluster({ seed: 1 });
     const { offer, ran } = await world(cluster, server);
     const results = await offer();
+    expect(String(cluster.timeline)).toMatch(/sale\/k.*ACTOR_OVERLOADED/);
     const failed = results.filter(({ failure }) => failure !== undefined);
     expect(results.length - failed.length).toBeGreaterThan(72);
     expect(failed.filter(({ id }) => ran.has(id))).toEqual([]);

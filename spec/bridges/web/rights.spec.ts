@@ -175,7 +175,7 @@ describe('authorize', () => {
     return play({ authorize }, async (world) => {
       const credentials = { token: 'Bearer s3cr3t', pin: 987_654 };
       expect([(await raw(credentials)).end, (await raw('hang')).end]).toEqual([1013, 1013]);
-      expect(lines(world, /authorize has failed.*(store down|not returned within)/)).toHaveLength(2);
+      expect(lines(world, /(store down|not returned within).*AUTHORIZE_FAILED/)).toHaveLength(2);
       expect(lines(world, new RegExp(`s3cr3t|987654|${base64(JSON.stringify(credentials))}`))).toEqual([]);
     });
   });
@@ -187,7 +187,7 @@ describe('authorize', () => {
         return raw('', { protocols: ['beamish', `beamish.credentials.${encoded}`] });
       };
       expect([(await nested(64)).end, (await nested(65)).end]).toEqual([undefined, 4401]);
-      expect(lines(world, /wrong user.*64 levels/)).toHaveLength(1);
+      expect(lines(world, /64 levels.*AUTHORIZE_FAILED/)).toHaveLength(1);
     }));
 
   it('leaves no part of a token in the log', () => {
@@ -325,7 +325,7 @@ describe('allow', () => {
       await client.ask('1', 'say', ['later']);
       await sleep(12_000);
       expect(got()).toEqual([outcome]);
-      expect(lines(world, /allow failed in a browser's call of room.messages/)).toHaveLength(
+      expect(lines(world, /allow .*room.messages.*BROWSER_CALL_FAILED/)).toHaveLength(
         outcome === 'later' ? 1 : 0,
       );
     });
@@ -384,7 +384,7 @@ it('a method that is not listed looks like a missing one, and starts no key', ()
     expect(missing.code).toBe('unknown');
     expect(unlisted).toEqual({ ...missing, message: missing.message.replace('typo', 'restart') });
     expect(await client.ask('1', 'who', [], 'listed')).toBe('ada');
-    expect(lines(world, /lists the method listed.typo/)).toHaveLength(1);
+    expect(lines(world, /listed.typo.*BROWSER_METHOD_MISSING/)).toHaveLength(1);
   }));
 
 describe('limits.callsPerSecond', () => {
@@ -495,7 +495,7 @@ describe('the log', () => {
       await raw('silent');
       await sleep(120_000);
       const reasons = [
-        /to the site/,
+        /\d\.example.*BROWSER_ORIGIN_REFUSED/,
         /no user/,
         /malformed message/,
         /messageBytes/,
@@ -553,7 +553,7 @@ it('the log names an entity that is served, but that no node hosts', () =>
       for (const key of ['1', '2']) client.call(key, 'vote', [], 'poll');
       await sleep(1_000);
       expect(lines(world, /poll/)).toEqual([
-        expect.stringContaining('no connected node has poll in its option entities'),
+        expect.stringMatching(/poll.*option entities.*BROWSER_CALL_WITHOUT_HOST/),
       ]);
     },
   ));

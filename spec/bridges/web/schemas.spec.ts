@@ -149,7 +149,7 @@ it.each([
   const error = await errorOf(stock.sell(1));
   expect(error).toMatchObject({ code: 'ExitError', mayHaveRun: false });
   expect(error.message).not.toContain('password');
-  await nodes.logged(/a schema failed in a browser's call of stock\.sell.*the password/);
+  await nodes.logged(/schema.*stock\.sell.*the password/, 'BROWSER_CALL_FAILED');
   expect(started).toEqual([]);
 });
 
@@ -196,7 +196,7 @@ it.each([[undefined], [Number.NaN], ['tea'], []])(
     await stock.sell(1);
     expect(nodes.log.filter(({ level }) => level === 'warn')).toEqual([]);
     await stock.sell(...args);
-    await nodes.logged(/stock\.sell has run with undefined or NaN, and no schema checks its arguments/);
+    await nodes.logged(/stock\.sell/, 'BROWSER_ARGUMENTS_UNCHECKED');
   },
 );
 

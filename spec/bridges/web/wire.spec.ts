@@ -11,6 +11,7 @@ import { type PageLimits, serve } from '../../../src/bridges/web/index.ts';
 import { Outbox } from '../../../src/bridges/web/outbox.ts';
 import { entity, ReplyError, startNode } from '../../../src/index.ts';
 import { simulate } from '../../properties/common.ts';
+import { warningsTo } from '../../support/output.ts';
 import { SEED } from '../../support/seeds.ts';
 
 const URL = 'ws://web.sim/live';
@@ -37,9 +38,10 @@ const actors = { doc: { actor: Doc, methods: ['fill', 'changes', 'echo', 'file',
 
 async function world(down: number, { limits = {} as PageLimits, latencyMs = 50 } = {}) {
   const cluster = simulate(SEED, { latencyMs, record: false });
-  const seen = { connections: 0, stop: async () => {} };
+  const seen = { connections: 0, stop: async () => {}, warnings: [] as string[] };
+  const log = warningsTo((line) => seen.warnings.push(String(line)));
   await cluster.program('web', async () => {
-    const node = await startNode({ name: 'web@web.sim', entities: [Doc], log: 'silent' });
+    const node = await startNode({ name: 'web@web.sim', entities: [Doc], log });
     const server = createServer().on('connection', () => seen.connections++);
     serve(node, server.listen(80), { actors, authorize: () => true, limits, allow: () => true });
     seen.stop = () => node.stop({ drain: 60_000 });
@@ -116,6 +118,12 @@ describe('on a slow link', () => {
     });
     expect(got).toEqual(Array(3).fill([300_000, 300_000]));
     expect(w.seen.connections).toBe(1);
+  });
+
+  it('a browser loses its connection if more than limits.unsentBytes wait for it', async () => {
+    using w = await world(50_000, { limits: { unsentBytes: 100_000 } });
+    await w.phone((doc) => Promise.allSettled(Array.from({ length: 30 }, () => doc.file(200_000))));
+    expect(w.seen.warnings).toEqual([expect.stringMatching(/limits\.unsentBytes.*BROWSER_TOO_SLOW/)]);
   });
 
   it('a drain waits until an error has left, or the browser would repeat a call that has run', async () => {

@@ -419,7 +419,10 @@ describe('actor()', () => {
       expect(String((reason as Tuple).elements[1])).toContain(path);
     }
     expect(await system.ask(system.outside, pid, 'fine', [])).toBe(1);
-    expect(world.log.filter(({ level }) => level === 'error')).toHaveLength(2);
+    // The second line repeats too soon.
+    expect(world.log).toMatchObject([
+      { level: 'error', code: 'MESSAGE_NOT_SERIALIZABLE', message: expect.stringContaining('value.f') },
+    ]);
     // Without encodeLocal, processes of one node share values, so a method can return a function.
     const plain = world.start('b@two');
     const answer = await plain.ask(plain.outside, plain.spawn(Odd, []), 'fn', []);

@@ -154,7 +154,7 @@ it('a late read outside of the actor gets self.signal and a warning once, and th
   const Helped = actor('helped', (self) => ({ read: () => readElsewhere(self) }));
   const read = () => node.call(node.spawn(Helped), 'read');
   expect([await read(), await read(), await read()]).toEqual(['self.signal', 'its own', 'its own']);
-  expect(warnings()).toEqual([expect.stringContaining('has read self.callSignal after an await')]);
+  expect(warnings()).toEqual([await nodes.logged(/helped.*self\.callSignal/, 'CALL_SIGNAL_UNKNOWN')]);
 });
 
 it('an early read outside of the actor gets its own signal, also behind an async aroundCall', async () => {

@@ -332,7 +332,7 @@ describe.each(seedsFor(3))('with seed %i', (seed) => {
       cluster.release();
       await run(leader(a).work(0));
       expect(notes).toEqual(range(10_000));
-      expect(String(cluster.timeline)).toContain('10000 messages already wait for its restart');
+      expect(String(cluster.timeline)).toMatch(/"x".*10000 messages.*MESSAGE_DROPPED/);
     });
   });
 
@@ -349,6 +349,7 @@ describe.each(seedsFor(3))('with seed %i', (seed) => {
       spawnTop(a, [named('x'), named('y'), named('z'), child(Other, [], { name: 'other' })]);
       await cluster.advance(3_500);
       expect(a.whereis('other')).toBeDefined();
+      expect(String(cluster.timeline)).toMatch(/top.*"x".*CHILD_START_DELAYED/);
       cluster.resume(c.name);
       await cluster.advance(2_000);
       expect(lives).toEqual(['+x a', '+y a', '+z a']);

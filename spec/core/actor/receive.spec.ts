@@ -104,7 +104,7 @@ it('the log says that a receive outside of the handlers misses a message', async
   a.send(desk, 'go');
   await cluster.advance(3_000);
   expect(events).toEqual(['go', 'received late']);
-  expect(cluster.timeline.toString()).toContain('self.receive() waits outside of its handlers');
+  expect(cluster.timeline.toString()).toMatch(/desk.*self\.receive\(\).*RECEIVE_OUTSIDE_HANDLER/);
 });
 
 it.each([A, B])('%s is not told `draining` by a method that has run and got that reason', async (from) => {

@@ -181,12 +181,12 @@ describe('a ReplyError', () => {
     const node = await nodes.start();
     const pid = node.spawn(Queue, [], { name: 'jobs' });
     node.cast(pid, 'add');
-    expect(await nodes.logged(/queue is full/)).toMatch(/registered as jobs\) goes on/);
+    await nodes.logged(/registered as jobs.*queue is full/, 'ACTOR_ERROR_UNDELIVERED');
     node.cast(pid, 'addLater');
     node.send(pid, 'hello');
     await nodes.logged(/no such message/);
     expect(await node.call(pid, 'adds')).toBe(1);
-    const lines = nodes.log.filter(({ message }) => message.includes('goes on'));
+    const lines = nodes.log.filter(({ code }) => code === 'ACTOR_ERROR_UNDELIVERED');
     expect(lines.map(({ level }) => level)).toEqual(['warn', 'warn', 'warn']);
   });
 

@@ -284,8 +284,8 @@ describe('supervisor()', () => {
     await scene.call(top, 'countChildren');
     await scene.crash('b');
     await ended;
-    const texts = scene.world.log.map(({ message }) => message);
-    expect(texts.find((text) => text.includes('too many restarts'))).toMatch(/last one of b\. .*onGiveUp/);
+    const line = scene.world.log.find(({ code }) => code === 'SUPERVISOR_GAVE_UP');
+    expect(line?.message).toMatch(/ b\. .*onGiveUp/);
   });
 
   it.each<RestartStrategy>(['one_for_one', 'one_for_all', 'rest_for_one'])(
@@ -366,6 +366,8 @@ describe('supervisor()', () => {
       ]);
       expect(scene.take()).toBe('');
       expect([...scene.system.notReady.values()]).toEqual([expect.stringContaining('ECONNREFUSED')]);
+      const line = scene.world.log.find(({ code }) => code === 'CHILD_RESTART_DELAYED');
+      expect(line?.message).toMatch(/repo.*100 ms.*ECONNREFUSED/);
       await clock.advance(10_000);
       expect(await ready).toMatchObject({ specs: 2, active: 2 });
       expect(scene.take()).toBe('+b');

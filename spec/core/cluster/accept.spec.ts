@@ -24,9 +24,7 @@ describe('a node that accepts connections', () => {
     expect(node.inspect().counters['connection.refused.failures']).toBeUndefined();
     await expect(guess(nodes.cookie)).rejects.toThrow();
     expect(node.inspect().counters['connection.refused.failures']).toBe(1);
-    await nodes.logged(
-      /refusing connections from 127\.0\.0\.1 for a minute.*limits\.failedHandshakes.*check the cookie/,
-    );
+    await nodes.logged(/127\.0\.0\.1.*limits\.failedHandshakes.*cookie/, 'ADDRESS_BLOCKED');
   });
 
   it("closes a connection before the TLS handshake if its address has used too many wrong keys, with tls: 'cookie'", async () => {
@@ -107,7 +105,7 @@ describe('a node that accepts connections', () => {
     vi.unstubAllEnvs();
     const old = await nodes.start();
     await expect(old.connect(node.name)).rejects.toThrow();
-    await nodes.logged(/this node created one. Set the same BEAMISH_COOKIE/);
+    await nodes.logged(/created.*BEAMISH_COOKIE/, 'COOKIE_MISMATCH');
     expect(nodes.log.filter(({ message }) => message.includes('another cluster'))).toEqual([]);
   });
 
@@ -148,5 +146,6 @@ describe('a node that accepts connections', () => {
     const more = await RawPeer.dial(node.port!);
     nodes.atEnd(() => more.close());
     await vi.waitUntil(() => node.inspect().counters['connection.refused.unauthenticated'] === 1);
+    await nodes.logged(/127\.0\.0\.1.*limits\.unauthenticatedSockets/, 'TOO_MANY_HANDSHAKES');
   });
 });

@@ -155,7 +155,7 @@ describe('a peer that has not proven that it knows the cookie', () => {
       for (let turn = 0; turn < 3; turn++) await new Promise((resolve) => setImmediate(resolve));
       expect(a.inspect().counters['handshake.failed']).toBe(1);
       const line = nodes.log.find(({ area }) => area === 'handshake');
-      expect(line?.message).toContain(`failed at ${stage}`);
+      expect(line).toMatchObject({ code: 'HANDSHAKE_FAILED', message: expect.stringContaining(stage) });
       expect(line?.message).toMatch(message);
       expect(a.nodes('connected')).toEqual([b.name]);
       expect(await a.ping(b.name)).toBe('pong');

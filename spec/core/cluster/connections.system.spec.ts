@@ -448,7 +448,7 @@ describe('a node without a port mapper', () => {
     const first = await nodes.start({ epmd: off });
     const second = await nodes.start({ epmd: { ...off, nodePort: first.port! } });
     expect(second.port).not.toBe(first.port);
-    expect(await nodes.logged(/epmd\.nodePort/)).toMatch(/EADDRINUSE/);
+    await nodes.logged(/epmd\.nodePort.*EADDRINUSE/, 'NODE_PORT_UNAVAILABLE');
   });
 
   it('is found at the port that is passed to hosts()', async () => {

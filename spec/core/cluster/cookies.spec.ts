@@ -23,7 +23,7 @@ describe('a cookie', () => {
     'such as %j stays the first, causes a warning, and can be corrected node by node',
     async (cookie, what) => {
       const node = await nodes.start({ cookie, hidden: true });
-      expect(await nodes.logged(/cookie has/)).toContain(what);
+      expect(await nodes.logged(/cookie/, 'COOKIE_EXTRA_CHARACTERS')).toContain(what);
       expect(new Cookies([cookie]).offered('a@b')).toBe(cookie);
       const exact = await nodes.start({ cookies: { [node.name]: cookie } });
       expect(await node.ping(exact.name)).toBe('pong');

@@ -63,6 +63,7 @@ describe('a node that gets its name from another node', () => {
     const down = once(node, 'nodedown', other.name);
     giver.disconnect(node.name);
     expect(await down).toBe('name_lost');
+    await nodes.logged(new RegExp(giver.name), 'NODE_NAME_LOST');
     await expect(node.connect(giver.name)).rejects.toThrow(/has lost its name/);
     await expect(node.call(at(other.name, 'sink'), 'get')).rejects.toMatchObject({
       reason: atom('noconnection'),

@@ -191,9 +191,7 @@ describe('a peer that does not say that it is a Beamish node', () => {
       ['demonitor', atom('x'), undefined],
     ]);
     expect(node.inspect().counters['connection.dropped.not_encodable']).toBe(2);
-    expect(nodes.log.map(({ message }) => message)).toContainEqual(
-      expect.stringMatching(/was dropped: a Date has no Erlang term/),
-    );
+    await nodes.logged(/a Date has no Erlang term/, 'MESSAGE_NOT_SERIALIZABLE');
   });
 });
 
@@ -246,9 +244,9 @@ describe('a value that only a newer version of Beamish can read', () => {
     peer.send('sink', 'after');
     expect(await take(1)).toEqual(['after']);
     expect(node.inspect().counters['connection.unreadable']).toBe(2);
-    expect(nodes.log.map(({ message }) => message).filter((text) => text.includes('cannot be read'))).toEqual(
-      [expect.stringMatching(/unknown MessagePack extension type 99; the sender may be a newer version/)],
-    );
+    expect(nodes.log.filter(({ code }) => code === 'MESSAGE_UNREADABLE')).toMatchObject([
+      { message: expect.stringMatching(/extension type 99.*newer version/) },
+    ]);
   });
 
   it.each([

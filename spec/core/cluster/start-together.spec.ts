@@ -110,7 +110,7 @@ it('a node starts although the port mapper answers only after 15 seconds', async
   const lines: string[] = [];
   const keep = (text: unknown) => void lines.push(String(text));
   await cluster.start('late@h.sim', { ...ALONE, log: warningsTo(keep) });
-  expect(lines).toEqual([expect.stringMatching(/still waits for its registration.*may be frozen/)]);
+  expect(lines).toEqual([expect.stringMatching(/frozen.*EPMD_REGISTRATION_FAILED/)]);
 });
 
 it('the start fails if the port mapper does not answer at all', async () => {

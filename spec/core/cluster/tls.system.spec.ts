@@ -128,9 +128,7 @@ describe('two nodes with certificates of the same certificate authority', () => 
     // The new key does not fit the certificate, so the node keeps the previous key and certificate.
     files.write('key.pem', good().key);
     expect(await other.ping(renewed.name)).toBe('pong');
-    expect(logged()).toMatch(
-      /cannot reload TLS files, keeping the previous ones: tls: certificate and key cannot be used/,
-    );
+    await nodes.logged(/certificate and key cannot be used/, 'TLS_RELOAD_FAILED');
   });
 
   it('keep one connection if they connect to each other at the same time', async () => {

@@ -58,12 +58,28 @@ describe('discovery', () => {
 
   it('ignores its own name and text that is not a node name', async () => {
     const strategy = manual();
-    const { discovery, peers, clock, telemetry } = start({ lan: strategy });
+    const { discovery, peers, clock, telemetry, lines } = start({ lan: strategy });
     await discovery.start();
     for (const name of ['self@here', 'nobody', '', 'a@b@c', 'a@b c']) strategy.contexts[0]?.found(name);
     await clock.advance(1_000);
     expect(peers.attempts).toEqual([]);
     expect(telemetry.counter('discovery.ignored.name')).toBe(4);
+    expect(lines).toMatchObject([
+      { code: 'DISCOVERY_NAME_INVALID', message: expect.stringContaining('lan') },
+    ]);
+    await discovery.stop();
+  });
+
+  it('ignores the names beyond limits.connectQueueNames, and logs that once', async () => {
+    const strategy = manual();
+    const { discovery, peers, clock, lines } = start({ lan: strategy }, undefined, { connectQueueNames: 1 });
+    await discovery.start();
+    for (const name of ['a@x', 'b@x', 'c@x']) strategy.contexts[0]?.found(name);
+    await clock.advance(1_000);
+    expect(peers.attempts).toHaveLength(1);
+    expect(lines).toMatchObject([
+      { code: 'DISCOVERY_QUEUE_FULL', message: expect.stringContaining('limits.connectQueueNames') },
+    ]);
     await discovery.stop();
   });
 
@@ -118,7 +134,9 @@ describe('discovery', () => {
     peers.outcome = () => 'refused';
     await discovery.start();
     await clock.advance(20_000);
-    expect(lines).toHaveLength(1);
+    expect(lines).toMatchObject([
+      { code: 'DISCOVERY_CONNECT_FAILED', message: expect.stringContaining('a@x') },
+    ]);
     peers.up.add('a@x');
     await clock.advance(5_000);
     peers.up.delete('a@x');
@@ -379,14 +397,12 @@ describe('a supervised strategy', () => {
       while (strategy.contexts.length === starts) await clock.advance(100);
     };
     for (const reason of ['one', 'one', 'other', 'other', 'one', 'one', 'one', 'one']) await fail(reason);
-    expect(lines.map(({ message }) => /failed.*/.exec(message)?.[0])).toEqual([
-      'failed, and will be restarted: one',
-      'failed 3 times in a row, and will be restarted: other',
-      'failed 5 times in a row, and will be restarted: one',
+    // The backoffs add up to a minute before the last failure.
+    expect(lines.map(({ code, message }) => `${code} ${message}`)).toEqual([
+      expect.stringMatching(/^DISCOVERY_STRATEGY_FAILED .*lan.*: one$/),
+      expect.stringMatching(/^DISCOVERY_STRATEGY_FAILED .* 3 times.*: other$/),
+      expect.stringMatching(/^DISCOVERY_STRATEGY_FAILED .* 8 times.*: one \(and 4 more/),
     ]);
-    // The backoff is a minute by now.
-    await fail('one');
-    expect(lines.at(-1)?.message).toMatch(/failed 9 times in a row/);
     await discovery.stop();
   });
 

@@ -143,7 +143,10 @@ describe('gossip on the loopback interface', multicast, () => {
     expect(a.telemetry.counter('gossip.ignored.foreign')).toBe(10);
     expect(a.telemetry.counter('gossip.ignored.malformed')).toBe(5);
     expect(a.telemetry.counter('gossip.ignored.oversized')).toBe(5);
-    expect(a.lines).toHaveLength(3);
+    expect(a.lines.map(({ level, code, message }) => `${code ?? level} ${message}`)).toEqual([
+      expect.stringMatching(/^info .*another cluster/),
+      ...Array(2).fill(expect.stringMatching(/^GOSSIP_DATAGRAM_IGNORED .*127\.0\.0\.1/)),
+    ]);
   });
 });
 
@@ -312,8 +315,8 @@ describe('the gossip driver', () => {
     network.interfaces = [LOOPBACK, { ...LOOPBACK, name: 'eth0', address: '10.0.0.5', internal: false }];
     const { lines, discovery } = await seeker('a@x', options, network.env);
     await network.clock.advance(120_000);
-    const said = lines.filter(({ message }) => /not encrypted.*gossip\(\{ secret \}\)/.test(message));
-    expect(said).toHaveLength(warns ? 1 : 0);
+    const said = lines.filter(({ code }) => code === 'GOSSIP_NOT_ENCRYPTED');
+    expect(said).toMatchObject(warns ? [{ message: expect.stringContaining('gossip({ secret })') }] : []);
     await discovery.stop();
   });
 
@@ -356,10 +359,10 @@ describe('the gossip driver', () => {
     expect(network.opens).toBe(0);
     expect(telemetry.counter('gossip.socket_failed')).toBeGreaterThan(6);
     expect(telemetry.counter('gossip.socket_failed')).toBeLessThan(25);
-    expect(lines.map(({ message }) => message.split(':')[0])).toEqual([
-      'cannot open a gossip socket',
-      expect.stringContaining('this node waits'),
-      expect.stringContaining('this node gives up waiting'),
+    expect(lines).toMatchObject([
+      { code: 'GOSSIP_SOCKET_FAILED', message: expect.stringContaining('EADDRINUSE') },
+      { code: 'DISCOVERY_WAITING' },
+      { code: 'DISCOVERY_WAIT_TIMEOUT' },
     ]);
     network.refuse = undefined;
     await network.clock.advance(10_000);
@@ -593,7 +596,7 @@ describe('the gossip driver', () => {
     expect(lines).toEqual([]);
     await network.clock.advance(60_000);
     expect(telemetry.counter('gossip.deaf')).toBe(1);
-    expect(lines).toHaveLength(1);
+    expect(lines).toMatchObject([{ code: 'GOSSIP_RECEIVES_NOTHING' }]);
     for (const word of ['230.1.1.251', 'lo 127.0.0.1', 'multicastIf', 'broadcastOnly', 'ifAddr'])
       expect(lines[0]?.message).toContain(word);
     network.loops = true;
@@ -606,7 +609,7 @@ describe('the gossip driver', () => {
     const network = fakeNetwork();
     const { discovery, lines, up } = await seeker('app@127.0.0.1', {}, network.env);
     const hear = (name: string, host: string): void => network.hear(encodeHeartbeat(name), host);
-    const told = () => lines.map(({ level, message }) => `${level} ${message}`);
+    const told = () => lines.map(({ level, code, message }) => `${code ?? level} ${message}`);
     // No warning is needed for a node of this machine, or for the node's own heartbeat from an address that is new on this machine.
     hear('b@127.0.0.1', '127.0.0.1');
     await network.clock.advance(2_000);
@@ -622,11 +625,9 @@ describe('the gossip driver', () => {
     }
     await network.clock.advance(2_000);
     expect(told().filter((line) => /called|loopback/.test(line))).toEqual([
-      expect.stringMatching(/^warn .*at 10\.0\.0\.6, is called app@127\.0\.0\.1 too.*"app@10\.0\.0\.6"/),
-      expect.stringMatching(/^warn .*c@127\.0\.0\.1 runs on another machine .*"c@10\.0\.0\.7"/),
-      expect.stringMatching(
-        /^warn .*d@10\.0\.0\.8 .*cannot connect to this node, because the name app@127\.0\.0\.1 has/,
-      ),
+      expect.stringMatching(/^NODE_NAME_DUPLICATE .*10\.0\.0\.6.* app@127\.0\.0\.1.*"app@10\.0\.0\.6"/),
+      expect.stringMatching(/^NODE_NAME_LOOPBACK .*c@127\.0\.0\.1 .*"c@10\.0\.0\.7"/),
+      expect.stringMatching(/^NODE_NAME_LOOPBACK .*d@10\.0\.0\.8 .*app@127\.0\.0\.1/),
     ]);
     expect([...up]).toEqual(['b@127.0.0.1']);
     await discovery.stop();

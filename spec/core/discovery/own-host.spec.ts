@@ -99,6 +99,8 @@ describe('a node that starts before its network', () => {
     expect(lines).toEqual([]);
     interfaces.push(ETH0);
     await clock.advance(20_000);
-    expect(lines.map(({ message }) => message)).toEqual([expect.stringContaining('cannot reach this node')]);
+    expect(lines).toMatchObject([
+      { code: 'NETWORK_ADDRESS_MISSING', message: expect.stringContaining(ETH0.address) },
+    ]);
   });
 });

@@ -40,7 +40,7 @@ async function lab(
       await inWorld.clock.advance(50);
     }
   };
-  const log = () => parts.lines.map(({ level, message }) => `${level} ${message}`).join('\n');
+  const log = () => parts.lines.map(({ level, code, message }) => `${code ?? level} ${message}`).join('\n');
   return { ...parts, askedMs, advance, log, recover: () => (isBroken = false) };
 }
 
@@ -56,11 +56,12 @@ describe.each<[string, keyof Resolver, () => Strategy]>([
     );
     await advance(12_000);
     expect(discovery.whyUnsettled).toMatch(/first lookup of the strategy pods .* has failed: .*ESERVFAIL/);
-    expect(log()).toMatch(/warn this node waits for up to 30 s .*ESERVFAIL/);
+    expect(log()).toMatch(/DISCOVERY_WAITING .*30 s .*ESERVFAIL/);
+    expect(log()).toMatch(/DISCOVERY_LOOKUP_FAILED .*pods.*ESERVFAIL/);
     recover();
     await advance(2_700);
     expect([discovery.isSettled, peers.up.size]).toEqual([true, 1]);
-    expect(log()).not.toContain('gives up');
+    expect(log()).not.toContain('DISCOVERY_WAIT_TIMEOUT');
   });
 
   it('holds the node for 30 s if it has no answer, and the log says so', async () => {
@@ -68,7 +69,7 @@ describe.each<[string, keyof Resolver, () => Strategy]>([
     await advance(29_900);
     expect(discovery.isSettled).toBe(false);
     await advance(200);
-    expect(log()).toMatch(/warn this node gives up waiting after 30 s.*(no answer|not answered)/);
+    expect(log()).toMatch(/DISCOVERY_WAIT_TIMEOUT .*30 s.*(no answer|not answered)/);
     expect(discovery.isSettled).toBe(true);
   });
 
@@ -126,7 +127,7 @@ describe('a starting node', () => {
     expect(clock.pending).toBe(0);
     await clock.advance(60_000);
     expect(discovery.isSettled).toBe(false);
-    expect(log()).not.toContain('gives up');
+    expect(log()).not.toContain('DISCOVERY_WAIT_TIMEOUT');
   });
 
   it('does not wait for the name of one host when it is connected to another', async () => {

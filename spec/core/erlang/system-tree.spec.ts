@@ -256,7 +256,8 @@ describe('the tree of system processes', () => {
     const a = await nodes.start();
     for (let i = 0; i < 3; i += 1) await killed(a, 'beamish_sup');
     a.exit(a.whereis('beamish_sup')!, 'kill');
-    await until(() => nodes.log.some(({ message }) => message.includes('so the node stops')));
+    await nodes.logged(/node stops/, 'SYSTEM_PROCESSES_GAVE_UP');
+    expect(nodes.log.filter(({ code }) => code === 'SYSTEM_PROCESSES_RESTARTED')).toHaveLength(3);
     await a.stop();
     expect(() => a.spawn(() => {})).toThrow('is stopping');
   });

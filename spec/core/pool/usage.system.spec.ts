@@ -161,7 +161,7 @@ describe('a task', () => {
   it('that crashes its thread after it has returned causes a log line with the error', async () => {
     const pool = await open();
     await pool.client().failLater('broken timer');
-    await nodes.logged(/a worker of .* was lost: its thread crashed: broken timer/);
+    await nodes.logged(/thread.*broken timer/, 'POOL_WORKER_LOST');
     expect(await pool.client().add(1)).toBe(1);
     await pool.stop();
   });

@@ -350,7 +350,7 @@ describe('a queue in aroundCall', () => {
 
   it.each([
     ['async', 'ReplyError', /^$/],
-    ['', 'admin', /read of a may have the context of other code.*Declare it async/],
+    ['', 'admin', /read of a .*AROUND_CALL_NOT_ASYNC/],
   ])("refuses or logs a first call that the program's own job goes on with: %s", (word, answer, logged) => {
     const program = `
       import { actor, startNode, withContext } from '${compiled('src/index')}';

@@ -178,9 +178,7 @@ describe('stop({ drain })', () => {
     await cluster.run(stopped, { withinMs: 10_000 });
     expect(cluster.nowMs - startedMs).toBeGreaterThanOrEqual(2_000);
     await expect(cluster.run(running)).rejects.toMatchObject({ code: 'ExitError' });
-    expect(String(cluster.timeline)).toMatch(
-      /stopping before all work is done: .*registered as worker\) took longer than 2000 ms/,
-    );
+    expect(String(cluster.timeline)).toMatch(/registered as worker.* 2000 ms.*DRAIN_TIMEOUT/);
   });
 
   it('names the receiver of a call for which the time is too short', async () => {
@@ -214,7 +212,7 @@ describe('stop({ drain })', () => {
       open();
       await cluster.run(Promise.all([first, second, state.stopped]));
       expect(events).toEqual(['first ends', 'second begins']);
-      expect(String(cluster.timeline)).not.toContain('stopping before all work is done');
+      expect(String(cluster.timeline)).not.toContain('DRAIN_TIMEOUT');
     },
   );
 

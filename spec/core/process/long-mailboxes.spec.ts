@@ -36,7 +36,7 @@ async function scene(limits: Partial<Limits> = {}) {
     await world.clock.advance(0);
   };
   await block();
-  const lines = () => world.log.map(({ level, message }) => `${level} ${message}`);
+  const lines = () => world.log.map(({ code, message }) => `${code} ${message}`);
   return { world, system, slow, main, other, feed, block, release: () => release(), lines };
 }
 
@@ -51,7 +51,7 @@ describe('the warning about a long mailbox', () => {
     await feed(main, 2_500);
     expect(lines()).toHaveLength(1);
     expect(lines()[0]).toMatch(
-      /^warn #Pid<.+> \(slow, registered as stock\) handles .+: 1000 are waiting \(about 1 MiB\), 61% of the latest came from #Pid<.+> \(feeder\)\./,
+      /^MAILBOX_GROWING .*\(slow, registered as stock\).* 1000 .* 1 MiB.* 61% .*\(feeder\)/,
     );
     expect(lines()[0]).toContain(`from ${system.lookup(main!)!.describe()}`);
     expect(system.info(slow)!.messageQueueLength).toBe(3_499);

@@ -65,10 +65,8 @@ describe('stop', () => {
     ]);
     expect(system.count).toBe(0);
     expect(world.clock.pending).toBe(0);
-    expect(world.log.map(({ message }) => message)).toEqual([
-      expect.stringMatching(
-        /^killed processes that did not end within 4000 ms: #Pid<.+> \(slow\), #Pid<.+> \(slow\)\./,
-      ),
+    expect(world.log.map(({ code, message }) => `${code} ${message}`)).toEqual([
+      expect.stringMatching(/^SHUTDOWN_TIMEOUT .* 4000 ms: #Pid<.+> \(slow\), #Pid<.+> \(slow\)\./),
     ]);
   });
 

@@ -52,7 +52,7 @@ describe('on real nodes', () => {
     for (let id = 0; id < 100; id++) node.publish(news, { id, text });
     expect([usual.missed, longer.missed]).toEqual([69, 10]);
     expect((await usual.next()).value.id).toBe(69);
-    expect(warnings()).toEqual([expect.stringMatching(/topic news has missed .* too slow\. Read faster/)]);
+    expect(warnings()).toEqual([await nodes.logged(/news.*too slow/, 'TOPIC_VALUES_DROPPED')]);
     await Promise.all([usual.return!(), longer.return!()]);
     expect(runtimeOf(node).processes.topics).toMatchObject({ bytes: 0, backlogs: new Set() });
   });

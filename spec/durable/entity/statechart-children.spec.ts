@@ -161,6 +161,6 @@ describe('a restored statechart', () => {
     const storage = memory();
     await run(game, storage, join('ada', 'kid'));
     await run(gameOf({ reporter } as never), storage);
-    expect(cluster.timeline.toString()).toContain('box/1 has lost its child actor kid');
+    expect(cluster.timeline.toString()).toMatch(/box\/1 .* kid.*STATECHART_CHILD_LOST/);
   });
 });

@@ -68,9 +68,9 @@ describe('the option strict', () => {
     const env = { NODE_ENV: 'production' };
     await cluster.program('a', () => startNode());
     await cluster.program('b', () => startNode({ strict: false }), { env });
-    expect(`${cluster.timeline}`).not.toContain('strict is on');
+    expect(`${cluster.timeline}`).not.toContain('STRICT_IN_PRODUCTION');
     await cluster.program('c', () => startNode(), { env });
-    expect(`${cluster.timeline}`).toContain('strict is on');
+    expect(`${cluster.timeline}`).toMatch(/BEAMISH_STRICT.*STRICT_IN_PRODUCTION/);
   });
 
   it('explore passes the option on', async () => {

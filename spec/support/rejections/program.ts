@@ -20,7 +20,7 @@ const start = (name: string): Promise<Node> =>
     listen: false,
     epmd: { mode: 'off' },
     ...(asyncContext === undefined ? {} : { asyncContext: asyncContext === 'on' }),
-    env: { ...platformEnv(), log: { write: ({ level }) => say({ log: level }) } },
+    env: { ...platformEnv(), log: { write: ({ level, code }) => say({ log: code ?? level }) } },
   });
 
 const fail = async (what: string): Promise<never> => {

@@ -2,6 +2,7 @@
  * The watchdog of the first node cannot start its thread, because no file descriptor is free. The watchdog of the second node can start.
  */
 
+import { type LogRecord, textOfLine } from '../../../src/core/platform/logger.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import { startNode } from '../../../src/index.ts';
 import { giveBack, leave } from '../descriptors/take.ts';
@@ -9,7 +10,7 @@ import { giveBack, leave } from '../descriptors/take.ts';
 const options = { cookie: 'k', listen: false, epmd: { mode: 'off' }, watchdog: 100 } as const;
 leave(0);
 const failed = new Promise<string>((resolve) => {
-  const env = { ...platformEnv(), log: { write: ({ message }: { message: string }) => resolve(message) } };
+  const env = { ...platformEnv(), log: { write: (record: LogRecord) => resolve(textOfLine(record)) } };
   void startNode({ ...options, name: 'first@127.0.0.1', env });
 });
 console.log(await failed);

@@ -22,7 +22,7 @@ it('a test that waits while virtual time stands still ends with the reason', asy
     const node = await cluster.start('a@a.sim');
     const other = await cluster.start('b@b.sim');
     await other.call(node.spawn(Silent), 'get');`);
-  expect(text).toContain(`the simulation with seed 7 is still open`);
+  expect(text).toMatch(/seed 7 .*SIM_STILL_OPEN/);
   expect(text).toContain(HINT);
 });
 

@@ -26,6 +26,21 @@ it('a page that fails, also after its first byte, ends only its own request', as
   expect(errors).toEqual(['cannot answer /early: no paper', 'cannot answer /late: no paper']);
 });
 
+it('the node logs why its metrics have failed, and its other pages go on', async () => {
+  const env = platformEnv();
+  const memory = () => {
+    throw new Error('EMFILE');
+  };
+  const node = await nodes.start({
+    admin: {},
+    env: { ...env, host: { ...env.host, memory }, log: { write: nodes.write } },
+  });
+  const { origin } = new URL(node.adminUrl!);
+  expect(await httpRequest(`${origin}/metrics`)).toMatchObject({ status: 500 });
+  await nodes.logged(/\/metrics.*EMFILE/, 'ADMIN_SERVER_FAILED');
+  expect(await httpRequest(`${origin}/live`)).toMatchObject({ status: 200 });
+});
+
 it('the events of a page end when its reader goes', async () => {
   const reader = new EventEmitter();
   const gone = once(reader, 'gone');

@@ -271,7 +271,7 @@ defmodule Beamish.ProcessesTest do
           assert {:ok, _} = call(pool, :pid)
         end)
 
-      assert log =~ ~r/a Node.js process has ended( with status 3)?; another one takes its place/
+      assert log =~ ~r/has ended( with status 3)?; .*ELIXIR_WORKER_FAILED/
     end
 
     # Ends the Node.js process that takes calls. Returns its worker, which does not notice this until `:sys.resume/1`.
@@ -750,10 +750,15 @@ defmodule Beamish.ProcessesTest do
 
       pool = pool(context, path: dir)
 
-      for {name, file} <- [large: "large.cjs", small: "source.js"] do
-        assert {:error, %Error{stack: [line]}} = Beamish.call({name, :fail}, [], name: pool, timeout: 60_000)
-        assert line =~ file
-      end
+      log =
+        capture_log(fn ->
+          for {name, file} <- [large: "large.cjs", small: "source.js"] do
+            assert {:error, %Error{stack: [line]}} = Beamish.call({name, :fail}, [], name: pool, timeout: 60_000)
+            assert line =~ file
+          end
+        end)
+
+      assert log =~ ~r/large.cjs.* 17 MB.*SOURCE_MAP_TOO_LARGE/
     end
 
     test "in CommonJS is loaded with `require`, which is faster", context do
@@ -838,7 +843,7 @@ defmodule Beamish.ProcessesTest do
   test "files and their folder can be created after the start of the pool", context do
     dir = temporary_file()
     log = capture_log(fn -> send(self(), pool(context, path: dir)) end)
-    assert log =~ "there is no folder #{dir}"
+    assert log =~ ~r/#{Regex.escape(dir)}.*ELIXIR_FOLDER_MISSING/
     assert_received pool
     assert {:error, %{message: "Cannot find module" <> _}} = Beamish.call("new.cjs", [], name: pool, timeout: 60_000)
     File.mkdir!(dir)
@@ -853,7 +858,7 @@ defmodule Beamish.ProcessesTest do
     File.write!(Path.join(dir, "page.cjs"), "module.exports = () => 'old'")
     pool = pool(context, path: dir)
     log = capture_log(fn -> assert Beamish.call!("page", [], name: pool) == "new" end)
-    assert log =~ ~r/'page' means .*page.mjs, not .*page.cjs. Remove one of them/
+    assert log =~ ~r/'page' means .*page.mjs, not .*page.cjs.*MODULE_AMBIGUOUS/
     assert Beamish.call!("page.cjs", [], name: pool) == "old"
   end
 

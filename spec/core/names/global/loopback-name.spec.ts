@@ -26,6 +26,17 @@ it('a node that other machines can reach joins at once', () => {
   expect(start('script@10.0.0.3').first.holds(hello)).toBe(false);
 });
 
+it('a node with a loopback name warns if a node of another machine expels it', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const a = await cluster.start('script@127.0.0.1', { discovery: {} });
+  const b = await cluster.start('b@b.sim', { discovery: {} });
+  await cluster.run(a.connect(b.name));
+  await cluster.advance(3_000);
+  b.send(at(a.name, 'global_name_server'), tuple(atom('remove_connection'), atom(b.name)));
+  await cluster.advance(1_000);
+  expect(String(cluster.timeline)).toMatch(/b@b.sim.*script@127.0.0.1.*GLOBAL_DISCONNECT_REQUESTED/);
+});
+
 it('a node that global expels says why, and names the option hidden', async () => {
   await using cluster = new SimCluster({ seed: 1 });
   const [a, b] = await Promise.all([cluster.start('a@a.sim'), cluster.start('b@b.sim')]);

@@ -219,6 +219,7 @@ describe('two nodes that connect and use the same global name', () => {
     for (const node of [a, b]) expect(node.global.whereis('x')).toBe(ours);
     await expect.poll(() => b.isAlive(theirs)).toBe(false);
     expect(a.isAlive(ours)).toBe(true);
+    await nodes.logged(new RegExp(`^${theirs}.*"x".*${ours}`), 'GLOBAL_NAME_CONFLICT');
     expect(conflicts).toEqual(
       expect.arrayContaining([
         ['a', 'x', [ours, theirs], ours],
@@ -269,7 +270,7 @@ describe('two nodes that connect and use the same global name', () => {
       throw new Error('cannot decide');
     });
     for (const node of [a, b]) expect(node.global.whereis('x')).toBeUndefined();
-    expect(nodes.log.some(({ message }) => message.includes('cannot decide'))).toBe(true);
+    await nodes.logged(/"x".*cannot decide/, 'GLOBAL_RESOLVER_FAILED');
     await expect(a.global.register('x', idle(a))).resolves.toBe(true);
   });
 

@@ -138,7 +138,8 @@ describe('groups on one node', () => {
       expect.objectContaining({ change: 'leave', group: 'room', pids: [pid] }),
       ['leave', 'elsewhere', [pid]],
     ]);
-    expect(nodes.log.filter(({ message }) => message.includes('a listener that fails'))).toHaveLength(4);
+    const failures = nodes.log.filter(({ message }) => message.includes('a listener that fails'));
+    expect(failures.map(({ code }) => code)).toEqual(Array(4).fill('NODE_LISTENER_FAILED'));
     watch.stop();
     for (const stop of stops) stop();
     await groups.join('room', idle(node));

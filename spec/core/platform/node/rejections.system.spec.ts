@@ -46,11 +46,11 @@ describe('with asyncContext, an unhandled rejection', () => {
   it('is the exit reason of the process whose handler made the promise, before or after an await', async () => {
     const { said, stderr, code } = await play('handlers', 'on');
     expect(said).toEqual([
-      { log: 'error' },
+      { log: 'PROCESS_CRASHED' },
       { method: 'now', end: 'RangeError: left behind by a synchronous handler' },
-      { log: 'error' },
+      { log: 'PROCESS_CRASHED' },
       { method: 'later', end: 'RangeError: left behind by an asynchronous handler' },
-      { log: 'error' },
+      { log: 'PROCESS_CRASHED' },
       { method: 'call', end: 'noproc' },
       { alive: 'pong', left: false },
     ]);
@@ -60,9 +60,9 @@ describe('with asyncContext, an unhandled rejection', () => {
   it('is the exit reason of a process that is a function, on each node of the program', async () => {
     const { said, code } = await play('bodies', 'on');
     expect(said).toEqual([
-      { log: 'error' },
+      { log: 'PROCESS_CRASHED' },
       { end: 'RangeError: of a@127.0.0.1' },
-      { log: 'error' },
+      { log: 'PROCESS_CRASHED' },
       { end: 'RangeError: of b@127.0.0.1' },
     ]);
     expect(code).toBe(0);
@@ -70,7 +70,7 @@ describe('with asyncContext, an unhandled rejection', () => {
 
   it('is logged if its process has already ended, and ignored if it was caused by this end', async () => {
     const { said, code } = await play('late', 'on');
-    expect(said).toEqual([{ log: 'warn' }, { counters: 1 }]);
+    expect(said).toEqual([{ log: 'UNHANDLED_REJECTION_AFTER_EXIT' }, { counters: 1 }]);
     expect(code).toBe(0);
   });
 
@@ -95,7 +95,7 @@ describe('with asyncContext, an unhandled rejection', () => {
     const { said, stderr, code } = await play('callbacks', 'on');
     expect(said).toEqual(
       ['timer', 'immediate', 'socket'].flatMap((method) => [
-        { log: 'error' },
+        { log: 'PROCESS_CRASHED' },
         { method, end: `RangeError: in a${method === 'immediate' ? 'n' : ''} ${method}` },
       ]),
     );
@@ -124,7 +124,7 @@ describe('with asyncContext, an unhandled rejection', () => {
         { caught: 'RangeError: of the program' },
         { caught: 'ERR_UNHANDLED_REJECTION' },
         { caught: DOMException.ABORT_ERR },
-        { log: 'error' },
+        { log: 'PROCESS_CRASHED' },
         { end: 'RangeError: left behind by a synchronous handler' },
       ]),
     );
@@ -185,7 +185,7 @@ describe('without asyncContext', () => {
   it('a handler that rejects ends only its process, and there is no listener for rejections', async () => {
     const { said, stderr, code } = await play('own', 'off');
     expect(said).toEqual([
-      { log: 'error' },
+      { log: 'PROCESS_CRASHED' },
       { call: expect.stringContaining('of a handler') },
       { alive: 'pong', listeners: 0 },
     ]);

@@ -93,8 +93,8 @@ describe('the watchdog', () => {
         compiled('spec/support/watchdog/no-descriptors'),
       ];
       const { output, code } = await run(limited, log, 'sh');
-      expect(output).toContain('EMFILE');
-      expect(readFileSync(log, 'utf8')).toContain('has blocked the event loop');
+      expect(output).toMatch(/EMFILE.*WATCHDOG_FAILED/);
+      expect(readFileSync(log, 'utf8')).toContain('EVENT_LOOP_BLOCKED');
       expect(code).toBe(0);
     },
   );

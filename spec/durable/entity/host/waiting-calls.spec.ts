@@ -129,7 +129,7 @@ describe.each([
     await join();
     expect(await cluster.run(adds)).toEqual(KEYS.map(() => 1));
     await cluster.run(running);
-    expect(cluster.timeline.toString()).toContain('is lost, because it cannot be sent');
+    expect(cluster.timeline.toString()).toMatch(/a message to .*MESSAGE_NOT_SERIALIZABLE/);
   });
 });
 
