@@ -1,6 +1,6 @@
 /**
- * The warning codes of entities, tasks and storages. A node gives them to its logger before any of these parts
- * runs. `core/platform/warnings/index.ts` says how to write a code.
+ * The warning codes of entities, tasks and storages. A node gives them to its logger before any of these
+ * parts runs. `core/platform/warnings/index.ts` says how to write a code.
  */
 import { ENTITY_WARNINGS } from './entities.ts';
 import { KEY_WARNINGS } from './keys.ts';

@@ -78,6 +78,7 @@ export async function isStuckAndRepaired(job: Job, end: number | string, blame?:
   if (blame !== undefined) expect(dead[0]!.text).toContain('After 5 crashes');
   expect(dead[2]!.text).toMatch(new RegExp(`2 times .*${what}.*CRASH_LOOP_SUSPECTED`));
   await program.stop();
+  expect(program.text).toMatch(/job\/bad.*\[CRASH_LOOP_STUCK\]/);
 
   const fixed = start({ ...job, death: 'none' });
   await fixed.prints('is stuck');
