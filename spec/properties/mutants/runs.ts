@@ -235,7 +235,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'a send that has failed is dropped',
     DISPATCHER,
     'if (failure === undefined) this.messages.acknowledge',
-    "if (failure === undefined || (isSend(this.messages.get(number)) && failure.error.name !== 'ReplyError')) this.messages.acknowledge",
+    "if (failure === undefined || (this.messages.get(number).id !== undefined && failure.error.name !== 'ReplyError')) this.messages.acknowledge",
     'a send outlasts a crash of its sender and an outage of its receiver',
   ),
   mutant(
@@ -313,7 +313,7 @@ export const RUN_MUTANTS: readonly Mutant[] = [
     'the outcome of a child is sent only once',
     DISPATCHER,
     'if (failure === undefined) this.messages.acknowledge',
-    'if (failure === undefined || !isSend(this.messages.get(number))) this.messages.acknowledge',
+    'if (failure === undefined || this.messages.get(number).id === undefined) this.messages.acknowledge',
     'the outcome of a child outlasts an outage of its parent',
   ),
   mutant(

@@ -1,5 +1,5 @@
 /** What the commands of `beamish tasks` and the dashboard do to a task. `../tasks.ts` passes them on. */
-import { labelOf } from '../../../storage/formats/stored-tasks.ts';
+import { labelOf, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import type { TaskCommand } from '../../key/task-commands.ts';
 import type { TaskChanges } from '../changes.ts';
 import { takeOutcome } from '../children/call-outcome.ts';
