@@ -179,7 +179,7 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'received datagrams are kept in memory',
-    file: 'core/discovery/gossip.ts',
+    file: 'core/discovery/gossip-driver.ts',
     find: '  #receive(datagram: Uint8Array, from: RemoteInfo): void {',
     replace: `  readonly #told: Uint8Array[] = [];
   #receive(datagram: Uint8Array, from: RemoteInfo): void {
@@ -210,15 +210,15 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'after a partition, each side keeps its own process for a name',
-    file: 'core/names/global/joins.ts',
+    file: 'core/names/global/exchange.ts',
     find: 'if (entry !== undefined && entry.pid !== pid)',
     replace: 'if (false)',
     caughtBy: 'namesAndGroupsAgree',
   },
   {
     bug: 'after a partition, both sides decide which process loses a name',
-    file: 'core/names/global/joins.ts',
-    find: 'const isOurs = compareTerms(atom(members.self), atom(join.node)) < 0;',
+    file: 'core/names/global/exchange.ts',
+    find: 'const isOurs = compareTerms(atom(members.self), atom(this.#node)) < 0;',
     replace: 'const isOurs = true;',
     caughtBy: 'namesAndGroupsAgree',
   },

@@ -7,7 +7,7 @@
  *   request is the name of a method, or a tuple of the name and the arguments.
  *
  * A call of an unknown method fails for its caller with `undef`; the actor goes on, as it does after a
- * `ReplyError`.
+ * `ReplyError`. This file decides what a caller gets, and `replies.ts` delivers it.
  */
 
 import { shared } from '../copies.ts';
@@ -17,22 +17,17 @@ import { isPromise } from '../platform/listeners.ts';
 import { applyIsolated, isolated } from '../platform/scope.ts';
 import { runWorker } from '../pool/worker.ts';
 import { runAround } from '../process/around-call.ts';
-import { isAbort } from '../process/cancel.ts';
 import type { CallTiming } from '../process/index.ts';
 import {
   type Behaviour,
   Cast,
   type Deferred,
   Down,
-  describePid,
   describeReason,
-  describeThrown,
   Exit,
   GEN_CALL,
   GEN_CAST,
   isOfCall,
-  isOfProgram,
-  isUnsendable,
   methodOf,
   PendingCall,
   type Process,
@@ -41,7 +36,6 @@ import {
   tooManyArguments,
   toReason,
   UNDEF,
-  unsendableReason,
 } from '../process/index.ts';
 import { type Deadline, isLate, OVERLOADED, Overload } from '../process/overload.ts';
 import { isOwnExit, replyReason } from '../process/reasons.ts';
@@ -54,6 +48,17 @@ import { ActorSelf } from './actor-self.ts';
 import { type Asker, rememberScope, staysAsItIs, TermCaller, withinCall } from './askers.ts';
 import { CallSignals, type Tracking, trackFromNow, trackingOf } from './call-signals.ts';
 import { inheritedMethod, methodsOf } from './methods.ts';
+import {
+  afterAbort,
+  dropCast,
+  refuse,
+  refuseUnbegun,
+  release,
+  sendAnswer,
+  sendError,
+  unsendable,
+  warnOf,
+} from './replies.ts';
 import { isSystemRequest, replaceVisibleState, Sys, visibleState } from './sys.ts';
 import type { SysDebug } from './sys-debug.ts';
 
@@ -269,7 +274,7 @@ export class ActorBehaviour implements Behaviour {
   #handleRequest(caller: Asker, request: unknown): unknown {
     const method = methodOf(request);
     if (method === undefined) {
-      this.#refuseUnbegun(caller, tuple(UNDEF, request));
+      refuseUnbegun(this.#process, caller, tuple(UNDEF, request));
       return undefined;
     }
     return this.#handleCall(caller, method, argsOf(request));
@@ -278,7 +283,7 @@ export class ActorBehaviour implements Behaviour {
   #handleGenCast(message: Tuple): unknown {
     const request = message.elements[1];
     const method = methodOf(request);
-    if (method === undefined) return this.#dropCast(undefined, tooManyArguments(request));
+    if (method === undefined) return dropCast(this.#process, undefined, tooManyArguments(request));
     return this.#handleCast(method, argsOf(request), this.#process.system.answers.contextOf(message));
   }
 
@@ -306,7 +311,7 @@ export class ActorBehaviour implements Behaviour {
       system.telemetry.count('call.overloaded');
       const line = `${label} is overloaded, and refuses the calls that it could not answer in time. Make it faster, or divide its work`;
       system.logger.report('ACTOR_OVERLOADED', line, { key: this.#process.fullKey });
-      this.#refuseUnbegun(caller, OVERLOADED);
+      refuseUnbegun(this.#process, caller, OVERLOADED);
       return undefined;
     }
     const ran = (): void => overload.ran(deadline, startMs, system.clock.nowMs());
@@ -322,7 +327,7 @@ export class ActorBehaviour implements Behaviour {
       ? handlers[method]
       : (inheritedMethod(handlers, method) ?? this.builtIn(method));
     if (typeof handler !== 'function') {
-      this.#refuseUnbegun(caller, tuple(UNDEF, atom(method)));
+      refuseUnbegun(this.#process, caller, tuple(UNDEF, atom(method)));
       return undefined;
     }
     this.#caller = caller;
@@ -413,25 +418,12 @@ export class ActorBehaviour implements Behaviour {
   #handleCast(method: string, args: readonly unknown[], context: CallContext | undefined): unknown {
     const handlers = this.#handlers;
     const handler = Object.hasOwn(handlers, method) ? handlers[method] : inheritedMethod(handlers, method);
-    if (typeof handler !== 'function') return this.#dropCast(method);
+    if (typeof handler !== 'function') return dropCast(this.#process, method);
     try {
       return this.#survive(this.invoke(handler as Method, method, args, context));
     } catch (error) {
       return this.#thrown(undefined, error);
     }
-  }
-
-  #dropCast(method: string | undefined, excess?: string): undefined {
-    const { system, label } = this.#process;
-    system.telemetry.count('actor.unknown_cast');
-    // Our own processes may get casts that only a later release knows.
-    if (!isOfProgram(this.#process)) return undefined;
-    const why =
-      method === undefined ? 'the cast names no method' : `it has no method ${JSON.stringify(method)}`;
-    const advice = `${why}. Check the name, and that both sides run the same version of your program`;
-    const line = `${label} has dropped a cast, because ${excess ?? advice}`;
-    system.logger.report('CAST_DROPPED', line, { key: this.#process.fullKey, per: label.split('/', 1)[0] });
-    return undefined;
   }
 
   #handleOther(message: unknown): unknown {
@@ -495,31 +487,14 @@ export class ActorBehaviour implements Behaviour {
     if (answer === undefined && !isAborted) throw error;
     this.#caller = undefined;
     this.#deferred = undefined;
-    if (answer === undefined) return this.#afterAbort(error);
+    if (answer === undefined) return afterAbort(this.#process, error);
     const process = this.#process;
     if (caller instanceof PendingCall) process.extras?.unanswered?.delete(caller);
     if (caller !== undefined && !caller.settled) this.#answerError(caller, answer);
     // A late `ReplyError` is dropped, like any late answer. Any other error is logged, because no caller gets
     // it.
-    else if (caller === undefined || answer !== error) this.#warnOf(error);
+    else if (caller === undefined || answer !== error) warnOf(this.#process, error);
     return undefined;
-  }
-
-  /**
-   * Code that has given `callSignal` to a library gets that library's error, which must not end the actor.
-   */
-  #afterAbort(error: unknown): undefined {
-    if (!isAbort(error) && !(error instanceof ReplyError) && this.#process.alive) this.#warnOf(error);
-    return undefined;
-  }
-
-  #warnOf(error: unknown): void {
-    const process = this.#process;
-    process.system.logger.report(
-      'ACTOR_ERROR_UNDELIVERED',
-      `${process.describe()} goes on after an error that no caller receives: ${describeThrown(error)}`,
-      { key: process.fullKey, thrown: error },
-    );
   }
 
   /** Returns undefined if the error ends the process. */
@@ -561,17 +536,13 @@ export class ActorBehaviour implements Behaviour {
     }
     signals?.close(caller);
     try {
-      if (caller instanceof PendingCall) process.system.answers.answer(caller, value);
-      else {
-        this.#settle(caller);
-        process.system.answers.answerTerm(process, caller.pid, caller.tag, value);
-      }
+      sendAnswer(process, caller, value);
       if (this.#sys?.debug.isOn) {
         const [pid, tag] = caller instanceof PendingCall ? [caller.caller.pid, []] : [caller.pid, caller.tag];
         this.#sys.debug.answered(pid, tag, value);
       }
     } catch (error) {
-      this.#unsendable(caller, error);
+      this.#refuse(caller, unsendable(process, error));
     }
   }
 
@@ -583,7 +554,7 @@ export class ActorBehaviour implements Behaviour {
     }
     const copies = caller instanceof PendingCall && caller.needsCopy;
     const thrown = (error: unknown): unknown => {
-      if (controller.signal.aborted) return this.#afterAbort(error);
+      if (controller.signal.aborted) return afterAbort(this.#process, error);
       const answer = this.#answerFor(error);
       if (answer !== undefined) return replyReason(copies ? withCopiedData(answer) : answer);
       // The host ends a process that another one has replaced, and its streams with it.
@@ -605,63 +576,18 @@ export class ActorBehaviour implements Behaviour {
   }
 
   #answerError(caller: Asker, answer: ReplyError): void {
-    const process = this.#process;
-    if (!process.alive) return;
+    if (!this.#process.alive) return;
     this.#hooks?.signals?.close(caller);
-    const { answers } = process.system;
     try {
-      if (caller instanceof PendingCall) answers.answerError(caller, answer);
-      else {
-        this.#settle(caller);
-        answers.answerTermError(process, caller.pid, caller.tag, answer);
-      }
+      sendError(this.#process, caller, answer);
     } catch (error) {
-      this.#unsendable(caller, error);
+      this.#refuse(caller, unsendable(this.#process, error));
     }
-  }
-
-  #unsendable(caller: Asker, error: unknown): void {
-    if (!isUnsendable(error)) throw error;
-    const process = this.#process;
-    const { logger, telemetry } = process.system;
-    telemetry.count('actor.unsendable_answer');
-    logger.report(
-      'MESSAGE_NOT_SERIALIZABLE',
-      `${describePid(process.pid)} (${process.label}) returned an answer that cannot be encoded: ${error.message}`,
-      { key: process.fullKey, per: `reply ${process.label.split('/', 1)[0]}` },
-    );
-    this.#refuse(caller, unsendableReason(error));
-  }
-
-  #settle(caller: TermCaller): void {
-    caller.settled = true;
-    this.#release(caller);
-  }
-
-  /** A deferred reply is no longer owed. It may still be sent, because Erlang's callers can await it anew. */
-  #release(caller: Asker): void {
-    const { extras } = this.#process;
-    if (caller instanceof PendingCall) extras?.unanswered?.delete(caller);
-    else if (caller.isDeferred) {
-      caller.isDeferred = false;
-      extras!.deferredReplies -= 1;
-    }
-  }
-
-  #refuseUnbegun(caller: Asker, reason: unknown): void {
-    const { calls, answers } = this.#process.system;
-    if (caller instanceof PendingCall) calls.fail(caller, 'refused', reason);
-    else answers.refuseUnbegun(this.#process, caller.pid, caller.tag, reason);
   }
 
   #refuse(caller: Asker, reason: unknown): void {
-    const { system } = this.#process;
     this.#hooks?.signals?.close(caller);
-    if (caller instanceof PendingCall) system.calls.fail(caller, 'refused', reason);
-    else {
-      this.#settle(caller);
-      system.answers.refuseTerm(this.#process, caller.pid, caller.tag, reason);
-    }
+    refuse(this.#process, caller, reason);
   }
 
   get #isTracked(): boolean {
@@ -691,7 +617,7 @@ export class ActorBehaviour implements Behaviour {
     this.#deferred = caller;
     const process = this.#process;
     const gone = (): void => {
-      this.#release(caller);
+      release(this.#process, caller);
       // A cancellation, or the end of the process, has yet to abort the signal.
       if (process.alive && !(caller instanceof PendingCall && caller.isCancelled))
         this.#hooks?.signals?.close(caller);

@@ -6,9 +6,10 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import type { Action } from '../../../../src/core/names/global/actions.ts';
-import { type GlobalEvent, GlobalMachine, MALFORMED } from '../../../../src/core/names/global/machine.ts';
+import { type GlobalEvent, GlobalMachine } from '../../../../src/core/names/global/machine.ts';
 import { readNames } from '../../../../src/core/names/global/messages.ts';
 import { NameTable } from '../../../../src/core/names/global/names.ts';
+import { MALFORMED } from '../../../../src/core/names/global/requests.ts';
 import { Atom, atom } from '../../../../src/core/term/atom.ts';
 import { TermDecoder } from '../../../../src/core/term/etf/decode.ts';
 import { Pid } from '../../../../src/core/term/identifiers.ts';

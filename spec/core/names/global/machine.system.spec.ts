@@ -1,7 +1,7 @@
 import * as fc from 'fast-check';
 import { describe, expect, it, vi } from 'vitest';
-import { MALFORMED as MALFORMED_CALL } from '../../../../src/core/names/global/machine.ts';
 import { lostConnection } from '../../../../src/core/names/global/messages.ts';
+import { MALFORMED as MALFORMED_CALL } from '../../../../src/core/names/global/requests.ts';
 import { atom } from '../../../../src/core/term/atom.ts';
 import { internPid, type Pid } from '../../../../src/core/term/identifiers.ts';
 import { ImproperList } from '../../../../src/core/term/list.ts';

@@ -5,10 +5,11 @@
  */
 
 import type { Action, Outcome } from '../../../../src/core/names/global/actions.ts';
-import { NO_ANSWER } from '../../../../src/core/names/global/joins.ts';
-import { type GlobalEvent, GlobalMachine, MALFORMED } from '../../../../src/core/names/global/machine.ts';
+import { NO_ANSWER } from '../../../../src/core/names/global/exchange.ts';
+import { type GlobalEvent, GlobalMachine } from '../../../../src/core/names/global/machine.ts';
 import { NameTable } from '../../../../src/core/names/global/names.ts';
 import type { Change } from '../../../../src/core/names/global/registrar.ts';
+import { MALFORMED } from '../../../../src/core/names/global/requests.ts';
 import type { GlobalConflict } from '../../../../src/core/process/global-registry.ts';
 import { atom } from '../../../../src/core/term/atom.ts';
 import { ExternalFun } from '../../../../src/core/term/fun.ts';

@@ -8,7 +8,7 @@ import type { Ref } from '../../term/identifiers.ts';
 import { Tuple } from '../../term/tuple.ts';
 import { showTerm } from '../../term/value-text.ts';
 import type { Clash } from './actions.ts';
-import { NO_ANSWER } from './joins.ts';
+import { NO_ANSWER } from './exchange.ts';
 import { isStandard, RESOLVE_LIMIT_MS, type Resolvers } from './resolvers.ts';
 
 interface Context {

@@ -12,18 +12,18 @@
  *    partitions connect to each other. On these connections, they only send `in_sync`, because their names
  *    are the same already.
  *
+ * This file has the life of a join: steps 1 and 5. `locker.ts` has step 2, and `exchange.ts` steps 3 and 4.
+ *
  * @see OTP, global.erl, "Connection algorithm"
  */
 import { backoffMs } from '../../platform/wait.ts';
-import { atom } from '../../term/atom.ts';
 import type { Pid } from '../../term/identifiers.ts';
-import { compareTerms, equalTerms } from '../../term/order.ts';
-import { TermMap } from '../../term/term-map.ts';
-import type { Actions, Clash } from './actions.ts';
+import { equalTerms } from '../../term/order.ts';
+import type { Actions } from './actions.ts';
+import { Exchange } from './exchange.ts';
 import type { Locker } from './locker.ts';
 import {
   cancelConnect,
-  exchange,
   type InitConnect,
   initConnect,
   initConnectAck,
@@ -31,12 +31,10 @@ import {
   type Lock,
   type Member,
   type NameEntry,
-  type NameOp,
   type NewNodes,
   newNodes,
   type Resolved,
   reset,
-  resolved,
   VERIFY_CONNECT_VSN,
   VSN,
 } from './messages.ts';
@@ -63,17 +61,6 @@ const EXTRA_WAITS = 3;
 /** Added to the time limit of a join for each connected node, because each of them may join first. */
 const MS_PER_NODE = 200;
 
-/** Replaces the answer of a resolver if the node that runs the resolver did not answer. */
-export const NO_ANSWER: unique symbol = Symbol('no answer');
-
-interface Undecided {
-  readonly clashes: readonly Clash[];
-  /** Changes that need no resolver. */
-  readonly ops: readonly NameOp[];
-  /** Names that both sides have for the same process. */
-  readonly shared: readonly NameOp[];
-}
-
 interface Join {
   readonly node: string;
   readonly myTag: number;
@@ -82,22 +69,7 @@ interface Join {
   /** Whether this node has sent its `init_connect`. */
   hasBegun: boolean;
   hello: InitConnect | undefined;
-  /** Set while both partitions are locked. */
-  lock: Lock | undefined;
-  /** The names that this node has sent to the peer. Some of their processes may have ended since. */
-  readonly sent: TermMap<NameEntry>;
-  /** The members of this node's partition when it sent its names. */
-  membersAtLock: readonly string[];
-  /** The peer's names. */
-  names: readonly NameEntry[] | undefined;
-  /** Names that both sides had for different processes when the peer's names arrived. */
-  conflicts: readonly Clash[];
-  undecided: Undecided | undefined;
-  /** The changes to our own names. Set when all clashes are resolved. */
-  ops: readonly NameOp[] | undefined;
-  /** The changes to the peer's names, until this node has sent them. */
-  peerOps: readonly NameOp[] | undefined;
-  resolved: Resolved | undefined;
+  readonly exchange: Exchange;
   /** Repeats `init_connect` until the peer answers, and then limits the time of the join. */
   timer: number | undefined;
 }
@@ -165,15 +137,7 @@ export class Joins {
       restarts,
       hasBegun: false,
       hello: undefined,
-      lock: undefined,
-      sent: new TermMap(),
-      membersAtLock: [],
-      names: undefined,
-      conflicts: [],
-      undecided: undefined,
-      ops: undefined,
-      peerOps: undefined,
-      resolved: undefined,
+      exchange: new Exchange(this.#o, node, this.#lastTag),
       timer: undefined,
     };
     this.#joins.set(node, join);
@@ -235,7 +199,7 @@ export class Joins {
       actions.stopTimer(join.timer);
       const limitMs = 2 * joinLimitMs() + MS_PER_NODE * members.connected.size;
       join.timer = actions.startTimer(limitMs, () => stuck(node));
-    } else if (hello.vsn < VERIFY_CONNECT_VSN || join.lock !== undefined) {
+    } else if (hello.vsn < VERIFY_CONNECT_VSN || join.exchange.lock !== undefined) {
       this.#reconnectTo(node, 'it has begun to exchange global names again');
       return;
     } else locker.joinEnded(node, join.myTag);
@@ -324,153 +288,42 @@ export class Joins {
     this.nodeUp(node, restarts + 1);
   }
 
-  // ---- steps 2 to 4: both sides exchange their names and decide
+  // ---- steps 2 to 4: see `exchange.ts`
 
   locked(node: string, myTag: number, lock: Lock): void {
-    const { members, actions, table } = this.#o;
-    const join = this.#current(node, myTag);
-    if (join === undefined) return;
-    join.lock = lock;
-    join.membersAtLock = [...members.known.keys()];
-    for (const entry of table.all()) join.sent.set(entry.name, entry);
-    actions.cast('server', node, exchange(members.self, table.all(), join.hello!.tag));
-    if (join.names !== undefined) this.#compare(join, join.names);
+    this.#advance(node, myTag, ({ exchange, hello }) => exchange.locked(lock, hello!.tag));
   }
 
   exchange(node: string, names: readonly NameEntry[], myTag: unknown): void {
-    const join = this.#current(node, myTag);
-    if (join === undefined || join.names !== undefined) return;
-    join.names = names;
-    join.conflicts = this.#clashesWith(names);
-    if (join.lock !== undefined) this.#compare(join, names);
+    this.#advance(node, myTag, ({ exchange }) => exchange.gotNames(names));
   }
 
-  /**
-   * If both sides have the same name for the same process, they were in one partition before. Since then,
-   * other members may have lost such names, so all members get them again.
-   *
-   * If the peer decides the clashes, it finds them among the names that this node has sent. Such a name is
-   * left to the peer even if its process has ended meanwhile, because that process may still win.
-   */
-  #compare(join: Join, names: readonly NameEntry[]): void {
-    const { members, table, actions } = this.#o;
-    const isOurs = compareTerms(atom(members.self), atom(join.node)) < 0;
-    const added: NameOp[] = [];
-    const shared: NameOp[] = [];
-    for (const { name, pid, resolver } of names) {
-      if (!isOurs && (join.sent.get(name)?.pid ?? pid) !== pid) continue;
-      const held = table.get(name);
-      if (held === undefined) added.push({ name, insert: { pid, resolver } });
-      else if (held.pid === pid) shared.push({ name, insert: held });
-    }
-    const ops = [...added, ...shared];
-    const clashes = this.#clashesWith(names);
-    if (clashes.length === 0 || !isOurs) this.#decided(join, ops, shared);
-    else {
-      join.undecided = { clashes, ops, shared };
-      actions.add({ type: 'resolve', node: join.node, tag: join.myTag, clashes });
-    }
-  }
-
-  #clashesWith(names: readonly NameEntry[]): Clash[] {
-    const clashes: Clash[] = [];
-    for (const { name, pid, resolver } of names) {
-      const entry = this.#o.table.get(name);
-      if (entry !== undefined && entry.pid !== pid)
-        clashes.push({
-          name,
-          ours: entry.pid,
-          theirs: pid,
-          ourResolver: entry.resolver,
-          theirResolver: resolver,
-        });
-    }
-    return clashes;
-  }
-
-  /**
-   * @param answers - one for each clash, in order: the process that keeps the name, or NO_ANSWER. Any other
-   * value deletes the name.
-   */
   clashesResolved(node: string, myTag: number, answers: readonly unknown[]): void {
-    const join = this.#current(node, myTag);
-    if (join?.undecided === undefined) return;
-    const { clashes, ...decided } = join.undecided;
-    const ops = [...decided.ops];
-    const peerOps = [...decided.shared];
-    join.undecided = undefined;
-    for (const [index, { name, ours, theirs, ourResolver, theirResolver }] of clashes.entries()) {
-      const answer = answers[index];
-      let op: NameOp = { name };
-      if (answer === ours) op = { name, insert: { pid: ours, resolver: ourResolver } };
-      else if (answer === theirs || answer === NO_ANSWER)
-        op = { name, insert: { pid: theirs, resolver: theirResolver } };
-      if (answer !== ours) ops.push(op);
-      // The peer also learns that its own process has won, which OTP does not say. If that process has ended
-      // meanwhile, an Erlang node has seen no clash, and would keep the loser.
-      peerOps.push(op);
-    }
-    this.#decided(join, ops, peerOps);
-  }
-
-  /** @param peerOps - what the peer has to change, besides adding the names that it did not have */
-  #decided(join: Join, ops: readonly NameOp[], peerOps: readonly NameOp[]): void {
-    join.ops = ops;
-    join.peerOps = peerOps;
-    this.#sendDecisions(join);
-    this.#finish(join);
-  }
-
-  /**
-   * Also takes back the names of lost members from an Erlang peer, which would keep them. When such a member
-   * joins that peer later, both have the name, so the peer would not tell the nodes that have deleted it.
-   *
-   * If the lost member belongs to the peer's partition, its names must stay. So this node first waits for the
-   * peer's `resolved`, which lists that partition. An Erlang node sends it without waiting for ours.
-   */
-  #sendDecisions(join: Join): void {
-    const { members, actions, table, isBeamish } = this.#o;
-    const { node, hello, peerOps } = join;
-    if (peerOps === undefined) return;
-    const lost = isBeamish(node) ? [] : this.#lostNames(join);
-    if (lost.length > 0 && join.resolved === undefined) return;
-    const retractions = lost.filter(({ pid }) => !hasMember(join, pid.node)).map(({ name }) => ({ name }));
-    const changes = [...peerOps, ...retractions];
-    const external = [...table.external.values()];
-    const message = resolved(members.self, changes, members.list(), members.vsn(node), external, hello!.tag);
-    actions.cast('server', node, message);
-    join.peerOps = undefined;
-  }
-
-  /** The names that the peer has only from this node, and whose member this node has lost since. */
-  #lostNames({ sent, membersAtLock, names }: Join): NameEntry[] {
-    const gone = new Set(membersAtLock.filter((node) => !this.#o.members.known.has(node)));
-    if (gone.size === 0) return [];
-    const lost = new TermMap<NameEntry>();
-    for (const entry of sent.values()) if (gone.has(entry.pid.node)) lost.set(entry.name, entry);
-    for (const { name } of names!) lost.delete(name);
-    return [...lost.values()];
+    this.#advance(node, myTag, ({ exchange }) => exchange.clashesResolved(answers));
   }
 
   resolved(message: Resolved): void {
-    const join = this.#current(message.node, message.myTag);
-    if (join === undefined || join.lock === undefined) return;
-    join.resolved = message;
-    this.#sendDecisions(join);
-    this.#finish(join);
+    this.#advance(message.node, message.myTag, ({ exchange }) => exchange.gotResolved(message));
+  }
+
+  /** An event of an earlier join only frees the lock of that join. */
+  #advance(node: string, myTag: unknown, step: (join: Join) => void): void {
+    const join = this.#joins.get(node);
+    if (join !== undefined && join.myTag === myTag && join.hello !== undefined) {
+      step(join);
+      this.#finish(join);
+    } else if (typeof myTag === 'number') this.#o.locker.joinEnded(node, myTag);
   }
 
   // ---- step 5: the partitions are one
 
   #finish(join: Join): void {
     const { members, actions, writer, locker, table } = this.#o;
-    const { node, lock, hello, conflicts, ops: ownOps, resolved: theirs } = join;
-    if (ownOps === undefined || theirs === undefined) return;
-    // A lost member that returns with the peer's partition gets its names back.
-    const regained = this.#lostNames(join)
-      .filter(({ name, pid }) => hasMember(join, pid.node) && table.get(name) === undefined)
-      .map((entry) => ({ name: entry.name, insert: entry }));
-    const ops = [...regained, ...ownOps, ...theirs.ops];
+    const { node, hello, exchange } = join;
+    const ops = exchange.changes();
+    if (ops === undefined) return;
+    const { lock, conflicts } = exchange;
+    const theirs = exchange.resolved!;
     const added: Member[] = [[node, members.vsn(node)]];
     for (const [one, vsn] of theirs.members) added.push([one, vsn === 0 ? members.vsn(one) : vsn]);
     const others = theirs.members.map(([one]) => one).filter((one) => one !== members.self);
@@ -554,14 +407,6 @@ export class Joins {
     if (this.#reconnect.delete(node)) this.#o.actions.add({ type: 'connect', node });
   }
 
-  /** Returns undefined if the message belongs to an earlier join, and frees the lock of that join. */
-  #current(node: string, myTag: unknown): Join | undefined {
-    const join = this.#joins.get(node);
-    if (join !== undefined && join.myTag === myTag && join.hello !== undefined) return join;
-    if (typeof myTag === 'number') this.#o.locker.joinEnded(node, myTag);
-    return undefined;
-  }
-
   // ---- requests that wait for joins
 
   sync(request: number, nodes: readonly string[]): void {
@@ -582,11 +427,6 @@ export class Joins {
       this.#o.actions.add({ type: 'settle', request: sync.request, outcome: SYNCED });
     }
   }
-}
-
-/** Whether the peer's `resolved` lists the node as a member of the peer's partition. */
-function hasMember(join: Join, node: string): boolean {
-  return join.resolved?.members.some(([one]) => one === node) ?? false;
 }
 
 const SYNCED = { done: true, holder: undefined } as const;

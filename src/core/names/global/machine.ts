@@ -4,21 +4,20 @@
  *
  * A partition is a set of connected nodes that share their global names. Each event goes to the part of the
  * protocol that handles it: `joins.ts` joins two partitions, `locker.ts` locks their names meanwhile,
- * `registrar.ts` changes names, and `partitions.ts` knows which nodes are members of this node's partition.
+ * `registrar.ts` changes names, `requests.ts` answers the calls of name servers, and `partitions.ts` knows
+ * which nodes are members of this node's partition.
  */
 import type { Random } from '../../platform/index.ts';
-import { Atom, atom } from '../../term/atom.ts';
-import { Pid } from '../../term/identifiers.ts';
-import { isTerm } from '../../term/term-map.ts';
-import { Tuple, tuple } from '../../term/tuple.ts';
+import type { Pid } from '../../term/identifiers.ts';
 import { type Action, Actions, type Replies } from './actions.ts';
 import { Joins } from './joins.ts';
 import { Locker } from './locker.ts';
 import { LockTable } from './locks.ts';
-import { GLOBAL, type GlobalMessage, HELD, type Lock, readLock, readMessage, VSN, WAIT } from './messages.ts';
+import { type GlobalMessage, type Lock, readMessage } from './messages.ts';
 import { type NameTable, NameWriter } from './names.ts';
 import { Members, Partitions } from './partitions.ts';
 import { type Change, Registrar } from './registrar.ts';
+import { MALFORMED, Requests } from './requests.ts';
 import type { Watched } from './watched.ts';
 
 /**
@@ -26,11 +25,6 @@ import type { Watched } from './watched.ts';
  * 10,000 names.
  */
 export const MS_PER_NAME = 5;
-
-export const MALFORMED: unique symbol = Symbol('malformed');
-
-const YES = atom('yes');
-const OK = atom('ok');
 
 export interface MachineOptions {
   readonly self: string;
@@ -78,7 +72,6 @@ export type GlobalEvent =
 export type MachineView = Pick<GlobalMachine, 'known' | 'synced' | 'unsynced' | 'membersOf' | 'awaited'>;
 
 export class GlobalMachine {
-  readonly #self: string;
   readonly #table: NameTable;
   readonly #members: Members;
   readonly #locks = new LockTable();
@@ -88,11 +81,7 @@ export class GlobalMachine {
   readonly #registrar: Registrar;
   readonly #joins: Joins;
   readonly #partitions: Partitions;
-  /**
-   * For each process of another node that holds the lock on names, the names that it has changed. Some
-   * members may not have these changes yet.
-   */
-  readonly #changes = new Map<Pid, unknown[]>();
+  readonly #requests: Requests;
   /** The connected nodes that are not watched. */
   readonly #unwatched = new Set<string>();
   /** Lost nodes that are still awaited. Their loss is reported if they do not come back. */
@@ -100,14 +89,13 @@ export class GlobalMachine {
 
   constructor(options: MachineOptions) {
     const { self, pids, table, random, startHolder } = options;
-    this.#self = self;
     this.#table = table;
     const locks = this.#locks;
     const members = new Members(self, options.watched);
     this.#members = members;
     const actions = new Actions(
       self,
-      (request, from) => this.#serve(request, from),
+      (request, from) => this.#requests.serve(request, from),
       (node) => members.connected.has(node) || members.known.has(node),
     );
     this.#actions = actions;
@@ -143,6 +131,7 @@ export class GlobalMachine {
       joinLimitMs,
       giveUp,
     });
+    this.#requests = new Requests({ members, table, locks, writer, actions, registrar: this.#registrar });
     this.#joins = new Joins({
       members,
       table,
@@ -227,7 +216,7 @@ export class GlobalMachine {
   }
 
   serve(request: unknown, from: Pid): { readonly reply: unknown; readonly actions: Action[] } {
-    const reply = this.#serve(request, from);
+    const reply = this.#requests.serve(request, from);
     if (reply === MALFORMED) this.#countMalformed();
     return { reply, actions: this.#actions.take() };
   }
@@ -257,7 +246,7 @@ export class GlobalMachine {
         this.#actions.processEnded(event.pid);
         this.#locks.processEnded(event.pid);
         this.#writer.deleteOf(event.pid, event.isLost);
-        this.#repairChangesOf(event.pid);
+        this.#requests.repairChangesOf(event.pid);
         return;
       case 'replies':
         this.#actions.replied(event.id, event.replies);
@@ -373,7 +362,7 @@ export class GlobalMachine {
         joins.resolved(message);
         return;
       case 'new_nodes':
-        if (this.#heeds(message.node)) joins.newNodes(message);
+        if (this.#requests.heeds(message.node)) joins.newNodes(message);
         return;
       case 'in_sync':
         joins.inSync(message.node, message.isMember);
@@ -384,145 +373,5 @@ export class GlobalMachine {
       default:
         message satisfies never;
     }
-  }
-
-  // ---- calls
-
-  #serve(request: unknown, from: Pid): unknown {
-    if (request instanceof Atom) return this.#query(request.name);
-    if (!(request instanceof Tuple) || !(request.elements[0] instanceof Atom)) return MALFORMED;
-    const [{ name: type }, ...args] = request.elements as readonly [Atom, ...unknown[]];
-    switch (`${type}/${args.length}`) {
-      case 'register/3':
-        return this.#register(args, from) ? YES : MALFORMED;
-      case 'register_ext/4': {
-        const [name, pid, , node] = args;
-        if (!(node instanceof Atom) || !this.#register(args, from)) return MALFORMED;
-        if (this.#table.get(name)?.pid === pid) this.#table.external.set(name, tuple(name, pid as Pid, node));
-        return YES;
-      }
-      case 'unregister/1':
-        if (!isTerm(args[0])) return MALFORMED;
-        this.#change(args[0], from, () => this.#writer.delete(args[0]));
-        return OK;
-      case 'beamish_held/1': {
-        const [names] = args;
-        if (!Array.isArray(names) || !names.every(isTerm)) return MALFORMED;
-        return names.map((name) => this.#holderFor(from.node, name));
-      }
-      case 'beamish_keep/1':
-      case 'set_lock/1': {
-        const lock = readLock(args[0]);
-        return lock === undefined ? MALFORMED : this.#setLock(lock, from, type === 'beamish_keep');
-      }
-      case 'del_lock/1': {
-        const lock = readLock(args[0]);
-        if (lock === undefined) return MALFORMED;
-        if (this.#locks.delete(lock, from)) this.#actions.demonitor(from);
-        if (!this.#locks.holdsGlobal(from)) this.#changes.delete(from);
-        return true;
-      }
-      default:
-        return MALFORMED;
-    }
-  }
-
-  /** A node without a majority keeps the names of silent nodes. They hold up no node that has a majority. */
-  #holderFor(asker: string, name: unknown): Pid | false {
-    const { whereis, isUnreached, isUninformed } = this.#members.watched;
-    const pid = whereis(name);
-    return pid !== undefined && (!isUnreached(pid.node) || isUninformed(asker)) && pid;
-  }
-
-  #setLock(lock: Lock, from: Pid, isRenewal: boolean): unknown {
-    const { watched } = this.#members;
-    const [resource] = lock.elements;
-    if (resource === GLOBAL && watched.isCutOff(from.node)) return false;
-    if (resource !== GLOBAL && !isRenewal && watched.isUninformed(from.node)) return WAIT;
-    const outcome = this.#locks.set(lock, from);
-    if (outcome === 'set') this.#actions.monitor(from);
-    if (!isRenewal || outcome === 'set') return outcome !== 'refused';
-    return outcome === 'held' ? HELD : this.#locks.holderOf(resource);
-  }
-
-  #query(type: string): unknown {
-    switch (type) {
-      case 'get_known':
-        return this.known.map(atom);
-      case 'get_synced':
-        return this.synced.map(atom);
-      case 'get_protocol_version':
-        return VSN;
-      case 'get_names_ext':
-        return [...this.#table.external.values()];
-      default:
-        return MALFORMED;
-    }
-  }
-
-  #register([name, pid, resolver]: readonly unknown[], from: Pid): boolean {
-    if (!isTerm(name) || !(pid instanceof Pid) || !isTerm(resolver)) return false;
-    this.#change(name, from, () => this.#writer.insert(name, pid, resolver, from));
-    return true;
-  }
-
-  #isMember(node: string): boolean {
-    return node === this.#self || this.#members.known.has(node);
-  }
-
-  /**
-   * A node can count this node as a member by mistake, for example from before a restart. It has not seen the
-   * names of our partition, so it can neither take them away nor bring in members, which would take them for
-   * free. The join that follows compares the names, and resolves conflicts.
-   */
-  #heeds(sender: string): boolean {
-    if (this.#isMember(sender)) return true;
-    this.#actions.count('global.ignored.late');
-    return false;
-  }
-
-  #change(name: unknown, from: Pid, apply: () => void): void {
-    if (!this.#hasLock(from)) return;
-    const holder = this.#table.get(name)?.pid;
-    const isOurs = holder !== undefined && this.#isMember(holder.node);
-    if (!isOurs || this.#heeds(from.node)) apply();
-    this.#remember(from, name);
-    // The sender may have lost a member. Witnesses tell that member the names of the sender's processes. This
-    // node passes on the changes of all other names.
-    const entry = this.#table.get(name);
-    const isOfOthers = [holder, entry?.pid].some((pid) => pid !== undefined && pid.node !== from.node);
-    if (entry?.pid !== holder && isOfOthers && from.node !== this.#self)
-      if (this.#members.watched.isIncomplete(from.node)) this.#registrar.repair(name, entry);
-  }
-
-  /**
-   * A change whose sender no longer has the lock is ignored. Such a change has waited for a connection, and
-   * another process may have got the name meanwhile. The next join tells the sender which process has the
-   * name.
-   */
-  #hasLock(from: Pid): boolean {
-    if (this.#locks.holdsGlobal(from)) return true;
-    this.#actions.count('global.ignored.late');
-    return false;
-  }
-
-  #remember(registrar: Pid, name: unknown): void {
-    if (registrar.node === this.#self) return;
-    // The sender counts this node as a member, but is none of ours. It may not reach our members, and
-    // those that still count it as a member accept a change that this node has ignored.
-    if (!this.#members.known.has(registrar.node)) this.#registrar.repair(name, this.#table.get(name));
-    const names = this.#changes.get(registrar);
-    if (names === undefined) this.#changes.set(registrar, [name]);
-    else names.push(name);
-  }
-
-  /**
-   * If the process that changes names ends before it has told all members about a change, each member that
-   * has the change sends the change to the other members.
-   */
-  #repairChangesOf(registrar: Pid): void {
-    const names = this.#changes.get(registrar);
-    this.#changes.delete(registrar);
-    for (const name of names ?? []) this.#registrar.repair(name, this.#table.get(name));
   }
 }

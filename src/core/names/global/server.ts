@@ -43,13 +43,14 @@ import type { KeptNames } from './kept-names.ts';
 import { hold } from './locks.ts';
 import { ConnectFirst, cannotReach, expulsionCause } from './loopback-name.ts';
 import { LostPeers } from './lost-peers.ts';
-import { type GlobalEvent, GlobalMachine, MALFORMED, type MachineView, MS_PER_NAME } from './machine.ts';
+import { type GlobalEvent, GlobalMachine, type MachineView, MS_PER_NAME } from './machine.ts';
 import { delLock, GLOBAL, GLOBAL_NAME_SERVER, keepLock, setLock } from './messages.ts';
 import type { NameTable } from './names.ts';
 import { type Net, nameServerOf } from './net.ts';
 import { NewMembers } from './new-members.ts';
 import type { Patience } from './patience.ts';
 import type { Change } from './registrar.ts';
+import { MALFORMED } from './requests.ts';
 import type { Resolvers } from './resolvers.ts';
 import { Witnesses } from './witnesses.ts';
 

@@ -1,5 +1,5 @@
 /**
- * `GossipWire` writes and reads the datagrams of gossip for `discovery/gossip.ts`.
+ * `GossipWire` writes and reads the datagrams of gossip for `discovery/gossip-driver.ts`.
  *
  * The protocol has one message, the heartbeat: each node sends its name to a multicast address, again and
  * again. A node that receives an unknown name connects to the node with this name. There is no answer, and no
