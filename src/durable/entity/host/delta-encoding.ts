@@ -109,10 +109,8 @@ export class DeltaEncoding {
     const peer = this.#peer(to);
     const text = JSON.stringify([entities, neighbours]);
     if (peer.confirmed !== undefined && peer.answered?.text === text) {
-      const reply = (await call('reportAgain', { ...rest, sameAs: peer.answered.number })) as
-        | ShortReply
-        | undefined
-        | false;
+      const short = { ...rest, sameAs: peer.answered.number };
+      const reply = (await call('reportAgain', short)) as ShortReply | undefined | false;
       if (reply !== false) return reply && { ...reply, leases: reply.leases ?? wholeLeases(report) };
     }
     const reply = (await call('report', report)) as Reply | undefined;

@@ -499,10 +499,8 @@ export class HostedEntity implements KeyHost {
   usesTimer(): void {
     if (this.#usesTimers) return;
     this.#usesTimers = true;
-    this.system.logger.report(
-      'SEND_AFTER_NOT_DURABLE',
-      `${this.name} uses self.sendAfter(), whose message is lost if the process moves or stops before. Use self.alarm({ in: ms }) for what must happen`,
-    );
+    const line = `${this.name} uses self.sendAfter(), whose message is lost if the process moves or stops before. Use self.alarm({ in: ms }) for what must happen`;
+    this.system.logger.report('SEND_AFTER_NOT_DURABLE', line);
   }
 
   // ---- Moves ----

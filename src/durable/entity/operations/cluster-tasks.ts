@@ -64,7 +64,7 @@ export interface TaskPage {
 }
 
 /** The tasks of one key in one part of the list, and the cursor of the page that follows them. */
-export interface ListedKey {
+interface ListedKey {
   readonly cursor: string;
   readonly rows: readonly Work[];
 }

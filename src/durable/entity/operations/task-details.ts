@@ -241,14 +241,12 @@ function runRowOf(ended: EndedRun, limit: number): RunRow {
   const succeeded = input && effectsOfEnded(ended);
   const steps = past.slice(-limit).map(
     ([label, kind, startedAt, endedAt, attempts, outcome, to], at, { length }): StepRow => ({
-      ...{
-        number: stepCount - length + at + 1,
-        step: label,
-        kind,
-        status: PAST_STATUSES[outcome],
-        startedAt,
-        endedAt,
-      },
+      number: stepCount - length + at + 1,
+      step: label,
+      kind,
+      status: PAST_STATUSES[outcome],
+      startedAt,
+      endedAt,
       // The history also counts the attempt that has ended the step.
       attempts: Math.max(0, attempts - Number(outcome === 'value' || outcome === 'error')),
       ...{ error: undefined, dueAt: undefined, result: undefined, ...receiverOf({ to }) },

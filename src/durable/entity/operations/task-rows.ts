@@ -2,7 +2,7 @@
 import { checkBoolean, checkInteger, checkOneOf, checkOptions, checkText } from '../../../core/checks.ts';
 import { OptionsError, ReplyError } from '../../../core/errors.ts';
 import type { TaskCommand } from '../key/task-commands.ts';
-import { type ClusterTasks, type ListedKey, STATUSES, UNFINISHED } from './cluster-tasks.ts';
+import { type ClusterTasks, STATUSES, UNFINISHED } from './cluster-tasks.ts';
 import { unescaped } from './escapes.ts';
 import { addressText, needsForceText, rerunText } from './task-text.ts';
 import type { ListedStatus, Work } from './work.ts';
@@ -111,22 +111,14 @@ export async function listTasks(
   const cluster = await connect();
   const { keys, failed } = await cluster.listKeys({ entity, statuses, after: afterKey, limit });
   if (failed.length > 0) throw new Error(`cannot list the tasks of ${entity}: ${failed[0]!.error}`);
-  const rest = afterTask === undefined ? [] : [await restOfKey(cluster, afterKey!, afterTask, statuses)];
-  const rows = [...rest, ...keys].flatMap(({ cursor, rows }) =>
+  const ofAfterKey = afterTask === undefined ? [] : await cluster.rowsAt(afterKey!, statuses);
+  const rest = { cursor: afterKey!, rows: ofAfterKey.filter(({ task }) => task > afterTask!) };
+  const rows = [rest, ...keys].flatMap(({ cursor, rows }) =>
     rows
       .toSorted((one, other) => (one.task < other.task ? -1 : 1))
       .map((row, at) => rowOf(connect, row, at === rows.length - 1 ? cursor : `${cursor}#${row.task}`)),
   );
   return rows.slice(0, limit);
-}
-
-async function restOfKey(
-  cluster: ClusterTasks,
-  cursor: string,
-  afterTask: string,
-  statuses: readonly ListedStatus[],
-): Promise<ListedKey> {
-  return { cursor, rows: (await cluster.rowsAt(cursor, statuses)).filter(({ task }) => task > afterTask) };
 }
 
 const isForced = (options: { readonly force?: boolean | undefined } = {}): boolean =>

@@ -75,14 +75,16 @@ export class TaskView {
   stuckAlarms(entity: string): TaskRow[] {
     return [...(this.#hosted.get(entity)?.alarms.stuckAlarms ?? [])].flatMap(([key, alarms]) =>
       alarms.map(({ name, dueMs }) => ({
-        ...{
-          entity,
-          key: escaped(key),
-          task: taskOfAlarm(name),
-          status: 'stuck' as const,
-          isCancelled: false,
-        },
-        ...{ startedAt: dueMs, stoppedAt: undefined, step: undefined, kind: undefined, attempts: 0 },
+        entity,
+        key: escaped(key),
+        task: taskOfAlarm(name),
+        status: 'stuck' as const,
+        isCancelled: false,
+        startedAt: dueMs,
+        stoppedAt: undefined,
+        step: undefined,
+        kind: undefined,
+        attempts: 0,
         error: whyStuck({ alarm: name }, fullKey(entity, escaped(key))).toWellFormed(),
         dueAt: undefined,
         isAlarm: true as const,

@@ -91,10 +91,8 @@ export class Backlogs {
     if (this.hosts.size === 0) return;
     for (const [entity, { hosts, owners }] of Object.entries(entities)) {
       const before = this.owners.get(entity);
-      this.owners.set(
-        entity,
-        owners.map((at, shard) => (at < 0 ? before?.[shard] : this.hosts.get(hosts[at]!))),
-      );
+      const known = owners.map((at, shard) => (at < 0 ? before?.[shard] : this.hosts.get(hosts[at]!)));
+      this.owners.set(entity, known);
     }
   }
 

@@ -109,10 +109,8 @@ export class Owners {
         if ((expected.get(shard) ?? 0) <= nowMs) this.release(shard);
       } else if (owner === undefined || moving.get(shard) === host) this.own(shard, host);
       else if (!giving.some(([moved]) => moved === shard)) {
-        const isKept = keeps(
-          owner,
-          [...(disputed.get(shard) ?? [])].some((rival) => rival !== host),
-        );
+        const hasRivals = [...(disputed.get(shard) ?? [])].some((rival) => rival !== host);
+        const isKept = keeps(owner, hasRivals);
         this.dispute(shard, isKept ? owner : host);
         if (isKept) this.own(shard, host);
         else lost.push([shard, owner]);

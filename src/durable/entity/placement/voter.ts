@@ -1,6 +1,7 @@
 /**
  * A host's part in the quorum of entities with `onPartition: 'stop'`: its votes and promises, and which
- * shards it holds. `term.ts` tells the protocol.
+ * shards it holds. `term.ts` tells the protocol. The host machine calls `lapse` before each `vote` and each
+ * `answered`.
  */
 
 import { strict as assert } from 'node:assert';

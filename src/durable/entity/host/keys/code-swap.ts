@@ -80,11 +80,8 @@ export class CodeSwap {
 
   #abandon(keyProcess: KeyProcess): void {
     const { key, fullKey, state, hasBegun } = keyProcess;
-    this.#system.logger.report(
-      'HANDLER_BLOCKS_KEY',
-      `a handler of ${fullKey} is still running ${HANG_MS / 1000} s after an edit, and no caller waits for it. The key continues with the new code. Check what the handler awaits`,
-      { key: fullKey, per: 'an edit' },
-    );
+    const line = `a handler of ${fullKey} is still running ${HANG_MS / 1000} s after an edit, and no caller waits for it. The key continues with the new code. Check what the handler awaits`;
+    this.#system.logger.report('HANDLER_BLOCKS_KEY', line, { key: fullKey, per: 'an edit' });
     this.#old.delete(keyProcess);
     if (hasBegun) this.#keep(keyProcess, state.rescue?.());
     keyProcess.abandon();

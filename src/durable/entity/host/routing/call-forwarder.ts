@@ -162,12 +162,8 @@ class CallForwarder implements Behaviour {
       call.onCancel = cancel;
     };
     const { trace, context, deadline } = call;
-    this.#relay(
-      this.#process,
-      call.toTerm(),
-      { trace, context, deadline, options: PASSES_RUNS },
-      onCancel,
-    ).then(
+    const carried = { trace, context, deadline, options: PASSES_RUNS };
+    this.#relay(this.#process, call.toTerm(), carried, onCancel).then(
       (value) => calls.resolve(call, value),
       (error) => calls.pending.reject(call, error),
     );
@@ -213,11 +209,8 @@ class CallForwarder implements Behaviour {
       send();
     } catch (error) {
       if (!isUnsendable(error)) throw error;
-      logger.report(
-        'MESSAGE_NOT_SERIALIZABLE',
-        `${this.#definition.name} returned an answer that cannot be encoded: ${messageOf(error)}`,
-        { per: `forwarded reply ${this.#definition.name}` },
-      );
+      const line = `${this.#definition.name} returned an answer that cannot be encoded: ${messageOf(error)}`;
+      logger.report('MESSAGE_NOT_SERIALIZABLE', line, { per: `forwarded reply ${this.#definition.name}` });
       answers.refuseTerm(this.#process, caller, tag, unsendableReason(error));
     }
   }

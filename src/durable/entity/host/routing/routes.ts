@@ -79,12 +79,9 @@ export class Routes {
       const unowned = owners.keys().filter((shard) => owners[shard] === -1);
       this.#remember(name, unowned);
     }
-    this.#entities = new Map(
-      Object.entries(entities).map(([name, { hosts, owners }]) => [
-        name,
-        { hosts: [...hosts], owners: [...owners] },
-      ]),
-    );
+    this.#entities.clear();
+    for (const [name, { hosts, owners }] of Object.entries(entities))
+      this.#entities.set(name, { hosts: [...hosts], owners: [...owners] });
   }
 
   /** Changes the owner of a key's shard. Without `owner`, the coordinator's next table names it. */

@@ -280,10 +280,8 @@ export class StorageCheck {
     const isFound = proof.answers.get(question);
     if (isFound === undefined)
       this.#inquire(proof, question, async () => {
-        proof.answers.set(
-          question,
-          await this.#ask(proof.node, 'find stamp', entity, last.stamp, theirs.node),
-        );
+        const answer = await this.#ask(proof.node, 'find stamp', entity, last.stamp, theirs.node);
+        proof.answers.set(question, answer);
       });
     else if (!isFound) {
       const obstacle = `${theirs.place} on ${theirs.node} lacks the last writes of ${last.host}, an earlier host of ${entity}`;
@@ -348,9 +346,8 @@ export class StorageCheck {
 
   async #ask(via: string, ...args: Parameters<StorageCheck['mark']>): Promise<boolean> {
     const { system, peers } = this.#core;
-    return (await (via === system.node
-      ? this.mark(...args)
-      : peers.call(via, 'mark', args, MARK_MS))) as boolean;
+    const answer = via === system.node ? this.mark(...args) : peers.call(via, 'mark', args, MARK_MS);
+    return (await answer) as boolean;
   }
 
   /** Answers the request `mark`, which concerns the storage of `host`: this node, or one that it counts. */

@@ -209,10 +209,8 @@ export class StorageHold {
       this.#waiting.add(name);
     }
     // The next round lets this host report to others, which must not hear of the shards that it took alone.
-    this.#core.step({
-      type: 'suspended',
-      entities: this.#held === 'all' ? [...hosted.keys()] : kept.entities,
-    });
+    const entities = this.#held === 'all' ? [...hosted.keys()] : kept.entities;
+    this.#core.step({ type: 'suspended', entities });
     storageCheck.nextRound();
   }
 

@@ -219,10 +219,8 @@ export class StorageJoin {
       if (!host.entities.includes(hosted.name)) continue;
       const reason = `process ${host.pid} on ${host.machine} (${host.node}) uses ${this.#place} too, and cannot be joined: ${obstacle.replace(/\.$/, '')}. This node takes over when that process ends`;
       whyBarred ??= reason;
-      if (this.#hasFailed(earlier))
-        logger.report('STORAGE_JOIN_FAILED', `this node gets no keys, because ${reason}`, {
-          per: this.#place,
-        });
+      const line = `this node gets no keys, because ${reason}`;
+      if (this.#hasFailed(earlier)) logger.report('STORAGE_JOIN_FAILED', line, { per: this.#place });
     }
     const hasChanged = (whyBarred === undefined) !== (hosted.whyUnjoined === undefined);
     hosted.whyUnjoined = whyBarred;

@@ -64,11 +64,10 @@ export class LeaseStatus {
     if (!hasLease) return `it has no lease from the database: ${why}`;
     if (this.#storageProblem !== undefined) return `it cannot load or save: ${this.#storageProblem}`;
     if (!machine.isOutnumbered) return undefined;
-    const former = machine.others
-      .all()
-      .find(
-        ({ isRival, row, renewedMs }) => isRival && row.formerPort !== undefined && renewedMs === undefined,
-      );
+    const rivals = machine.others.all().filter(({ isRival }) => isRival);
+    const former = rivals.find(
+      ({ row, renewedMs }) => row.formerPort !== undefined && renewedMs === undefined,
+    );
     return former === undefined
       ? 'it reaches too few of the nodes that keep these entities in its database. Check the network, the cookie and the option discovery, and whether nodes are overloaded'
       : `the database lists ${former.row.node} from before it was restored, copied or restarted. This node waits for that lease to end, which needs no action`;

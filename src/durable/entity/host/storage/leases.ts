@@ -1,4 +1,7 @@
-/** Carries the renewals of one `Arbitration` to its storage, and keeps its timer. */
+/**
+ * Carries the renewals of one `Arbitration` to its storage, and keeps its timer. Add all entities to
+ * `machine`, then call `connect`, and then `start`. `../actions.ts` calls `renew` and `wake`.
+ */
 import { CallTimeoutError, FencedError, messageOf } from '../../../../core/errors.ts';
 import { type Clock, type TimerHandle, upkeepOf } from '../../../../core/platform/clock.ts';
 import { atMost } from '../../../../core/platform/wait.ts';
@@ -48,7 +51,6 @@ export class Leases {
     this.#step = (event) => step(this.machine, event);
   }
 
-  /** Called when the machine has all its entities. */
   connect(port: number | undefined, cookies: OwnCookies): void {
     const { node, creation } = this.#system;
     const { machine } = this;
@@ -82,10 +84,8 @@ export class Leases {
     this.status.expectsStep(atMs);
     clock.clearTimeout(this.#timer);
     if (this.#isClosed || !Number.isFinite(atMs)) return;
-    this.#timer = clock.setTimeout(
-      () => this.#step({ type: 'timer' }),
-      Math.max(1, Math.ceil(atMs - clock.nowMs())),
-    );
+    const afterMs = Math.max(1, Math.ceil(atMs - clock.nowMs()));
+    this.#timer = clock.setTimeout(() => this.#step({ type: 'timer' }), afterMs);
   }
 
   renew(renewal: Renewal): void {

@@ -43,10 +43,7 @@ export class Cursors {
     } catch {
       // The error below says more.
     }
-    throw wrongOption(
-      'after',
-      'the cursor of a row, from a query with the same where and orderBy',
-      show(cursor),
-    );
+    const expected = 'the cursor of a row, from a query with the same where and orderBy';
+    throw wrongOption('after', expected, show(cursor));
   }
 }

@@ -1,6 +1,7 @@
 /**
  * Takes all shards of some entities from an arbiter (`src/durable/storage/contract/arbiter.ts`), as a host
- * would. A node that starts meanwhile gets none of them, so its calls wait.
+ * would. A node that starts meanwhile gets none of them, so its calls wait. Call `take` once, `held` before
+ * each change, and `release` at the end.
  */
 import { FencedError, messageOf } from '../../../../core/errors.ts';
 import type { Clock, TimerHandle } from '../../../../core/platform/clock.ts';
@@ -81,10 +82,8 @@ export class Claim {
       (await this.#renew()).hosts.filter(({ node, run }) => node === NODE && run !== this.#run);
     try {
       const first = await look();
-      for (
-        const endMs = this.#clock.nowMs() + 2 * LATE_MS;
-        first.length > 0 && this.#clock.nowMs() < endMs;
-      ) {
+      const endMs = this.#clock.nowMs() + 2 * LATE_MS;
+      while (first.length > 0 && this.#clock.nowMs() < endMs) {
         await this.#pause();
         const rows = await look();
         if (rows.some((row) => first.some(({ run, number }) => run === row.run && number < row.number)))
@@ -173,10 +172,8 @@ export class Claim {
   }
 
   #lost(why = 'this OS process was paused or cut off for too long'): FencedError {
-    return new FencedError(
-      '',
-      `the database no longer keeps hosts away from these states: ${why}. Try again`,
-    );
+    const text = `the database no longer keeps hosts away from these states: ${why}. Try again`;
+    return new FencedError('', text);
   }
 
   #pause(): Promise<void> {

@@ -318,12 +318,9 @@ function checkEntity(option: string, name: string): void {
 }
 
 function checkKey(key: string): void {
+  const expected = 'an entity and a key, as in cart/ada, or the name of a singleton';
   if (typeof key !== 'string' || entityOf(key) === '' || key === `${entityOf(key)}/`)
-    throw wrongOption(
-      'key',
-      'an entity and a key, as in cart/ada, or the name of a singleton',
-      showName(key),
-    );
+    throw wrongOption('key', expected, showName(key));
 }
 
 function checkCopy(from: Storage, to: Storage, options: CopyOptions): void {

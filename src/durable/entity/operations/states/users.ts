@@ -97,11 +97,8 @@ export class StorageUses {
       if (other === user) return;
       if (other.entity !== entity || this.#met.has(other.node) || !other.hasKeys()) continue;
       this.#hasWarned = true;
-      this.#system.logger.report(
-        'STORAGE_JOIN_FAILED',
-        `${other.node} in this OS process also runs ${entity} on ${storage.place ?? 'the same storage'}, and the two nodes are not connected, so calls will fail. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead`,
-        { per: other.node },
-      );
+      const line = `${other.node} in this OS process also runs ${entity} on ${storage.place ?? 'the same storage'}, and the two nodes are not connected, so calls will fail. If a dev server or a bundler evaluates startNode() more than once, use appNode() instead`;
+      this.#system.logger.report('STORAGE_JOIN_FAILED', line, { per: other.node });
       return;
     }
   }
