@@ -8,9 +8,16 @@ import { ts } from '@ts-morph/common';
 import { expect, it } from 'vitest';
 
 const SRC = fileURLToPath(new URL('../../src/', import.meta.url)).replaceAll('\\', '/');
-const ENTRIES = ['.', 'testing', 'storage/postgres', 'web', 'browser', 'react']
+const ENTRIES = [
+  '.',
+  'testing',
+  'durable/storage/backends/postgres',
+  'bridges/web',
+  'bridges/browser',
+  'bridges/react',
+]
   .map((folder) => `${SRC}${folder}/index.ts`)
-  .concat(`${SRC}serve/elixir.ts`, `${SRC}serve/vite.ts`);
+  .concat(`${SRC}bridges/serve/elixir.ts`, `${SRC}bridges/serve/vite.ts`);
 
 /** A program can pass these on, but the reference describes none of their members. */
 const OPAQUE = ['Definition', 'Link', 'Logger', 'Machine', 'SimProcess', 'Telemetry'];

@@ -1,12 +1,12 @@
 /**
- * Makes the index entry of a stored state (`../../storage/formats/term-index.ts`), from its fields as a
+ * Makes the index entry of a stored state (`../../storage/formats/index-entry.ts`), from its fields as a
  * process would see them: after `upgrade`, and with the defaults. Each write calls `entryOf`, and the queries
- * in `../operations/search/` call the rest. Entries are stored, so no tag, term or place may change.
+ * in `../operations/search/` call the rest. Entries are stored, so no tag, term or sort key may change.
  *
  * - A *term* is a hash of a field and its value, by which `where` finds a key.
  * - An *order* is a list of fields. It sorts the keys that agree in the others by the last one, and then by
  *   key. The index `['a', 'b']` gives the orders `a` and `a, b`.
- * - A key's *place* in an order is a hash of the order and of the other values, then the start (*stem*) of
+ * - A key's *sort key* in an order is a hash of the order and of the other values, then the start (*stem*) of
  *   the last value, then the key.
  * - A *signature*, such as `1>9f3a… 5c1e… 77b0…=e2d4… :41d7…`, tells which code has made an entry. It has the
  *   stored version, then *tags* (short hashes): of `upgrade` if that has run, of each field, with that of its
@@ -30,7 +30,7 @@ import {
 import { bytesOfKey, encodeKey, encodeValue, type Ordered, stemOf } from '../../storage/formats/key-order.ts';
 import { OTHER_WORK, taskTerm } from '../../storage/formats/task-terms.ts';
 import type { Definition } from './definition.ts';
-import { failureTermsOf } from './failure-places.ts';
+import { failureTermsOf } from './indexed-failures.ts';
 import { upgraded, withDefaults } from './upgrade.ts';
 
 export type Where = Readonly<Record<string, unknown>>;
@@ -68,7 +68,7 @@ export interface Sample {
 /** It must fit into an index of PostgreSQL. */
 const MAX_SIGNATURE = 2_000;
 
-/** A row without this tag in its signature may have a long value at the place of null. */
+/** A row without this tag in its signature may have a long value with the sort key of null. */
 const HAS_STEMS = 'stems';
 
 const tagOf = (text: string): string => termOf(text).slice(0, 12);
@@ -193,7 +193,7 @@ export class Fields {
     return { signature: `${signature} ${HAS_STEMS}`, terms, sortKeys };
   }
 
-  /** The start of the places in this order of the keys that have these values in its leading fields. */
+  /** The start of this order's sort keys for the keys with these values in its leading fields. */
   startOf(order: Order, valueIn: (field: string) => unknown): Ordered {
     const leading = order.slice(0, -1).map((field) => textOf(valueIn(field)) ?? '');
     return termOf(this.#definition.name, this.#orderTags.get(order)!, ...leading).slice(0, 24);
@@ -220,7 +220,7 @@ export class Fields {
     };
   }
 
-  /** Whether rows with this signature have the terms and places that this code would give them. */
+  /** Whether rows with this signature have the terms and sort keys that this code would give them. */
   trusts(signature: string, fields: readonly string[], orders: readonly Order[]): boolean {
     if (signature === NO_STATE) return true;
     const [version, ...tags] = signature.split(' ');

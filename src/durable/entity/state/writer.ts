@@ -11,7 +11,7 @@ import { indexOf } from '../../storage/contract/abilities.ts';
 import type { AppendingStorage, FindReceipt } from '../../storage/contract/appending.ts';
 import type { RowPage, RowRange } from '../../storage/contract/rows.ts';
 import { type Envelope, ONLY_IF_STORED, open, pack, wakeMsOf } from '../../storage/formats/envelope.ts';
-import { withFailures } from '../key/failure-places.ts';
+import { withFailures } from '../key/indexed-failures.ts';
 import { fieldsOf } from '../key/indexed-fields.ts';
 import type { Life, StateOwner } from '../key/life.ts';
 import { type Peeks, peeksOf } from '../key/peeks.ts';

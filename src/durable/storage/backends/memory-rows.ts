@@ -11,7 +11,6 @@ export type MemoryRows = ReadonlyMap<string, SortedMap<string>>;
 
 const decode = (codec: StateCodec, text: string): unknown => codec.decode(Buffer.from(text, 'latin1'));
 
-/** Returns the rows after a write. */
 export function rowsAfter(
   codec: StateCodec,
   before: MemoryRows | undefined,

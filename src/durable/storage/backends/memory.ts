@@ -41,8 +41,7 @@ export function memory(): Storage {
   const entries = new Map<string, Entry>();
   const tables = new WeakMap<Entry, MemoryRows>();
   const alarms = new AlarmIndex();
-  // States are encoded, as in every other storage. So a program cannot change a saved state by mistake, and
-  // can save only the values that other storages accept too.
+  // As in other storages, a saved state cannot change by mistake, and only encodable values are accepted.
   const codec = new StateCodec();
   let tokens = 0;
   const entryOf = (key: string, token: unknown): Entry => {

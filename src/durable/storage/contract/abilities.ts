@@ -33,9 +33,6 @@ export interface StorageWarning {
   readonly text: string;
 }
 
-export const withCode = (code: WarningCode, text: string | undefined): StorageWarning | undefined =>
-  text === undefined ? undefined : { code, text };
-
 export type DangerListener = (text: string, code: WarningCode) => void;
 
 export interface Health {

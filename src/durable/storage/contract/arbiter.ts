@@ -1,6 +1,6 @@
 /**
- * What a storage must do to be the arbiter of ownership. It keeps a row for each run of a host, and the owner
- * of each shard. It needs no clock. `../../entity/placement/arbitration.ts` has the rules that hosts follow.
+ * What a storage must do to be an arbiter. It keeps a row for each run of a host, and the owner of each
+ * shard. It needs no clock. `../../entity/placement/arbitration.ts` has the rules that hosts follow.
  */
 
 /** How long handlers may start after a renewal was sent, unless the session has a longer lease. */

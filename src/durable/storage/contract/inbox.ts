@@ -69,22 +69,29 @@ export interface FailedSend extends InboxSend {
 /** A send as it was read, and what it becomes. Without `next`, it is deleted. */
 export type InboxChange = readonly [send: InboxSend, next?: StoredSend | undefined];
 
-/** The part of a `Take` for held-back sends (`../../entity/outbox/inbox-backlog.ts`). */
+/**
+ * The part of a `Take` for a backlog of jobs (`../../entity/outbox/inbox-backlog.ts`). `awaited` and
+ * `resumes` are served before the search, and may take sends beyond its `count`.
+ */
 export interface BacklogRequest {
-  /** The methods that start jobs. */
+  /** The methods that start jobs. Only `awaited` needs them. */
   readonly jobs: readonly string[];
-  /** The search holds back a new head with one of these methods, unless its lane has a send to another. */
+  /** The search holds back an untried head with one of these methods, unless its lane has another method. */
   readonly held: readonly string[];
-  /** Takes so many held-back heads of each method, in the order of their numbers, which exceed `after`. */
+  /** Takes up to `count` held-back heads of each method, by their numbers, which must exceed `after`. */
   readonly resumes: readonly { readonly method: string; readonly count: number; readonly after: number }[];
-  /** Takes the head of each key, unless it has failed. It must be a job's, or not be later than `upTo`. */
+  /**
+   * The keys at which a message waits for earlier sends. Takes the head of each, unless it has failed. The
+   * first request for a key has no `upTo`, and its head must be held back or start a job. Later requests
+   * repeat the result's `upTo`, and the head's number must not exceed it.
+   */
   readonly awaited: readonly { readonly key: string; readonly upTo: number | undefined }[];
 }
 
 export interface BacklogResult {
   /** For each of `resumes`: its next `after`, or null if no send is left. */
   readonly afters: readonly (number | null)[];
-  /** For each of `awaited`: its `upTo` or the number of its last send, or null if it has no such head. */
+  /** For each of `awaited`: the number of the last send that goes first, or null if nothing must go first. */
   readonly upTos: readonly (number | null)[];
   /** Whether the search has held back a send. */
   readonly hasHeldBack: boolean;
@@ -138,7 +145,6 @@ export interface InboxCounts {
   readonly heldBack?: number;
 }
 
-/** One host's view of the inbox. */
 export interface InboxTable {
   /** Returns heads that this host must attempt. */
   take(request: Take): Promise<Taken>;
@@ -164,7 +170,6 @@ export interface InboxListener {
   readonly delivers: boolean;
   /** Called after a renewal of the lease, with the entities for which `take` may have sends. */
   due(entities: readonly string[], heldBack?: readonly HeldMethod[]): void;
-  /** Called if the inbox cannot be read. */
   failed(error: unknown): void;
 }
 

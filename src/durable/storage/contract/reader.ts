@@ -92,10 +92,7 @@ export interface Reader {
   head(key: string): Promise<KeyHead>;
   /** Reads rows that are kept apart. @throws DamagedError also if the table has been dropped */
   rows?(key: string, range: RowRange): Promise<RowPage>;
-  /**
-   * Set if `head` can leave something out. A snapshot takes a connection of a database until the work has
-   * ended.
-   */
+  /** Set if `head` can leave something out. A snapshot holds a connection until the work has ended. */
   snapshot?<T>(key: string, work: (snapshot: Snapshot) => Promise<T>): Promise<T>;
   close?(): Promise<void>;
 }

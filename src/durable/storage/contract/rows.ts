@@ -27,7 +27,6 @@ export interface RowPage {
   readonly isLast: boolean;
 }
 
-/** Yields the pages of a whole table. */
 export async function* allRowsOf(
   table: string,
   read: (range: RowRange) => Promise<RowPage>,

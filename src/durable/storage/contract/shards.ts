@@ -1,9 +1,6 @@
 /** The name and the shard of a key. Hosts own shards, so that they need not agree on every single key. */
 
-/**
- * The number of shards of an entity. It can never change: nodes with different numbers would both start the
- * process of the same key.
- */
+/** Never change this: nodes with different numbers of shards would both start the process of one key. */
 const SHARDS = 1_024;
 
 export function shardsOf(isSingleton: boolean): number {
@@ -12,8 +9,7 @@ export function shardsOf(isSingleton: boolean): number {
 
 /** The name of a key in storage, log lines and errors: `room/42`, or `queue` for a singleton. */
 export function fullKey(entity: string, key: string): string {
-  // `join` makes one string. A template keeps its parts, which takes 50 bytes more for each key in
-  // `memory()`.
+  // A template would keep its parts, which takes 50 bytes more for each key in `memory()`.
   return key === '' ? entity : [entity, key].join('/');
 }
 
@@ -36,10 +32,7 @@ export function shardOfFullKey(name: string): number {
 
 const MARKS = 'beamish.place.';
 
-/**
- * A key under which hosts test whether they share a storage. No key of an entity has this form, because
- * their names in a storage contain a slash.
- */
+/** Hosts test with this key whether they share a storage. Unlike the keys of entities, it has no slash. */
 export const placeMarkOf = (entity: string, id: string): string => `${MARKS}${entity}.${id}`;
 
 export const isPlaceMark = (key: string): boolean => key.startsWith(MARKS) && !key.includes('/');

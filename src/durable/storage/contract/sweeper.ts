@@ -12,10 +12,10 @@
  *
  * **The rows of dropped tables** go at the next pass.
  *
- * **A blank row** holds only the token of a key without a value. The host releases it when the key's process
- * has ended. What a crash has left goes after `BLANK_MS`. A token whose row is gone is
- * invalid, so a sweep lets no stale writer in. If the process still runs, its host restores the row.
- * An arbiter needs no such row for most new keys, and leaves the others to a pass (`new-keys.ts`).
+ * **A blank row** goes when the key's process has ended, or after a crash when `BLANK_MS` have passed. A
+ * token whose row is gone is invalid, so a sweep lets no stale writer in. If the process still runs, its host
+ * restores the row. An arbiter needs no such row for most new keys, and leaves the others to a pass
+ * (`new-keys.ts`).
  */
 
 export const BLANK_MS = 86_400_000;
@@ -53,8 +53,7 @@ export interface Sweeper {
   sweep(host: SweepingHost): AsyncIterable<void>;
   /**
    * Deletes the blank rows that still have these tokens, except in an arbiter (`new-keys.ts`). With
-   * `usesTokens`, it gets the token of each process that has ended, and also erases the overwritten values
-   * of these keys.
+   * `usesTokens`, it gets the tokens of all ended processes, and also erases their overwritten values.
    */
   release?(blanks: readonly Blank[]): Promise<void>;
   /** Makes the token valid again, unless the key has a row. */

@@ -2,10 +2,9 @@
  * The queries of the index of `sqlite()` and `postgres()`, which `entity/operations/search/` calls.
  * `../formats/index-entry.ts` defines the terms, sort keys and signatures that each row stores.
  *
- * An entry can be out of date, for example after a deploy that indexes another field. So each query names the
- * signatures that it *trusts*. The storage answers from the entries of those rows, and returns the other rows
- * as candidates, whose values the caller reads. A result therefore never depends on how far a `rebuild` has
- * come.
+ * An entry can be out of date, as after a deploy that indexes another field. So each query names the
+ * signatures that it *trusts*. The storage answers from the entries of those rows, and returns the others as
+ * candidates, whose values the caller reads. So no result depends on how far a `rebuild` has come.
  */
 import type { IndexEntry, Signature, SortKey, Term } from '../formats/index-entry.ts';
 import type { Bounds } from '../formats/key-order.ts';
@@ -69,7 +68,6 @@ export interface TermCount {
 }
 
 export interface TermIndex {
-  /** Returns the signatures that rows of the entity have. */
   signatures(entity: string): Promise<Signature[]>;
   /**
    * Gives the rows with this signature new entries, a few at a time. It changes no token, and skips rows that

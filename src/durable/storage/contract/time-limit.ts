@@ -70,8 +70,7 @@ export class RunningCalls {
 
   run<T>(method: Method, subject: string, work: () => Promise<T>, write?: Call['write']): Promise<T> {
     return new Promise<T>((resolve, reject) => {
-      // `end` runs once, when the caller gets its outcome. `finish` runs when the storage answers, even
-      // later.
+      // `end` gives the caller its outcome, once. `finish` runs when the storage answers, which may be later.
       const end = (hasFailed: boolean, outcome: unknown): void => {
         if (!this.#running.delete(call)) return;
         if (this.#others.get(subject) === call) this.#others.delete(subject);

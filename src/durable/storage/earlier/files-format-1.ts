@@ -122,10 +122,7 @@ export async function migrate(
   return await replace(outer, made);
 }
 
-/**
- * Puts the new file in the place of the folder.
- * @returns whether there is a file now
- */
+/** Puts the new file in the place of the folder. Returns whether there is a file now. */
 async function replace(outer: string, made: string): Promise<boolean> {
   const old = `${outer}.old`;
   const foldersIn = async (folder: string) => [
@@ -158,10 +155,7 @@ async function moverOf(folder: string, to: string): Promise<() => void> {
   };
 }
 
-/**
- * Makes sure that no program with format 1 can save the key any more.
- * @returns the new path of the inner folder, or undefined if another program was faster
- */
+/** Fences off programs with format 1. Returns the inner folder's new path, or undefined after a lost race. */
 async function fence(outer: string, inner: string): Promise<string | undefined> {
   const fenced = join(outer, basename(inner).replace(/^[^_]*/, randomBytes(12).toString('hex')));
   try {

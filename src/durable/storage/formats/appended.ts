@@ -1,7 +1,7 @@
 /**
- * The stored value of a key that has lists. Any storage can keep it as one value. The built-in storages keep
- * its head and its lists apart (`../contract/appending.ts`). Releases have stored these fields, so add only
- * optional ones, and raise `FORMAT` if the release before must not ignore them.
+ * The stored value of a key with feeds, receipts, tasks, tables or cron schedules. Any storage can keep it
+ * whole. The built-in ones keep its lists apart (`../contract/appending.ts`). Releases have stored these
+ * fields, so add only optional ones, and raise `FORMAT` if the release before must not ignore them.
  */
 
 import { EARLIER_ABSENT_MARKS, EARLIER_MARKS } from '../earlier/index.ts';
@@ -29,24 +29,18 @@ export interface FeedHead {
   readonly writer?: Writer;
   /** The option `keep`, if it is above the default. A paged feed has it only if its weight paged it. */
   readonly keep?: number;
-  /**
-   * For a paged feed, whose events before `first` are rows: the number of the first one, and its latest
-   * writers.
-   */
+  /** A paged feed has rows for its events before `first`: their first number, and their latest writers. */
   readonly paged?: { readonly first: number; readonly writers: readonly Writer[] };
 }
 
 /** `feed` is a position in `feeds`. Only the first event of each writer names it. */
 export type StoredEvent = readonly [feed: number, number: number, event: unknown, writer?: string];
 
-/** Records that the call with an idempotency key has committed. */
 export interface Receipt {
   readonly id: string;
   /** When it may be forgotten, in milliseconds since 1970. */
   readonly untilMs: number;
-  /**
-   * From then on, it only refuses the repeats of a browser, and a new call may use its key. @default untilMs
-   */
+  /** From then on, it only refuses a browser's repeats, and a new call may use its key. @default untilMs */
   readonly expiresMs?: number;
   /** A hash of the method and its arguments, for a key of the user. No other key can be reused. */
   readonly call: string;

@@ -12,15 +12,9 @@ import { earliest } from './stored-tasks.ts';
 export interface Envelope extends SavedAlarms {
   readonly state: unknown;
   readonly version: number;
-  /**
-   * Whether another process had already replaced the process of this state. The other process may have saved
-   * a newer state.
-   */
+  /** Whether another process had already replaced this state's process, and may have saved a newer state. */
   readonly isFenced?: boolean;
-  /**
-   * Whether the storage has accepted this state. Then it still has this state, or a newer one that another
-   * process made from it.
-   */
+  /** Whether the storage has accepted this state, and so has it, or a newer one that was made from it. */
   readonly isStored?: boolean;
   readonly deaths?: StoredDeaths;
   /** The fields of the option `state` that a handler has deleted, so that they get no default. */
@@ -43,10 +37,7 @@ export interface Lists extends Omit<Appended, typeof MARK | 'version' | 'stateVe
  */
 export const ONLY_IF_STORED: Envelope = Object.freeze({ state: undefined, version: 1, alarms: {} });
 
-/**
- * When the key needs a process. A key that does not exist is started when its last receipt has expired, and
- * then removed.
- */
+/** When the key needs a process. An absent key needs one for its removal, when its last receipt expires. */
 export function dueMsOf(envelope: Envelope): number | undefined {
   const { isAbsent, receiptsUntilMs, tasks, asksMs } = envelope.lists ?? {};
   if (isStaged(envelope)) return undefined;

@@ -73,7 +73,6 @@ export function rowAt(codec: StateCodec, bytes: Buffer, at: number): StoredRow {
   return [table!, key!, codec.decode(bytes.subarray(at + ENTRY_BYTES + tagOf(bytes, at), endOf(bytes, at)))];
 }
 
-/** Returns the entries of one write. */
 export function entriesOf(codec: StateCodec, value: Appended, { shard, alarm }: SaveDetails): Buffer {
   return Buffer.concat([
     entry(isAbsent(value) ? ABSENT : HEAD, shard, alarm ?? Number.NaN, codec.encode(headOf(value))),

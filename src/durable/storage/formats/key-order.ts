@@ -124,10 +124,7 @@ function textIn(bytes: Buffer, start: number, end: number): string {
   return text + bytes.toString('utf8', from, end);
 }
 
-/**
- * Encodes the value of an indexed field, which may have any length. Returns undefined for a value that has no
- * place in the order.
- */
+/** Encodes an indexed value of any length. Returns undefined if the value has no place in the order. */
 export function encodeValue(value: unknown): Ordered | undefined {
   if (!Array.isArray(value)) return encodePart(value ?? null);
   const parts = Array.from(value, encodePart);

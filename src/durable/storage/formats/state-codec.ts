@@ -1,7 +1,4 @@
-/**
- * Encodes and decodes stored values, for all backends. Decoding is guarded, so that a large value throws an
- * error before it fills the heap.
- */
+/** Encodes and decodes the values of all backends. A large value throws before it fills the heap. */
 import { EncodeError } from '../../../core/errors.ts';
 import type { HeapWatch } from '../../../core/platform/index.ts';
 import { queueMicrotask } from '../../../core/platform/microtasks.ts';
@@ -66,7 +63,6 @@ export class StateCodec {
     return Buffer.from(writer.buffer.subarray(0, writer.position));
   }
 
-  /** @throws EncodeError if a state of this length is too long */
   checkLength(bytes: number): void {
     if (bytes > this.maxBytes)
       throw new EncodeError(

@@ -90,8 +90,7 @@ export function storable<T>(value: T, path: string): T {
 }
 
 /**
- * Records nothing but the copy, because a record of each object would take several times the heap of the
- * value.
+ * Records nothing but the copy, because a record of each object would multiply the heap of the value.
  * @param around - the objects that contain it. `MAX_DEPTH` copies of a cycle could fill the heap
  */
 function checkedCopy(object: unknown, around: object[]): unknown {

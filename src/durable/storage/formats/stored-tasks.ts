@@ -45,7 +45,11 @@ export interface Unstored {
   readonly isHeavy?: true;
 }
 
-/** One call of `step`, `update`, `sleep`, `until`, `call` or `scope`. */
+/**
+ * One call of `step`, `update`, `sleep`, `until`, `call` or `scope`. Its phase is not stored: `phaseOf` in
+ * `entity/tasks/steps/step-machine.ts` derives it from `end`, `awaits`, `lostChild`, `asksMs` and `dueMs`.
+ * Set and clear a flag in `nextStep` there, and list it in `WHILE_OPEN` if it ends with the step.
+ */
 export interface StepRecord {
   /** Its position among the calls of the run, from 0. */
   readonly index: number;
@@ -59,36 +63,48 @@ export interface StepRecord {
   readonly given: number;
   /** The end of a sleep, the timeout of a condition or a scope, or the next attempt of a step. */
   readonly dueMs?: number;
-  /** How many attempts have failed. */
+  /** Whether newer code has put it before recorded steps. */
+  readonly isInserted?: true;
+  /** The index of the innermost scope around it. */
+  readonly scope?: number;
+  /** Absent while it is open. */
+  readonly end?: StepEnd;
+
+  // ---- The attempts of a `step` or a `call` ----
+  /** How many have failed, and how many of those before the last `beamish tasks retry`. */
   readonly failures?: number;
-  /** How many of them were before the last `beamish tasks retry`. */
   readonly forgiven?: number;
   /** The beginning of the error of the last attempt that has failed. */
   readonly error?: string;
   readonly thrown?: Thrown;
   /** Whether that attempt has failed because the storage did not take its result. */
   readonly wasLost?: true;
-  /** Whether newer code has put it before recorded steps. */
-  readonly isInserted?: true;
   /** Of an `unstored` step that is open again: the value of its earlier end. */
   readonly unstored?: Unstored;
-  /** Of a cancelled `call` that has ended: the key had no room for its result. */
-  readonly lacksResult?: true;
-  /** Of a `call`: its receiver, and since when that may have committed it. */
+
+  // ---- Only of a `call` ----
+  /** Its receiver, and since when the receiver may have committed the call. */
   readonly to?: string;
   readonly sinceMs?: number;
   /** Set if the receiver holds the receipt of each attempt since then. */
   readonly isHeld?: true;
   /** Whether it waits for a signal of the receiver, and needs no attempt. */
   readonly awaits?: true;
+  /** With `awaits`: it has no retries left, and waits until the receiver says whether it has committed. */
+  readonly givesUp?: true;
+  /** Set if the awaited signal will never come: the receiver knows no such child, or one that has ended. */
+  readonly lostChild?: 'unknown' | 'ended';
   /** Set if the receiver has started a child, which may have had effects whatever its outcome. */
   readonly hadChild?: true;
-  /** Set if that signal will never come: the receiver knows no such child, or one that has ended. */
-  readonly lostChild?: 'unknown' | 'ended';
-  /** Whether the receiver has refused it for good, and how often `beamish tasks retry` has followed that. */
+  /** Whether the receiver has refused the last attempt for good. */
   readonly isRefused?: true;
+  /** How often `beamish tasks retry` has given the call a new idempotency key, which contains this number. */
   readonly refusals?: number;
-  /** Of a `step` with a limiter: its address, and how many permits the step has asked for. */
+  /** Set if it was cancelled and has ended, and the key had no room for its result. */
+  readonly lacksResult?: true;
+
+  // ---- Only of a `step` with a limiter ----
+  /** The limiter's address, and how many permits the step has asked for. */
   readonly limiter?: string;
   readonly permits?: number;
   /** The last place in the queue of the limiter. A step that gives back an unused permit returns there. */
@@ -97,22 +113,16 @@ export interface StepRecord {
   readonly wasRevoked?: true;
   /** Set while it waits for a permit: when it asks again. */
   readonly asksMs?: number;
-  /** Of a `call` without retries left, which waits until its receiver says whether it has committed. */
-  readonly givesUp?: true;
-  /** The index of the innermost scope around it. */
-  readonly scope?: number;
-  /** Of a `scope`: whether it has the option `shield`. */
+
+  // ---- Only of a `scope` ----
   readonly isShield?: true;
-  /** Of a `scope` whose timeout has begun anew: the length of that timeout. */
+  /** If its timeout has begun anew: the length of that timeout. */
   readonly timeoutMs?: number;
   /**
-   * Of a `scope` that cancels the steps inside. `isThrown`: the body has got that cancellation. `isOfRun`:
-   * the cancellation comes from `cancel()`. `keepsResult`: its function has returned, so no outer scope
-   * cancels it.
+   * Set if it cancels the steps inside. `isThrown`: the body has got that cancellation. `isOfRun`: `cancel()`
+   * has caused it. `keepsResult`: its function has returned, so no outer scope cancels it.
    */
   readonly cancel?: { readonly isThrown: boolean; readonly isOfRun?: true; readonly keepsResult?: true };
-  /** Absent while it is open. */
-  readonly end?: StepEnd;
 }
 
 export interface StepEnd {
@@ -151,7 +161,10 @@ export interface RowRead extends ReadByStep {
 /** An event of the feed `readsFeedOf` is a list of these. A later one replaces an earlier one. */
 export type TableRead = ListingRead | RowRead;
 
-/** The last run of a task. One that has ended has no arguments and no steps. */
+/**
+ * The last run of a task. One that has ended has no arguments and no steps. The transitions in
+ * `entity/tasks/run/run-machine.ts` set `status`, and set and clear the flags that belong to a status.
+ */
 export interface StoredTask {
   readonly name: string;
   /** The idempotency keys of the steps begin with it, apart from `keys`. */
@@ -166,7 +179,6 @@ export interface StoredTask {
   readonly awaitsSlot?: true;
   /** Why it is stuck, or has failed. */
   readonly error?: string;
-  /** The `code` of the error with which it has failed. */
   readonly code?: string;
   /** Set if it has failed, and the history has its input. */
   readonly hasInput?: true;

@@ -9,7 +9,7 @@
  * never depends on how far the index is.
  *
  * **Without one**, it lists all keys. Either way, `lister.ts` proposes keys, and `pager.ts` reads them until
- * the page is full. `ordered.ts` proposes the keys for `entityStates()`, with places instead of terms.
+ * the page is full. `ordered.ts` proposes the keys for `entityStates()`, with sort keys instead of terms.
  */
 
 import { show, wrongOption } from '../../../../core/checks.ts';
@@ -21,8 +21,8 @@ import { inBatches } from '../../../storage/formats/sorted-keys.ts';
 import type { RunStatus, StoredTask } from '../../../storage/formats/stored-tasks.ts';
 import { OTHER_WORK, taskTerm } from '../../../storage/formats/task-terms.ts';
 import { type AnyEntity, type Definition, definitionOf, type StateRow } from '../../key/definition.ts';
-import { failureTermsOf, hasFailed, placeOfFailure, startOfFailures } from '../../key/failure-places.ts';
 import { checkQuery, type OrderedQuery, type Page, type Query } from '../../key/index-checks.ts';
+import { failureTermsOf, hasFailed, sortKeyOfFailure, startOfFailures } from '../../key/indexed-failures.ts';
 import { fieldsOf, matches } from '../../key/indexed-fields.ts';
 import { fieldSetOf, recordIn, refusalOf, suspectsOf } from '../../state/declared-fields.ts';
 import type { EntityView } from '../entity-view.ts';
@@ -154,7 +154,7 @@ export class Search {
     });
   }
 
-  /** Returns at least `limit` failures, if there are so many. Undefined unless the index has all places. */
+  /** Returns at least `limit` failures, if there are so many. Undefined unless the index has them all. */
   async latestFailures(
     entity: string,
     limit: number,
@@ -180,7 +180,7 @@ export class Search {
     const byKey = new Map(read.map(({ key, failed }) => [key, failed]));
     const tasks = sorted.flatMap(({ key, sortKey }) =>
       (byKey.get(key) ?? []).flatMap((task) =>
-        placeOfFailure(entity, key, task) === sortKey ? { key, task } : [],
+        sortKeyOfFailure(entity, key, task) === sortKey ? { key, task } : [],
       ),
     );
     return { tasks, total, rerunnable };

@@ -11,7 +11,7 @@ import { indexOf } from '../../../storage/contract/abilities.ts';
 import type { EntryOf } from '../../../storage/contract/term-index.ts';
 import { exists, open } from '../../../storage/formats/envelope.ts';
 import type { Definition } from '../../key/definition.ts';
-import { withFailures } from '../../key/failure-places.ts';
+import { withFailures } from '../../key/indexed-failures.ts';
 import { fieldsOf, type Order } from '../../key/indexed-fields.ts';
 import type { Host } from '../host.ts';
 import { skip } from './pager.ts';

@@ -1,7 +1,7 @@
 /**
  * One call of `entityStates()`: its sources, and the position of each row. `pager.ts` fills the page.
  *
- * The index proposes the keys of a range, and all keys whose places cannot be trusted. If these are too many,
+ * The index proposes the keys of a range, and all keys with untrusted sort keys. If these are too many,
  * as on a read-only replica, or if there is no index, the source is the list of all keys.
  *
  * Values are sorted by type first, so a bound or a limit can hide all those of a wrong type. To log them, a
@@ -178,7 +178,7 @@ export class OrderedSearch {
     const definition = this.#definition;
     const index = indexOf(definition.options.storage)!;
     const reverse = this.#reverse;
-    // Without `orderBy`, `where` also has the last field, so only the key is left of a place.
+    // Without `orderBy`, `where` also has the last field, so only the key is left of a sort key.
     const starts = this.#orders.map(
       (order) =>
         fieldsOf(definition).startOf(order, (field) => this.#where[field]) +

@@ -1,8 +1,6 @@
 /**
- * The storage that the processes of one node use.
- *
- * `open` collects the copies of a key from all nodes, fences the key's earlier processes, and returns a
- * token. `save` and `remove` make the next copy from that token, and wait until enough hosts have it.
+ * The storage of one node's processes. `open` collects a key's copies from all nodes, and returns a token.
+ * `save` and `remove` make the next copy from that token, and wait until enough hosts have it.
  */
 
 import { FencedError } from '../../../../core/errors.ts';
@@ -39,9 +37,8 @@ export class CopyClient {
   readonly #store: CopyStore;
   readonly #peers: CopyPeers;
   /**
-   * The highest `count` of all saves of this node. A newly opened key counts on from here. In a partition,
-   * `open` may find none of the key's earlier saves, and with a lower count they would seem to include the
-   * new one.
+   * The highest `count` of this node's saves, from which a newly opened key counts on. In a partition, `open`
+   * may find none of the key's earlier saves, and with a lower count they would seem to include the new one.
    */
   #highestCount = 0;
 
@@ -51,7 +48,6 @@ export class CopyClient {
     this.#peers = peers;
   }
 
-  /** Returns the storage for this node's processes. @param wanted - how many hosts should have each state */
   storage(wanted: number, merge: Merge | undefined): AppendingStorage {
     const union = async (method: 'due' | 'keys', args: readonly unknown[]): Promise<string[]> => {
       const answers = await this.#peers.askAll<readonly string[]>(method, args);
@@ -193,8 +189,7 @@ export class CopyClient {
         continue;
       }
       const rest = rotated(all, shard, holders);
-      // The order is: this node, hosts that have the last state, other hosts, and at last hosts that did not
-      // answer.
+      // This node comes first, then hosts with the last state, other hosts, and those that did not answer.
       const rank = (host: string): number =>
         late.has(host) ? 3 : host === this.#peers.self ? 0 : token.holders.includes(host) ? 1 : 2;
       const chosen = rest.sort((one, other) => rank(one) - rank(other)).slice(0, missing);

@@ -7,10 +7,7 @@
  */
 import type { SaveDetails } from '../../index.ts';
 
-/**
- * One call of the storage's method `open`: its number, and the node that made it. Later calls have higher
- * numbers.
- */
+/** The fencing token of one `open`: its number, and the node that has made the call. */
 export type Opening = readonly [number: number, node: string];
 
 export interface Copy extends SaveDetails {
@@ -18,10 +15,7 @@ export interface Copy extends SaveDetails {
   readonly opening: Opening;
   /** Numbers the change that made this copy. Higher than that of each copy it was made from, with gaps. */
   readonly count: number;
-  /**
-   * For each node, the `count` of its last change that is part of this state. The change that has made this
-   * copy is listed too.
-   */
+  /** For each node, the `count` of its last change in this state, including the change of this copy. */
   readonly includes: Readonly<Record<string, number>>;
   /** Undefined if the state was removed. */
   readonly bytes: Uint8Array | undefined;
@@ -93,6 +87,5 @@ export function olderThan(copy: Copy): Copy['includes'] {
   return { ...copy.includes, [makerOf(copy)]: copy.count - 1 };
 }
 
-/** Whether the copy is the result of the save with this opening and count. */
 export const isSave = (copy: Copy, opening: Opening, count: number): boolean =>
   copy.count === count && compareOpenings(copy.opening, opening) === 0;

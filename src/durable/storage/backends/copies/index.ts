@@ -36,7 +36,6 @@ import type { AppendingStorage } from '../../contract/appending.ts';
 import type { Storage } from '../../index.ts';
 import { COPIES_ARE_READ_ONLY, copiesReader } from './reader.ts';
 
-/** The keeper of one node, and the storage that works through it. */
 interface OnNode {
   readonly keeper: Keeper;
   readonly storage: AppendingStorage;
@@ -116,7 +115,6 @@ export function copies(count = 2): Storage {
       };
       return { ...own, close };
     },
-    // A save may pass only what is new in the feeds and idempotency keys of a key.
     appends: true,
     inspection: { reader: () => reader, whyReadOnly: COPIES_ARE_READ_ONLY },
   });

@@ -47,7 +47,6 @@ export class CopyPeers {
     if (this.#absent.size > 0) this.#updateAbsent(clock.nowMs());
   }
 
-  /** Waits before a retry. */
   pause(): Promise<void> {
     return new Promise((resolve) => void this.#links.clock.setTimeout(resolve, RETRY_MS));
   }
@@ -80,10 +79,7 @@ export class CopyPeers {
     return answer;
   }
 
-  /**
-   * Returns undefined if the node does not answer.
-   * @throws EncodeError if the request cannot be sent, so that a retry would fail too
-   */
+  /** Returns undefined if the node does not answer. @throws EncodeError, for which a retry is useless */
   async askNode(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown> {
     if (node === this.#links.node) return this.#store.answer(method, args);
     return await this.#links.call(node, method, args).catch((error) => {

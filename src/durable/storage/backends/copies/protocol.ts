@@ -3,7 +3,6 @@ import type { Clock } from '../../../../core/platform/clock.ts';
 import type { StateCodec } from '../../formats/state-codec.ts';
 import type { Copy, Opening } from './copy.ts';
 
-/** What the keeper needs from its node. */
 export interface CopyLinks {
   readonly codec: StateCodec;
   readonly clock: Clock;
@@ -35,10 +34,7 @@ export interface CopyLinks {
   call(node: string, method: keyof Answers, args: readonly unknown[]): Promise<unknown>;
 }
 
-/**
- * Returns the name of one run of a node. After a restart the copies of the node are gone, so it needs another
- * name.
- */
+/** Names one start of a node. A restart loses the node's copies, so it needs another name. */
 export function holderOf(node: string, creation: number): string {
   return `${node} ${creation}`;
 }
@@ -59,7 +55,6 @@ export const dueShardsRequest = (until: number): Parameters<Answers['due']> => [
 /** The requests between keepers. During a rolling upgrade they cross releases, so keep them compatible. */
 export interface Answers {
   open(key: string, opening: Opening): { readonly opening: Opening; readonly copies: readonly Copy[] };
-  /** Stores the copy of a save. */
   put(key: string, copy: Copy): Stored;
   /** Like `put`, but the bytes follow those of the previous save. `missing`: this node lacks that save. */
   append(key: string, copy: Copy): Stored | 'missing';
@@ -68,8 +63,7 @@ export interface Answers {
   /** Deletes copies from which a newer state was made. */
   drop(key: string, includes: Copy['includes']): void;
   /**
-   * Returns the keys of a shard that have an alarm before `until`. With `ofAll`, it ignores `shard` and
-   * returns the shards that have such keys.
+   * Returns the shard's keys with an alarm before `until`, or with `ofAll` all shards that have such keys.
    */
   due(shard: number, until: number, ofAll?: boolean): readonly string[] | DueShards;
   keys(prefix: string): readonly string[];

@@ -39,7 +39,6 @@ export class Removals {
     this.#send = send;
   }
 
-  /** Tells the other hosts of a removal that this node has just saved. */
   announce(hosts: readonly string[], key: string, removal: Copy): Promise<void> {
     // A host may be missing now, and back before the next `repeat`.
     if (hosts.join() !== this.#told) this.#told = undefined;

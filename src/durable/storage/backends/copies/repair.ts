@@ -1,7 +1,4 @@
-/**
- * Restores the number of copies when a host joins, leaves or crashes. Each copy says how many hosts are
- * `wanted` for it, and which hosts, its `holders`, were given it.
- */
+/** Restores the `wanted` number of copies when a host joins, leaves or crashes. */
 import { CONNECTING_MS, type CopyPeers, rotated } from './peers.ts';
 import type { CopyLinks, Entry } from './protocol.ts';
 import type { CopyStore } from './store.ts';

@@ -1,7 +1,4 @@
-/**
- * The copies in the memory of one node, and that node's answers to the requests of all keepers. For each key,
- * the store also knows the latest opening, and refuses saves with an earlier one.
- */
+/** The copies and the latest openings that one node keeps, and its answers to the requests of keepers. */
 
 import { type Sweeper, sweepInMemory } from '../../contract/sweeper.ts';
 import { compacted, expiryIn, extended, isJournal } from '../../formats/journal.ts';
@@ -11,7 +8,6 @@ import { type Copy, compareOpenings, isIncluded, isSave, type Opening, sendable,
 import { type Answers, type CopyLinks, type Entry, holderOf, nodeOf } from './protocol.ts';
 import { exists, Removals } from './removals.ts';
 
-/** What this node keeps for one key. */
 interface Known {
   /** The last call of `open` for this key. Only the process that made it can save. */
   opening: Opening;
@@ -27,7 +23,6 @@ interface Known {
 
 /** How long a removed state is remembered, so that a node that was away does not bring it back. */
 const REMEMBERED_MS = 3_600_000;
-/** How often old removals are forgotten. */
 const FORGET_EVERY_MS = 600_000;
 
 const journalOf = ({ bytes }: Copy): Buffer | undefined =>
@@ -59,7 +54,6 @@ export class CopyStore {
     return this.#known;
   }
 
-  /** Answers a request of a keeper, which may be this one. */
   answer(method: keyof Answers, args: readonly unknown[]): unknown {
     return (this.#answers[method] as (...all: readonly unknown[]) => unknown)(...args);
   }

@@ -18,10 +18,7 @@ import { hash, quotedKey } from './names.ts';
 import type { RemovedKeys } from './removed-keys.ts';
 import { detailsOf, eachKey } from './saved-keys.ts';
 
-/**
- * An entry is written before the state. So a new entry without a state can belong to a save that has not
- * ended yet.
- */
+/** An entry is written before its state, so a new one without a state may belong to a running save. */
 const NEW_MS = 3_600_000;
 const REFRESH_MS = 3_600_000;
 /** How long `due` waits for a new index. With a million keys, this takes minutes. */

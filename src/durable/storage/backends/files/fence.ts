@@ -15,10 +15,7 @@ import { nameOf, textOf } from './names.ts';
 /** The number grows with each `open`. The other parts are a random id, and the program. */
 const FENCE = /^(\d+)_([0-9a-f]{16})_(\d+)_(.+)$/;
 export const PROGRAM = `${globalThis.process.pid}_${nameOf(hostname())}`;
-/**
- * Another program may still write its last file into a folder that must be removed. Then the removal is tried
- * again.
- */
+/** The removal of a folder is retried, because another program may still write its last file there. */
 const TRIES = 500;
 const PAUSE_MS = 10;
 

@@ -6,10 +6,7 @@ import { join } from 'node:path';
 const MAX_NAME = 200;
 /** The name for a singleton, which has no key. No key has this name. */
 export const SINGLETON = '~';
-/**
- * All names that `nameOf` returns. Other files, such as `.DS_Store` or `42.bak`, do not belong to the
- * storage.
- */
+/** All names that `nameOf` returns. Other files, such as `.DS_Store` or `42.bak`, are not ours. */
 const NAME = /^(?:~(?:[0-9a-f]{64})?|%|(?:[a-z0-9_-]|%[0-9a-f]{2}|\+[0-9a-f]{4})+)$/;
 
 /** Returns the path of a key, such as `room/42`, below a folder of the storage. */

@@ -23,10 +23,7 @@ import { isHashed } from './names.ts';
 const FORMAT = 2;
 const JOURNAL = 3;
 const BEGIN = 'beamish-files';
-/**
- * A file that contains only this line stays when a key is removed. So a copy of the folder over an older copy
- * removes the key there too.
- */
+/** The whole file of a removed key. So a copy of the folder over an older one removes the key there too. */
 export const REMOVED = `${BEGIN} ${FORMAT} removed\n`;
 /** The first line is rarely longer. */
 const LINE_BYTES = 256;
@@ -38,7 +35,6 @@ interface FirstLine {
   readonly key: string | undefined;
 }
 
-/** Returns the first line of the file of a key. */
 export function firstLineOf(key: string, { shard, alarm }: SaveDetails, state: Uint8Array): string {
   const rest = `${shard} ${alarm ?? '-'}${endOfLine(key)}`;
   return `${BEGIN} ${FORMAT} ${hashOf(rest, state)} ${rest}`;
@@ -60,10 +56,7 @@ export const isJournalLine = (line: string | undefined): boolean =>
 /** Whether the file has only the receipts of a key that does not exist. */
 export const isAbsentLine = (line: string | undefined): boolean => line?.split(' ', 4)[3] === 'absent';
 
-/**
- * Returns undefined if the key was removed.
- * @throws Error if the line is damaged, or a newer release has written it
- */
+/** Returns undefined for a removed key. @throws Error if the line is damaged, or is of a newer release */
 export function parseLine(file: string, line: string): FirstLine | undefined {
   const [begin, format, , shard, alarm, ...key] = line.slice(0, -1).split(' ');
   if (begin !== BEGIN || !line.endsWith('\n')) throw damaged(file, 'it does not begin with a complete line');
@@ -81,10 +74,7 @@ export function parseLine(file: string, line: string): FirstLine | undefined {
   };
 }
 
-/**
- * Returns the parts of a whole file. `state` is an encoded state or a journal, or undefined if the key was
- * removed.
- */
+/** The result's `state` is an encoded state or a journal, or undefined if the key was removed. */
 export function parseFile(
   file: string,
   bytes: Buffer,

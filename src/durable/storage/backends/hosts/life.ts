@@ -21,7 +21,6 @@ export interface OsProcess {
   readonly networkNamespace?: string | undefined;
 }
 
-/** Returns undefined if the work throws. */
 export function attempt<T>(work: () => T): T | undefined {
   try {
     return work();

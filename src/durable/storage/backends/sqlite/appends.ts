@@ -1,7 +1,4 @@
-/**
- * The events and receipts of a key in `sqlite()`. The row of the key in `entities` has the head. The two
- * tables are created when they are first needed.
- */
+/** The tables of events and receipts in `sqlite()`. Both are created when they are first needed. */
 
 import type { DatabaseSync, StatementSync } from 'node:sqlite';
 import {

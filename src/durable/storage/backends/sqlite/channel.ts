@@ -61,7 +61,6 @@ export class Channel {
   #size = 0;
   #lastId = 0;
 
-  /** Returns a channel whose service runs on this thread. */
   static inPlace(): Channel {
     return new Channel(({ replied }) => {
       const service = new Service(replied);

@@ -9,7 +9,7 @@
 
 import { resolve } from 'node:path';
 import { FencedError } from '../../../../core/errors.ts';
-import { type DangerListener, type Health, withAbilities, withCode } from '../../contract/abilities.ts';
+import { type DangerListener, type Health, withAbilities } from '../../contract/abilities.ts';
 import type { AppendDetails, AppendingStorage, FindReceipt, Lookahead } from '../../contract/appending.ts';
 import { DamagedError, entityOf, type Inspection } from '../../contract/reader.ts';
 import { missingTable, type RowPage, type RowRange, withAllRows } from '../../contract/rows.ts';
@@ -165,14 +165,13 @@ export function sqliteAt(setup: StoreSetup): Storage {
       return () => void listeners.delete(listener);
     },
   };
-  const takeWarning = (): string | undefined => {
-    const warning = versionWarning;
-    versionWarning = undefined;
-    return warning;
-  };
   return withAbilities(storage, {
     realName: 'sqlite()',
-    takeWarning: () => withCode('SQLITE_VERSION_UNSAFE', takeWarning()),
+    takeWarning: () => {
+      const text = versionWarning;
+      versionWarning = undefined;
+      return text === undefined ? undefined : { code: 'SQLITE_VERSION_UNSAFE', text };
+    },
     health: () => {
       // A host asks at its start, so the thread starts beside the rest of the node.
       home.channel().warmUp();

@@ -1,12 +1,17 @@
 /**
- * The life of the connection with which one `sqlite()` writes. The connection opens at its first use, and
- * again after an error or when a copy has replaced the database. Until its storage closes, it refuses any
- * other database under that name. This file knows no keys or states.
+ * The life of the connection with which one `sqlite()` writes. It opens at its first use, and again after an
+ * error or when a copy has replaced the database. Until its storage closes, it refuses any other database
+ * under that name. For each transaction, `transactions.ts` calls `use`, `beforeWrite` and `afterCommit`.
  *
- * A commit counts only if the log, its index and the locks are still there afterwards (`write-ahead-log.ts`).
- * If not, the repair moves the log into the database, which the open connection can do even with a deleted
- * log, and then opens the database anew. A timer finds the same losses between commits, and empties an idle
- * log.
+ * A commit is safe only if the log, its index and the locks are still there afterwards
+ * (`write-ahead-log.ts`). A timer finds the same losses between commits, and empties an idle log. A *repair*
+ * closes the connection, so that its next use gets new files and locks:
+ *
+ * | lost | before the connection closes | a commit that finds the loss |
+ * |---|---|---|
+ * | `locks` | a checkpoint is tried | counts |
+ * | `log` | a checkpoint must succeed, because no later connection finds the log | counts after that |
+ * | `index` | no checkpoint | fails |
  *
  * The connections of one OS process share the locks and the index, and SQLite renews these only when all
  * connections have closed. So a repair closes the other storages on the file too. A repair cannot close a
@@ -36,7 +41,7 @@ const UPKEEP_MS = 1_000;
 /** How long a commit into a deleted log waits for its checkpoint before it fails. */
 const RESCUE_MS = 250;
 
-/** A repair has to wait for another connection. Nothing was written, so the caller may try again. */
+/** A repair has to wait for another connection. If no commit came before it, the caller may try again. */
 export class RepairPendingError extends Error {}
 
 interface Opened {
@@ -99,6 +104,7 @@ export class Connection {
     const { log } = this.#opened!;
     const loss = log?.loss();
     if (log === undefined || loss === undefined) return;
+    // If this connection never had its locks, another one keeps them from returning, and a repair is useless.
     if (loss === 'locks' && !log.beganLocked) log.checkpoint();
     else this.#repair(loss, RESCUE_MS);
     // Another process may have built a new index without this commit.

@@ -1,7 +1,4 @@
-/**
- * Notices that another OS process writes the database too, if this SQLite can lose commits then
- * (`sharing.ts`).
- */
+/** Notices that another OS process writes the database, if this SQLite loses commits then (`sharing.ts`). */
 import { losesCommits } from './sharing.ts';
 
 /** The connection of this thread that has written each file last. Connections of one thread do no harm. */

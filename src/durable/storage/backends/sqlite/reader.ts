@@ -1,7 +1,4 @@
-/**
- * Reads the database of `sqlite()` on connections of its own, which cannot write. It runs in the `Service`,
- * and `inspection.ts` decodes its results.
- */
+/** Reads for `inspection.ts`, in the `Service`, on connections of its own that cannot write. */
 
 import type { DatabaseSync, SQLInputValue, StatementSync } from 'node:sqlite';
 import { ENTRIES_PER_PAGE, KEYS_PER_PAGE, SMALL_LISTS_BYTES } from '../../contract/reader.ts';

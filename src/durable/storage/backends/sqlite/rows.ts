@@ -1,7 +1,5 @@
 /**
- * The rows of tables in `sqlite()` (`../../contract/rows.ts`). The two tables are created when they are first
- * needed.
- *
+ * The rows of tables in `sqlite()` (`../../contract/rows.ts`), in two tables that their first use creates.
  * `entity_tables` gives each table of a key a short number. A dropped table has no key there, and the sweep
  * deletes it. A trigger drops the tables of a key that is deleted, also by hand.
  */
@@ -84,7 +82,6 @@ export class TableRows {
     this.#sql.addTables.run(key, JSON.stringify(ids));
   }
 
-  /** Whether the key has all these tables. */
   has(key: string, ids: Iterable<string>): boolean {
     return [...ids].every((id) => this.#sql.number.get(key, id) !== undefined);
   }

@@ -11,6 +11,5 @@ export function prepareAll<Sql extends Record<string, string>>(
   return Object.fromEntries(prepared) as Prepared<Sql>;
 }
 
-/** Whether the database has a table, an index or a trigger with this name. */
 export const exists = (database: DatabaseSync, name: string): boolean =>
   database.prepare('SELECT 1 FROM sqlite_master WHERE name = ?').get(name) !== undefined;

@@ -54,8 +54,7 @@ const STATEMENTS = {
   // One look into the index for each shard, however many alarms there are.
   dueShards: `WITH RECURSIVE shards (number) AS (SELECT 0 UNION ALL SELECT number + 1 FROM shards LIMIT ${shardsOf(false)})
     SELECT number FROM shards WHERE EXISTS (SELECT 1 FROM entities WHERE shard = number AND alarm < ?)`,
-  // In the order of characters, "0" comes directly after "/". So this finds all keys that begin with the name
-  // and "/".
+  // "0" comes directly after "/", so this finds all keys that begin with `name/`.
   keys: `SELECT key FROM entities WHERE key >= ? || '/' AND key < ? || '0' AND state IS NOT NULL AND ${IS_NOT_ABSENT}`,
 } as const;
 

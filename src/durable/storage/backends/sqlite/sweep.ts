@@ -1,7 +1,6 @@
 /**
- * The sweep of `sqlite()` (`../../contract/sweeper.ts`). A blank row has neither state nor shard, and its
- * column `alarm` says when it was opened. So the index of alarms finds it, and no search for the alarms of a
- * shard does.
+ * The SQL of the sweep. A blank row has neither state nor shard, and its column `alarm` says when it was
+ * opened. So the index of alarms finds it, and no search for the alarms of a shard does.
  */
 
 import type { DatabaseSync } from 'node:sqlite';
@@ -24,7 +23,6 @@ const SQL = {
     (SELECT rowid FROM entity_receipts WHERE until <= ? LIMIT ${BATCH})`,
 } as const;
 
-/** Runs the work in a transaction. */
 type Run = <T>(work: (database: DatabaseSync) => T) => Promise<T>;
 
 /** The batches of a pass. Those that resolve with a boolean tell whether more may be left. */

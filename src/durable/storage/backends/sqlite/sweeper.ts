@@ -1,7 +1,4 @@
-/**
- * The `Sweeper` of `sqlite()` (`../../contract/sweeper.ts`). It orders the batches of a pass, whose SQL is in
- * `sweep.ts` and `rewrite.ts`.
- */
+/** The `Sweeper` of `sqlite()`. It orders the batches of a pass. `sweep.ts` and `rewrite.ts` have the SQL. */
 
 import { BLANK_MS, type Blank, type Sweeper } from '../../contract/sweeper.ts';
 import type { Ask } from './home.ts';

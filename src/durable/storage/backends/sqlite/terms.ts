@@ -1,7 +1,6 @@
 /**
  * The SQL of the index (`../../contract/term-index.ts`), which runs in the `Service`. `search.ts` sends the
- * queries, and `store.ts` sets the entries. Columns, tables and triggers are created when they are first
- * needed.
+ * queries, and `store.ts` sets the entries. Columns, tables and triggers are created at their first use.
  *
  * The row of a key has its signature and its terms, and triggers copy the terms to `entity_terms`. A save
  * that knows its terms raises `indexed_saves`. After any other save, a trigger empties the signature and the

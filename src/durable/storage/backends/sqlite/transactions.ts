@@ -10,9 +10,8 @@ import { type Connection, RepairPendingError } from './connection.ts';
 import { explained, isCorrupt, isLocked } from './errors.ts';
 
 /**
- * How long to wait while another program has locked the database. A lock lasts only for one write, unless
- * that program is paused. This is shorter than the default time-out of a call, so that the caller gets an
- * error that names the file.
+ * How long to wait for another program's lock, which lasts for one write unless that program is paused. This
+ * is shorter than the default timeout of a call, so the caller gets an error that names the file.
  */
 const BUSY_MS = 4_000;
 const RETRY_MS = 20;

@@ -1,7 +1,6 @@
 /**
  * Stores the *stamps* by which a caller recognises a storage that a host has written. A stamp is a number, a
- * space and the name of its writer. `src/durable/entity/host/sharing/storage-stamps.ts` makes and checks
- * them.
+ * space and its writer's name. `entity/host/sharing/storage-stamps.ts` makes and checks them.
  */
 
 import { FencedError } from '../../../../core/errors.ts';

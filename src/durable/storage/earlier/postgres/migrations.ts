@@ -29,10 +29,7 @@ END;`;
 const oldWrite = (schema: string): string => `${schema}.write(bytea[], uuid[], bigint[], bigint[], text[],
   text[], boolean[], bytea[], text[], integer[], double precision[], text[])`;
 
-/**
- * If `states` has rows, `../../backends/postgres/schema/late-index.ts` builds the new index, and then drops
- * `states_entity_1`.
- */
+/** If `states` has rows, `late-index.ts` builds the new index, and then drops `states_entity_1`. */
 const version2 = (schema: string): string => `
 ALTER TABLE ${schema}.states ADD signature text COLLATE "C" NOT NULL DEFAULT '', ADD terms uuid[];
 IF EXISTS (SELECT FROM ${schema}.states) THEN

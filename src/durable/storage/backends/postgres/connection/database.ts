@@ -226,7 +226,6 @@ export class Database {
     }
   }
 
-  /** Whether the schema is current. */
   get isMigrated(): boolean {
     return this.#own().preparation.isDone;
   }
@@ -238,10 +237,7 @@ export class Database {
     );
   }
 
-  /**
-   * Returns a connection outside the pool, so its statements never wait for others. It connects again after a
-   * failure.
-   */
+  /** Returns a connection outside the pool, which waits for no other. It reconnects after a failure. */
   ownConnection(): OwnConnection {
     const own = this.#singleConnection();
     return {

@@ -9,10 +9,7 @@
 import { messageOf } from '../../../../../core/errors.ts';
 import type { Database } from './database.ts';
 
-/**
- * A host probes after this time without a success. More often would keep the pool from closing idle
- * connections.
- */
+/** A host probes after this time without a success. A shorter one would keep idle connections open. */
 const QUIET_MS = 11_000;
 /** The same if the pool has no connection. */
 const UNCONNECTED_MS = 3_000;

@@ -120,7 +120,6 @@ const USE_TLS = 'Remove it, and set sslmode=verify-full, which encrypts and prov
 const PRIMARY = 'Nodes need the primary server, so remove it';
 const IN_POOL = 'Remove it, and pass a Pool with the option ssl';
 
-/** Each row has the names of parameters, and their rule. */
 const TABLE: readonly (readonly [names: string, rule: Rule])[] = [
   // Followed by `pg`.
   ['host user password application_name fallback_application_name sslnegotiation uselibpqcompat', accept],

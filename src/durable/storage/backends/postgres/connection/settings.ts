@@ -6,9 +6,7 @@ import type { Statement } from './statement.ts';
 
 export const ISOLATION: Statement = ["SET transaction_isolation = 'read committed'"];
 
-/**
- * Statistics are wrong after many rows have changed, and a sort of all rows of a page would then look cheap.
- */
+/** After many changes, wrong statistics would make a sort of all rows look cheap. */
 export const BY_INDEX: Statement = [
   `SELECT set_config('enable_seqscan', 'off', true), set_config('enable_bitmapscan', 'off', true),
     set_config('jit', 'off', true)`,

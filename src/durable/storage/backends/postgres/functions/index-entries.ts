@@ -1,8 +1,6 @@
 /**
- * The statements that copy changes of `states.terms` to `index_terms`, and of `states.places` to
- * `index_places`. `write` runs them for a whole batch, and the triggers for one row that others change.
- *
- * `../../../formats/index-entry.ts` defines terms and sort keys. In SQL, a sort key is a *place*.
+ * The statements that copy changes of `states.terms` to `index_terms`, and of `states.places` (the sort keys)
+ * to `index_places`. `write` runs them for a whole batch, and the triggers for one row that others change.
  *
  * `changes` is a query with a row for each key: its `id`, `key` and `shard`, and the arrays that it `had` and
  * now `has`. Both may be NULL. `OFFSET 0` keeps PostgreSQL from computing an array once for each element.

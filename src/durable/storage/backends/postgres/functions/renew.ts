@@ -1,8 +1,6 @@
 /**
- * The SQL function `renew`, which makes the database the arbiter. `../hosts/host-session.ts` calls it.
- *
- * Each *run* of a host has a row in `hosts`, and renews it to keep its lease. `shards` has the owner of each
- * shard. Deleting a row of `hosts` frees its shards, by ON DELETE CASCADE.
+ * The SQL function `renew`, which makes the database the arbiter. `../hosts/host-session.ts` calls it. Each
+ * run has a row in `hosts`. Deleting that row frees the run's rows of `shards`, by ON DELETE CASCADE.
  */
 import { STAMP } from '../schema/tables.ts';
 

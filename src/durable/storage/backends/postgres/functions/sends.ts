@@ -1,7 +1,7 @@
 /**
  * The SQL functions of the table `entity_sends`. All of them run with the rights of their caller. Programs
- * call `send`, and hosts call the others. `../../../contract/inbox.ts` defines lanes and their
- * heads, and `../schema/tables.ts` has the columns and states of a send. Three terms sound alike:
+ * call `send`, and hosts call the others. `../../../contract/inbox.ts` defines lanes and their heads, and
+ * `../schema/tables.ts` has the columns and states of a send. Three terms sound alike:
  *
  * - A *held* send waits behind the head of its lane, and no search sees it.
  * - A head that is `held_back` waits until its job can get a slot.
@@ -17,7 +17,7 @@
  * **No plan reads a backlog.** A session keeps the plan that it has made for an empty table. So each
  * statement leaves a plan only one way to its rows, such as a `LATERAL` lookup with a `LIMIT`, or their
  * `ctid`s. A head is locked by one statement and changed by the next, because the lock may be on a version of
- * the row that the first statement cannot see.
+ * the row that the first statement cannot see. A `+ 0` keeps a plan from using an index on that column.
  */
 import { EVERY_HOST } from '../../../contract/inbox.ts';
 import { LASTVAL } from '../schema/tables.ts';
@@ -156,7 +156,9 @@ END IF;
  * Returns the `entities` for which the host with this run may have work. A renewal calls it, so it reads a
  * bounded number of live rows, and hardly waits for a lock. Only dead rows can make it slow: `isSlow`.
  *
- * With `revives`, the sends count that have no retries left. `heldBack` lists the methods with such sends.
+ * An entity counts if it has a ready send or a due retry, and with `revives` if a send has no retries left.
+ * The lead also gets entities that it does not host. `heldBack` lists the methods with held-back sends. Each
+ * recursive `search` jumps through an index, from one entity or method to the next.
  */
 export const dueSends = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.due_sends(own_run text, revives boolean) RETURNS jsonb
@@ -206,9 +208,10 @@ const IS_CHANGED = "s.lane = ANY (ARRAY[decode(c.lane, 'hex')]) AND s.number = c
 /**
  * Stores the outcomes of attempts, or an operator's command, and returns how many rows it has changed.
  *
- * A change applies only to the send with its `id`, and only if that send is ready exactly if the change says
- * `ready`. So an operator cannot drop a send that is under way. Without `failures`, the send is deleted.
- * An operator's retry deletes the marks.
+ * A change applies only to the send with its `id`. An attempt's outcome says `ready`, and a command does not.
+ * A command skips a ready send, so an operator cannot drop one that is under way. Without `failures`, the
+ * send is deleted. Otherwise it gets a state from the table in `../schema/tables.ts`, and an outcome applies
+ * only while the send is ready. An operator's retry deletes the marks.
  */
 export const settleSends = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.settle_sends(changes jsonb) RETURNS integer
@@ -243,8 +246,10 @@ const sizeOf = (row: string): string => `CASE WHEN pg_column_size(${row}.args) >
   ELSE octet_length(${row}.key) + octet_length(${row}.args::text) + octet_length(${row}.context::text) END`;
 
 /**
- * The part of `take_sends` that takes the `awaited` and `resumes` of a `BacklogRequest`. Their lanes become
- * busy for the search. Somebody waits for the first kind, so it may exceed the limit of bytes by one send.
+ * The part of `take_sends` for a `BacklogRequest`. The first loop serves `awaited` and fills `up_tos`, and
+ * the second serves `resumes` and fills `afters`. Both lock heads, add them to `chosen` and their lanes to
+ * `busy`, and subtract their size from `spare`. A call waits for each awaited send, so these may exceed the
+ * limit of bytes by one send.
  */
 const TAKE_BACKLOG = `
     FOR wish IN SELECT c.value FROM jsonb_array_elements(r->'backlog'->'awaited') c LOOP
@@ -303,6 +308,10 @@ const TAKE_BACKLOG = `
  * 4. The other heads are taken. They get their `since` and the host's mark, unless they have one. The result
  *    shows them as they were before that. A host of 0.3.0 passes no `marks`, and leaves none. Only an entity
  *    whose keys are in this database can ask it whether a receipt must still be held.
+ *
+ * Each row of `search` is one step: `place` is the lane that it has reached, and `room`, `retries` and
+ * `bytes` are what is left of the limits. `l` is the next lane with a ready send, and `h` its locked head.
+ * `k` says whether that head is to be held back (`is_kept`), and `t` has a row if it is taken.
  */
 export const takeSends = (schema: string): string => `
 CREATE OR REPLACE FUNCTION ${schema}.take_sends(r jsonb) RETURNS jsonb

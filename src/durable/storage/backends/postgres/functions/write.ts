@@ -91,7 +91,11 @@ const entryChanges = (column: string, given: string): string => `
 const TERM_CHANGES = entryChanges('terms', termsIn('entry'));
 const PLACE_CHANGES = entryChanges('places', placesIn('entry'));
 
-/** @param chosen - an SQL array that says which writes get a row */
+/**
+ * Returns the INSERT of absent keys and blank rows. `kept` is NULL for a blank row, which gets a random token
+ * unless the write has the number 0.
+ * @param chosen - an SQL array that says which writes get a row
+ */
 const intoAbsent = (chosen: string): string => `
       INSERT INTO absent (id, token, number, opened_at, entity, key, alarm, shard, bytes, ${LISTS_SUMMARY})
       SELECT id, CASE WHEN head IS NOT NULL OR u.number = 0 THEN token ELSE gen_random_uuid() END, coalesce(kept.number, 0),
@@ -102,7 +106,19 @@ const intoAbsent = (chosen: string): string => `
       LEFT JOIN LATERAL (SELECT number, entity, key, alarm, shard WHERE head IS NOT NULL) kept ON true
       WHERE is_chosen ORDER BY id`;
 
-/** Changes the rows of the keys and their index entries, and sets `changes` for `write-lists.ts`. */
+/**
+ * Changes the rows of the keys and their index entries, and sets `changes` for `write-lists.ts`.
+ *
+ * The first SELECT decides all, and the later statements only carry `batch` out. Read it from the inside. A
+ * write *applies* if it can lock its row, or is a first write that may insert one:
+ *
+ * - `kept` is its row of `states` if the key stays there, and `removed` if the key leaves that table.
+ * - `a` is its row of `absent`.
+ * - `is_new`: it has the lock of its key (`is_held`) and a valid, recent claim, and the key has no row.
+ *
+ * Keep the order of the statements. The index entries need the old rows of `states`, and by rule 3 no row of
+ * `absent` may change before the first INSERT.
+ */
 const writeKeys = `
   DECLARE
     batch record;

@@ -1,7 +1,4 @@
-/**
- * PostgreSQL as the arbiter of ownership (`../../../contract/arbiter.ts`). The same rows tell discovery which
- * nodes there are, so a node has one session for both.
- */
+/** PostgreSQL as the `Arbiter`. Discovery reads the same rows, so a node has one session for both. */
 import type { Strategy } from '../../../../../core/discovery/index.ts';
 import type { Arbiter, HostInfo, OwnCookies, Session } from '../../../contract/arbiter.ts';
 import type { SessionWithInbox } from '../../../contract/inbox.ts';

@@ -10,9 +10,7 @@ import { literal, quoted } from './names.ts';
 /** Keys that agree in so many characters are sorted by their `id`. */
 export const PREFIX_LENGTH = 200;
 
-/**
- * The condition is always true. Without it, a plan for a small table may search the whole index for an id.
- */
+/** The condition is always true. Without it, a plan for a small table may scan this index for an id. */
 export const entityIndex = (schema: string): string =>
   `states_entity ON ${schema}.states (entity, signature, id) WHERE entity >= ''`;
 
@@ -29,10 +27,7 @@ export const inlineExpiryIndex = (schema: string, table: string): string =>
 /** The same as `prefix` in `index_terms`. */
 export const PREFIX_OF_KEY = `coalesce(left(key, ${PREFIX_LENGTH}), '')`;
 
-/**
- * The bits of a *group* of keys with due runs (`../search/due-runs.ts`). Keys that are about to start have
- * neither.
- */
+/** The bits of the *groups* in `../search/due-runs.ts`. */
 export const RUNNING = 1;
 export const QUEUED = 2;
 export const DUE_GROUP = `(least(running, 1) * ${RUNNING} + least(queued, 1) * ${QUEUED})`;

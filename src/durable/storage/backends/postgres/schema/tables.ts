@@ -1,7 +1,4 @@
-/**
- * The tables of a new schema. To change one, change it here, and add a migration to `schema.ts` that gives
- * existing databases the same result.
- */
+/** The tables of a new schema. With each change here, add a migration with the same result to `schema.ts`. */
 import { dueIndex, entityIndex, expiryIndex, inlineExpiryIndex, keyIndex, PREFIX_LENGTH } from './indexes.ts';
 
 /**

@@ -1,16 +1,19 @@
 /**
- * How lists and counts of tasks find the runs that are *due*: those that are running or wait for a slot. Such
- * a run has no term, because its status soon changes again. The row of its key counts it instead, in the
- * column `running` or `queued`. The index `states_due` has these keys in *groups*, by the statuses that they
- * have, and each group in the order of `index_terms`. A key that 0.3.0 has written last has terms.
+ * How lists and counts of tasks find the *due* runs: those that are running or wait for a slot. Such a run
+ * has no term, because its status soon changes again. The row of its key counts it instead. `dueColumns`
+ * computes these columns for each save, and `terms.ts` adds `dueKeys` and `dueCounts` to its queries. The
+ * index `states_due` has the keys in *groups*, each in the order of `index_terms`:
  *
- * Sends that are under way change as often, so they put their key into the group `RUNNING` too. They are no
- * runs, so they add `SENDING` to that column, which a count leaves out.
+ * | the key has | `running` | `queued` | `has_slot` | group |
+ * |---|---|---|---|---|
+ * | one due run, which is *about to start*, because the queue for its slot is short | 0 | 0 | false | 0 |
+ * | that run, in the write that starts it | 0 | 0 | true | 0 |
+ * | any other due runs | count | count | | `RUNNING`, `QUEUED` or both |
+ * | sends under way, which change as often, but are no runs | count + `SENDING` | count | | with `RUNNING` |
  *
- * A change of the group gives the row a new entry in each index of the table. So a key whose only due run is
- * *about to start*, because the queue for its slot is short, has a group of its own, in which both counts are
- * 0. It stays there for the write that starts the run, which sets `has_slot`. A query must read the rows of
- * that group to know their status, but each host has only a short queue and its slots there for each task.
+ * Group 0 saves a change of the group, which gives the row a new entry in each index of the table. A query
+ * must read its rows to know their status, but each host has only a short queue and its slots there for each
+ * task. A key that 0.3.0 has written last has terms instead.
  */
 
 import type { Term } from '../../../formats/index-entry.ts';
@@ -30,23 +33,19 @@ export interface DueColumns {
   readonly hasSlot?: boolean;
 }
 
-/**
- * Returns undefined if no run is due.
- * @param queueLength - as in `AppendDetails`
- * @param wasNext - whether the last write had a run that was about to start
- */
+/** Returns undefined if no run is due. @param queueLength - as in `AppendDetails` */
 export function dueColumns(
   tasks: readonly StoredTask[] | undefined,
   queueLength: number | undefined,
-  wasNext: boolean,
+  wasAboutToStart: boolean,
 ): DueColumns | undefined {
   const due = tasks?.filter(isDue) ?? [];
   if (due.length === 0) return undefined;
   const running = due.filter((task) => classOf(task) === 'running').length;
   const queued = due.filter((task) => classOf(task) === 'waiting').length;
   if (running + queued < due.length) return { running: running + SENDING, queued };
-  const isNext = running === 0 ? (queueLength ?? Infinity) <= SHORT_QUEUE : wasNext;
-  if (due.length === 1 && isNext) return { running: 0, queued: 0, hasSlot: running === 1 };
+  const isInGroup0 = running === 0 ? (queueLength ?? Infinity) <= SHORT_QUEUE : wasAboutToStart;
+  if (due.length === 1 && isInGroup0) return { running: 0, queued: 0, hasSlot: running === 1 };
   return { running, queued };
 }
 

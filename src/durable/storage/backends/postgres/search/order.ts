@@ -24,7 +24,11 @@ export const withSignatures = (schema: string): string => `WITH RECURSIVE signat
 
 const KEY_ROW = 'key, length(bytes) AS size';
 
-/** The values are the entity, the bounds, the limit, the trusted signatures, and the limit for the others. */
+/**
+ * Returns the rows of the first sort keys within the bounds, and then the untrusted rows, without a `place`.
+ * `WITH TIES` takes all rows of the last stem, because only their rests tell which come first. The values are
+ * the entity, the two bounds, the limit, the trusted signatures, and the limit for untrusted rows.
+ */
 const rangeSql = (schema: string, order: string): string => `${withSignatures(schema)}
   SELECT encode(place, 'hex') AS place, r.* FROM (
     SELECT * FROM (
@@ -83,7 +87,11 @@ function swappedAlong(stem: Ordered, ranges: readonly Bounds[]): readonly Bounds
   return ranges;
 }
 
-/** Beside the page, it reads all keys that have the stem of one of its ends, and those with `HALVES`. */
+/**
+ * Returns the rows of a page, and some more, which the caller sorts out: all keys with `HALVES`, and all with
+ * the stem of `after` or of the page's last key. `ranges` has the other stems beyond `after`, in the wanted
+ * order. The index sorts by code point, so the order of UTF-16 (`isByUnit`) needs several ranges.
+ */
 async function pageOfKeys(database: Database, entity: string, page: KeyPage): Promise<KeyRow[]> {
   const { after, limit, reverse, compare } = page;
   const isByUnit = compare('\u{10000}', '\ue000') < 0 !== reverse;
@@ -94,6 +102,7 @@ async function pageOfKeys(database: Database, entity: string, page: KeyPage): Pr
   if (after !== undefined) {
     const stem = stemAt(after, isByUnit);
     if (isByUnit) ranges = swappedAlong(stem, ranges);
+    // Only the rest of this stem's range, and the ranges beyond it, can have later keys.
     const at = ranges.findIndex(({ from, to }) => from <= stem && stem < to);
     const own = beyond(ranges[at]!, stem, reverse);
     ranges = reverse ? [...ranges.slice(0, at), own] : [own, ...ranges.slice(at + 1)];
@@ -102,11 +111,9 @@ async function pageOfKeys(database: Database, entity: string, page: KeyPage): Pr
   for (;;) {
     const inOrder = reverse ? ranges.toReversed() : ranges;
     const values = [start, singles, inOrder.map(({ from }) => from), inOrder.map(({ to }) => to), limit];
-    const rows = await database.byIndex<KeyRow & { readonly part: number; readonly hex: Ordered }>(
-      sql,
-      values,
-    );
+    const rows = await database.byIndex<KeyRow & { part: number; hex: Ordered }>(sql, values);
     const last = rows.filter(({ part }) => part > 0)[limit - 1];
+    // The ranges must also be swapped along the page's last stem. If that splits one, the page may differ.
     const finer = isByUnit && last ? swappedAlong(last.hex.slice(start.length), ranges) : ranges;
     if (finer.length === ranges.length) return rows;
     ranges = finer;

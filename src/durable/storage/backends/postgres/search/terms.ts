@@ -27,9 +27,7 @@ const SLICES = 64;
 /** To choose the rarest term, so many rows of each are counted. */
 const SAMPLE = 1_000;
 
-/**
- * The values are the entity, the terms, the trusted signatures, the key and the id of `after`, and the limit.
- */
+/** The values are the entity, the terms, the trusted signatures, the key and id of `after`, and the limit. */
 function findSql(schema: string, { entity, needs, terms }: TermQuery): string {
   const isAfter = `(prefix, id) > (left($4, ${PREFIX_LENGTH}), $5)`;
   const ofTerm = `FROM ${schema}.index_terms WHERE term = t AND ${isAfter} ORDER BY prefix, id`;

@@ -55,7 +55,6 @@ export class SendsTable implements InboxTable {
   #run = '';
   /** Whether the next renewal leaves the look for due sends to `#lookInPool`. */
   #looksInPool = false;
-  /** Whether `#lookInPool` is running. */
   #isLooking = false;
   /** How often the host has claimed shards, and how many of these claims a look has covered. */
   #claims = 0;

@@ -1,5 +1,5 @@
 /**
- * Decides where the two *lists* of a key go: its events and its receipts. A short list is *inline*: the head
+ * Decides where the lists of a key go. A short list is *inline*: the head
  * has all of it, so the key needs only its one row. A list that outgrows the head *spills* into rows of the
  * table `events` or `receipts`, and later writes append to these. No list is ever in both places.
  *
@@ -153,7 +153,6 @@ export function inlineOf({ events, receipts }: Lists, isLarge: boolean): Lists {
 const bytesOf = (list: Lists[keyof Lists]): Buffer[] | null =>
   list?.map((one) => Buffer.from(one[2], 'base64')) ?? null;
 
-/** Returns the field `inline` of a `StoredHead`. */
 export const inlineField = ({ events, receipts }: Lists): NonNullable<StoredHead['inline']> => [
   bytesOf(events),
   bytesOf(receipts),

@@ -78,7 +78,7 @@ interface Token {
   /** The terms and sort keys of the last acknowledged write. */
   terms: string | undefined;
   /** Whether its last write had a run that was about to start (`../search/due-runs.ts`). */
-  isNext: boolean;
+  isAboutToStart: boolean;
   /** The length of the last head that was loaded or sent. */
   headBytes: number;
 }
@@ -158,7 +158,7 @@ export class States {
       hasOtherTables: false,
       emptySinceMs: opened.head === null ? Date.now() : undefined,
       terms: undefined,
-      isNext: false,
+      isAboutToStart: false,
       headBytes: Buffer.byteLength(opened.head ?? '', 'base64'),
     };
     if (!toAppend)
@@ -201,6 +201,8 @@ export class States {
         ? { head: state, tables: state.tables ?? [], rows: [] }
         : partsOf(state, appends);
     const isPresent = !isAbsent(state);
+
+    // Of the `whole` lists, which end with the `added` entries, the head takes the `inline` ones.
     const added = hasLists ? this.#values.encodeLists(state) : NO_LISTS;
     const whole = hasLists && appends ? appended(token.lists, added) : added;
     const isSteady = appends === true && isPresent && token.headBytes > LARGE_BYTES;
@@ -208,6 +210,8 @@ export class States {
       ? this.#values.encodeHead(parts.head as Appended, whole, isSteady, appends)
       : { head: this.#values.codec.encode(parts.head, appends), inline: NO_LISTS };
     token.headBytes = head.length;
+
+    // The other entries, the tables and the tail of a steady head are rows.
     const change: ListChange = {
       ...listRows(token.lists, added, whole, inline),
       ...this.#rowsOf(parts, token),
@@ -215,12 +219,16 @@ export class States {
     };
     const all = tail ? { ...change, events: [...change.events!, tail], tailAt: tail[1] } : change;
     const lists = Object.keys(all).length === 0 ? undefined : textOf(all);
+
+    // These columns repeat parts of the head, for people and for queries.
     const copy = isPresent ? copyOf(state, head.length) : undefined;
     const terms = entryText(termsOf(entityOf(key), state, entry, true), entry?.sortKeys);
     const bits = bitsOf(inline);
     const due =
-      hasLists && isPresent ? dueColumns(state.tasks, details.queueLength, token.isNext) : undefined;
-    token.isNext = due?.hasSlot === false;
+      hasLists && isPresent ? dueColumns(state.tasks, details.queueLength, token.isAboutToStart) : undefined;
+
+    // Until the acknowledgement, the token must be right whether the write commits or not.
+    token.isAboutToStart = due?.hasSlot === false;
     token.lists = {
       events: whole.events,
       receipts: whole.receipts,
@@ -239,7 +247,9 @@ export class States {
       terms: rowText(terms, { inline: bits, expiry: expiryOf(inline), due }),
       isOnlyHead: isPresent && lists === undefined && token.acknowledged > 0 && terms === token.terms,
     });
+
     token.terms = terms;
+    // If a later write was sent meanwhile, the lists are unsure again.
     if (token.sent === number) token.lists = hasLists ? { ...inline, withoutRows: bits } : NO_LISTS;
     token.tables = idsOf(parts.tables);
     token.hasOtherTables = false;

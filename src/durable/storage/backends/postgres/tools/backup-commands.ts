@@ -45,8 +45,7 @@ export function backupCommands(source: unknown, schemaName: string, path: string
   const block = (code: string): string => `-c ${word(`DO $$ ${code} END $$`)}`;
   return {
     backup: `pg_dump --format=custom --schema=${word(pattern)} --file=${partial} ${url} && mv ${partial} ${dump}`,
-    // `pg_restore --clean` fails on the tables of a later migration.
-    // In a pipe, psql would commit half a dump.
+    // `pg_restore --clean` fails on tables of a later migration. In a pipe, psql would commit half a dump.
     restore: [
       `pg_restore --file=${script} ${dump} &&`,
       'psql -X --quiet --single-transaction -v ON_ERROR_STOP=1',

@@ -1,9 +1,9 @@
 /**
- * Gives each failed task a place in the index (`../../storage/formats/index-entry.ts`), by the time of its
+ * Gives each failed task a sort key (`../../storage/formats/index-entry.ts`), by the time of its
  * failure. So the latest failures can be listed without a read of the others.
  *
- * Such a task also gets one of two terms, which count the places. If more tasks have failed than that, older
- * code or `states()` has written some, and the places are incomplete.
+ * Such a task also gets one of two terms, which count the sort keys. If more tasks have failed than that,
+ * older code or `states()` has written some, and the sort keys are incomplete.
  */
 import { type Envelope, exists } from '../../storage/formats/envelope.ts';
 import { type IndexEntry, SORT_KEY_MARK, type Term, termOf } from '../../storage/formats/index-entry.ts';
@@ -19,7 +19,7 @@ export const failureTermsOf = (entity: string): [rerunnable: Term, other: Term] 
 
 export const startOfFailures = (entity: string): Ordered => termOf(entity, 'failures').slice(0, 24);
 
-export const placeOfFailure = (entity: string, key: string, { stoppedMs = 0 }: StoredTask): Ordered =>
+export const sortKeyOfFailure = (entity: string, key: string, { stoppedMs = 0 }: StoredTask): Ordered =>
   startOfFailures(entity) + encodePart(stoppedMs)! + bytesOfKey(key);
 
 /** @param entry - that of the indexed fields, if there are any */
@@ -36,6 +36,6 @@ export function withFailures(
   return {
     signature: signature.includes(SORT_KEY_MARK) ? signature : `${signature} ${SORT_KEY_MARK}`.trim(),
     terms: [...terms, ...failed.map((task) => (whyNoBulkRerun(task) ? other : rerunnable))],
-    sortKeys: [...new Set([...sortKeys, ...failed.map((task) => placeOfFailure(entity, key, task))])],
+    sortKeys: [...new Set([...sortKeys, ...failed.map((task) => sortKeyOfFailure(entity, key, task))])],
   };
 }
