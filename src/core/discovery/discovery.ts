@@ -7,7 +7,7 @@
  * Two nodes that find each other at the same moment both connect, and the handshake closes one of the two
  * connections. On both nodes, the attempt counts as a success, because the nodes are connected.
  */
-import { ConnectionError, messageOf } from '../errors.ts';
+import { ConnectionError, HandshakeError, messageOf } from '../errors.ts';
 import { isNodeName } from '../node-name.ts';
 import { otherCookie, reportOtherCookie, unresolvableHost } from '../platform/advice.ts';
 import { type Clock, upkeepOf } from '../platform/clock.ts';
@@ -53,6 +53,15 @@ export interface DiscoveryOptions {
   readonly isHidden?: StrategyContext['isHidden'];
   readonly peers?: StrategyContext['peers'];
   readonly cookies?: StrategyContext['cookies'];
+}
+
+export interface MissingReason {
+  /** `?@address` if only the address of its machine is known. */
+  readonly name: string;
+  /** Undefined before the first attempt to connect has ended. */
+  readonly reason: string | undefined;
+  /** Set if that node refuses the name or the certificate of this one. */
+  readonly isNotAllowed?: true;
 }
 
 /**
@@ -257,11 +266,7 @@ export class Discovery {
       );
   }
 
-  /**
-   * The reason is undefined before the first attempt has ended. The name is
-   * `?@address` if only the address of its machine is known.
-   */
-  missingReasons(): { readonly name: string; readonly reason: string | undefined }[] {
+  missingReasons(): MissingReason[] {
     const nowMs = this.#clock.nowMs();
     const ignored = [...this.#ignored]
       .filter(([, { atMs }]) => nowMs - atMs < GONE_MS)
@@ -272,7 +277,8 @@ export class Discovery {
         if (error === undefined) return { name, reason: undefined };
         const kind = kindOf(error);
         if (kind === OTHER_COOKIE) return { name, reason: otherCookie(name, this.#options.cookieIsNew) };
-        return { name, reason: this.#explain(name, kind, error) };
+        const isNotAllowed = error instanceof HandshakeError && error.reason === 'not allowed';
+        return { name, reason: this.#explain(name, kind, error), ...(isNotAllowed && { isNotAllowed }) };
       });
     return [...missing, ...ignored];
   }

@@ -17,6 +17,8 @@ import {
   fromJson,
   keyCountsIn,
   keysIn,
+  MissingStorageError,
+  RepairableError,
   statesIn,
 } from '../inspect/states.ts';
 import { CLIENT_FLAGS, withClient } from './client.ts';
@@ -54,6 +56,8 @@ interface Context {
   readonly saved: States;
   /** The arguments after the storage. */
   readonly args: readonly string[];
+  /** Whether a copy lacks a key that `put --repair` can replace. */
+  readonly needsRepair: () => boolean;
 }
 
 interface Action {
@@ -177,29 +181,31 @@ export const states: Command = {
     const action = checked(name, input);
     const tell = (line: string): void => io.err(`beamish: ${plainText(line)}`);
     await withStorage(input, text, input.text('table'), (storage) => {
+      let needsRepair = false;
       const saved = statesIn(storage, {
         checkNodes: (changed, entities) => checkNodes(input, changed, entities),
         onWait: tell,
         onWarning: tell,
+        onFailedKey: (error) => (needsRepair ||= error instanceof RepairableError),
+        repairFlag: '--repair',
       });
-      return action.run({ input, io, storage, saved, args }).catch((error: unknown) => {
-        const message = withFlags(messageOf(error), action.flags.includes('table') && isPostgresUrl(text));
-        throw message === messageOf(error) ? error : new Error(message);
-      });
+      return action
+        .run({ input, io, storage, saved, args, needsRepair: () => needsRepair })
+        .catch((error) => {
+          throw withFlags(error, action.flags.includes('table') && isPostgresUrl(text));
+        });
     });
   },
 };
 
-const repairAdvice = (message: string): string =>
-  /^cannot read .*(?:damaged|cannot be read)/s.test(message) && !message.includes('--repair')
-    ? '. To replace a damaged value, run: beamish states put STORAGE ENTITY/KEY FILE --repair'
-    : '';
+const REPAIR_ADVICE =
+  '. To replace a damaged value, run: beamish states put STORAGE ENTITY/KEY FILE --repair';
 
 /** The errors of `states()` do not know the flags that help. */
-function withFlags(message: string, mayReadTable: boolean): string {
-  if (mayReadTable && message.startsWith('there is no schema '))
-    return `${message}. To read the table of the example storage, add --table entities`;
-  return message.replace('use the option repair', 'use --repair') + repairAdvice(message);
+function withFlags(error: unknown, mayReadTable: boolean): unknown {
+  if (mayReadTable && error instanceof MissingStorageError)
+    return new Error(`${messageOf(error)}. To read the table of the example storage, add --table entities`);
+  return error instanceof RepairableError ? new Error(messageOf(error) + REPAIR_ADVICE) : error;
 }
 
 /** No error repeats an argument, because it may be a URL with a password in the wrong place. */
@@ -357,7 +363,7 @@ const countKeys = async (storage: Storage): Promise<number> =>
 
 const keysText = (count: number): string => `${count} ${count === 1 ? 'key' : 'keys'}`;
 
-async function copy({ input, io, saved, args: [to = '', ...entities] }: Context): Promise<void> {
+async function copy({ input, io, saved, needsRepair, args: [to = '', ...entities] }: Context): Promise<void> {
   const stop = new AbortController();
   let shownMs = performance.now();
   const options = {
@@ -379,7 +385,7 @@ async function copy({ input, io, saved, args: [to = '', ...entities] }: Context)
   const { conflicts, failed } = report;
   if (conflicts.length + failed.length === 0) return;
   const advice = conflicts.length > 0 ? '. To replace the states in the target, add --overwrite' : '';
-  const repair = failed.map(({ error }) => repairAdvice(error)).find(Boolean) ?? '';
+  const repair = needsRepair() ? REPAIR_ADVICE : '';
   throw new Error(`the copy lacks ${keysText(conflicts.length + failed.length)}${advice}${repair}`);
 }
 

@@ -268,7 +268,7 @@ async function list({ input, io, cluster, args: [entity] }: Context): Promise<vo
   const page = await cluster.list({ entity, statuses, after: afterOf(input), limit: limitOf(input) });
   await addChildren(cluster, page.tasks);
   const heldBack = statuses.includes('waiting') ? await cluster.heldBack(entity) : [];
-  print(input, io, { ...page, ...(heldBack.length > 0 && { heldBack }) }, () => [
+  print(input, io, { ...shownPage(page), ...(heldBack.length > 0 && { heldBack }) }, () => [
     ...listLines(io, page, statuses),
     ...heldBack.map(
       (one) =>
@@ -278,16 +278,21 @@ async function list({ input, io, cluster, args: [entity] }: Context): Promise<vo
   checkRead(page);
 }
 
+const shownPage = (page: Pick<TaskPage, 'failed'>): object => ({
+  ...page,
+  failed: page.failed.map(({ entity, error }) => ({ entity, error })),
+});
+
 function checkRead({ failed }: Pick<TaskPage, 'failed'>): void {
   if (failed.length === 0) return;
   const lines = failed.map(({ entity, error }) => `cannot list the tasks of ${entity}: ${error}`);
-  const isLate = failed.some(({ error }) => error.includes('has not answered'));
+  const isLate = failed.some((one) => one.isLate);
   throw new Error(`${lines.join('; ')}${isLate ? '. To wait longer, add --timeout' : ''}`);
 }
 
 async function failures({ input, io, cluster, args: [entity, task] }: Context): Promise<void> {
   const found = await findFailures(cluster, entity, filterOf(input, task), limitOf(input), scanOf(input));
-  print(input, io, found, () => failureLines(io, found));
+  print(input, io, shownPage(found), () => failureLines(io, found));
   for (const name of found.cutOff)
     io.err(
       `beamish: the list is cut off: only the first ${scanOf(input) ?? SCANNED_KEYS} failed keys of ${name} were read, so even the latest failures may be missing. To read more, raise --scan`,

@@ -7,6 +7,7 @@ export interface AbsentNode {
   /** `?@address` if only the address of its machine is known. */
   readonly name: string;
   readonly problem: string;
+  readonly isNotAllowed?: true | undefined;
   /**
    * - `failed`: discovery has found the node, but cannot connect to it.
    * - `new`: discovery has just found the node, and connects to it now.
@@ -67,13 +68,13 @@ export class AbsentNodes {
     const present = this.present(cluster);
     const absent = new Map<string, AbsentNode>();
     for (const { name: by, summary } of cluster)
-      for (const { name, reason } of summary?.missing ?? []) {
+      for (const { name, reason, isNotAllowed } of summary?.missing ?? []) {
         if (present.has(name) || absent.get(name)?.kind === 'failed') continue;
         absent.set(
           name,
           reason === undefined
             ? { name, problem: `${by} has found ${name}, and connects to it now`, kind: 'new' }
-            : { name, problem: reason, kind: 'failed' },
+            : { name, problem: reason, isNotAllowed, kind: 'failed' },
         );
       }
     return [...absent.values()];

@@ -331,7 +331,7 @@ export class MissingNodes {
   }
 
   /** Runs the checks for a node that discovery has found, unless they have run a short time ago. */
-  async #explain({ name, problem }: AbsentNode): Promise<void> {
+  async #explain({ name, problem, isNotAllowed: isRefused }: AbsentNode): Promise<void> {
     const nowMs = this.#env.clock.nowMs();
     const old = this.#explanations.get(name);
     const reason = problem.replace(/\d+/g, '');
@@ -346,7 +346,7 @@ export class MissingNodes {
       if (!ok) failures.push(text);
     });
     // Discovery connects with the name of this node, so its reason is better than that of a temporary node.
-    const isUnknown = !isComplete && !problem.includes('not_allowed');
+    const isUnknown = !isComplete && !isRefused;
     explanation.text = isUnknown || failures.length === 0 ? undefined : failures.map(sentence).join(' ');
   }
 

@@ -5,6 +5,7 @@
  */
 import type { ChartState } from '../../core/actor/statechart-states.ts';
 import type { Departure } from '../../core/cluster/index.ts';
+import type { MissingReason } from '../../core/discovery/discovery.ts';
 import { ExitError, messageOf } from '../../core/errors.ts';
 import type { PoolNumbers } from '../../core/pool/index.ts';
 import type { MeasuredMethods } from '../../core/process/index.ts';
@@ -95,11 +96,7 @@ export interface Summary {
   readonly nodes: readonly string[];
   readonly hidden: readonly string[];
   /** Nodes that discovery has found, but that are not connected. */
-  readonly missing: readonly {
-    readonly name: string;
-    /** Undefined before the first attempt to connect has ended. */
-    readonly reason: string | undefined;
-  }[];
+  readonly missing: readonly MissingReason[];
   /** The nodes whose connection to this one has ended. Absent on Erlang nodes. */
   readonly left?: readonly Departure[];
   readonly processes: number;

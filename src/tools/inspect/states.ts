@@ -10,10 +10,11 @@ import type { Node } from '../../node.ts';
 import { askStored } from './hosts.ts';
 import { Inspector } from './index.ts';
 
+export { RepairableError } from '../../durable/entity/operations/states/access.ts';
 export { keyCountsIn, keysIn, statesIn } from '../../durable/entity/operations/states/index.ts';
 export { documentOf } from '../../durable/entity/operations/states/shown.ts';
 export { abilitiesOf, checkStorage } from '../../durable/storage/contract/abilities.ts';
-export { entityOf } from '../../durable/storage/contract/reader.ts';
+export { entityOf, MissingStorageError } from '../../durable/storage/contract/reader.ts';
 export { fromJson } from '../../durable/storage/formats/tagged-json.ts';
 
 /** A temporary node that is connected to `peer`. */

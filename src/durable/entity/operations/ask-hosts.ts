@@ -48,6 +48,9 @@ export async function askHost<T>(
   }
 }
 
+/** Whether an error of `askHost` means that the host has not answered in time. */
+export const isLate = (error: unknown): boolean => (error as Error).cause instanceof CallTimeoutError;
+
 /** Asks one host after the other. A slow storage is not asked twice. */
 export async function askAny<T>(hosts: readonly string[], ask: (host: string) => Promise<T>): Promise<T> {
   let failure: unknown;
@@ -56,7 +59,7 @@ export async function askAny<T>(hosts: readonly string[], ask: (host: string) =>
       return await ask(host);
     } catch (error) {
       failure ??= error;
-      if ((error as Error).cause instanceof CallTimeoutError) break;
+      if (isLate(error)) break;
     }
   }
   throw failure;

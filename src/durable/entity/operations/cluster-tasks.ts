@@ -14,7 +14,7 @@ import { CallTimeoutError, messageOf, OptionsError } from '../../../core/errors.
 import { addressOf } from '../../../core/process/index.ts';
 import { INBOX_TASK, type InboxCounts } from '../../storage/contract/inbox.ts';
 import type { Rerun, RerunOutcome, TaskCommand, TaskCommanded } from '../key/task-commands.ts';
-import { type Asker, askAny, askHost, checkKey, snapshotsAt } from './ask-hosts.ts';
+import { type Asker, askAny, askHost, checkKey, isLate, snapshotsAt } from './ask-hosts.ts';
 import type { EntitiesSnapshot, EntityPlace, NodeAnswer } from './entity-view.ts';
 import type { LatestFailures } from './search/index.ts';
 import type { Details, RunRow, StepRow } from './task-details.ts';
@@ -60,7 +60,18 @@ export interface TaskPage {
   /** Undefined on the last page. */
   readonly next: string | undefined;
   /** Entities that cannot be read. */
-  readonly failed: readonly { readonly entity: string; readonly error: string }[];
+  readonly failed: readonly UnreadEntity[];
+}
+
+export interface UnreadEntity {
+  readonly entity: string;
+  readonly error: string;
+  /** Set if a host has not answered within the asker's timeout. */
+  readonly isLate?: true;
+}
+
+export function unreadEntity(entity: string, error: unknown): UnreadEntity {
+  return { entity, error: messageOf(error), ...(isLate(error) && { isLate: true }) };
 }
 
 /** The tasks of one key in one part of the list, and the cursor of the page that follows them. */
@@ -201,7 +212,7 @@ export class ClusterTasks {
     if (entity !== undefined) this.#hostsOf(entity);
     const from = after === undefined ? undefined : cursorOf(after);
     const found: ListedKey[] = [];
-    const failed = new Map<string, string>();
+    const failed = new Map<string, UnreadEntity>();
     for (const part of PARTS.slice(PARTS.indexOf(from?.part ?? 'alarm'))) {
       const wanted = statusesIn(part, statuses);
       const start = from?.part === part ? from : undefined;
@@ -218,11 +229,11 @@ export class ClusterTasks {
             for (const rows of page)
               found.push({ cursor: cursorText({ part, entity: name, key: rows[0]!.key }), rows });
         } catch (error) {
-          failed.set(name, messageOf(error));
+          failed.set(name, unreadEntity(name, error));
         }
       }
     }
-    return { keys: found, failed: Array.from(failed, ([entity, error]) => ({ entity, error })) };
+    return { keys: found, failed: [...failed.values()] };
   }
 
   /** Returns the rows that the key of a cursor has now. */

@@ -13,7 +13,10 @@ import type { RowPage, RowRange } from './rows.ts';
 import type { TermIndex } from './term-index.ts';
 
 /** The value of one key cannot be read, though the storage works. */
-export class DamagedError extends Error {}
+export class DamagedError extends Error {
+  /** Set if the message names `beamish states put --repair`, so that the command need not add it. */
+  declare namesRepair?: true;
+}
 
 /** The file, folder or schema of a storage does not exist yet. Its first write creates it. */
 export class MissingStorageError extends OptionsError {

@@ -53,7 +53,7 @@ import { type Needs, needsSnapshot, type Value, valueIn } from '../stored-value.
 import { Claim, type OnWait } from './claim.ts';
 import { isSame, readLists } from './rows.ts';
 import { usersOf } from './users.ts';
-import { envelopeOf, save } from './values.ts';
+import { DamagedHeadError, envelopeOf, save } from './values.ts';
 
 /** What the command line adds to `states()`. */
 export interface Hooks {
@@ -61,6 +61,18 @@ export interface Hooks {
   readonly checkNodes?: (storage: Storage, entities: readonly string[]) => Promise<void>;
   readonly onWait?: OnWait;
   readonly onWarning?: (text: string) => void;
+  /** Gets the error of each key that a copy lacks. The report has only its message. */
+  readonly onFailedKey?: (error: unknown) => void;
+  /** What advice calls the option `repair`. */
+  readonly repairFlag?: string;
+}
+
+/** A value is damaged, and the message does not say that `put` can replace it. */
+export class RepairableError extends Error {}
+
+function unreadable(what: string, cause: unknown): Error {
+  const isRepairable = cause instanceof DamagedError ? !cause.namesRepair : cause instanceof DamagedHeadError;
+  return new (isRepairable ? RepairableError : Error)(`cannot read ${what}: ${messageOf(cause)}`, { cause });
 }
 
 /** A key that is ready for one change. */
@@ -91,11 +103,11 @@ const uses = new WeakMap<Storage, number>();
 
 export class Access {
   readonly place: string;
+  readonly hooks: Hooks;
   readonly #given: Storage;
   readonly #storage: AppendingStorage;
   readonly #inspection: Inspection | undefined;
   readonly #reader: Reader | undefined;
-  readonly #hooks: Hooks;
   readonly #inTurn = turns(LARGE_KEYS);
   #entities: readonly string[] = [];
   #claim: Claim | undefined;
@@ -108,12 +120,12 @@ export class Access {
     this.#inspection = inspectionOf(storage);
     this.#storage = this.#inspection === undefined ? limited(storage, clock) : storage;
     this.#reader = this.#inspection?.reader();
-    this.#hooks = hooks;
+    this.hooks = hooks;
     uses.set(storage, (uses.get(storage) ?? 0) + 1);
   }
 
   warn(text: string): void {
-    this.#hooks.onWarning?.(text);
+    this.hooks.onWarning?.(text);
   }
 
   /** Whether a read calls `open`, which disturbs a running process as a change does. */
@@ -217,7 +229,7 @@ export class Access {
       return { envelope: envelopeOf(value), hasLists };
     } catch (cause) {
       if (cause instanceof OptionsError) throw cause;
-      throw new Error(`cannot read ${key}: ${messageOf(cause)}`, { cause });
+      throw unreadable(key, cause);
     }
   }
 
@@ -261,8 +273,8 @@ export class Access {
     this.#entities = entities;
     await this.reserved();
     const arbiter = abilitiesOf(this.#given).arbiter;
-    if (arbiter === undefined) await this.#hooks.checkNodes?.(this.#given, entities);
-    else this.#claim = new Claim(arbiter, clock, randomUUID(), this.#hooks.onWait, isThere);
+    if (arbiter === undefined) await this.hooks.checkNodes?.(this.#given, entities);
+    else this.#claim = new Claim(arbiter, clock, randomUUID(), this.hooks.onWait, isThere);
     const obstacle = await (this.#claim?.take(entities) ?? this.listedHostOf(entities));
     if (obstacle !== undefined) throw this.#refusal(obstacle, this.#claim?.advice);
   }
@@ -316,7 +328,7 @@ export class Access {
       return { ...opened, envelope: isStaged(envelope) ? undefined : envelope };
     } catch (cause) {
       if (discards) return { ...opened, envelope: undefined };
-      throw new Error(`cannot read ${key} in ${this.place}: ${messageOf(cause)}`, { cause });
+      throw unreadable(`${key} in ${this.place}`, cause);
     }
   }
 

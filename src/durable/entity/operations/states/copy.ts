@@ -56,7 +56,10 @@ type Outcome = 'copied' | 'unchanged' | 'gone' | 'differs';
 export async function copy(source: Access, target: Access, options: CopyOptions): Promise<CopyReport> {
   const { entities, as, overwrite = false, onProgress, signal } = options;
   const failed: { key: string; error: string }[] = [];
-  const fail = (key: string, error: unknown): void => void failed.push({ key, error: messageOf(error) });
+  const fail = (key: string, error: unknown): void => {
+    failed.push({ key, error: messageOf(error) });
+    source.hooks.onFailedKey?.(error);
+  };
   const renamed = (key: string): string => (as === undefined ? key : as + key.slice(entityOf(key).length));
 
   await source.checkNoSends(entities);

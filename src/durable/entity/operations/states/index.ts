@@ -264,7 +264,7 @@ async function put(
     if (cause instanceof OptionsError) throw cause;
     const advice = access.readsByOpening
       ? 'If open() of this storage fails for the key, delete it with the tools of its database first'
-      : 'To replace a damaged value, and lose its alarms, feeds and tables, use the option repair';
+      : `To replace a damaged value, and lose its alarms, feeds and tables, use ${access.hooks.repairFlag ?? 'the option repair'}`;
     throw new Error(`${key} was not changed: ${messageOf(cause)}. ${advice}`, { cause });
   });
   const old = opened.envelope;

@@ -19,6 +19,8 @@ import { alarmsIn } from '../../../storage/formats/stored-alarms.ts';
 import { isTaskFeed, type StepRecord } from '../../../storage/formats/stored-tasks.ts';
 import { toJson } from '../../../storage/formats/tagged-json.ts';
 
+export class DamagedHeadError extends Error {}
+
 /**
  * Returns the same envelope for a value from each storage. They differ in the order of events and receipts,
  * and in when they delete those that no longer count.
@@ -34,7 +36,7 @@ export function normalized(envelope: Envelope | undefined): Envelope | undefined
     throw new Error(`it has format ${show(format)}, which needs a newer release of Beamish`);
   const { state, version, alarms, lists } = envelope;
   if (!Number.isInteger(version) || !isPlain(alarms))
-    throw new Error('its version or its alarms are damaged');
+    throw new DamagedHeadError('its version or its alarms are damaged');
   const head = { state, version, ...alarmsIn(envelope), ...deathsIn(envelope), ...deletedIn(envelope) };
   if (lists === undefined) return head;
   const events = lists.events

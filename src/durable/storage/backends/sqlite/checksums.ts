@@ -61,9 +61,12 @@ export function decodeHead(codec: StateCodec, text: string, row: HeadRow | undef
 }
 
 export const damagedKey = (key: string, file: string, cause: unknown, part = 'the state'): DamagedError =>
-  new DamagedError(
-    `${part} of ${key} in ${file} cannot be read: ${messageOf(cause)}. Restore a backup, replace the key with "beamish states put --repair", or remove it with "beamish states remove"`,
-    { cause },
+  Object.assign(
+    new DamagedError(
+      `${part} of ${key} in ${file} cannot be read: ${messageOf(cause)}. Restore a backup, replace the key with "beamish states put --repair", or remove it with "beamish states remove"`,
+      { cause },
+    ),
+    { namesRepair: true } as const,
   );
 
 /** @param rowKey - only for a row of a table */

@@ -46,9 +46,12 @@ export class ValueCodec {
         .sort((one, other) => one.untilMs - other.untilMs);
       return { head, value: { ...value, events, receipts } };
     } catch (cause) {
-      throw new DamagedError(
-        `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or replace it with "npx beamish states put --repair"`,
-        { cause },
+      throw Object.assign(
+        new DamagedError(
+          `the state of ${key} in ${this.#place} cannot be read: ${messageOf(cause)}. Restore a backup, or replace it with "npx beamish states put --repair"`,
+          { cause },
+        ),
+        { namesRepair: true } as const,
       );
     }
   }
