@@ -40,16 +40,15 @@ export const startAll = (
 
 /**
  * Starts the hosts one after the other, then the clients, which get no options, and waits until all are
- * connected. Returns the clients.
+ * connected.
  */
 export async function startHosts(
   cluster: SimCluster,
   hosts: readonly string[],
   options: SimNodeOptions,
   clients: readonly string[] = [],
-): Promise<Node[]> {
+): Promise<void> {
   for (const name of hosts) await cluster.start(name, options);
   for (const name of clients) await cluster.start(name);
   await cluster.until(converged, { withinMs: 30_000 });
-  return clients.map((name) => cluster.node(name));
 }
