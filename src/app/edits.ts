@@ -3,8 +3,7 @@ import { isPlain } from '../core/checks.ts';
 import { type Definition, definitionOf } from '../durable/entity/key/definition.ts';
 import { isCopies } from '../durable/storage/contract/abilities.ts';
 import type { Storage } from '../durable/storage/index.ts';
-import type { NodeOptions } from '../options.ts';
-import { resolveOptions } from '../options.ts';
+import { type NodeOptions, resolveOptions } from '../options.ts';
 import type { Runtime } from '../runtime.ts';
 
 /** Options with the user's code, which a running node cannot take. */

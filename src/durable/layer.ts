@@ -86,14 +86,14 @@ export class EntityLayer implements Layer {
   }
 
   /** Messages that wait for the first lookup are work too. `leave()` moves the keys that start for them. */
-  async deliverWaiting(leftMs: () => number): Promise<void> {
+  deliverWaiting(leftMs: () => number): Promise<void> | undefined {
     const { router } = this.entities;
-    while (router.awaitsOwners && leftMs() > 0) {
-      await new Promise<void>((resolve) =>
-        this.#clock.setTimeout(resolve, Math.min(HELD_CHECK_MS, leftMs())),
-      );
+    if (!router.awaitsOwners || leftMs() <= 0) return undefined;
+    const pauseMs = Math.min(HELD_CHECK_MS, leftMs());
+    return new Promise<void>((resolve) => this.#clock.setTimeout(resolve, pauseMs)).then(() => {
       router.retry();
-    }
+      return this.deliverWaiting(leftMs);
+    });
   }
 
   leave(limitMs: number): Promise<void> {

@@ -279,13 +279,8 @@ export class CoreRuntime {
     processes.registry = registryOf(this);
     const { services = [], functions = {} } = layer?.attach(this) ?? {};
     const exports = makeExports(this, functions);
-    this.spawner = new Spawner(
-      processes,
-      connections,
-      sink,
-      [taskActor(exports.forBeam), ...actors],
-      exports,
-    );
+    const spawnable = [taskActor(exports.forBeam), ...actors];
+    this.spawner = new Spawner(processes, connections, sink, spawnable, exports);
     processes.remoteSpawner = this.spawner;
     const output = new UserOutput(env.host);
     processes.output = output;

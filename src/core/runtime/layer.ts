@@ -34,8 +34,8 @@ export interface Layer {
   readonly notReady: readonly string[];
   /** More fields for the answer of `beamish:summary()`. */
   summary(): object;
-  /** A drain that begins before discovery has settled first waits for this. */
-  deliverWaiting(leftMs: () => number): Promise<void>;
+  /** A drain that begins before discovery has settled first waits for this. Undefined if nothing waits. */
+  deliverWaiting(leftMs: () => number): Promise<void> | undefined;
   /** In a drain: gives the layer's work to other nodes. */
   leave(limitMs: number): Promise<void>;
   /** Called before the processes stop. After a failed start, `attach()` may not have been called. */

@@ -109,13 +109,14 @@ export class Shutdown {
   }
 
   async #drain(limitMs: number): Promise<Ending> {
-    const { env, processes, groups, layer, pages, startedPools } = this.#runtime;
+    const { env, processes, groups, discovery, layer, pages, startedPools } = this.#runtime;
     const startedMs = env.clock.nowMs();
     const leftMs = (): number => Math.max(0, limitMs - (env.clock.nowMs() - startedMs));
     // From now on, the node refuses new calls.
     processes.beginDrain(limitMs);
     groups?.leaveAll();
-    if (this.#runtime.discovery?.isSettled === false) await layer?.deliverWaiting(leftMs);
+    const delivered = discovery?.isSettled === false ? layer?.deliverWaiting(leftMs) : undefined;
+    if (delivered !== undefined) await delivered;
     // Discovery goes on. A new node that found nobody would take this node's locks, and the layer's work.
     await Promise.all([layer?.leave(leftMs()), ...Array.from(pages, (one) => one.drain(leftMs()))]);
     await Promise.all([
