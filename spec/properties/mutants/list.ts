@@ -278,10 +278,10 @@ export const MUTANTS: readonly Mutant[] = [
   },
   {
     bug: 'an entity answers before its state is saved',
-    file: 'durable/entity/on-save/saved-key.ts',
-    find: '      await this.write(envelope);\n      if (this.forNextProcess',
+    file: 'durable/entity/on-save/saved-state.ts',
+    find: '      await this.#write(envelope);\n      if (this.#forNextProcess',
     replace:
-      "      void this.write(envelope).catch(() => this.life.leave('fenced'));\n      if (this.forNextProcess",
+      "      void this.#write(envelope).catch(() => this.life.leave('fenced'));\n      if (this.#forNextProcess",
     caughtBy: 'crashedEntitiesKeepTheirSaves',
     seeds: 12,
   },

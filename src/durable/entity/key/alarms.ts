@@ -173,23 +173,31 @@ export class Alarms {
   /**
    * Replaces the alarm of this name, even if it is due. But its own handler and the setup only plan the next
    * one: the handler may still fail, and the setup also runs when the process starts for that alarm.
-   * @param id - takes the place of a random one, if the alarm needs a new id
+   * @param causedId - the same each time the calling handler runs. Undefined if that handler has no cause
    */
-  set(name: string, at: AlarmTime | undefined, isSetup: boolean, id?: string): void {
+  set(name: string, at: AlarmTime | undefined, isSetup: boolean, causedId?: string): void {
     const atMs =
       typeof at !== 'object' ? at : isSchedule(at) ? nextTime(at, this.#clock.wallMs()) : at.delayEndsMs;
     if (isSchedule(at)) this.#schedules.set(name, at);
     else this.#schedules.delete(name);
     const isNext = atMs !== undefined && (name === this.#ringing || (isSetup && atMs > this.#clock.wallMs()));
-    const lastMs = this.timeOf(name) ?? Number.POSITIVE_INFINITY;
     if (atMs === undefined) this.#ids.delete(name);
-    else if (id !== undefined && typeof at === 'object' && !isSchedule(at)) this.renewId(name, DELAYED + id);
-    else if (id !== undefined && this.#delayedId(name) !== undefined) this.renewId(name, id);
-    else if (atMs < lastMs || (atMs === lastMs && name === this.#ringing)) this.renewId(name, id);
+    else this.#chooseId(name, atMs, typeof at === 'object' && !isSchedule(at), causedId);
     if (!isNext) this.#due.delete(name);
     if (atMs === undefined) this.#planned.delete(name);
     else this.#planned.set(name, atMs);
     this.restart();
+  }
+
+  /** Renews the id of an alarm if its new time needs that. Call this while `timeOf` has the old time. */
+  #chooseId(name: string, atMs: number, isDelay: boolean, causedId: string | undefined): void {
+    const oldMs = this.timeOf(name) ?? Number.POSITIVE_INFINITY;
+    // The old id may have fired with this time.
+    const mayRepeat = atMs < oldMs || (atMs === oldMs && name === this.#ringing);
+    // A `DELAYED` id would hide the new time from `causeOf`.
+    const replacesDelayed = causedId !== undefined && this.#delayedId(name) !== undefined;
+    if (causedId !== undefined && isDelay) this.renewId(name, DELAYED + causedId);
+    else if (mayRepeat || replacesDelayed) this.renewId(name, causedId);
   }
 
   /** Returns false if the alarm was removed or postponed since `ring` was called. */

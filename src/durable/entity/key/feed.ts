@@ -6,6 +6,10 @@
  * takes back what a reader has seen. A restore or a split can. To notice that, each process that pushes is a
  * *writer* with a random id, and a position is `number@id`: the same number from another writer is another
  * event.
+ *
+ * Events are numbered from 1, without gaps. `push` raises `last`, and only `dropAfter` lowers it, never below
+ * `saved`. `release` raises `saved`, at most to `last`. `trim` raises `first`, without a look at `saved`, so
+ * an event can be dropped before any reader has got it. A feed without events has `first === last + 1`.
  */
 import {
   checkBoolean,
@@ -95,13 +99,14 @@ export class EventFeed<T> implements Feed<T> {
   first: number;
   /** The number of the last event that readers may get. */
   saved: number;
-  /** The number of the last event in the latest result of `state()`. */
+  /** `last` at the latest `state()`. From it, `../on-save/feeds.ts` learns what a save contains. */
   captured: number | undefined;
   keep = KEEP_ALL;
   /** The last `keep` that any process has given, if it is above the default. Stored with the feed. */
   protected largerKeep: number | undefined;
   /** The id of each writer with the number of its first event, the oldest first. */
   protected readonly writers: (readonly [id: string, from: number])[];
+  /** Whether this process is the last one of `writers`. */
   #hasPushed = false;
   /** The turn in which `position` was read, until the code that read it has returned or awaits. */
   #positionReadIn: number | undefined;

@@ -99,8 +99,6 @@ export interface Life {
   beginsHandler(): boolean;
 }
 
-/**
- * Whether a process that leaves for this reason may have a rival, whose state must be merged with its own.
- */
+/** Whether a process that leaves for this reason may have a rival, whose state it must be merged with. */
 export const mayHaveRival = (why: Leave, { leases }: StateOwner): boolean =>
   (why === 'conflict' || why === 'merge') && leases === undefined;

@@ -1,4 +1,4 @@
-/** Finds out which events of a process's feeds a saved state contains, for `saved-key.ts`. */
+/** Finds out which events of a process's feeds a saved state contains, for `saved-state.ts`. */
 import type { EventFeed } from '../key/feed.ts';
 
 export class Feeds {

@@ -5,7 +5,7 @@
  * **A start.** `saved-state.ts` chooses the state, and passes it to the setup as `saved`.
  *
  * **A save.** `self.save()`, each change of an alarm, and a graceful end of the process call the function of
- * `onSave`, and write the whole envelope (`saved-key.ts`). `stored-key.ts` keeps the writes in order. After a
+ * `onSave`, and write the whole envelope. `stored-key.ts` keeps the writes in order. After a
  * write, `feeds.ts` gives the readers the events that were in it.
  *
  * **A move.** Without a storage, the envelope itself goes to the next process. With a storage, it does so

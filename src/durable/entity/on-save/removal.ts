@@ -1,5 +1,5 @@
 /**
- * Keeps a removed key removed. From `self.remove()` on, `saved-key.ts` passes each write to `create` or
+ * Keeps a removed key removed. From `self.remove()` on, `saved-state.ts` passes each write to `create` or
  * `update`, where it waits for the outcome of the removal. If the key is gone, only the *remover*, the
  * handler that removed it, can create it again. The writes of `onStop`, timers and streams resolve without
  * effect: a rejection would end the program or skip a cleanup.
@@ -91,52 +91,47 @@ export class Removal {
     const owner = this.#owner;
     const handler = owner.isInHandler() || this.#isForeign ? owner.handler : undefined;
     const earlier = handler !== undefined && this.#last?.handler === handler ? this.#last : undefined;
-    const own = [...(earlier?.labels ?? []), {}];
-    currentLabel.enterWith(own.at(-1)!);
-    this.#last = {
-      handler,
-      labels: own,
-      origin: currentOrigin(),
-      wasBeginning: earlier?.wasBeginning ?? owner.isBeginning,
-    };
+    const labels = [...(earlier?.labels ?? []), {}];
+    const wasBeginning = earlier?.wasBeginning ?? owner.isBeginning;
+    currentLabel.enterWith(labels.at(-1)!);
+    this.#last = { handler, labels, origin: currentOrigin(), wasBeginning };
     return this.#enqueue(async () => {
       await write();
       this.isRemoved = true;
     });
   }
 
+  /** Tells whose write the running code makes, by the rules at the top. `unproven` may be the remover's. */
+  #author({ handler, wasBeginning }: Request): 'remover' | 'unproven' | 'other' {
+    if (handler === undefined || handler !== this.#owner.handler) return 'other';
+    if (this.#owner.isBeginning || this.followsRemoval) return 'remover';
+    // After a removal before the first `await`, code of this origin without the label is a timer or a branch.
+    if (handler.isCurrent) return wasBeginning ? 'unproven' : 'remover';
+    return this.#isForeign ? 'unproven' : 'other';
+  }
+
   /** Writes if the key exists, or if the remover asks. Call this only after `remove`. */
   async create(write: Write): Promise<void> {
-    const owner = this.#owner;
-    const { handler, labels: own, wasBeginning, origin } = this.#last!;
-    const isRunning = handler !== undefined && handler === owner.handler;
-    // After a removal before the first `await`, code of this origin without the label is a timer or a branch.
-    const isEarlierWork =
-      isRunning && wasBeginning && handler.isCurrent && !this.followsRemoval && !owner.isBeginning;
-    if (isRunning && owner.isInHandler() && !isEarlierWork)
+    const last = this.#last!;
+    const author = this.#author(last);
+    if (author === 'remover')
       return this.#enqueue(async () => {
         await write();
         this.isRemoved = false;
       });
-    const mayBeOfHandler = isEarlierWork || (isRunning && this.#isForeign);
-    const site = mayBeOfHandler ? here() : undefined;
-    const isRemover = own.at(-1) === currentLabel.getStore() && origin === currentOrigin();
+    const site = author === 'unproven' ? here() : undefined;
+    const hasRemoved = last.labels.at(-1) === currentLabel.getStore() && last.origin === currentOrigin();
     await this.update(write);
     if (!this.isRemoved) return;
     // The code that has removed the key would tell its caller that the new state is saved.
-    if (isRemover && owner.owesAnswer())
+    if (hasRemoved && this.#owner.owesAnswer())
       throw new Error(
         'nothing was saved, because the key was removed and its handler has returned. Call self.remove() and self.save() in a method that does not yield or defer its reply',
       );
+    const what = 'has saved nothing, because a running handler has removed it';
     const cure =
       "If that code is the handler's own callback, wrap it in AsyncResource.bind() in the handler, after self.remove()";
-    if (site !== undefined)
-      warn(owner.life, {
-        code: 'SAVE_AFTER_REMOVAL',
-        what: 'has saved nothing, because a running handler has removed it',
-        site,
-        cure,
-      });
+    if (site !== undefined) warn(this.#owner.life, { code: 'SAVE_AFTER_REMOVAL', what, site, cure });
   }
 
   /** Writes if the key exists. */

@@ -5,9 +5,11 @@
  * It remembers a hash of the last state, so that a process that ends writes nothing if nothing has changed.
  */
 import { hash } from 'node:crypto';
+import { isDeepStrictEqual } from 'node:util';
 import { FencedError } from '../../../core/errors.ts';
 import { currentScope, type Scope } from '../../../core/platform/scope.ts';
 import { isUnsendable } from '../../../core/process/index.ts';
+import { copyOf } from '../../../core/term/copy.ts';
 import { type Envelope, open, pack } from '../../storage/formats/envelope.ts';
 import { StateCodec } from '../../storage/formats/state-codec.ts';
 import { firstAlarm } from '../../storage/formats/stored-alarms.ts';
@@ -39,6 +41,16 @@ function hashOf({ state, version, alarms, moreAlarms, schedules, deaths }: Envel
   }
 }
 
+/** Returns undefined for a state that only the user's own storage understands. */
+function exactCopy({ deaths: _, ...envelope }: Envelope): Envelope | undefined {
+  try {
+    const state = copyOf(envelope.state);
+    return isDeepStrictEqual(state, envelope.state) ? { ...envelope, state } : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 export class StoredKey {
   readonly #options: StoredKeyOptions;
   #token: unknown;
@@ -49,6 +61,11 @@ export class StoredKey {
   #hash: number | undefined;
   /** The last write, if it has not begun. The storage sees the stores of the call whose state it gets. */
   #waiting: { envelope: Envelope; scope: Scope } | undefined;
+  /**
+   * While the key has deaths: a copy of what the storage has, with which they can be stored in the middle of
+   * a handler. It is empty until its write has landed. Without a copy, deaths wait for the next save.
+   */
+  #copy: { envelope: Envelope | undefined } | undefined;
 
   constructor(options: StoredKeyOptions) {
     this.#options = options;
@@ -70,7 +87,30 @@ export class StoredKey {
    * @param replaces - whether this state takes the place of an older one that still waits for its write
    * @throws FencedError if another process has opened the key
    */
-  save(given: Envelope, replaces = false): Promise<void> {
+  save(envelope: Envelope, replaces = false): Promise<void> {
+    const copy = envelope.deaths && exactCopy(envelope);
+    const pending: { envelope: Envelope | undefined } | undefined = copy && { envelope: undefined };
+    this.#copy = pending;
+    const write = this.#save(envelope, replaces);
+    // The caller gets a failure from `write`.
+    if (pending !== undefined) write.then(() => (pending.envelope = copy)).catch(() => {});
+    return write;
+  }
+
+  /** Call this before the setup, with the loaded envelope if the key has deaths. */
+  keepCopy(loaded: Envelope | undefined): void {
+    this.#copy = loaded && { envelope: exactCopy(loaded) };
+  }
+
+  /** Call this after `settled`. It never rejects, because the next save reports a failure. */
+  saveDeaths(deaths: { saved(): Partial<Envelope> | undefined }): Promise<void> {
+    const envelope = this.#copy?.envelope;
+    // Without a copy, a newer save may be on its way.
+    if (envelope === undefined) return this.settled();
+    return this.#save({ ...envelope, ...deaths.saved() }).catch(() => {});
+  }
+
+  #save(given: Envelope, replaces = false): Promise<void> {
     const { storage, fullKey, shard, saved, turn } = this.#options;
     if (replaces && this.#waiting !== undefined) {
       Object.assign(this.#waiting, { envelope: given, scope: currentScope() });
@@ -124,7 +164,7 @@ export class StoredKey {
   }
 
   remove(): Promise<void> {
-    this.#waiting = undefined;
+    this.#waiting = this.#copy = undefined;
     return this.#afterWrites(async () => {
       this.#hash = undefined;
       if (!this.#isOpen) return;

@@ -63,24 +63,26 @@ export interface FeedAccess {
 
 /** The numbers of the events that are rows, as of the last commit point. */
 interface Pages {
-  /** What `first` was when this process began to use the rows. */
+  /** What `first` was when this process began to use the rows, or last raised `keep`. It bounds `oldest`. */
   start: number;
+  /** Only `writeRows` raises these two. No event after `last` may leave the memory. */
   first: number;
   last: number;
 }
 
 export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   readonly name: string;
-  /** The number of the last event at the last commit point. */
+  /** The number of the last event at the last commit point. Only `markCommitted` changes it. */
   committed: number;
-  /** The number of the last event that the storage has, or is writing. */
-  written: number;
+  /** The last event that the storage has, or is writing. At most `committed`, and only for appending. */
+  #written: number;
   /** Whether the code of this process has given `keep`. */
   #isKeepGiven = false;
   /** Whether the function of a view has read it. */
   #isViewed = false;
-  /** The weight of the committed events in memory, and that of the later ones. */
+  /** The weight of the events from `first` to `committed`. Whatever raises `first` must lower it. */
   #weight = 0;
+  /** The weight of the events after `committed`. */
   #newWeight = 0;
   /** Whether it is paged although no process has given that option. */
   #isPagedByWeight = false;
@@ -90,14 +92,15 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
   /** Undefined until a commit point has made rows. */
   #pages: Pages | undefined;
 
-  constructor(owner: FeedOwner, access: FeedAccess, name: string, saved: FeedState<T> | undefined) {
+  /** @param isStored - whether the storage has the events of `saved` as those of this feed */
+  constructor(owner: FeedOwner, access: FeedAccess, name: string, saved?: FeedState<T>, isStored = false) {
     super(owner, saved);
     // A task gives `keep` with each event, so its feeds store none.
     if (isTaskFeed(name)) this.largerKeep = undefined;
     this.name = name;
     this.#access = access;
     this.committed = this.last;
-    this.written = this.last;
+    this.#written = isStored ? this.last : 0;
     this.#weight = this.#weightOf(this.first, this.last);
   }
 
@@ -351,12 +354,13 @@ export class AppendedFeed<T> extends EventFeed<T> implements PagedFeed<T> {
 
   // ---- Writes ----
 
-  /** Returns the head of the feed, and adds its committed events after the number `after` to `events`. */
-  stored(position: number, after: number, events: StoredEvent[]): FeedHead {
+  /** Returns the head, and adds the committed events to `events`: unless `isWhole`, only the new ones. */
+  stored(position: number, isWhole: boolean, events: StoredEvent[]): FeedHead {
     const { name, committed, writers, largerKeep: keep } = this;
     const pages = this.#pages;
     const first = pages === undefined ? Math.max(this.first, committed - this.keep + 1) : pages.last + 1;
-    const start = Math.max(first, after + 1);
+    const start = Math.max(first, (isWhole ? 0 : this.#written) + 1);
+    if (!isWhole) this.#written = committed;
     let next = writers.findLastIndex(([, from]) => from < start) + 1;
     for (let number = start; number <= committed; number += 1) {
       const event = super.eventAt(number);

@@ -47,10 +47,15 @@ export class Feeds implements Part {
         writers: writer ? [writer, ...writers] : writers,
         ...(keep && { keep }),
       };
-      const feed = new AppendedFeed(owner, access, name, saved);
+      const isStored = true;
+      const feed = new AppendedFeed(owner, access, name, saved, isStored);
       if (paged !== undefined) feed.resumePaged(rowsFor(PAGED), paged, keep !== undefined);
       return feed;
     });
+  }
+
+  #find(name: string): AppendedFeed<unknown> | undefined {
+    return this.#all.find((feed) => feed.name === name);
   }
 
   /**
@@ -66,11 +71,10 @@ export class Feeds implements Part {
     if (isTaskFeed(name)) throw wrongOption('name', 'a name that Beamish does not use for tasks', show(name));
     const keep = keepIn(options);
     const rows = options.paged ? this.#rowsFor(PAGED) : undefined;
-    let feed = this.#all.find((one) => one.name === name);
+    let feed = this.#find(name);
     if (feed === undefined) {
       const saved = takeOver?.();
       feed = new AppendedFeed(this.#owner, this.#access, name, saved && storable(saved, name));
-      feed.written = 0;
       this.#hasTakenOver ||= saved !== undefined;
       this.#all.push(feed);
     }
@@ -80,25 +84,24 @@ export class Feeds implements Part {
 
   /** Adds an event to a feed of a task, which keeps all until `clear`, or the last `keep`. */
   append(name: string, event: unknown, keep = KEEP_ALL): void {
-    if (!this.#all.some((feed) => feed.name === name))
-      this.#all.push(new AppendedFeed(this.#owner, this.#access, name, undefined));
-    const feed = this.#all.find((one) => one.name === name)!;
+    if (this.#find(name) === undefined) this.#all.push(new AppendedFeed(this.#owner, this.#access, name));
+    const feed = this.#find(name)!;
     feed.keep = keep;
     feed.append(event);
   }
 
   lengthOf(name: string): number {
-    return this.#all.find((feed) => feed.name === name)?.events.length ?? 0;
+    return this.#find(name)?.events.length ?? 0;
   }
 
   /** Returns the events themselves. Do not change them. */
   eventsOf(name: string): unknown[] {
-    const { events } = this.#all.find((feed) => feed.name === name) ?? {};
+    const { events } = this.#find(name) ?? {};
     return Array.from({ length: events?.length ?? 0 }, (_, at) => events!.at(at));
   }
 
   clear(name: string): void {
-    this.#all.find((feed) => feed.name === name)?.clear();
+    this.#find(name)?.clear();
   }
 
   /** Returns a function that takes back the later events. */
@@ -127,7 +130,7 @@ export class Feeds implements Part {
   }
 
   weightOf(name: string): number {
-    return this.#all.find((feed) => feed.name === name)?.weight ?? 0;
+    return this.#find(name)?.weight ?? 0;
   }
 
   /** Lets the heavy feeds move their older events out of memory. No undo takes that back. */
@@ -176,8 +179,6 @@ export class Feeds implements Part {
   /** Returns what a write needs. Unless `isWhole`, it gives each event only once, so write the result. */
   stored(isWhole: boolean): { readonly feeds: FeedHead[]; readonly events: StoredEvent[] } {
     const events: StoredEvent[] = [];
-    const feeds = this.#all.map((feed, at) => feed.stored(at, isWhole ? 0 : feed.written, events));
-    if (!isWhole) for (const feed of this.#all) feed.written = feed.committed;
-    return { feeds, events };
+    return { feeds: this.#all.map((feed, at) => feed.stored(at, isWhole, events)), events };
   }
 }

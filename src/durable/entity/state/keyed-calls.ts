@@ -87,11 +87,14 @@ const isGenerator = (outcome: Outcome | undefined): boolean =>
  * left a receipt that does not linger, only the call's own `keepMs` is sure.
  */
 export class Keyed {
-  /** The outcome of the method itself, before `aroundCall`, which gets it again with each repetition. */
+  /** What `Call.observed` has seen of the method itself. `aroundCall` gets it again with each repetition. */
   outcome: Outcome | undefined;
   /** Whether a receipt says that the call has begun. */
   hasBegun = false;
-  /** Whether a deferred reply has settled the outcome, so that no other one may become the receipt. */
+  /**
+   * Set by the first deferred answer that reaches the gate, or when a handler that has deferred throws. From
+   * then on, no other outcome may become the receipt.
+   */
   isAnswered = false;
   readonly id: string;
   readonly #once: Once;
@@ -177,10 +180,7 @@ export class Keyed {
 /** The calls with keys whose replies are deferred. Their repetitions wait here until there is an answer. */
 export class Unanswered {
   readonly #life: Life;
-  readonly #open = new Map<
-    string,
-    { readonly keyed: Keyed; readonly untilMs: number; readonly waiting: Set<PendingCall> }
-  >();
+  readonly #open = new Map<string, { readonly untilMs: number; readonly waiting: Set<PendingCall> }>();
 
   constructor(life: Life) {
     this.#life = life;
@@ -192,11 +192,7 @@ export class Unanswered {
       if (open.untilMs > this.#life.clock.wallMs()) break;
       this.end(oldest);
     }
-    this.#open.set(keyed.id, { keyed, untilMs: keyed.untilMs, waiting: new Set() });
-  }
-
-  find(id: string): Keyed | undefined {
-    return this.#open.get(id)?.keyed;
+    this.#open.set(keyed.id, { untilMs: keyed.untilMs, waiting: new Set() });
   }
 
   get ids(): string[] {

@@ -68,9 +68,7 @@ export class Writer {
     this.#peeks = peeksOf(owner);
   }
 
-  /**
-   * Reads the key, and makes the earlier token invalid. Unless `isWhole`, later writes append if they can.
-   */
+  /** Reads the key, and invalidates the earlier token. Unless `isWhole`, writes then append if they can. */
   async open(isWhole: boolean): Promise<Envelope | undefined> {
     const { key, fullKey, process } = this.#life;
     const peek = this.#peeks?.ended(key);
@@ -213,22 +211,24 @@ export class Writer {
    */
   #overlap(committed: number): void {
     const { clock } = this.#life;
-    const goesFirst = this.#hasFarCallers;
-    let before = 0;
+    const writesFirst = this.#hasFarCallers;
+    let committedAtAnswers = 0;
     this.#unreleased = committed;
     this.#isWriting = true;
-    if (goesFirst) void this.#write();
+    if (writesFirst) void this.#write();
+    // The answers leave after the storage has sent that write. If the write ends sooner, it releases them.
     clock.setImmediate(() => {
-      before = this.#gate.committed;
+      committedAtAnswers = this.#gate.committed;
       this.#release();
     });
+    // Near callers have made their next commit points between these two callbacks.
     clock.setImmediate(() => {
-      this.#hasFarCallers = this.#gate.committed === before;
-      if (!goesFirst) void this.#write();
+      this.#hasFarCallers = this.#gate.committed === committedAtAnswers;
+      if (!writesFirst) void this.#write();
     });
   }
 
-  /** Tells the gate of the write that `#overlap` has held back, if there is one. */
+  /** Tells the gate of the write that `#overlap` has held back. Call it before any later `gate.written`. */
   #release(): void {
     const committed = this.#unreleased;
     this.#unreleased = 0;

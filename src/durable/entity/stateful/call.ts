@@ -24,7 +24,9 @@
  */
 import { strict as assert } from 'node:assert';
 import type { Asker } from '../../../core/actor/askers.ts';
+import type { Method } from '../../../core/actor/behaviour.ts';
 import { EncodeError, ExitError, ReplyError } from '../../../core/errors.ts';
+import { isPromise } from '../../../core/platform/listeners.ts';
 import {
   type Deferred,
   describeThrown,
@@ -81,11 +83,7 @@ export class Call implements MethodCall {
   busyError: ReplyError | undefined;
   readonly #owner: CallOwner;
   readonly #caller: Asker | undefined;
-  /**
-   * The idempotency key, which makes the receipts. `state-actor.ts` sets its `outcome` to that of the method,
-   * before any middleware changes it. Its `isAnswered` is set by the first deferred answer that reaches the
-   * gate, or when a handler that has deferred throws. From then on, no other outcome may become the receipt.
-   */
+  /** The idempotency key, which makes the receipts. Only this class changes it. */
   readonly #keyed: Keyed | undefined;
   /**
    * Whether the call has an idempotency key, even if `#keyed` is undefined. If this process ends without an
@@ -119,6 +117,41 @@ export class Call implements MethodCall {
       this.#checkSealedState();
       this.#hasCommitted ||= hasChanged || this.#owner.parts.gate.held > 0;
       return this.#keyed?.receipt(hasChanged);
+    };
+  }
+
+  /**
+   * Wraps the method. The receipt gets the method's own outcome, whatever `aroundCall` makes of it. A method
+   * that throws is undone, even if `aroundCall` catches the error.
+   */
+  observed(method: Method): Method {
+    const call = this;
+    const keyed = this.#keyed;
+    const { handlers } = this.#owner.parts;
+    const returned = (value: unknown): unknown => {
+      if (keyed !== undefined) keyed.outcome = { value };
+      // `onAwait` is for a method that awaits its `task.run()`. Middleware may rightly await the result.
+      if (value instanceof StartedRun) value.onAwait = undefined;
+      return value;
+    };
+    const thrown = (error: unknown): never => {
+      // Middleware may have answered without waiting for the method.
+      if (handlers.running === call) handlers.undo();
+      // After the undo, because the error's `data` may be a part of the state.
+      if (keyed !== undefined)
+        keyed.outcome = { error: error instanceof ReplyError ? withCopiedData(error) : error };
+      throw error;
+    };
+    return function (this: unknown, ...args) {
+      const apply = (): unknown => Reflect.apply(method, this, args);
+      const isRunning = handlers.running === call;
+      try {
+        // Middleware may call the method from a queue, which loses the handler's async context.
+        const result = isRunning ? handlers.inside(apply) : apply();
+        return isPromise(result) ? result.then(returned, thrown) : returned(result);
+      } catch (error) {
+        return thrown(error);
+      }
     };
   }
 

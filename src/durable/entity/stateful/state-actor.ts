@@ -11,7 +11,6 @@ import type { ActorSelf } from '../../../core/actor/actor-self.ts';
 import { ActorBehaviour, type Method, type Setup } from '../../../core/actor/behaviour.ts';
 import { ExitError, ReplyError } from '../../../core/errors.ts';
 import type { CallContext } from '../../../core/platform/call-context.ts';
-import { isPromise } from '../../../core/platform/listeners.ts';
 import {
   asStorageWait,
   type Deferred,
@@ -147,10 +146,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     if (!(caller instanceof PendingCall) || caller.once === undefined) {
       const call = new Call(this, caller);
       // Without middleware or a receipt, nothing needs to tell the method's outcome from the handler's.
-      return run(
-        call,
-        this.parts.life.system.aroundCall === undefined ? method : this.#observed(method, call),
-      );
+      return run(call, this.parts.life.system.aroundCall === undefined ? method : call.observed(method));
     }
     return this.#withReceipt(caller, (receipt) =>
       run(...this.#prepareKeyed(caller, receipt, method, name, args)),
@@ -260,7 +256,7 @@ export class StateActor extends ActorBehaviour implements CallOwner {
         return [new Call(this, caller, isRepeatable), () => this.#refuse(reason)];
       }
       const call = new Call(this, caller, isRepeatable, keyed);
-      return [call, this.#observed(method, call, keyed)];
+      return [call, call.observed(method)];
     } catch (error) {
       // For example, the arguments cannot be encoded for the hash. The call fails as if its method threw.
       const fail = (): never => {
@@ -294,39 +290,6 @@ export class StateActor extends ActorBehaviour implements CallOwner {
     if (outcome === 'begun') return value === HAS_RUN ? new StartedRun(id) : this.#refuse(IDEMPOTENCY_BEGUN);
     if (outcome === 'answer') return copyOf(value);
     throw replyFrom(value as ReplyParts);
-  }
-
-  /**
-   * Wraps a method. The receipt gets the method's own outcome, whatever `aroundCall` makes of it. A method
-   * that throws is undone, even if `aroundCall` catches the error.
-   */
-  #observed(method: Method, call: Call, keyed?: Keyed): Method {
-    const { handlers } = this.parts;
-    const returned = (value: unknown): unknown => {
-      if (keyed !== undefined) keyed.outcome = { value };
-      // `onAwait` is for a method that awaits its `task.run()`. Middleware may rightly await the result.
-      if (value instanceof StartedRun) value.onAwait = undefined;
-      return value;
-    };
-    const thrown = (error: unknown): never => {
-      // Middleware may have answered without waiting for the method.
-      if (handlers.running === call) handlers.undo();
-      // After the undo, because the error's `data` may be a part of the state.
-      if (keyed !== undefined)
-        keyed.outcome = { error: error instanceof ReplyError ? withCopiedData(error) : error };
-      throw error;
-    };
-    return function (this: unknown, ...args) {
-      const apply = (): unknown => Reflect.apply(method, this, args);
-      const isRunning = handlers.running === call;
-      try {
-        // Middleware may call the method from a queue, which loses the handler's async context.
-        const result = isRunning ? handlers.inside(apply) : apply();
-        return isPromise(result) ? result.then(returned, thrown) : returned(result);
-      } catch (error) {
-        return thrown(error);
-      }
-    };
   }
 
   // ---- Streams ----

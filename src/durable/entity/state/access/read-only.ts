@@ -4,7 +4,13 @@
  *
  * Records and arrays are proxies, although `structuredClone()` refuses those. No other object can refuse a
  * `delete` in sloppy mode, in which libraries such as lodash run. The views of maps, sets, dates and bytes
- * (`built-in-views.ts`) hold copies, which `of` renews if the source may have changed.
+ * (`built-in-views.ts`) hold copies. `of` renews that of a date at each read, and compares few bytes at each
+ * read. It looks at each other source once per `#version`, which rises whenever a handler may have run:
+ *
+ * - in `outdate`, when a handler gets the state and when it ends;
+ * - after each run of synchronous code that has read while a handler was awaiting (`#awaitEnd`).
+ *
+ * A source in `#copies` never changes, so its view is filled only once.
  */
 import { queueMicrotask } from '../../../../core/platform/microtasks.ts';
 import { setOwn } from '../../../../core/term/atom-map.ts';
@@ -50,7 +56,7 @@ interface Entry {
   readonly kind: Kind;
   readonly view: object;
   readonly bytes?: BytesView;
-  /** When the content of a built-in view was last compared with its source. */
+  /** The `#version` at which a built-in view was last compared with its source, or -1 if it never was. */
   version: number;
 }
 
@@ -69,7 +75,7 @@ export class ReadOnlyViews implements Viewer {
   readonly #lent = new Map<object, BytesView>();
   /** The bytes that earlier code has read. That code may still write to them, so `outdate` looks again. */
   readonly #held = new Map<object, BytesView>();
-  /** Rises whenever the state may have changed. It keeps a loop of reads from comparing a map each time. */
+  /** Keeps a loop of reads from comparing a map each time. */
   #version = 0;
   #isEndAwaited = false;
 
@@ -116,10 +122,10 @@ export class ReadOnlyViews implements Viewer {
     const { kind, view, bytes } = entry;
     if (kind === 'date') Date.prototype.setTime.call(view, (value as unknown as Date).getTime());
     else if (kind === 'map' || kind === 'set') {
-      if (this.#isDue(entry, value)) refill(view as Set<unknown>);
+      if (this.#mustCompare(entry, value)) refill(view as Set<unknown>);
     } else if (bytes !== undefined) {
-      const isDue = this.#isDue(entry, value) || bytes.view.byteLength <= FEW_BYTES;
-      if (isDue && !bytes.equals(value as unknown as Bytes)) entry = this.#add(value);
+      const mayDiffer = this.#mustCompare(entry, value) || bytes.view.byteLength <= FEW_BYTES;
+      if (mayDiffer && !bytes.equals(value as unknown as Bytes)) entry = this.#add(value);
       this.#lent.set(value, entry.bytes!);
       this.#awaitEnd();
     }
@@ -171,8 +177,8 @@ export class ReadOnlyViews implements Viewer {
     return new Proxy(thawed, this.#traps);
   }
 
-  /** Whether the source may have changed since this was last asked. */
-  #isDue(entry: Entry, source: object): boolean {
+  /** Whether the source may have changed since the last call. If so, renew the view at once. */
+  #mustCompare(entry: Entry, source: object): boolean {
     if (entry.version === this.#version || (entry.version >= 0 && this.#originals.has(source))) return false;
     entry.version = this.#version;
     if (this.#owner.mayChange()) this.#awaitEnd();
