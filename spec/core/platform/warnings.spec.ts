@@ -1,4 +1,4 @@
-import { readdirSync, readFileSync } from 'node:fs';
+import { globSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { describe, expect, it } from 'vitest';
 import type { Clock } from '../../../src/core/platform/clock.ts';
@@ -42,6 +42,17 @@ describe('each warning code', () => {
     const text = textOf(SRC, CATALOGUES);
     // A line that is printed without the logger has its code in its text.
     expect(codes.filter((code) => !text.includes(`'${code}'`) && !text.includes(` [${code}]`))).toEqual([]);
+  });
+
+  it('is named in another spec, whose test provokes it', () => {
+    const exclude = ['spec/properties/mutants', '**/node_modules'];
+    const text = globSync(['spec/**/*.ts', 'src/elixir/test/*.exs'], { cwd: join(SRC, '..'), exclude })
+      .map((file) => join(SRC, '..', file))
+      .filter((file) => file !== import.meta.filename)
+      .map((file) => readFileSync(file, 'utf8'))
+      .join('\n');
+    const named = new Set(text.match(/\b[A-Z][A-Z\d_]+\b/g));
+    expect(codes.filter((code) => !named.has(code))).toEqual([]);
   });
 
   it('is in only one file of the catalogue', () => {
