@@ -33,7 +33,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
     expect(await call('{"account", "a"}, :refuse')).toBe('{:error, "no credit"}');
     expect(await call('{"account", "a"}, :crash')).toMatch(/^{:exit, {:undone, .*ledger burnt/);
     expect(await call('{"account", "a"}, :nope')).toBe('{:exit, {:undef, :nope}}');
-    expect(await call('"account", :balance')).toMatch(/account.*needs a key.*ELIXIR_CAST_DROPPED/);
+    expect(await call('"account", :balance')).toContain('account is no singleton, and needs a key');
     expect(await call('{"bank", "crash"}, :balance')).toContain('bank is a singleton, and takes no key');
     expect(await call('{"plain", "a"}, :get, retry: true')).toBe('{:exit, :idempotency_unsupported}');
     expect(await call('{:account, 5}, :balance')).toMatch(/expected an entity and a key .*{:account, 5}/);
@@ -85,7 +85,7 @@ describe('Beamish.Entity in Elixir', needs('Erlang', 'Elixir'), () => {
         Application.ensure_all_started(:ex_unit)
         ExUnit.CaptureLog.capture_log(fn -> GenServer.cast(via.(${address}), :balance) end)`);
     expect(await log('{"acount", "a"}')).toMatch(/hosts acount.*ELIXIR_CAST_DROPPED/);
-    expect(await log('"account"')).toContain('account is no singleton, and needs a key');
+    expect(await log('"account"')).toMatch(/account.*needs a key.*ELIXIR_CAST_DROPPED/);
   });
 
   it('an unknown entity is named in the reason, and does not become an atom', async () => {

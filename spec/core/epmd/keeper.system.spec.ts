@@ -243,6 +243,32 @@ describe('a keeper in mode', () => {
     expect(await next.keeper.lookup('two', LOOPBACK)).toMatchObject({ port: 9102 });
   });
 
+  it('external warns once and keeps trying while an unexpected error prevents its registration', async () => {
+    const port = await freePort();
+    const owner = keeperOn(port);
+    await owner.keeper.start(node('one'));
+    let failuresLeft = 0;
+    let aheadMs = 0;
+    const connect = (options) => {
+      if (failuresLeft === 0) return env.streams.connect(options);
+      failuresLeft -= 1;
+      aheadMs += 10_000;
+      throw new TypeError('a bug');
+    };
+    const streams = { ...env.streams, connect };
+    const clock = { ...env.clock, nowMs: () => env.clock.nowMs() + aheadMs };
+    const { keeper, records } = keeperOn(port, 'external', { streams, clock });
+    await keeper.start(node('two', 9102));
+    failuresLeft = 3;
+    const again = nextRegistration('two');
+    await owner.keeper.stop();
+    await keeperOn(port).keeper.start(node('three'));
+    await again;
+    expect(records.filter(({ code }) => code !== undefined)).toMatchObject([
+      { code: 'EPMD_REGISTRATION_FAILED', message: expect.stringContaining('a bug') },
+    ]);
+  });
+
   it('embedded fails if a port mapper runs already', async () => {
     const port = await freePort();
     const first = keeperOn(port, 'embedded').keeper;

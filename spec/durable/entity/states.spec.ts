@@ -86,6 +86,7 @@ describe('a state that cannot be sent to another node', () => {
     await cluster.run(a.stop({ drain: 20_000 }), { withinMs: 60_000 });
     expect(cluster.nowMs - startedMs).toBeLessThan(15_000);
     for (const key of even) expect(logged(`the state of cell/${key} `)).toBeGreaterThan(0);
+    if (how === 'without a storage') expect(logged('[STATE_LOST_NOT_SERIALIZABLE]')).toBe(even.length);
     // The path starts at the state, and not at the message that should have contained it.
     expect(logged('value[')).toBe(0);
     expect(await readAll(b, odd)).toEqual(odd.map((_, index) => 2 * index + 1));
@@ -166,7 +167,7 @@ it('a message that waits for an owner and cannot be sent harms no other message'
   await cluster.start(A, { entities: [Cell], payload: 'etf' });
   await cluster.advance(10_000);
   expect(await cluster.run(b.call(Cell('x'), 'read'))).toBe(1);
-  expect(logged('is lost, because it cannot be sent')).toBe(1);
+  expect(logged('[MESSAGE_NOT_SERIALIZABLE]')).toBe(1);
 });
 
 describe.each(['without a storage', 'with a storage'])('a method that removes its key, %s', (how) => {

@@ -75,6 +75,12 @@ export const ENTITY_WARNINGS = {
    */
   STATE_CANNOT_MOVE: ['warn', 'process', 'always'],
   /**
+   * A key has moved to another node, but its state could not be serialized. The key starts there from what
+   * its storage has, or else as a new key. Keep only plain data in the state, or let `onSave()` return plain
+   * data.
+   */
+  STATE_LOST_NOT_SERIALIZABLE: ['error', 'process', 'always'],
+  /**
    * Keys without a storage have not reached another node, and start again without their state. The connection
    * broke while they moved, or the drain time was over. Give the entity a storage backend, or give `stop()` a
    * longer drain time.
@@ -193,7 +199,8 @@ export const ENTITY_WARNINGS = {
    * So that no key runs twice, this node gets no keys until that process ends. Stop the other process, or fix
    * the obstacle that the line names. A starting node also gets no keys of a storage that fails, because it
    * cannot prove that the other hosts use the same one. If both nodes are in one OS process, calls fail.
-   * Usually a dev server has then evaluated `startNode()` twice, which `appNode()` prevents.
+   * Usually a dev server has then evaluated `startNode()` twice, which `appNode()` prevents. If you want two
+   * nodes, connect them, or give each its own storage.
    */
   STORAGE_JOIN_FAILED: ['warn', 'node', 'minute'],
   /**

@@ -194,7 +194,7 @@ describe('a failing alarm', () => {
 
 it('without a storage, the log says that the alarm of a killed process is lost', async () => {
   await using cluster = new SimCluster({ seed: 1 });
-  const { mail, rings } = await world(cluster, {}, 'warn');
+  const { mail, rings } = await world(cluster, {}, 'info');
   mail.how = 'is killed';
   await cluster.advance(10_000);
   expect(rings).toHaveLength(1);

@@ -107,10 +107,10 @@ export const NETWORK_WARNINGS = {
    */
   HANDSHAKE_FAILED: ['warn', 'handshake', 'minute'],
   /**
-   * A message, a reply, an item of a stream or the state of a moving key cannot be sent to another node or to
-   * browsers. It is too large, or has a value that the receiver does not understand. Send plain data; the
-   * line says what is wrong. For a reply, the caller gets an error although the method has run. A key whose
-   * state is lost starts from what its storage has, or else as a new key.
+   * A message, a reply or an item of a stream cannot be sent to another node or to browsers. It is too large,
+   * or has a value that the receiver does not understand, as an Erlang node does not understand a `Date`.
+   * Send plain data, or smaller messages; the line says what is wrong. For a reply, the caller gets an error
+   * although the method has run. A reply also fails if the waiting replies exceed `limits.unsentBytes`.
    */
   MESSAGE_NOT_SERIALIZABLE: ['error', 'process', 'minute'],
   /**
@@ -121,9 +121,9 @@ export const NETWORK_WARNINGS = {
   MESSAGE_UNREADABLE: ['warn', 'connection', 'hour'],
   /**
    * The node takes the host in its name from a network interface that had no address when the node started.
-   * The start waits for some time, and then goes on with a name that other machines may not reach. A node
-   * cannot change its name, so restart it. In future, start it after the network (systemd:
-   * `After=network-online.target`), or give it a `name` with a host.
+   * The start waits for the address, which is common while a machine boots. If the address comes too late,
+   * the node has a name that other machines may not reach, so restart it. To avoid both, start the node after
+   * the network (systemd: `After=network-online.target`), or give it a `name` with a host.
    */
   NETWORK_ADDRESS_MISSING: ['warn', 'discovery', 'always'],
   /**

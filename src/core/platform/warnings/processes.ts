@@ -5,7 +5,8 @@ export const PROCESS_WARNINGS = {
   /**
    * Code of an actor has thrown an error that does not end the actor, and no caller receives the error. For
    * example, the message was a cast, or the call was already answered or aborted. Fix the cause that the line
-   * shows, or catch the error in the method.
+   * shows, or catch the error in the method. If `aroundCall` has refused a cast to a worker pool, change that
+   * function or the context of the sender.
    */
   ACTOR_ERROR_UNDELIVERED: ['warn', 'process', 'always'],
   /**
@@ -52,8 +53,8 @@ export const PROCESS_WARNINGS = {
   /**
    * The Elixir package has dropped a request for which no caller waits, and writes this line to Elixir's
    * `Logger`. For a pool, more requests were waiting than `:max_waiting` allows, or no Node.js process can
-   * start. For `Beamish.Entity`, no connected node hosts the entity, or the address has a key too many or too
-   * few.
+   * start: enlarge the pool, or fix its start. For `Beamish.Entity`, no connected node hosts the entity, or
+   * the address has a key too many or too few: check the address, and the connection to a host.
    */
   ELIXIR_CAST_DROPPED: ['error', 'process', 'always'],
   /**

@@ -97,10 +97,9 @@ export class StateHandoff {
       if (state !== undefined && !onlyIfStored) {
         const why = whyUnsendable(codec, () => state.state) ?? error.message;
         system.logger.report(
-          'MESSAGE_NOT_SERIALIZABLE',
+          'STATE_LOST_NOT_SERIALIZABLE',
           `the state of ${fullKey(name, key)} is lost, because it cannot be sent to ${to}: ${why}`,
-          // Each key that loses data gets its own line.
-          { key: fullKey(name, key), per: `state ${key}` },
+          { key: fullKey(name, key) },
         );
       }
       // The other node waits for a state.
