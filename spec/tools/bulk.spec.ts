@@ -75,6 +75,25 @@ it('a rerun of many does not replace a run that has begun since its list was sho
   expect(await cluster.run(node.tasks(Order))).toMatchObject([{ step: 'confirm', isCancelled: false }]);
 });
 
+it('a list says whether an entity is unread because its host has not answered in time', async () => {
+  await using cluster = new SimCluster({ seed: 1 });
+  const Order = entity('order', { state: {} }, (self) => {
+    const pay = self.task('pay', async () => {});
+    return { pay: () => pay.start() };
+  });
+  const host = await cluster.start('a@a.sim', { entities: [Order], storage: memory(), log: 'silent' });
+  const node = await cluster.start('b@b.sim', { log: 'silent' });
+  const tasks = await cluster.run(ClusterTasks.at({ node, timeoutMs: 500 }, host.name));
+  const query = { entity: 'order', statuses: ['failed'], after: undefined, limit: 10 } as const;
+  cluster.pause(host.name);
+  expect((await cluster.run(findFailures(tasks, 'order', {}, 10))).failed).toMatchObject([{ isLate: true }]);
+  expect((await cluster.run(tasks.list(query))).failed).toMatchObject([{ isLate: true }]);
+  cluster.crash(host.name, { silently: false });
+  await cluster.advance(1_000);
+  const { failed } = await cluster.run(tasks.list(query));
+  expect(failed).toEqual([{ entity: 'order', error: expect.any(String) }]);
+});
+
 /** An order whose provider answers by `answer`. */
 async function shop(body: (context: Any, answer: (step: string) => void) => Promise<unknown>, options = {}) {
   const cluster = openCluster({ seed: 1 });
