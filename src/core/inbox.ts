@@ -34,7 +34,7 @@ export interface FeedProgress {
 }
 
 /** What the loop tells the other end of the stream. */
-export interface Upstream {
+interface Upstream {
   /** The loop has room for that many more items. */
   more(count: number): void;
   /** After it is aborted, the loop gets none of the items that wait here. */

@@ -11,7 +11,7 @@ export function plainText(text: string): string {
 }
 
 /** Returns each UTF-16 unit of a text as `\u009b`. */
-export const codesOf = (text: string): string =>
+const codesOf = (text: string): string =>
   text.replace(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 
 /** Characters that look like nothing or like a space, and the sign that stands for a space here. */

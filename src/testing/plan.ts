@@ -78,9 +78,7 @@ export interface FaultPlanOptions {
   readonly nodes?: Range;
   /** Number of faults. @default [0, 20] */
   readonly steps?: Range;
-  /**
-   * Which kinds of faults may occur. @default all, and many plans end with a deploy or with dead nodes
-   */
+  /** Which kinds of faults may occur. @default all, and many plans end with a deploy or with dead nodes */
   readonly faults?: readonly FaultKind[];
   /** Longest time between two faults, virtual milliseconds. @default 40_000 */
   readonly restMs?: number;

@@ -11,7 +11,7 @@ import { page } from './dial.ts';
 import type { LiveStatus } from './socket.ts';
 import { allClients, type StatusSource, type UserChanges } from './status.ts';
 
-export interface Demand extends StatusSource {
+interface Demand extends StatusSource {
   status: LiveStatus | undefined;
   /** Somebody needs a connection. */
   open(): void;

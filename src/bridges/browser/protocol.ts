@@ -77,9 +77,7 @@ export interface Marks {
 }
 
 export type FromPage =
-  /**
-   * `from` and `ticket` are given when the browser repeats the call of a feed. `once` is its idempotency key.
-   */
+  /** `from` and `ticket` are given when a page repeats the call of a feed. `once` is its idempotency key. */
   | readonly [
       'call',
       id: number,

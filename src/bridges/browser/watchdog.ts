@@ -16,7 +16,7 @@ const WAKE_BEATS = 4;
 /** The slowest upload that a probe waits for. `bufferedAmount` lacks what the system and proxies hold. */
 const BYTES_PER_BEAT = 4_096;
 
-export interface Watched {
+interface Watched {
   beat(): void;
   probe(): void;
   dead(): void;

@@ -31,7 +31,7 @@ export interface Snapshot<Value> {
   readonly done: boolean;
 }
 
-export interface Reader<Value> {
+interface Reader<Value> {
   subscribe(notify: () => void): () => void;
   snapshot(): Snapshot<Value>;
   /** Never changes, because hydration must match the HTML. */

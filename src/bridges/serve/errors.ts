@@ -8,9 +8,7 @@ const INTERNAL = /\bbeamish\.mjs:|\bnode:/;
  * file.
  */
 const PACKAGE = /[\\/]node_modules[\\/]/;
-/**
- * The stack of a syntax error can begin with the file and the number of the line, such as `/shop/hello.js:3`.
- */
+/** The stack of a syntax error can begin with the file and the line number, such as `/shop/hello.js:3`. */
 const PLACE = /^(?:file:\/\/)?\/.*:\d+$/m;
 
 /** An error can be its own cause, so we follow causes only this far. */
@@ -38,9 +36,7 @@ function describe(thrown: unknown): ErrorTerm {
   return tuple(nameOf(thrown), reasonOf(thrown), [...lines, ...causes]);
 }
 
-/**
- * Node.js tries all addresses of a host. If none answers, it throws an `AggregateError` without a message.
- */
+/** Node.js tries all addresses of a host. If none answers, it throws an `AggregateError` with no message. */
 function reasonOf(error: Error): string {
   return messageOf(error) || causesOf(error).map(messageOf).join('; ');
 }

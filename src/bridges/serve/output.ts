@@ -4,7 +4,7 @@ import { StringDecoder } from 'node:string_decoder';
 
 export type Level = 'debug' | 'info' | 'warning' | 'error';
 
-export type Log = (level: Level, text: string) => void;
+type Log = (level: Level, text: string) => void;
 
 const LEVELS = {
   debug: 'debug',

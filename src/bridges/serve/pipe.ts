@@ -12,7 +12,7 @@ const KEPT_BYTES = 1024 * 1024;
 const EMPTY = new Uint8Array(0);
 
 /** Handles one frame. The bytes are valid until it returns. */
-export type FrameHandler = (kind: number, ref: Buffer, buffer: Buffer, start: number, end: number) => void;
+type FrameHandler = (kind: number, ref: Buffer, buffer: Buffer, start: number, end: number) => void;
 
 /**
  * The two pipes to Elixir. Frames are written synchronously: that takes a third of the time of a stream of

@@ -98,9 +98,7 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
   const file = `${basename(input, extname(input))}.js`;
   /** Grows each time a source changes. Each start of Vite begins with another number. */
   let version = Date.now();
-  /**
-   * By Vite's environment, because Vite makes the new one before it closes the previous one when it restarts.
-   */
+  /** By Vite's environment, because Vite makes the new one before it closes the old one when it restarts. */
   const servers = new WeakMap<object, Server>();
   return {
     name: 'beamish',
@@ -190,18 +188,14 @@ export function beamish(options: BeamishPluginOptions): BeamishPlugin {
   };
 }
 
-/**
- * Whether Node.js reads the `.js` files of a folder as CommonJS. `npm init` writes this into package.json.
- */
+/** Whether Node.js reads the `.js` files of a folder as CommonJS. `npm init` writes this to package.json. */
 function isCommonJs(folder: string): boolean {
   const file = join(folder, 'package.json');
   if (existsSync(file)) return readJson<{ type?: string }>(file).type === 'commonjs';
   return dirname(folder) !== folder && isCommonJs(dirname(folder));
 }
 
-/**
- * Transforms a module and all that it imports. Otherwise the first call may take longer than its time-out.
- */
+/** Transforms a module and all that it imports. Otherwise the first call may exceed its timeout. */
 async function warmUp(ssr: ServerEnvironment, url: string, known = new Set<string>()): Promise<void> {
   if (known.has(url)) return;
   known.add(url);

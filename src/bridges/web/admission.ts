@@ -24,7 +24,7 @@ const isNobody = (user: unknown): boolean =>
   user === undefined || user === null || user === false || user === '' || Number.isNaN(user);
 
 /** A page cannot read the status of a refused request, but it gets the code and the reason of a close. */
-export interface Closing {
+interface Closing {
   readonly code: number;
   readonly reason: string;
 }

@@ -16,7 +16,7 @@ const SHORTEST_TOKEN = 8;
 
 export const BAD_CREDENTIALS = `its credentials are malformed, or more than ${(MAX_CHARACTERS / 4) * 3} bytes of JSON`;
 
-export interface Credentials {
+interface Credentials {
   readonly value: unknown;
   /** The strings that no log line may contain. */
   readonly secrets: readonly string[];

@@ -48,9 +48,7 @@ export class Refusal extends Error {
 /** The server stops while a call waits for a run. */
 export class Leaving extends Error {}
 
-/**
- * A schema or `allow` has thrown or hung, which is logged. After an `ExitError`, a stream repeats its call.
- */
+/** A schema or `allow` threw or hung, which is logged. After an `ExitError`, a stream repeats its call. */
 export class FailedCheck extends ExitError {
   constructor(what: string) {
     super('allow', what, 'its check has failed');

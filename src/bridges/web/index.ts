@@ -35,9 +35,7 @@ export type { ArgumentSchema } from './schemas.ts';
 
 /** A page counts as lost after this many ticks without a message. One tick more is `netTickTime`. */
 const SILENT_TICKS = 3;
-/**
- * A drain sends its pages away so far apart, because each costs another node an `authorize` and its feeds.
- */
+/** A drain sends pages away so far apart, because each costs another node an `authorize` and its feeds. */
 const LEAVE_MS = 10;
 
 /** A listener inside of `#upgrade` would keep the request in memory as long as its page. */

@@ -18,7 +18,7 @@ interface Period {
   isOverBudget: boolean;
 }
 
-export interface Line {
+interface Line {
   /** A line without a code is `info`. */
   readonly code: WarningCode | undefined;
   /** What has a budget, such as `failed calls of room`. Nothing in it may come from a browser. */

@@ -155,7 +155,7 @@ type Answering<To> = (To extends (key: never) => infer Address ? Address : To) e
   ? T
   : unknown;
 
-export interface Served {
+interface Served {
   /** Returns undefined if the key does not fit. */
   readonly addressOf: (key: string) => AnyDestination | undefined;
   /** The methods of a list have no schemas. */

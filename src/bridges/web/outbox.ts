@@ -64,9 +64,7 @@ export class Outbox {
     socket.on('pong', (data) => this.#pong(data));
   }
 
-  /**
-   * The bytes that wait here and in the socket. The largest message does not count, so that it can arrive.
-   */
+  /** The bytes that wait here and in the socket. The largest message does not count, so it can arrive. */
   get unsentBytes(): number {
     return this.unsentWith(0);
   }
@@ -108,9 +106,7 @@ export class Outbox {
     this.#pump();
   }
 
-  /**
-   * Sends a small item if nothing waits, and says whether it has. That is cheaper than `send` with `sent`.
-   */
+  /** Sends a small item if nothing waits, and says whether it has. It is cheaper than `send` with `sent`. */
   sendAtOnce(frame: Frame): boolean {
     const socket = this.#socket;
     if (this.#waitingBytes > 0 || frame.hasParts || frame.bytes > PIECE_BYTES) return false;

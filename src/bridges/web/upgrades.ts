@@ -26,7 +26,7 @@ interface Taken {
 const servers = shared('upgrades', () => new WeakMap<Server, Taken>());
 
 /** @throws OptionsError if the server never emits `upgrade` */
-export function checkServer(server: Server): void {
+function checkServer(server: Server): void {
   // Only servers that parse HTTP/1.1 have this timeout.
   if (!(server instanceof NetServer) || server.headersTimeout !== undefined) return;
   const [given, advice] =

@@ -27,7 +27,7 @@ export type EventsAt<T> = unknown extends T
  * XState's `ActorRef`. Where the types of its versions differ, it has `any`, because the program may have
  * another version than this package.
  */
-export type ProcessActorRef<Event extends EventObject> = {
+type ProcessActorRef<Event extends EventObject> = {
   [Key in keyof ActorRef<Snapshot<unknown>, Event>]: Key extends '_parent' | 'src' | 'system'
     ? // biome-ignore lint/suspicious/noExplicitAny: only `any` is compatible with the types of all versions
       any

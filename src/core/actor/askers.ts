@@ -9,9 +9,7 @@ import type { Pid } from '../term/identifiers.ts';
 
 export type Asker = PendingCall | TermCaller;
 
-/**
- * A caller whose request is a `$gen_call` tuple, not a `PendingCall`. It gets `{Tag, Reply}` as a message.
- */
+/** A caller that sends a `$gen_call` tuple, not a `PendingCall`. It gets `{Tag, Reply}` as a message. */
 export class TermCaller {
   readonly pid: Pid;
   readonly tag: unknown;

@@ -1,6 +1,4 @@
-/**
- * Finds the methods of the object that the `setup` of an actor returned. It may be an instance of a class.
- */
+/** Finds the methods of the object that an actor's `setup` returned. It may be a class instance. */
 
 /** Returns the object itself and the prototypes of its classes, but not `Object.prototype`. */
 function holdersOf(handlers: object): object[] {

@@ -37,7 +37,7 @@ export interface SavedAfter extends After {
 }
 
 /** The times of one `after`, in milliseconds since 1970. Without `dueMs`, it has fired. */
-export interface AfterTimer {
+interface AfterTimer {
   readonly type: string;
   readonly startMs: number | undefined;
   readonly dueMs: number | undefined;
@@ -73,7 +73,7 @@ export function savedAfters(
   );
 }
 
-export interface RestoredMachine {
+interface RestoredMachine {
   /** It has not started yet. */
   readonly actor: AnyActorRef;
   readonly saved: { readonly value: StateValue; readonly after?: readonly SavedAfter[] };

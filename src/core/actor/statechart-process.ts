@@ -44,7 +44,7 @@ import { machineOf } from './statechart-states.ts';
 
 const BADARG = atom('badarg');
 
-export interface StatechartParts {
+interface StatechartParts {
   readonly xstate: XState;
   readonly process: Process;
   readonly self: ActorSelf;

@@ -16,7 +16,7 @@ const INLINE = 'xstate.invoke.';
 
 const UPGRADE = "Raise the entity's `version`, and let `upgrade`";
 
-export interface RestoreOptions {
+interface RestoreOptions {
   /** The name of the process for errors: `order/7`. */
   readonly label: string;
   /** Reports what the restored machine lacks. The message continues a sentence that begins with `label`. */

@@ -1,6 +1,4 @@
-/**
- * The method `snapshots` of a statechart: a stream of its present snapshot, and the latest after each change.
- */
+/** A statechart's method `snapshots`: a stream of its present snapshot, and the latest after each change. */
 import { Follower, RESUMES, type Resumable } from '../process/streams/index.ts';
 
 export class Snapshots extends Follower<unknown> implements Resumable {

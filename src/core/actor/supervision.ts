@@ -104,9 +104,7 @@ export class Supervision {
   readonly #maxBackoffMs: number;
   readonly #restartsMs: number[] = [];
   #starting: Child | undefined;
-  /**
-   * Set when the supervisor must end: it then starts no more children. Resolves when `#starting` has ended.
-   */
+  /** Set when the supervisor must end, and starts no more children. Resolves when `#starting` has ended. */
   #ending: Promise<void> | undefined;
   readonly #paused = new Map<number, { readonly child: Child; readonly timer: TimerHandle }>();
   #lastPause = 0;

@@ -55,7 +55,7 @@ export function isSystemRequest(message: Tuple): boolean {
   return from instanceof Tuple && from.length === 2 && from.elements[0] instanceof Pid;
 }
 
-export interface SysState {
+interface SysState {
   read(): unknown;
   readonly replace?: ((state: unknown) => void) | undefined;
 }

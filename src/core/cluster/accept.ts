@@ -38,7 +38,7 @@ export interface IncomingOptions {
   readonly hasDiscovery?: boolean;
 }
 
-export interface IncomingOwner extends ConnectionOwner {
+interface IncomingOwner extends ConnectionOwner {
   decide(peerName: string): PeerMachine<Connection>['answer'];
   isDismissed(peerName: string): boolean;
 }

@@ -3,7 +3,7 @@ import { LOWEST_CREATION } from '../epmd/messages.ts';
 import { isLongName, isNodeName } from '../node-name.ts';
 import type { Random } from '../platform/index.ts';
 
-export interface AllowedNodesOptions {
+interface AllowedNodesOptions {
   /** The name of this node changes once if another node gives it a name. */
   readonly self: { readonly name: string };
   readonly longNames: boolean;

@@ -1,7 +1,6 @@
 /**
- * One connection to one peer. First both sides prove that they know the cookie, the secret of the cluster
- * (`handshake-driver.ts`), and two Beamish nodes switch to TLS. Then a `Session` encodes, decodes and buffers
- * the messages, and sends ticks.
+ * One connection to one peer. First both sides prove that they know the cookie (`handshake-driver.ts`), and
+ * two Beamish nodes switch to TLS. Then a `Session` encodes, decodes and buffers messages, and sends ticks.
  *
  * A connection does not depend on processes or on other connections. Its owner decides which peers may
  * connect, and attaches the object that handles the received messages (`ControlSink`).
@@ -42,7 +41,7 @@ type NodeDownReason =
   | 'malformed'
   | 'internal';
 /** The further reasons end only connections that no listener has heard of. */
-export type CloseReason = NodeDownReason | 'abandoned' | 'duplicate' | 'retry' | 'unauthenticated';
+type CloseReason = NodeDownReason | 'abandoned' | 'duplicate' | 'retry' | 'unauthenticated';
 
 const NOTHING = new Uint8Array(0);
 /** The most that Node.js reads from an accepted socket at once. */
@@ -391,9 +390,7 @@ export class Connection {
     if (this.#settings.isBehind()) this.#pauseForOneTurn();
   }
 
-  /**
-   * Without this check, a node without TLS would read the first bytes of TLS as the length of a huge frame.
-   */
+  /** Without this, a node without TLS would read the first bytes of TLS as the length of a huge frame. */
   #refuseTls(type: number): boolean {
     if (this.#settings.tls !== undefined || (type !== TLS_HANDSHAKE && type !== TLS_ALERT)) return false;
     const cause = new DecodeError('the peer speaks TLS, and this node does not (option tls)', 0);

@@ -28,12 +28,10 @@ import { probeCookie } from './probe.ts';
 import { Reversals } from './reversals.ts';
 import { WaitingSignals, type WriteSignal } from './waiting-signals.ts';
 
-/**
- * How long an attempt to replace a silent connection waits for a sign that the old connection works again.
- */
+/** How long an attempt to replace a silent connection waits for a sign that the old one works again. */
 const WAIT_FOR_OLD_MS = 500;
 
-export interface ConnectionsOwner {
+interface ConnectionsOwner {
   /**
    * Called when a node is connected. Before it returns, the owner must attach an object that handles received
    * messages.
@@ -53,7 +51,7 @@ export interface ConnectionsOwner {
   parted(nodeName: string, refused?: Connection): void;
 }
 
-export interface ConnectionsOptions extends IncomingOptions, DialOptions {
+interface ConnectionsOptions extends IncomingOptions, DialOptions {
   readonly addresses: PeerAddresses;
   readonly owner: ConnectionsOwner;
   /** The stores with which the node has started. */

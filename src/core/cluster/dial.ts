@@ -12,7 +12,7 @@ export interface DialOptions {
   readonly addresses: Pick<PeerAddresses, 'find'>;
 }
 
-export interface Dial {
+interface Dial {
   readonly signal: AbortSignal;
   /** Called when the port mapper of the node, or the node itself, has accepted a connection. */
   answered(): void;

@@ -43,7 +43,7 @@ export interface SpawnHandler {
   replied(request: Ref, flags: number, result: Pid | Atom): void;
 }
 
-export interface InboundOptions {
+interface InboundOptions {
   readonly connection: Connection;
   readonly processes: ProcessSystem;
   readonly spawner: SpawnHandler;

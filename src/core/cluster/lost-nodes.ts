@@ -24,7 +24,7 @@ interface FoundNodes {
   forgetLost(nodeName: string): void;
 }
 
-export interface LostNodesOptions {
+interface LostNodesOptions {
   readonly env: Pick<Env, 'clock' | 'streams'>;
   readonly addresses: PeerAddresses;
   readonly lookupMs: number;

@@ -33,7 +33,7 @@ import { formatOf, type Snapshot, Snapshots } from './waiting-signals.ts';
 
 const ENCODE_ERROR = atom('encode_error');
 
-export interface OutboundOptions {
+interface OutboundOptions {
   readonly connections: Connections;
   readonly payload: 'msgpack' | 'etf';
   readonly frameBytes: number;
@@ -262,9 +262,7 @@ export class Outbound implements SignalSink {
     this.#sendReason(to.node, reason, write);
   }
 
-  /**
-   * Throws an `EncodeError` if the reason cannot be encoded, because the program has asked for this signal.
-   */
+  /** Throws an `EncodeError` if the reason cannot be encoded, because the program asked for this signal. */
   #sendReason(node: string, reason: unknown, write: WriteReason): void {
     const connection = this.#connections.up(node);
     if (connection !== undefined && !this.#isWriting) {
@@ -305,9 +303,7 @@ export class Outbound implements SignalSink {
     return this.#writeNow(to.node, (connection) => connection.writeReply(from, ref, value));
   }
 
-  /**
-   * Returns false if the frame cannot be written now. The caller then sends separate signals, which can wait.
-   */
+  /** Returns false if the frame cannot be written now. The caller sends separate signals, which can wait. */
   #writeNow(node: string, write: (connection: Connection) => boolean): boolean {
     const connection = this.#connections.up(node);
     if (connection === undefined || this.#isWriting) return false;

@@ -30,7 +30,7 @@ export interface PeerAddressesOptions {
 }
 
 /** How long to wait for a port mapper. */
-export interface MapperWait {
+interface MapperWait {
   readonly signal: AbortSignal;
   readonly timeoutMs: number;
   /** Called when a port mapper has accepted a connection. */

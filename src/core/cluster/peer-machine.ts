@@ -62,7 +62,7 @@ type Attempt<C> =
   /** `failure` ends the attempt after the time. Undefined: this node then connects. */
   | { readonly name: 'waiting'; readonly failure: unknown };
 
-export type PeerState<C> =
+type PeerState<C> =
   | { readonly name: 'apart' }
   | Attempt<C>
   | { readonly name: 'flushing'; readonly connection: C }
@@ -116,7 +116,7 @@ export type PeerAction<C> =
   | ({ readonly type: 'nodedown' } & Closed<C>)
   | { readonly type: 'unreachable'; readonly error: unknown };
 
-export interface Around {
+interface Around {
   readonly nowMs: number;
   /** Whether an incoming connection claims to come from the peer, and has not proven it yet. */
   readonly isPeerConnecting: boolean;
@@ -124,7 +124,7 @@ export interface Around {
   readonly isPeerStartingTls?: boolean;
 }
 
-export interface PeerMachineOptions {
+interface PeerMachineOptions {
   readonly peer: string;
   /** The name of this node changes once if another node gives it a name. */
   readonly self: { readonly name: string };
@@ -160,9 +160,7 @@ export class PeerMachine<C extends PeerConnection> {
     }
   }
 
-  /**
-   * The answer to a connection that the peer opens. The same rules as `accept_pending` in OTP's net_kernel.
-   */
+  /** The answer to a connection that the peer opens, by the rules of `accept_pending` in OTP's net_kernel. */
   get answer(): 'ok' | 'ok_simultaneous' | 'nok' | 'alive' {
     const { state, attempt } = this;
     // After a pause, both nodes renew. `alive` lets the peer notice that the old connection works again.

@@ -11,9 +11,7 @@ import { Capability } from '../wire/handshake/messages.ts';
 import { Connection, FULL_READ_BYTES } from './connection.ts';
 import { type DialOptions, dial } from './dial.ts';
 
-/**
- * 8 MiB. The number doubles with each reversal, so that nodes which send in turns do not reverse too often.
- */
+/** 8 MiB. The number doubles with each reversal, so nodes that send in turns do not reverse too often. */
 const FIRST_READS = 128;
 
 interface Traffic {

@@ -19,7 +19,7 @@ import { SendBuffer } from './send-buffer.ts';
 const TICK_BYTES = 4;
 const NOBODY = atom('$beamish_probe');
 
-export interface SessionOwner {
+interface SessionOwner {
   reads(): number;
   wrote(): void;
   drained(): void;

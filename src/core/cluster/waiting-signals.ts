@@ -56,7 +56,7 @@ export class WaitingSignals {
 }
 
 /** What a peer reads. `utf8` is MessagePack without the strings that have half of a surrogate pair. */
-export type Format = 'msgpack' | 'utf8' | 'etf';
+type Format = 'msgpack' | 'utf8' | 'etf';
 
 export const formatOf = ({ payload, peer }: Connection): Format =>
   payload === 'msgpack' && !can(peer, Capability.HALVES) ? 'utf8' : payload;

@@ -55,7 +55,7 @@ interface Parted {
   checks: number;
 }
 
-export interface WatchOptions {
+interface WatchOptions {
   readonly self: string;
   readonly netTickTimeMs: number;
   readonly env: Pick<Env, 'clock' | 'streams'>;
@@ -64,7 +64,7 @@ export interface WatchOptions {
 }
 
 /** The name server. */
-export interface Watcher {
+interface Watcher {
   /** Called after each check, and each end of a node, that may matter. */
   changed(): void;
   /** Whether this node has the same names as these nodes, and a connection to all that have them too. */

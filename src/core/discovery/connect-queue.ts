@@ -47,9 +47,9 @@ const REFUSED = 2 ** 16;
  * `ready`: call `take`. `wait`: the name is in the table, and `tryAtMs` says when to call `take`. `too_many`:
  * the table is full.
  */
-export type Offer = 'ready' | 'wait' | 'too_many';
+type Offer = 'ready' | 'wait' | 'too_many';
 
-export interface Origin {
+interface Origin {
   /** The topology (a strategy with a name) that found the node first. */
   readonly topology: string;
   readonly whereabouts?: Whereabouts | undefined;

@@ -24,7 +24,7 @@ import { GIVE_UP_MS, Settling } from './settling.ts';
 import type { SelfNode, Strategy, StrategyContext, Topology, Whereabouts } from './strategy.ts';
 import { SupervisedStrategy } from './supervised-strategy.ts';
 
-export interface DiscoveryOptions {
+interface DiscoveryOptions {
   readonly self: SelfNode;
   /**
    * Strategies by name. A strategy without functions of its own uses the node's `connect`, `connected` and

@@ -18,7 +18,7 @@ import { backoffMs } from '../platform/wait.ts';
  */
 export const BURST_AT_MS: readonly number[] = [0, 100, 300, 700, 1_500];
 /** libcluster's shortest and longest pause between two heartbeats. */
-export const MIN_HEARTBEAT_PAUSE_MS = 1;
+const MIN_HEARTBEAT_PAUSE_MS = 1;
 export const MAX_HEARTBEAT_PAUSE_MS = 5_000;
 const SLOWEST_AT_NODES = 10;
 /**
@@ -38,7 +38,7 @@ export const shortestPauseMs = (connectedNodes: number, longestMs: number): numb
     Math.round(longestMs * SLOWEST_SHARE * Math.min(1, connectedNodes / SLOWEST_AT_NODES)),
   );
 
-export const ECHO_TIMEOUT_MS = 2_000;
+const ECHO_TIMEOUT_MS = 2_000;
 /**
  * Returns how long echoes may stop before the groups are joined again. The system may have left the groups,
  * although the interfaces look the same: for example if an interface was removed and came back with the same
@@ -46,12 +46,12 @@ export const ECHO_TIMEOUT_MS = 2_000;
  */
 export const echoLostMs = (longestPauseMs: number): number => 3 * longestPauseMs + ECHO_TIMEOUT_MS;
 /** If there was no echo at all, the groups are joined again after this pause. */
-export const REJOIN_PAUSE_MS = 60_000;
-export const INTERFACE_CHECK_MS = 2_000;
-export const FIRST_REOPEN_PAUSE_MS = 250;
-export const LONGEST_REOPEN_PAUSE_MS = 10_000;
+const REJOIN_PAUSE_MS = 60_000;
+const INTERFACE_CHECK_MS = 2_000;
+const FIRST_REOPEN_PAUSE_MS = 250;
+const LONGEST_REOPEN_PAUSE_MS = 10_000;
 
-export interface GossipMachineContext {
+interface GossipMachineContext {
   readonly burstSent: number;
   /** Failures of the socket since it last worked for a whole burst. */
   readonly failures: number;

@@ -26,7 +26,7 @@ const JOIN_CHECK_MS = 100;
 /** The wait for the first scans takes so long only if the event loop is blocked. */
 const BLOCKED_MS = 2 * QUIET_MS;
 
-export interface HostScanOptions {
+interface HostScanOptions {
   /** The `kind` of the strategy, for its counter `kind.failed`. */
   readonly kind: string;
   readonly intervalMs: number;

@@ -8,18 +8,11 @@
  *
  * To add a strategy, start from `dns.ts` and export it here and in `src/index.ts`.
  */
-export { Discovery, type DiscoveryOptions } from './discovery.ts';
+export { Discovery } from './discovery.ts';
 export { type DnsOptions, dns } from './dns.ts';
 export { type EpmdStrategyOptions, epmd } from './epmd.ts';
 export { gossip, gossipOptionsOf } from './gossip.ts';
-export { GOSSIP_DEFAULTS, type GossipOptions } from './gossip-options.ts';
+export type { GossipOptions } from './gossip-options.ts';
 export { type HostAt, type HostsOptions, hosts } from './hosts.ts';
 export { type KubernetesOptions, kubernetes } from './kubernetes.ts';
-export type {
-  SelfNode,
-  Strategy,
-  StrategyContext,
-  StrategyHandle,
-  Topology,
-  Whereabouts,
-} from './strategy.ts';
+export type { Strategy, StrategyContext, StrategyHandle, Topology, Whereabouts } from './strategy.ts';

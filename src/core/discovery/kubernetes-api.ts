@@ -21,7 +21,7 @@ const MAX_PAGES = 300;
 const MAX_PAGE_BYTES = 128 * 2 ** 20;
 const MAX_QUOTED_CHARACTERS = 300;
 
-export interface Listing {
+interface Listing {
   readonly server: URL;
   readonly serviceAccountPath: string;
   readonly resource: 'pods' | 'endpoints';

@@ -31,7 +31,7 @@ const UNREGISTER_TIMEOUT_MS = 500;
 /** Enough for ten thousand nodes with names of 80 bytes. */
 const MAX_RESPONSE_BYTES = 1_048_576;
 
-export interface EpmdClientOptions {
+interface EpmdClientOptions {
   readonly streams: Streams;
   readonly clock: Clock;
   /** Address of this machine's port mapper, where names are registered. */

@@ -50,11 +50,9 @@ export type EpmdMode = 'auto' | 'external' | 'embedded' | 'off';
  * `owner`: this node runs the port mapper. `guest`: this node is registered with another port mapper. `none`:
  * not registered.
  */
-export type EpmdRole = 'none' | 'guest' | 'owner';
+type EpmdRole = 'none' | 'guest' | 'owner';
 
-/**
- * The pause between two attempts is random, so that the nodes of a machine do not all try at the same moment.
- */
+/** The pause between attempts is random, so that the nodes of a machine do not all try at the same moment. */
 const RETRY_MS = { min: 50, max: 250 } as const;
 /** The pause if another node has the name. It stays taken until that node stops. */
 const NAME_TAKEN_RETRY_MS = 1_000;

@@ -58,8 +58,7 @@ export type EpmdNote =
   | { readonly type: 'unregistered'; readonly name: string }
   | { readonly type: 'refused'; readonly cause: EpmdRefusal; readonly detail: string };
 
-export type EpmdRefusal =
-  'malformed' | 'not_local' | 'name_taken' | 'bad_name' | 'too_many_sockets' | 'timeout';
+type EpmdRefusal = 'malformed' | 'not_local' | 'name_taken' | 'bad_name' | 'too_many_sockets' | 'timeout';
 
 export interface EpmdServerOptions {
   readonly randomU32: () => number;

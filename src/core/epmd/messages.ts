@@ -18,15 +18,13 @@ export const PROTOCOL_TCP = 0;
 /** Distribution protocol versions that this package speaks: 5 (before OTP 23) and 6 (OTP 23 and later). */
 export const HIGHEST_VERSION = 6;
 export const LOWEST_VERSION = 5;
-/** The default. `ERL_EPMD_PORT` can change it. */
-export const EPMD_PORT = 4369;
 /**
  * Lowest creation of a node. Lower numbers had another meaning before OTP 23: a receiver may take them for
  * "any creation".
  */
 export const LOWEST_CREATION = 4;
 /** OTP's port mapper cannot look up a name of exactly this length. */
-export const MAX_NAME_BYTES = 255;
+const MAX_NAME_BYTES = 255;
 export const MAX_REQUEST_BYTES = 1024;
 
 const ALIVE2_REQ = 120;
@@ -210,14 +208,14 @@ function writeRegistration(writer: ByteWriter, registration: Registration): void
 
 // ---- responses
 
-export interface Alive2Response {
+interface Alive2Response {
   readonly type: 'ALIVE2_RESP';
   /** 0: registered. Other numbers: the name is taken or cannot be registered. */
   readonly result: number;
   readonly creation: number;
 }
 
-export interface Port2Response {
+interface Port2Response {
   readonly type: 'PORT2_RESP';
   readonly registration: Registration | undefined;
 }

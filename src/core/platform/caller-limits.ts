@@ -9,7 +9,7 @@ const MAX_ADDRESSES = 4_096;
 const TRUSTED_WEIGHT = 1 / 8;
 const LOOPBACK = '127.0.0.1';
 
-export interface CallerLimitsOptions {
+interface CallerLimitsOptions {
   readonly sockets: number;
   /** After this many failed handshakes within a minute, an address is blocked. @default never */
   readonly failures?: number;

@@ -37,7 +37,7 @@ export interface Clock {
  * The clock for what a node repeats for ever: heartbeats, ticks, gossip and leases. It stands still, on all
  * nodes at once, while a simulation skips idle time (`simulation/idle-time.ts`).
  */
-export interface UpkeepClock extends Clock {
+interface UpkeepClock extends Clock {
   /** How far it is behind the node's clock. */
   skippedMs(): number;
   /** The simulation asks `worker` before each skip, until the returned function is called. */

@@ -37,9 +37,7 @@ export class Telemetry {
     this.node = node;
   }
 
-  /**
-   * Code that runs for each message should count in a variable of its own, and add the sum here less often.
-   */
+  /** Code that runs for each message should count in its own variable, and add the sum here less often. */
   count(name: string, by = 1): void {
     this.#counters.set(name, (this.#counters.get(name) ?? 0) + by);
   }

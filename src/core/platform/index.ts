@@ -19,24 +19,14 @@ import type { Streams } from './streams.ts';
 import type { Tracing } from './tracing.ts';
 
 export type { Clock, TimerHandle } from './clock.ts';
-export type {
-  DatagramHandlers,
-  DatagramOptions,
-  DatagramSocket,
-  Datagrams,
-  RemoteInfo,
-} from './datagrams.ts';
+export type { DatagramHandlers, DatagramSocket, Datagrams, RemoteInfo } from './datagrams.ts';
 export type { AppLogger, Log, LogArea, LogLevel, LogRecord } from './logger.ts';
 export type {
-  Listener,
   PeerCertificate,
   SharedKey,
   SharedKeyClientOptions,
   SharedKeyServerOptions,
   Stream,
-  StreamConnectOptions,
-  StreamHandlers,
-  StreamListenOptions,
   Streams,
   TlsClientOptions,
   TlsIdentity,
@@ -46,7 +36,6 @@ export type {
   TlsServerOptions,
   TlsVersion,
 } from './streams.ts';
-export type { Tracing } from './tracing.ts';
 
 /** The environment of one node. */
 export interface Env {

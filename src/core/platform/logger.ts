@@ -17,9 +17,7 @@ export type LogLevel = 'debug' | 'info' | 'warn' | 'error';
 export const LOG_LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error'];
 
 export interface RecentLine {
-  /**
-   * When the line was written, in milliseconds since 1970. Each line has a later time than the one before.
-   */
+  /** When the line was written, in milliseconds since 1970. Each line is later than the one before. */
   readonly atMs: number;
   readonly level: LogLevel;
   readonly area: string;

@@ -37,9 +37,7 @@ export interface Streams {
   readonly startSuccessor?: (() => Promise<Successor>) | undefined;
 }
 
-/**
- * A program that continues to use sockets of this program, and that still runs when this program has ended.
- */
+/** A program that takes over sockets of this program, and that still runs when this program has ended. */
 export interface Successor {
   /**
    * Gives it a socket, which this program can then no longer use. Wait for the promise before you give it the

@@ -15,7 +15,7 @@ import { termToAddress } from './messages.ts';
 import type { StandIn } from './stand-in.ts';
 
 /** The process that asks the node for an operation, and what the operation needs. */
-export interface Operation {
+interface Operation {
   readonly system: ProcessSystem;
   /** The stand-in of the process that asks, or the code outside of all processes. */
   readonly caller: Caller;

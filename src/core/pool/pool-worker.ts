@@ -63,7 +63,7 @@ interface Sent {
   readonly sinceMs: number;
 }
 
-export interface PoolWorkerOptions {
+interface PoolWorkerOptions {
   readonly system: ProcessSystem;
   readonly workers: Workers;
   readonly url: string;

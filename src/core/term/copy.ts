@@ -59,7 +59,7 @@ export function kindOf(value: object): Kind {
   return value instanceof AtomMap && !isOfSubclass(value) ? 'record' : 'other';
 }
 
-export function emptyLike(record: object): Record<string, unknown> {
+function emptyLike(record: object): Record<string, unknown> {
   const prototype: object | null = Object.getPrototypeOf(record);
   return prototype === Object.prototype ? {} : Object.create(prototype);
 }

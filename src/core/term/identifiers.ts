@@ -1,11 +1,9 @@
-/**
- * Pids, references and ports. Equal pids are one object, so that `===` compares them: `internPid` finds it.
- */
+/** Pids, references and ports. Equal pids are one object, so `===` compares them: `internPid` finds it. */
 import { recognise, shared } from '../copies.ts';
 import { INSPECT, PRINT } from './print.ts';
 import { WeakTable } from './weak-table.ts';
 
-export interface LocalProcess {
+interface LocalProcess {
   /**
    * The object that manages all processes of its node. Several nodes can run in one program, each with its
    * own object.
@@ -102,7 +100,7 @@ export class Pid<T = unknown> {
 
 recognise(Pid, 'Pid');
 
-export interface LocalNode {
+interface LocalNode {
   pidOf(id: number, serial: number, creation: number): Pid | undefined;
 }
 
@@ -149,9 +147,7 @@ export function publishPid(pid: Pid): void {
 
 const refKey = ({ words, creation, node }: Ref): string => `${words.join('.')}.${creation}.${node}`;
 
-/**
- * An Erlang reference: a unique value. For example, a call and its reply carry the same reference.
- */
+/** An Erlang reference: a unique value. For example, a call and its reply carry the same reference. */
 export class Ref {
   /** The name of the node that made the reference. */
   readonly node: string;

@@ -6,7 +6,7 @@
  * An atom or a pid is one object as long as it is in use, so `===` compares them. All nodes of a program
  * share the tables behind this (`weak-table.ts`).
  */
-export { Atom, atom, MAX_ATOM_CHARACTERS } from './atom.ts';
+export { Atom, atom } from './atom.ts';
 export { AtomMap, atoms } from './atom-map.ts';
 export { BitString, bytes, text } from './binary.ts';
 export { LengthFramer } from './bytes/framer.ts';
@@ -34,7 +34,7 @@ export {
 export { textOf } from './etf/text.ts';
 export { Float, float } from './float.ts';
 export { ExternalFun, OpaqueFun } from './fun.ts';
-export { internPid, Pid, Port, publishPid, Ref } from './identifiers.ts';
+export { internPid, Pid, Port, Ref } from './identifiers.ts';
 export { charlist, ImproperList } from './list.ts';
 export { compareTerms, equalTerms } from './order.ts';
 export { inspectTerm } from './print.ts';

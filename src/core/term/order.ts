@@ -41,10 +41,8 @@ export function compareTerms(a: unknown, b: unknown): number {
   return compare(a, b, false);
 }
 
-/**
- * Compares like `compareTerms`, but exactly, as the keys of maps are compared: 1 comes before 1.0. @internal
- */
-export function compareKeys(a: unknown, b: unknown): number {
+/** Compares like `compareTerms`, but exactly, as map keys are compared: 1 comes before 1.0. @internal */
+function compareKeys(a: unknown, b: unknown): number {
   return compare(a, b, true);
 }
 
@@ -164,9 +162,7 @@ function compareText(a: string, b: string): number {
   return a.length - b.length;
 }
 
-/**
- * Puts surrogates after all other units, since two surrogates together stand for a code point above U+FFFF.
- */
+/** Puts surrogates after all other units, since a surrogate pair stands for a code point above U+FFFF. */
 const sortable = (unit: number): number => ((unit & 0xf800) === 0xd800 ? unit + 0x10000 : unit);
 
 function compareNodes(a: string, b: string, creationA: number, creationB: number): number {

@@ -84,9 +84,7 @@ export function isTerm(value: unknown): boolean {
 
 const NOT_SIMPLE = Symbol('not simple');
 
-/**
- * Returns the key for a JavaScript `Map` that is the same for equal terms, or `NOT_SIMPLE` if there is none.
- */
+/** Returns the key for a JavaScript `Map` that is the same for equal terms, or else `NOT_SIMPLE`. */
 function simpleKey(key: unknown): unknown {
   switch (typeof key) {
     case 'string':

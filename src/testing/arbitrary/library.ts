@@ -5,7 +5,7 @@ import { OptionsError } from '../../core/errors.ts';
 import { OWN_MODULE } from '../../core/own-files.ts';
 
 /** @ts-ignore: the type is `any` if fast-check is not installed */
-export type Library = typeof import('fast-check');
+type Library = typeof import('fast-check');
 /** @ts-ignore */
 export type Arbitrary<T> = import('fast-check').Arbitrary<T>;
 /** @ts-ignore */

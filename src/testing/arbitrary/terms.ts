@@ -83,9 +83,7 @@ export function anyTerm(): Arbitrary<unknown> {
   })).term;
 }
 
-/**
- * Returns the same text for keys that are the same term in Erlang, because a map can have only one of them.
- */
+/** Returns the same text for keys that are the same term in Erlang, because a map has only one of them. */
 function keyText(key: unknown): string {
   if (key instanceof Uint8Array) return `bytes ${Buffer.from(key).toString('latin1')}`;
   if (typeof key === 'string') return `bytes ${Buffer.from(key).toString('latin1')}`;

@@ -13,7 +13,7 @@ import type { VirtualClock } from '../simulation/virtual-clock.ts';
  * - `lostAfterCancel`, `lateAfterCancel`: it waits until the client has cancelled the task, and is then lost
  *   or comes. So the cancellation meets this step, and the client still does only what the test says.
  */
-export type AnswerFault = 'lostAnswer' | 'lateAnswer' | 'lostAfterCancel' | 'lateAfterCancel';
+type AnswerFault = 'lostAnswer' | 'lateAnswer' | 'lostAfterCancel' | 'lateAfterCancel';
 
 export interface AnswerPoint {
   readonly fault: AnswerFault;

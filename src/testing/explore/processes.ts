@@ -58,7 +58,7 @@ export interface Deputy {
 }
 
 /** A run that has failed in some process. */
-export interface FailedRun {
+interface FailedRun {
   readonly seed: number;
   readonly message: string;
 }

@@ -27,9 +27,7 @@ import { CLIENT, type World } from './worlds.ts';
 const RESTART_MS = 1_000;
 /** The pause of a rolling deploy between two nodes. Old and new code share the keys meanwhile. */
 const ROLLING_MS = 5_000;
-/**
- * In half of the runs, a sync takes up to this time while faults happen. So crashes also hit during a sync.
- */
+/** In half the runs, a sync takes up to this time while faults happen. So crashes also hit during a sync. */
 const SLOW_SYNC_MS = 1_000;
 const EXCERPT_LINES = 20;
 const VALUE_CHARACTERS = 5_000;

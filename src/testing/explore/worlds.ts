@@ -21,7 +21,7 @@ import { DATABASE, Database } from './database.ts';
 /** A program: the path of its main module, or a function that starts it; with options if needed. */
 export type ExploredProgram = ProgramSource | readonly [source: ProgramSource, options: ProgramOptions];
 
-export type ExploredPrograms = Readonly<Record<string, ExploredProgram>>;
+type ExploredPrograms = Readonly<Record<string, ExploredProgram>>;
 
 /** The programs that `explore` tests. */
 export interface Exploration<Result> {

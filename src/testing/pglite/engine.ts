@@ -19,7 +19,7 @@ export interface Recipe {
 }
 
 /** What a database needs from its machine. */
-export interface Host {
+interface Host {
   wallMs(): number;
   randomBytes(count: number): Uint8Array;
   /** Gets the lines that the functions of `functions.ts` write. */
@@ -32,7 +32,7 @@ export interface Host {
  */
 export type Rewind = (ms: number) => Buffer[];
 
-export type Row = readonly (string | null)[];
+type Row = readonly (string | null)[];
 type Functions = Record<string, (...args: number[]) => unknown>;
 
 /** Instances that are kept for later runs. Each takes about 150 MB. */

@@ -1,6 +1,4 @@
-/**
- * Loads PGlite, an optional dependency, and keeps an empty data directory, because `initdb` takes seconds.
- */
+/** Loads PGlite, an optional dependency, and keeps an empty data directory, since `initdb` takes seconds. */
 import { createHash, randomUUID } from 'node:crypto';
 import { mkdir, readFile, rename, rm, writeFile } from 'node:fs/promises';
 import { createRequire } from 'node:module';
@@ -70,9 +68,7 @@ async function read(file: string): Promise<Buffer | undefined> {
   return hashOf(tar).equals(bytes.subarray(0, HASH_BYTES)) ? tar : undefined;
 }
 
-/**
- * Other processes may save it at the same time. If the folder is read-only, the next start is only slower.
- */
+/** Other processes may save it at the same time. If the folder is read-only, the next start is slower. */
 async function save(file: string, tar: Buffer): Promise<void> {
   const draft = `${file}.${randomUUID()}`;
   try {

@@ -140,9 +140,7 @@ export class SimProcess {
     return this.#isAlive && !this.#isPaused && this.#backlog.length === 0;
   }
 
-  /**
-   * Whether the process has ended as in a power failure, so that its machine did not close the connections.
-   */
+  /** Whether the process has ended as in a power failure, so its machine did not close the connections. */
   get endedSilently(): boolean {
     return this.#endedSilently;
   }

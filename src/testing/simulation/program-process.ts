@@ -18,7 +18,7 @@ export interface Ending {
 }
 
 /** What the process needs of the simulation. */
-export interface ProcessHost {
+interface ProcessHost {
   readonly machine: Machine;
   /** Whether it runs code of the test, which keeps the test runner's `console`. */
   readonly isTest: boolean;

@@ -83,9 +83,7 @@ export class Story implements CallListener {
   readonly #timeline: Timeline;
   readonly #lives = new WeakMap<ProcessSystem, { readonly isAlive: boolean }>();
   readonly #nodes = new Map<string, StoryNode>();
-  /**
-   * The texts of calls without an answer yet. A process may change the arguments, so these texts are early.
-   */
+  /** The texts of unanswered calls. A process may change the arguments, so these texts are early. */
   readonly #calls = new WeakMap<PendingCall, string>();
   #askers: readonly Asker[] = [];
   readonly #clock: VirtualClock;

@@ -279,9 +279,7 @@ export class SimStream implements Stream, End {
     if (this.#handlers !== undefined) clock.setImmediate(() => this.#handlers?.closed(this.#error));
   }
 
-  /**
-   * Destroys the ended stream if it sends nothing for `END_GRACE_MS`. A slow reader still gets everything.
-   */
+  /** Destroys the ended stream if it sends nothing for `END_GRACE_MS`. A slow reader still gets it all. */
   #armGrace(): void {
     if (this.#isClosed) return;
     const { clock } = this.#process;

@@ -36,7 +36,7 @@ interface Waiter {
 }
 
 /** The clock calls these methods when simulated code starts to run, and when it stops. */
-export interface ClockWatch {
+interface ClockWatch {
   /** A wait begins. The returned function is called at its end. If that throws, the wait rejects. */
   waiting(): () => void;
   /** The clock starts to move. The returned function is called when it stops. */

@@ -16,7 +16,7 @@ export interface Answer {
 }
 
 /** An answer that never ends. */
-export interface EventStream {
+interface EventStream {
   /** Starts the events. Returns a function that ends them. */
   readonly events: (write: (event: string) => void) => () => void;
 }

@@ -5,9 +5,7 @@ import { isPostgresUrl } from '../doctor/database.ts';
 import type { Command, Input } from './command.ts';
 import { UsageError } from './errors.ts';
 
-/**
- * We put this before negative numbers such as `-2`, because the parser of Node.js would read them as flags.
- */
+/** We put this before negative numbers such as `-2`, because Node.js's parser would read them as flags. */
 const NUMBER_MARK = '\0';
 
 /** These flags have secrets, users' data or stored names, which keep their whitespace. */

@@ -9,9 +9,7 @@ import { columns, printable, printableKey, table } from './output.ts';
 const DEFAULT_LIMIT = 50;
 const LIMIT_RANGE = { min: 1, max: 100_000 } as const;
 
-/**
- * One node's part of the result of the function `entities`, which every Beamish node offers to other nodes.
- */
+/** One node's part of the result of the function `entities`, which every Beamish node offers to others. */
 interface NodeAnswer {
   readonly node: string;
   readonly answer: EntitiesSnapshot | undefined;

@@ -4,9 +4,9 @@ import { pathToFileURL } from 'node:url';
 import type { Node, NodeOptions } from '../../index.ts';
 import { UsageError } from './errors.ts';
 
-export type AnyActor = NonNullable<NodeOptions['actors']>[number];
+type AnyActor = NonNullable<NodeOptions['actors']>[number];
 
-export type AnyEntity = NonNullable<NodeOptions['entities']>[number];
+type AnyEntity = NonNullable<NodeOptions['entities']>[number];
 
 export interface LoadedModule {
   /** Other nodes may spawn them. */

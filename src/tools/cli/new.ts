@@ -171,9 +171,7 @@ async function packInto(folder: string, version: string): Promise<string> {
   return `beamish-${version}.tgz`;
 }
 
-/**
- * pnpm installs equal files as hard links. npm would pack them as links, which no package manager installs.
- */
+/** pnpm installs equal files as hard links. npm would pack links, which no package manager installs. */
 async function copyPackage(to: string): Promise<string> {
   const filter = (path: string): boolean => basename(path) !== 'node_modules';
   await cp(PACKAGE, to, { recursive: true, dereference: true, filter });

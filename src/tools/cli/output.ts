@@ -12,9 +12,7 @@ export function style(io: Pick<Io, 'colour'>, name: keyof typeof STYLES, text: s
 // biome-ignore lint/suspicious/noControlCharactersInRegex: these are the codes that `style` writes
 const STYLE = /(\x1b\[\d+m)/;
 
-/**
- * Returns a line for the terminal. Of all control characters in it, only those of `style` have their effect.
- */
+/** Returns a line for the terminal. Of its control characters, only those of `style` have their effect. */
 export function terminalLine({ colour }: Pick<Io, 'colour'>, line: string): string {
   const parts = colour ? line.split(STYLE) : [line];
   return parts.map((part, i) => (i % 2 === 1 ? part : plainText(part))).join('');
@@ -51,9 +49,7 @@ export function boldTable(
   return [style(io, 'bold', first), ...others];
 }
 
-/**
- * Returns a name or a message of another node. If it has line ends or control characters, it is in quotes.
- */
+/** Returns a name or a message of another node. If it has line ends or control characters, it is quoted. */
 export function printable(text: string): string {
   return text.includes('\n') || plainText(text) !== text ? plainText(JSON.stringify(text)) : text;
 }

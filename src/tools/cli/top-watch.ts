@@ -19,9 +19,7 @@ export interface NodeRow {
   readonly processes: number | undefined;
   /** In bytes. */
   readonly memory: number | undefined;
-  /**
-   * The slowest of the latest answers. Undefined before the first answer, and while the node does not answer.
-   */
+  /** The slowest of the latest answers. Undefined before the first answer, and while the node is silent. */
   readonly slowestMs: number | undefined;
   readonly problem: string | undefined;
 }

@@ -24,7 +24,7 @@ export interface Server {
   readonly takenTable: string | null;
 }
 
-export interface SchemaVersion {
+interface SchemaVersion {
   readonly version: number;
   readonly compatibleWith: number;
 }

@@ -20,7 +20,7 @@ export interface DatabaseQuestion {
   readonly isAsked: boolean;
 }
 
-export interface UsedDatabase {
+interface UsedDatabase {
   readonly discovery: Strategy | undefined;
   /** Undefined if they cannot be read. */
   readonly nodes: readonly ListedNode[] | undefined;

@@ -25,14 +25,14 @@ const PROBE_MS = 500;
 const MAX_SENDERS = 200;
 const MINUTE_MS = 60_000;
 
-export interface GossipingNode {
+interface GossipingNode {
   readonly name: string;
   readonly from: string;
   /** TCP port of the node. Only heartbeats in Beamish's own encrypted format ("sealed") contain it. */
   readonly port: number | undefined;
 }
 
-export interface GossipQuestion {
+interface GossipQuestion {
   readonly options: GossipOptions;
   /** The name of this machine's node, if the user gave one. */
   readonly self: string | undefined;

@@ -28,7 +28,7 @@ export type { Finding } from './finding.ts';
 export type { CheckingProgram, MissingNodes, NodeFinding } from './missing-nodes.ts';
 export { type Encryption, isRefused } from './peer.ts';
 
-export interface Examination {
+interface Examination {
   /** Name of the node on this machine. @default the name that `startNode` would choose */
   readonly name: string | undefined;
   readonly cookie: string | undefined;
@@ -44,9 +44,7 @@ export interface Examination {
   readonly port: number | undefined;
   /** Looks up the addresses of a host. Rejects with the code `ENOTFOUND` if the host does not exist. */
   readonly lookUp: Resolver['lookup'];
-  /**
-   * Connects a temporary node to a peer. If `port` is undefined, the node asks the port mapper for the port.
-   */
+  /** Connects a temporary node to a peer. Without `port`, the node asks the port mapper for the port. */
   connect(peer: string, port: number | undefined): Promise<Encryption>;
 }
 

@@ -27,7 +27,7 @@ export interface Encryption {
   readonly others: readonly { readonly node: string; readonly encrypted: boolean }[] | undefined;
 }
 
-export interface PeerQuestion {
+interface PeerQuestion {
   readonly peer: string;
   /** Name of the node on this machine, if the user gave one. */
   readonly self: string | undefined;

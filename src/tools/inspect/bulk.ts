@@ -47,7 +47,7 @@ interface Outcome {
   readonly succeeded?: Succeeded;
 }
 
-export type RunOutcome = RunId & Outcome;
+type RunOutcome = RunId & Outcome;
 
 export interface BulkReport {
   /** Such as `55 runs: 28 skipped, 27 finished.` */

@@ -8,7 +8,6 @@ import type { Inspector } from './index.ts';
 export type {
   Entry,
   EntryPage,
-  EntryQuery,
   IndexPage,
   IndexQuery,
   ListId,

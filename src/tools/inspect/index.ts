@@ -7,6 +7,7 @@ import type { ChartState } from '../../core/actor/statechart-states.ts';
 import type { Departure } from '../../core/cluster/index.ts';
 import type { MissingReason } from '../../core/discovery/discovery.ts';
 import { ExitError, messageOf } from '../../core/errors.ts';
+import type { RecentLine } from '../../core/platform/logger.ts';
 import type { PoolNumbers } from '../../core/pool/index.ts';
 import type { MeasuredMethods } from '../../core/process/index.ts';
 import type { Pid } from '../../core/term/identifiers.ts';
@@ -68,9 +69,7 @@ export interface ProcessDetails extends ProcessRow {
   readonly messages: readonly string[];
   /** The answer of Erlang's `sys:get_state`. Undefined if the process has no such state. */
   readonly state: string | undefined;
-  /**
-   * If the process runs an XState machine: its outermost state, which contains all others, and its context.
-   */
+  /** If it runs an XState machine: its outermost state, which contains all others, and its context. */
   readonly machine?: { readonly states: ChartState; readonly context: string } | undefined;
   /** The names of the actor's methods. Undefined if the process runs a function, and on Erlang nodes. */
   readonly methods?: readonly string[] | undefined;
@@ -163,19 +162,8 @@ export interface Links {
   readonly links: readonly LinkRow[];
 }
 
-export interface LogLine {
-  /** In milliseconds since 1970. */
-  readonly atMs: number;
+export interface LogLine extends RecentLine {
   readonly level: 'info' | 'warn' | 'error';
-  readonly area: string;
-  readonly message: string;
-  /**
-   * For how many lines this one stands: a warning or error replaces earlier ones that differ from it only in
-   * their numbers.
-   */
-  readonly count: number;
-  /** When the first of these lines was written, in milliseconds since 1970. */
-  readonly sinceMs: number;
 }
 
 export interface Place {

@@ -7,9 +7,7 @@ const SLOW_FACTOR = 4;
 /** If there is only one node, it is slow from this time on. */
 const SLOW_ALONE_MS = 100;
 
-/**
- * Returns the answer time from which a node counts as slow. @param answersMs - the answer time of each node
- */
+/** Returns the answer time from which a node counts as slow. @param answersMs - each node's answer time */
 export function slowFromMs(answersMs: readonly number[]): number {
   const sorted = [...answersMs].sort((a, b) => a - b);
   const median = sorted[Math.floor((sorted.length - 1) / 2)] ?? 0;

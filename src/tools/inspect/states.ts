@@ -24,7 +24,7 @@ interface Asker {
   readonly timeoutMs: number;
 }
 
-export interface Hosting {
+interface Hosting {
   readonly node: string;
   readonly entities: readonly string[];
   /** Why the node has not said what it hosts. */

@@ -13,7 +13,7 @@ export interface Traced {
   readonly other: unknown;
 }
 
-export interface Trace {
+interface Trace {
   /** Resolves when the process has ended. Rejects if the trace cannot go on. */
   readonly ended: Promise<void>;
   stop(): void;

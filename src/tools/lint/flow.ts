@@ -15,7 +15,7 @@ import {
 } from './syntax.ts';
 import type { Values } from './values.ts';
 
-export type Zone = 'setup' | 'handler' | 'body' | 'step' | 'update' | 'until' | 'commit';
+type Zone = 'setup' | 'handler' | 'body' | 'step' | 'update' | 'until' | 'commit';
 export type Barrier = (node: Node) => boolean;
 
 /** One way in which a function gets to run. */

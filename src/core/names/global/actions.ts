@@ -25,9 +25,7 @@ export interface Outcome {
 }
 
 export type Action =
-  /**
-   * Sent to the name server of the node as `{'$gen_cast', Message}`. Dropped if the node is not connected.
-   */
+  /** Sent to the node's name server as `{'$gen_cast', Message}`. Dropped if the node is not connected. */
   | { readonly type: 'cast'; readonly from: Role; readonly node: string; readonly message: Tuple }
   /** Sent to the name server of the node without `$gen_cast`. Dropped if the node is not connected. */
   | { readonly type: 'send'; readonly node: string; readonly message: Tuple }

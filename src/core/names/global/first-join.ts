@@ -23,7 +23,7 @@ export interface Search {
   connecting(): readonly string[];
 }
 
-export interface FirstJoinOptions {
+interface FirstJoinOptions {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly net: Net;

@@ -70,7 +70,6 @@ import { Resolvers } from './resolvers.ts';
 import { globalNameServer } from './server.ts';
 import { checkNodes, UserLocks } from './user-locks.ts';
 
-export type { Net };
 export { GLOBAL_ABSENCE, GLOBAL_NAME_SERVER };
 
 const CHANGE_OPTIONS = ['timeout', 'signal'] as const;

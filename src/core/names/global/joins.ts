@@ -1,12 +1,10 @@
 /**
- * Joins. A partition is a set of nodes with the same global names. When two nodes of different partitions
- * connect, their partitions become one. Both nodes do the same at the same time:
+ * When two nodes of different partitions connect, their partitions become one. Both nodes take these steps:
  *
  * 1. They send each other `init_connect` with a tag for this join, and confirm it with `init_connect_ack`.
  * 2. Their lockers lock both partitions.
  * 3. They send each other all their names (`exchange`). Names that one side does not have are added. If both
- *    sides have a name for different processes, the node with the smaller node name calls the resolver, the
- *    function that the name was registered with. It decides which process keeps the name.
+ *    sides have a name for different processes, the node with the smaller node name calls the resolver.
  * 4. They send each other these decisions and the members of their partitions (`resolved`).
  * 5. Each tells the members of its own partition (`new_nodes`), and frees its lock. The members of both
  *    partitions connect to each other. On these connections, they only send `in_sync`, because their names

@@ -8,7 +8,7 @@
 import type { Actions } from './actions.ts';
 import type { Members } from './partitions.ts';
 
-export interface LockGateOptions {
+interface LockGateOptions {
   readonly members: Members;
   readonly actions: Actions;
   readonly isReady: (member: string) => boolean;

@@ -16,7 +16,7 @@ import type { Patience } from './patience.ts';
  * `held`: the node had the lock of this holder already. `absent`: it has no name server. A pid: that process
  * has the lock there.
  */
-export type Answer = 'held' | 'set' | 'refused' | 'wait' | 'absent' | 'silent' | Pid;
+type Answer = 'held' | 'set' | 'refused' | 'wait' | 'absent' | 'silent' | Pid;
 
 export interface HoldersOptions {
   readonly processes: ProcessSystem;

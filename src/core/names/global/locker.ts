@@ -48,7 +48,7 @@ interface Peer {
 }
 
 /** Messages to name servers that must be sent before the lock is freed. */
-export type FinalMessages = readonly (readonly [node: string, message: Tuple])[];
+type FinalMessages = readonly (readonly [node: string, message: Tuple])[];
 
 type Phase =
   | { readonly kind: 'idle' }
@@ -60,7 +60,7 @@ type Phase =
   | { readonly kind: 'locked'; readonly peer: Peer; readonly lock: ClusterLock }
   | { readonly kind: 'freeing' };
 
-export interface LockerOptions extends LockContext {
+interface LockerOptions extends LockContext {
   readonly members: Members;
   readonly pid: Pid;
   readonly random: Random;

@@ -18,9 +18,7 @@ import { tuple } from '../../term/tuple.ts';
 import type { Actions } from './actions.ts';
 import { delLock, GLOBAL, type Lock, setLock } from './messages.ts';
 
-/**
- * OTP waits for 125 ms first, and for up to 8 s later. With shorter pauses, a node gets a free lock sooner.
- */
+/** OTP waits 125 ms first, and up to 8 s later. With shorter pauses, a node gets a free lock sooner. */
 const FIRST_RETRY_MS = 16;
 const LONGEST_RETRY_MS = 1_000;
 

@@ -22,7 +22,7 @@ const RESET_ACK = atom('beamish_reset_ack');
 /** `{beamish_locks, LostNode, SilentChecks, [{Lock, Holder}]}` */
 const LOCKS = atom('beamish_locks');
 
-export interface LostPeersOptions {
+interface LostPeersOptions {
   readonly self: string;
   readonly net: Net;
   readonly machine: GlobalMachine;

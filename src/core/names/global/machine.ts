@@ -2,10 +2,9 @@
  * The state machine of the name server. It does no I/O and reads no clock, so that tests can try every order
  * of events.
  *
- * A partition is a set of connected nodes that share their global names. Each event goes to the part of the
- * protocol that handles it: `joins.ts` joins two partitions, `locker.ts` locks their names meanwhile,
- * `registrar.ts` changes names, `requests.ts` answers the calls of name servers, and `partitions.ts` knows
- * which nodes are members of this node's partition.
+ * Each event goes to the part of the protocol that handles it: `joins.ts` joins two partitions, `locker.ts`
+ * locks their names meanwhile, `registrar.ts` changes names, `requests.ts` answers the calls of name servers,
+ * and `partitions.ts` knows which nodes are members of this node's partition.
  */
 import type { Random } from '../../platform/index.ts';
 import type { Pid } from '../../term/identifiers.ts';
@@ -26,7 +25,7 @@ import type { Watched } from './watched.ts';
  */
 export const MS_PER_NAME = 5;
 
-export interface MachineOptions {
+interface MachineOptions {
   readonly self: string;
   readonly pids: { readonly server: Pid; readonly locker: Pid };
   readonly startHolder: () => Pid;
@@ -47,9 +46,7 @@ export type GlobalEvent =
   /** `replaced`: the node has connected again, and the new connection has replaced the old connection. */
   | { readonly type: 'nodedown'; readonly node: string; readonly replaced?: boolean }
   | { readonly type: 'unreachable'; readonly node: string; readonly why: string }
-  /**
-   * A message from another name server or locker. Of a cast, it is only the part inside `{'$gen_cast', …}`.
-   */
+  /** A message from another name server or locker. Of a cast, only the part inside `{'$gen_cast', …}`. */
   | { readonly type: 'message'; readonly message: unknown }
   /** `isLost`: only the node of the process is lost. */
   | { readonly type: 'down'; readonly pid: Pid; readonly isLost?: boolean }

@@ -12,7 +12,7 @@ import { backoffMs, delay } from '../../platform/wait.ts';
 const ATTEMPTS = 6;
 const FIRST_PAUSE_MS = 100;
 
-export interface NewMembersOptions {
+interface NewMembersOptions {
   readonly clock: Clock;
   /** Ends all attempts. */
   readonly signal: AbortSignal;

@@ -78,7 +78,7 @@ export class Members {
   }
 }
 
-export interface PartitionsOptions {
+interface PartitionsOptions {
   readonly members: Members;
   readonly actions: Actions;
   readonly enabled: boolean;

@@ -56,7 +56,7 @@ interface Waiting {
   readonly change: Change | Repair;
 }
 
-export interface RegistrarOptions extends LockContext {
+interface RegistrarOptions extends LockContext {
   readonly members: Members;
   readonly table: NameTable;
   readonly requester: Pid;

@@ -6,11 +6,9 @@ import { Atom, atom } from '../../term/atom.ts';
 import { Pid } from '../../term/identifiers.ts';
 import { isTerm } from '../../term/term-map.ts';
 import { Tuple, tuple } from '../../term/tuple.ts';
-import type { Actions } from './actions.ts';
+import type { JoinsOptions } from './joins.ts';
 import type { LockTable } from './locks.ts';
 import { GLOBAL, HELD, type Lock, readLock, VSN, WAIT } from './messages.ts';
-import type { NameTable, NameWriter } from './names.ts';
-import type { Members } from './partitions.ts';
 import type { Registrar } from './registrar.ts';
 
 export const MALFORMED: unique symbol = Symbol('malformed');
@@ -18,12 +16,8 @@ export const MALFORMED: unique symbol = Symbol('malformed');
 const YES = atom('yes');
 const OK = atom('ok');
 
-interface Parts {
-  readonly members: Members;
-  readonly table: NameTable;
+interface Parts extends Pick<JoinsOptions, 'members' | 'table' | 'writer' | 'actions'> {
   readonly locks: LockTable;
-  readonly writer: NameWriter;
-  readonly actions: Actions;
   readonly registrar: Registrar;
 }
 

@@ -60,9 +60,7 @@ export class Resolvers {
     this.#logger = logger;
   }
 
-  /**
-   * @throws OptionsError for an unknown resolver, and for a function if the process belongs to another node
-   */
+  /** @throws OptionsError for an unknown resolver, and for a function if the process is on another node */
   toTerm(resolve: Resolve, pid: Pid): ExternalFun {
     const names = Object.keys(STANDARD).join(', ');
     if (typeof resolve === 'function') {

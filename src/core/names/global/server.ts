@@ -54,7 +54,7 @@ import { MALFORMED } from './requests.ts';
 import type { Resolvers } from './resolvers.ts';
 import { Witnesses } from './witnesses.ts';
 
-export interface ServerListener {
+interface ServerListener {
   nodeUp(node: string): void;
   /** The watch on other nodes has news. */
   checked(): void;
@@ -63,7 +63,7 @@ export interface ServerListener {
   started(machine: MachineView): void;
 }
 
-export interface ServerOptions {
+interface ServerOptions {
   readonly processes: ProcessSystem;
   readonly logger: Logger;
   readonly net: Net;

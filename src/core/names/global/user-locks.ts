@@ -30,7 +30,7 @@ import type { Lock } from './messages.ts';
 
 const LOCK_OPTIONS = ['nodes', 'retries', 'timeout', 'signal', 'holder'] as const;
 
-export interface UserLocksOptions extends Omit<HeldLockOptions, 'stopping'> {
+interface UserLocksOptions extends Omit<HeldLockOptions, 'stopping'> {
   readonly deadlines: Deadlines;
   /** Resolves when a starting node has joined its cluster. Returns undefined after that. */
   readonly started: (signal: AbortSignal) => Promise<void> | undefined;

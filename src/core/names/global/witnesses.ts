@@ -26,7 +26,7 @@ export interface Testimony {
   readonly ended: readonly Pid[];
 }
 
-export interface WitnessesOptions {
+interface WitnessesOptions {
   readonly processes: ProcessSystem;
   readonly net: Net;
   readonly table: NameTable;

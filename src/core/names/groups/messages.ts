@@ -23,7 +23,7 @@ import { Tuple, tuple } from '../../term/tuple.ts';
  * `{'$gen_cast', {local_data, Peer, Version, #{Group => [Pid]}}}` and
  * `{update, Peer, [{Group, Joined, Left}]}`.
  */
-export type PgMessage =
+type PgMessage =
   | { readonly type: 'discover'; readonly peer: Pid }
   | { readonly type: 'sync'; readonly peer: Pid; readonly groups: readonly GroupPids[] }
   | { readonly type: 'update'; readonly peer: Pid; readonly changes: readonly GroupChange[] };

@@ -5,10 +5,8 @@ import { show, wrongOption } from '../../checks.ts';
 import { OptionsError } from '../../errors.ts';
 import { readJson } from '../json-file.ts';
 
-/**
- * A cluster that belongs to one project, so that other projects on the machine do not join it by accident.
- */
-export interface ProjectCluster {
+/** The cluster of one project, so that other projects on the machine do not join it by accident. */
+interface ProjectCluster {
   readonly id: string;
   /** The `package.json` that contains the id. */
   readonly file: string;

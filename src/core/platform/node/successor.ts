@@ -84,9 +84,7 @@ async function answerOf(child: ChildProcess): Promise<void> {
 }
 
 interface Receiver {
-  /**
-   * Called for each new connection of a listener, and for each old one with the state that `give` has sent.
-   */
+  /** Called for each new connection of a listener, and for each old one with the state that `give` sent. */
   accept(stream: Stream, state?: unknown): void;
   adopt(listener: Listener, state: unknown): void;
 }

@@ -127,9 +127,7 @@ class OpenTelemetryTracing implements Tracing {
     return this.#context.active() === this.#root ? run() : this.#context.with(this.#root, run);
   }
 
-  /**
-   * Returns lines as in the header of an HTTP request: `traceparent`, and what the program's propagators add.
-   */
+  /** Returns lines as in an HTTP request's header: `traceparent`, and what the program's propagators add. */
   toText(context: TraceContext): string {
     const { propagation, trace } = this.#api;
     const { traceId, spanId, traceFlags } = trace.getSpanContext(context as Context)!;

@@ -8,9 +8,7 @@ import type {
   RemoteInfo,
 } from '../datagrams.ts';
 
-/**
- * Sockets use SO_REUSEADDR, because all nodes of a machine receive gossip on the same port, as in libcluster.
- */
+/** Sockets use SO_REUSEADDR, because all nodes of a machine receive gossip on one port, as in libcluster. */
 export const datagrams: Datagrams = {
   open: (options, handlers) =>
     new Promise((resolve, reject) => {

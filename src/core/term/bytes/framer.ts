@@ -52,9 +52,7 @@ export class LengthFramer {
   #chunk: Buffer = EMPTY;
   #ownsChunk = false;
   #read = 0;
-  /**
-   * The first `#gathered` bytes of an incomplete frame. The length at its beginning (the prefix) is included.
-   */
+  /** The first `#gathered` bytes of an incomplete frame. Its length prefix is included. */
   #part: Buffer = EMPTY;
   #gathered = 0;
   /** The length of the incomplete frame with its prefix. 0 while the prefix is incomplete. */

@@ -1,8 +1,6 @@
 import type { BufferPool } from './buffer-pool.ts';
 
-/**
- * When the buffer becomes too small, the writer keeps it for the next `cut`, unless it is larger than this.
- */
+/** When the buffer gets too small, the writer keeps it for the next `cut`, unless it is larger than this. */
 const KEPT_BYTES = 1024 * 1024;
 
 /**

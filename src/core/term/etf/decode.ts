@@ -499,7 +499,7 @@ export class TermDecoder extends IdentifierReader {
 }
 
 /** @internal */
-export function isAtomTag(tag: number): boolean {
+function isAtomTag(tag: number): boolean {
   return (
     tag === tags.SMALL_ATOM_UTF8_EXT ||
     tag === tags.ATOM_EXT ||

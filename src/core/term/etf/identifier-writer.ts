@@ -8,9 +8,7 @@ import * as tags from './tags.ts';
  * atom's index.
  */
 export interface AtomIndexes {
-  /**
-   * Returns the atom's index in the header of the current frame, or -1 if the atom must be written in full.
-   */
+  /** Returns the atom's index in the current frame's header, or -1 if the atom must be written in full. */
   indexOf(atom: Atom): number;
   /** Like `indexOf`, for the name of a node, which is a part of pids, references and ports. */
   indexOfNode(node: string): number;

@@ -34,7 +34,7 @@ import { AtomReader } from './atom-cache.ts';
 import * as op from './operations.ts';
 import type { ControlSink } from './sink.ts';
 
-export interface DistDecoderOptions {
+interface DistDecoderOptions {
   /**
    * The name of the node that sends the frames. Links, monitors and calls from processes of any other node
    * are errors.

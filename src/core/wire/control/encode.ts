@@ -42,7 +42,7 @@ export interface LinkFeatures {
   readonly V4_NC: boolean;
 }
 
-export interface DistEncoderOptions {
+interface DistEncoderOptions {
   readonly features: LinkFeatures;
   readonly frameBytes: number;
   /** Whether frames have a distribution header, as in `DistDecoderOptions`. @default false */

@@ -1,4 +1,4 @@
-export interface TickerOptions {
+interface TickerOptions {
   /** Like OTP's `net_ticktime`. */
   readonly netTickTimeMs: number;
   /**
@@ -13,7 +13,7 @@ export interface TickerOptions {
 /** A peer that keeps sending gets at most one answer in this time. */
 const ANSWER_AFTER_MS = 100;
 
-export type TickDecision = 'tick' | 'net_tick_timeout' | 'nothing';
+type TickDecision = 'tick' | 'net_tick_timeout' | 'nothing';
 
 /**
  * Decides when to send a tick and when a silent peer counts as dead, like `send_tick` in OTP's dist_util.

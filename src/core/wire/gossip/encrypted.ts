@@ -23,9 +23,7 @@ const BLOCK_CIPHER = 'aes-256-ecb';
 const IV_BYTES = 16;
 const BLOCK_BYTES = 16;
 
-/**
- * Decrypts with any of the secrets. A secret that is a string is encoded as UTF-8.
- */
+/** Decrypts with any of the secrets. A secret that is a string is encoded as UTF-8. */
 export function encryptedFormat(...secrets: readonly (string | Uint8Array)[]): GossipFormat {
   const keys = secrets.map((secret) => createHash('sha256').update(secret).digest());
   const blocks = keys.map((key) => createDecipheriv(BLOCK_CIPHER, key, null).setAutoPadding(false));

@@ -12,7 +12,7 @@ const FORGET_SENDER_MS = 2 * FRESH_WINDOW_MS;
 /** How many of a sender's last sequence numbers may arrive in any order. */
 const REORDER_WINDOW = 32;
 
-export type Judgement = 'fresh' | 'replayed' | 'late' | 'early';
+type Judgement = 'fresh' | 'replayed' | 'late' | 'early';
 
 /** What we remember of the newest datagram of a sender. */
 interface Sender {

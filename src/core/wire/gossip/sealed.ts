@@ -24,7 +24,7 @@ import nacl from 'tweetnacl';
 import { isNodeName } from '../../node-name.ts';
 import { hasSealedPrelude, type IgnoredCause, MAX_DATAGRAM_BYTES, SEALED_PRELUDE } from './datagram.ts';
 
-export const SEALED_VERSION = 1;
+const SEALED_VERSION = 1;
 export const NONCE_BYTES = nacl.secretbox.nonceLength;
 
 const SALT = 'beamish gossip secretbox 1';
@@ -59,9 +59,7 @@ export interface SealedFormat {
   open(datagram: Uint8Array, maxBytes?: number): SealedHeartbeat | { readonly ignored: IgnoredCause };
 }
 
-/**
- * Takes about a tenth of a second for each secret. All secrets can open datagrams.
- */
+/** Takes about a tenth of a second for each secret. All secrets can open datagrams. */
 export function sealedFormat(secrets: readonly (string | Uint8Array)[]): SealedFormat {
   const keys = secrets.map((secret) => new Uint8Array(scryptSync(secret, SALT, 32, SCRYPT)));
   const decoder = new Decoder(DECODER_LIMITS);

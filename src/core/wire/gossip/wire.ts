@@ -18,13 +18,13 @@ import { NONCE_BYTES, type SealedFormat } from './sealed.ts';
  */
 export type Wire = 'libcluster' | 'sealed' | 'both';
 
-export interface GossipSender {
+interface GossipSender {
   readonly name: string;
   readonly port: number;
   readonly creation: number;
 }
 
-export type Received =
+type Received =
   /**
    * A heartbeat of another node. Only sealed heartbeats contain a port and a creation. For other heartbeats,
    * `port` is 0. It is also 0 if the sender accepts no connections.
@@ -38,7 +38,7 @@ export type Received =
   | { readonly type: 'own' }
   | { readonly type: 'ignored'; readonly cause: IgnoredCause };
 
-export interface Clocks {
+interface Clocks {
   readonly nowMs: number;
   readonly wallMs: number;
 }

@@ -41,9 +41,7 @@ export function ourChallenge(random: number): number {
   return ((OUR_CHALLENGES << 24) | (random & 0xffffff)) >>> 0;
 }
 
-/**
- * Whether a challenge may come from a Beamish node. One in 256 challenges of an Erlang node looks the same.
- */
+/** Whether a challenge may come from a Beamish node. One in 256 of Erlang's challenges looks the same. */
 export function isOurs(challenge: number): boolean {
   return challenge >>> 24 === OUR_CHALLENGES;
 }

@@ -68,7 +68,7 @@ export const MANDATORY_FLAGS: DistFlags =
   DistFlag.HANDSHAKE_23;
 
 /** The mandatory flags in a message of version 5. Its sender may not know HANDSHAKE_23. */
-export const MANDATORY_FLAGS_5: DistFlags = MANDATORY_FLAGS & ~DistFlag.HANDSHAKE_23;
+const MANDATORY_FLAGS_5: DistFlags = MANDATORY_FLAGS & ~DistFlag.HANDSHAKE_23;
 
 /**
  * Flags that a hidden Beamish node sends (0xd07df7fbc): the same as OTP 25. DIST_HDR_ATOM_CACHE and FRAGMENTS

@@ -71,9 +71,7 @@ export type HandshakeAction =
 export interface UpAction {
   readonly type: 'up';
   readonly peer: PeerNode;
-  /**
-   * The peer has said that its earlier connection to this node is gone. Close the earlier connection first.
-   */
+  /** The peer has said that its earlier connection to this node is gone. Close that connection first. */
   readonly replacesOld: boolean;
   /** Set if this node has asked for a name. */
   readonly given?: { readonly name: string; readonly creation: number };

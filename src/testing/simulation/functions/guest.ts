@@ -109,7 +109,7 @@ export interface GuestProcess {
 }
 
 /** A simulation that moves time. */
-export interface Simulation {
+interface Simulation {
   /** The program whose callback runs. Undefined if the functions of Node.js are not simulated for it. */
   guest(): Guest | undefined;
   /** Simulated code has called a function that is not simulated. */

@@ -28,7 +28,6 @@ export {
   leave,
   outside,
   reportToGuest,
-  type Simulation,
   within,
 } from './guest.ts';
 export * from './net/index.ts';

@@ -58,9 +58,7 @@ export class OwnGlobals {
    */
   #phase: 'new' | 'loading' | 'running' | 'sharing' = 'new';
 
-  /**
-   * @param ownsExitCode - false if code of the test may run in the program's turn, and report a failure so
-   */
+  /** @param ownsExitCode - false if test code may run in the program's turn, and report a failure so */
   constructor(ownsExitCode: boolean, timeZone: string | undefined) {
     if (ownsExitCode) this.#firstSettings.set(EXIT_CODE, undefined);
     if (timeZone !== undefined) this.#firstSettings.set(TIME_ZONE, timeZone);

@@ -14,9 +14,7 @@ const { randomFillSync } = crypto;
 const withoutCallback = (args: readonly unknown[]): readonly unknown[] =>
   typeof args.at(-1) === 'function' ? args.slice(0, -1) : args;
 
-/**
- * Passes the result on as Node.js does: to the last argument if that is a function, otherwise to the caller.
- */
+/** Passes a result on as Node.js does: to the last argument if that is a function, or else to the caller. */
 function answer({ env }: Guest, done: unknown, value: unknown): unknown {
   if (typeof done !== 'function') return value;
   env.clock.setImmediate(AsyncResource.bind(() => (done as Done)(null, value)));

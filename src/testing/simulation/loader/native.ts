@@ -32,9 +32,7 @@ export function evaluate(code: string, folder = OWN_PATH): Namespace {
   return module.exports;
 }
 
-/**
- * Unlike `require`, this gives the instance that `import` gives, also with a query in the URL or under tsx.
- */
+/** Unlike `require`, this gives the instance that `import` gives, also with a URL query or under tsx. */
 export const importNow = (url: string): Namespace =>
   evaluate(`export * as namespace from ${JSON.stringify(url)};`).namespace as Namespace;
 

@@ -65,9 +65,7 @@ export class Start {
   }
 }
 
-/**
- * A shared package gets shared modules, except for the files of the program, such as routes and migrations.
- */
+/** A shared package gets shared modules, except for the program's files, such as routes and migrations. */
 export function isFileOfProgram(specifier: string, file: string): boolean {
   return (
     (isAbsolute(specifier) || specifier.startsWith('file:')) &&

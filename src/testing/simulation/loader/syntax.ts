@@ -25,7 +25,7 @@ export interface Parsed {
 }
 
 /** A name that a module takes from another one. */
-export interface Binding {
+interface Binding {
   readonly as: string;
   /** A position in `requests`. */
   readonly from: number;

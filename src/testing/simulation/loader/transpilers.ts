@@ -9,7 +9,7 @@ import { OptionsError } from '../../../core/errors.ts';
 import { importNow, OWN_PATH } from './native.ts';
 import { type CompilerOptions, remember } from './project.ts';
 
-export interface Transpiled {
+interface Transpiled {
   readonly code: string;
   readonly map: SourceMapPayload;
 }

@@ -42,7 +42,7 @@ const MEASURED = 2;
 /** `shop-2` comes before `shop-10`. */
 const ORDER = new Intl.Collator('en', { numeric: true });
 
-export interface ClusterWatchOptions {
+interface ClusterWatchOptions {
   readonly inspector: Inspector;
   readonly clock: Clock;
   /**
@@ -50,9 +50,7 @@ export interface ClusterWatchOptions {
    * nodes from this one.
    */
   readonly peer: string;
-  /**
-   * Whether to ask the nodes also while there is no listener, but less often. The history then has no gaps.
-   */
+  /** Whether to ask the nodes also without a listener, but less often. The history then has no gaps. */
   readonly isAlwaysOn: boolean;
   /** Gets a message when the cluster cannot be shown. */
   readonly failed: (message: string) => void;

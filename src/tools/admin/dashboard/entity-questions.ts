@@ -15,9 +15,7 @@ import { quoted } from './tasks.ts';
 
 const KEYS = 100;
 const LIMITER_KEYS = 20;
-/**
- * The search returns at most this many keys of each entity, because the page shows other results below them.
- */
+/** The search returns at most this many keys per entity, because the page shows other results below them. */
 const FOUND_KEYS = 20;
 /** We read more keys of each entity than we return, because those that run are left out. */
 const READ_KEYS = 500;

@@ -32,9 +32,7 @@ const PAUSE_MS_PER_NODE = 20;
  */
 const PAUSE_MS_PER_PROCESS = 0.025;
 const LONGEST_READING_PAUSE_MS = 4_000;
-/**
- * The question about links comes even less often, because each node then measures its links to all others.
- */
+/** The question about links comes even less often, because each node measures its links to all others. */
 const LINK_PAUSE_MS_PER_NODE = 100;
 
 /** Counting tasks asks the storage. */
@@ -49,12 +47,12 @@ interface Measured {
   readonly valueMs: number;
 }
 
-export interface Traffic extends LinkRow {
+interface Traffic extends LinkRow {
   /** In both directions together. Undefined at the first measurement of the link. */
   readonly bytesPerSecond: number | undefined;
 }
 
-export interface NodeWatchOptions {
+interface NodeWatchOptions {
   readonly name: string;
   readonly inspector: Inspector;
   readonly clock: Clock;

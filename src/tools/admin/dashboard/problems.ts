@@ -30,7 +30,7 @@ const UNSENT_BYTES = 1_000_000;
 const SLOW_MS = 100;
 const KEY_CHARACTERS = 80;
 
-export interface GrowingMailbox {
+interface GrowingMailbox {
   readonly process: ClusterProcess;
   readonly perSecond: number;
 }

@@ -155,9 +155,7 @@ async function groups(o: Parts, query: URLSearchParams): Promise<GroupList> {
   return groupList(groups, search, ({ pid, node }) => titles.get(`${pid} ${node}`));
 }
 
-/**
- * Asks each node for the names of its processes. If a node does not answer, the list shows only their pids.
- */
+/** Asks each node for the names of its processes. If a node does not answer, the list has only pids. */
 async function titlesOf(
   o: Parts,
   places: readonly Place[],

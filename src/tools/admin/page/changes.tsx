@@ -104,7 +104,7 @@ export function Changes({ changes, refusal = 'Cancel' }: ChangesProps) {
   );
 }
 
-export interface Draft {
+interface Draft {
   readonly method: string;
   /** JSON values with commas between them. */
   readonly args: string;

@@ -1,6 +1,4 @@
-/**
- * Gets the data of the page, from the server or from a recorded run, and gives it to the components as hooks.
- */
+/** Gets the page's data, from the server or from a recorded run, and gives it to the components as hooks. */
 import { useEffect, useRef, useState } from 'preact/hooks';
 import {
   type History,
@@ -15,8 +13,6 @@ import {
 } from '../dashboard/messages.ts';
 import type { Query, Source } from './source.ts';
 import { takeToken } from './token.ts';
-
-export type { Query };
 
 /** The token is never part of an address, because proxies write addresses to their logs. */
 const HEADERS = { 'x-beamish-token': takeToken() };
@@ -97,9 +93,7 @@ export interface Live {
   readonly snapshot: Snapshot | undefined;
   readonly history: History;
   readonly isConnected: boolean;
-  /**
-   * Whether the server has refused the token, because it has restarted. Then the page cannot connect again.
-   */
+  /** Whether the server has refused the token after a restart. Then the page cannot connect again. */
   readonly isRefused: boolean;
   /** Whether the server lets this page change the cluster. */
   readonly canWrite: boolean;
@@ -162,7 +156,7 @@ export function useLive(): Live {
   return live;
 }
 
-export interface Polled<T> {
+interface Polled<T> {
   readonly data: T | undefined;
   readonly error: string | undefined;
   /** Whether `data` is the answer to an earlier query. */
@@ -309,7 +303,7 @@ export interface Question {
   readonly text: string;
 }
 
-export interface Checked {
+interface Checked {
   readonly findings: readonly NodeFinding[];
   readonly isRunning: boolean;
   /** Why the checks have ended early. */

@@ -116,9 +116,7 @@ function ByIndex({ entity, fields }: Props & { readonly fields: readonly string[
   );
 }
 
-/**
- * An index finds equal values of its first fields, and a range of the next. So each value unlocks a field.
- */
+/** An index finds equal values of its first fields, and a range of the next, so a value unlocks a field. */
 function FilterForm(props: {
   readonly fields: readonly string[];
   readonly filter: Filter;

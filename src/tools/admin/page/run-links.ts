@@ -10,9 +10,7 @@ interface NamedNode extends Pick<NodeFacts, 'peers'> {
   readonly name: string;
 }
 
-/**
- * Returns the links that at least one of their two nodes sees as connected, and those that are cut or held.
- */
+/** Returns the links that at least one of their nodes sees as connected, and those that are cut or held. */
 export function linksOfRun(nodes: readonly NamedNode[], faults: readonly LinkFault[]): readonly LinkState[] {
   return nodes.flatMap((a, index) =>
     nodes.slice(index + 1).flatMap((b): LinkState[] => {

@@ -1,6 +1,4 @@
-/**
- * Answers the questions of the page from a recorded simulation, for the moment that the person has chosen.
- */
+/** Answers the page's questions from a recorded simulation, for the moment that the person has chosen. */
 import type { ClusterProcess } from '../../inspect/cluster.ts';
 import type { GroupRow, NameRow } from '../../inspect/index.ts';
 import { entityList, groupList, MAX_ROWS, nameList } from '../dashboard/lists.ts';
@@ -40,7 +38,7 @@ const POINTS = 600;
 type State = readonly [fromMs: number, facts: Facts | undefined];
 
 /** A time in which the condition of a node did not change, or in which the network had one kind of fault. */
-export interface Span {
+interface Span {
   readonly fromMs: number;
   readonly toMs: number;
   readonly condition: NodeCondition | 'cut' | 'held' | 'changed';
@@ -57,7 +55,7 @@ interface Point {
   readonly value: number;
 }
 
-export interface Counts {
+interface Counts {
   readonly up: readonly Point[];
   readonly connections: readonly Point[];
   readonly waiting: readonly Point[];
@@ -71,7 +69,7 @@ export interface ShownNode extends NodeFacts {
 }
 
 /** What the page shows of one moment. */
-export interface Scene {
+interface Scene {
   readonly atMs: number;
   readonly snapshot: Snapshot;
   readonly nodes: readonly ShownNode[];

@@ -3,9 +3,7 @@ import type { ChartEvent, ChartState } from '../../inspect/index.ts';
 /** Gets the type of an event that a person wants to send. */
 type Send = (event: string) => void;
 
-/**
- * Shows a state of an XState machine, and the states inside of it, as a list. The active states are marked.
- */
+/** Shows a state of an XState machine, and the states inside it, as a list. The active states are marked. */
 export function States({ state, send }: { readonly state: ChartState; readonly send: Send | undefined }) {
   const { name, type, isActive, events, states } = state;
   return (

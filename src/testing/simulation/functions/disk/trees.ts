@@ -9,9 +9,7 @@ import { later } from './native.ts';
 import { absolute, asGiven } from './paths.ts';
 import { real } from './real.ts';
 
-/**
- * Does the work now, and gives its result to the callback in a later turn. Without one, returns a promise.
- */
+/** Works now, and gives the result to the callback in a later turn. Without one, returns a promise. */
 function inTurn(guest: Guest, callback: unknown, work: () => unknown): Promise<unknown> | undefined {
   if (typeof callback !== 'function')
     return new Promise((resolve, reject) => {
@@ -72,9 +70,7 @@ function openDir({ guest, args: [given, second] }: Call, isSync = true): Dir {
   return Object.defineProperties(dir, Object.getOwnPropertyDescriptors(own));
 }
 
-/**
- * Returns the arguments with absolute paths. With a filter, Node.js copies file by file, which we can see.
- */
+/** Returns the arguments with absolute paths. With a filter, Node.js copies file by file, which we see. */
 function toCopy({ guest, args: [from, to, given] }: Call): [string, string, CopySyncOptions] {
   const options = (typeof given === 'object' ? given : {}) as CopySyncOptions;
   const source = absolute(guest, from as string);
