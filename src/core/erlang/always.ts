@@ -12,7 +12,7 @@ import type { ExportOptions, Exports } from './exports.ts';
 import { otpModule } from './otp-module.ts';
 import { noShell, remoteShell } from './remote-shell.ts';
 
-export interface AlwaysView {
+interface AlwaysView {
   readonly processes: ProcessSystem;
   readonly netTickTimeMs: number;
   /** Names of the connected nodes that are not hidden. */

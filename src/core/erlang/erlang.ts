@@ -16,7 +16,7 @@ import { type SystemView, systemInfo } from './erlang-system-info.ts';
 import type { ExportedModules } from './exports.ts';
 import { otpModule } from './otp-module.ts';
 
-export interface ErlangView extends SystemView {
+interface ErlangView extends SystemView {
   /** The connected nodes. Each connection has its own object. */
   readonly peers: () => Iterable<ConnectedNode>;
   readonly statistics: Statistics;

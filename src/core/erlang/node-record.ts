@@ -23,7 +23,7 @@ interface Point {
   readonly peers: number;
 }
 
-export interface NodeRecordOptions {
+interface NodeRecordOptions {
   readonly host: Host;
   readonly clock: Clock;
   readonly processes: Pick<ProcessSystem, 'each' | 'count'>;

@@ -59,7 +59,7 @@ export function shortPid({ id, serial }: Pid): string {
   return `0.${id}.${serial}`;
 }
 
-export interface ProcessQuery {
+interface ProcessQuery {
   /**
    * Whether to list all processes that the node has started for itself, or only those of them with many
    * waiting messages.

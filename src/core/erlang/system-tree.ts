@@ -54,7 +54,7 @@ export interface Service {
   readonly args: readonly unknown[];
 }
 
-export interface SystemTreeOptions {
+interface SystemTreeOptions {
   readonly processes: ProcessSystem;
   readonly clock: Clock;
   readonly logger: Logger;
@@ -72,7 +72,7 @@ export interface SystemTreeOptions {
 }
 
 export const SYSTEM_SUPERVISOR = 'beamish_sup';
-export const LINK_SUPERVISOR = 'net_connections';
+const LINK_SUPERVISOR = 'net_connections';
 
 /** Allowed restarts of system processes within `PERIOD_MS`. After more restarts, the whole tree restarts. */
 const INTENSITY = 20;

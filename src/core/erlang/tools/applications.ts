@@ -11,7 +11,7 @@ import { SYSTEM_SUPERVISOR } from '../system-tree.ts';
 /** The version in package.json. A test checks that both are the same. */
 export const VERSION = '0.4.0-dev';
 
-export const APPLICATION = atom('beamish');
+const APPLICATION = atom('beamish');
 const DESCRIPTION = 'Actors for Node.js';
 const UNDEFINED = atom('undefined');
 
