@@ -1,6 +1,7 @@
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { HandshakeError, type Node } from '../../src/index.ts';
 import { type Beam, describeBeam, otpRelease } from '../support/beam.ts';
+import { naming } from '../support/messages.ts';
 import { Lab, once } from './lab.ts';
 
 describeBeam('a wrong cookie', () => {
@@ -99,7 +100,7 @@ describeBeam('a wrong cookie', () => {
     const node = await lab.node('mistaken', { hidden: true });
     await beam.eval(`rpc:cast('${node.name}', 'Elixir.Node', set_cookie, [node(), sesame])`);
     await expect.poll(() => node.inspect().counters['rpc.failed_cast']).toBe(1);
-    expect(lab.log.join('\n')).toContain('set_cookie/2 from another node failed: it takes one atom');
+    expect(lab.log.join('\n')).toMatch(naming('set_cookie/2', 'failed', 'one atom'));
     expect(JSON.stringify(lab.log)).not.toContain('sesame');
   });
 

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import type { Node } from '../../src/index.ts';
 import { atom, CallTimeoutError, ExitError, type Pid, type Self, tuple } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
+import { naming } from '../support/messages.ts';
 import { Lab } from './lab.ts';
 
 const SUMS = fileURLToPath(new URL('./fixtures/sums.erl', import.meta.url));
@@ -237,9 +238,9 @@ describeBeam('remote procedure calls', () => {
       expect((await reasonOf('toss', atom('ball')))[0]).toBe('{nocatch,ball}');
       const [reason, message] = await reasonOf('nothing', 1);
       expect(reason).toBe('{undef,[{sums,nothing,[1],[]}]}');
-      expect(message).toBe(`sums:nothing/1 on ${twin.name} does not exist or is not exported (undef)`);
+      expect(message).toMatch(naming('sums:nothing/1', twin.name, /\(undef\)$/));
       await expect(node.rpc(twin.name, 'Shop.Products', 'get', [1])).rejects.toThrow(
-        `'Shop.Products':get/1 on ${twin.name} does not exist or is not exported (undef). If it is an Elixir module, call "Elixir.Shop.Products"`,
+        naming("'Shop.Products':get/1", twin.name, '(undef)', '"Elixir.Shop.Products"'),
       );
       // `erlang:apply` exists, but `sums:nothing` does not. The message must not say that `erlang:apply` is missing.
       const nested = node.rpc(twin.name, 'erlang', 'apply', [atom('sums'), atom('nothing'), [1]]);

@@ -2,6 +2,7 @@ import { afterAll, beforeAll, describe, expect, it } from 'vitest';
 import { platformEnv } from '../../src/core/platform/node/index.ts';
 import { at, atom, Pid, startNode } from '../../src/index.ts';
 import { type Beam, describeBeam, startBeam } from '../support/beam.ts';
+import { naming } from '../support/messages.ts';
 import { registerOld } from '../support/old-registration.ts';
 import { freePort } from '../support/ports.ts';
 import { inProcess, Lab, once } from './lab.ts';
@@ -125,7 +126,7 @@ describeBeam('connections with an Erlang node', () => {
       const node = await lab.node('choosy', { allow: ['friend@127.0.0.1'] });
       expect(await beam.eval(`net_adm:ping('${node.name}')`)).toBe('pang');
       expect(lab.log.join('\n')).toMatch(
-        /middle@127.0.0.1 .*: the name or the certificate of the peer is not allowed here/,
+        naming('middle@127.0.0.1', 'name or the certificate', 'not allowed'),
       );
       await expect(node.connect(beam.name)).rejects.toThrow(/option allow/);
     });

@@ -2,6 +2,7 @@ import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, it } from
 import { at, type Node, type TlsOptions } from '../../src/index.ts';
 import { type Beam, describeBeam } from '../support/beam.ts';
 import { Authority, type Certificate, Files } from '../support/certificates.ts';
+import { naming } from '../support/messages.ts';
 import { inProcess, Lab, once } from './lab.ts';
 
 const authority = new Authority();
@@ -139,11 +140,7 @@ describeBeam('TLS connections with an Erlang node', () => {
     describe.each(['TLSv1.2', 'TLSv1.3'] as const)('over %s', (version) => {
       it.each([
         ['has expired', () => issue(authority, [-9, -8]), /our certificate has expired/],
-        [
-          'has an unknown issuer',
-          () => issue(otherAuthority),
-          /does not trust the authority that signed our certificate/,
-        ],
+        ['has an unknown issuer', () => issue(otherAuthority), naming('not trust', 'our certificate')],
       ])('a Beamish node reports that its certificate %s', async (what, certificate, reason) => {
         const alive = `bad${what.length}-${version.at(-1)}`;
         const node = await ours(alive, certificate(), { minVersion: version, maxVersion: version });
@@ -172,7 +169,7 @@ describeBeam('TLS connections with an Erlang node', () => {
       const plain = await lab.node('plain');
       await expect(plain.connect(beam.name)).rejects.toThrow(/the peer speaks TLS|closed the connection/);
       expect(await beam.eval(`net_adm:ping('${plain.name}')`)).toBe('pang');
-      expect(lab.log.join('\n')).toMatch(/the peer speaks TLS, and this node does not \(option tls\)/);
+      expect(lab.log.join('\n')).toMatch(naming('peer speaks TLS', 'option tls'));
     });
   });
 

@@ -19,6 +19,7 @@ import { WebSocket } from 'ws';
 import { connect } from '../../src/bridges/browser/index.ts';
 import lint from '../../src/tools/lint/index.ts';
 import { launchBrowser, paleTexts } from '../support/browser.ts';
+import { naming } from '../support/messages.ts';
 import { needs } from '../support/needs.ts';
 import { keepErrorsOf } from '../support/output.ts';
 import {
@@ -91,7 +92,7 @@ it('`beamish doctor` works without the package pg, although DATABASE_URL is set'
   const variables = ['DATABASE_URL=postgres://127.0.0.1/shop', `ERL_EPMD_PORT=${await freePort()}`];
   const doctor = [process.execPath, join(installed, 'dist/cli/main.js'), 'doctor', '--no-gossip'];
   const ask = (...flags: string[]) => run('env', [...variables, ...doctor, '--cookie=c', ...flags], user);
-  expect((await ask()).stdout).toContain('not checked, because the package pg is not installed');
+  expect((await ask()).stdout).toMatch(naming('not checked', 'package pg'));
   await expect(ask('--schema=shop')).rejects.toMatchObject({
     stdout: expect.stringContaining('Run: npm install pg'),
     stderr: 'beamish: 1 of 3 checks failed\n',

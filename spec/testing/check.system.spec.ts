@@ -11,6 +11,7 @@ import {
   SeededRandom,
   shrinkPlan,
 } from '../../src/testing/index.ts';
+import { naming } from '../support/messages.ts';
 import { APPS } from './planted-faults.ts';
 
 const [A, B, C] = ['a@a.sim', 'b@b.sim', 'c@c.sim'];
@@ -264,7 +265,7 @@ describe('an asynchronous `started`', () => {
   it('fails the check if it never ends', { tags: 'slow' }, async () => {
     const started = (node) => (node.name === B ? new Promise(() => {}) : undefined);
     await expect(checkConvergence(planOf(), { started })).rejects.toThrow(
-      /^started did not finish.*it still waits on b@b.sim\n/,
+      naming(/^started did not/, /waits on b@b.sim$/),
     );
   });
 });

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import { entity, memory, startNode } from '../../src/index.ts';
 import { explore } from '../../src/testing/index.ts';
+import { naming } from '../support/messages.ts';
 import { failureOf, ONE_SEED, PATIENT, replayWith } from './explore/support.ts';
 
 const counter = (step = 1) =>
@@ -70,7 +71,7 @@ it('a client whose call fails in a crash is told how to repeat it', async () => 
     () => ({ entities: [Counter], client: (node) => node.call(Counter('a'), 'add') }),
     ONE_SEED,
   );
-  expect((await failureOf(failing)).message).toContain('hint: a call of an entity with `state` outlasts');
+  expect((await failureOf(failing)).message).toMatch(naming('hint:', '`state`', 'outlasts'));
 });
 
 it('many keys and long histories cost few runs', async () => {
@@ -137,7 +138,7 @@ it('a seed whose writes differ from run to run fails', async () => {
     const isFirst = runs++ === 0;
     return { entities: [Counter], client: (node) => isFirst && node.call(Counter('a'), 'add') };
   }, ONE_SEED);
-  expect((await failureOf(failing)).message).toContain('had a write in one run and not in the next');
+  expect((await failureOf(failing)).message).toMatch(naming('a write', 'in one run'));
 });
 
 it('wrong input is refused', async () => {

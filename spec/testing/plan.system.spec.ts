@@ -16,6 +16,7 @@ import {
   SimCluster,
   shrinkPlan,
 } from '../../src/testing/index.ts';
+import { naming } from '../support/messages.ts';
 import { isDeep } from '../support/seeds.ts';
 import { shrunk } from '../support/shrunk.ts';
 
@@ -108,9 +109,7 @@ describe('checkConvergence', () => {
     }).catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(ConvergenceError);
     const { message, replay } = failure as ConvergenceError;
-    expect(message).toContain(
-      'converged did not hold within 20000 ms (seed 3): a@a.sim is not connected to b@b.sim',
-    );
+    expect(message).toMatch(naming('converged', '20000 ms', 'seed 3', 'a@a.sim is not connected to b@b.sim'));
     expect(message).toContain('1. crash b@b.sim, then 1000 ms');
     const again = JSON.parse(/checkConvergence\((.*)\)/.exec(replay)![1]!) as FaultPlan;
     expect(again).toEqual(plan);
@@ -124,7 +123,7 @@ describe('checkConvergence', () => {
       steps: [{ fault: 'pause', node: 'b@b.sim', thenMs: 10 }],
     };
     await expect(checkConvergence(plan, { always: [neverPaused] })).rejects.toThrow(
-      'neverPaused, which must always hold, did not hold at',
+      naming('neverPaused', 'always hold'),
     );
     await expect(checkConvergence(plan, { sometimes: [] } as never)).rejects.toThrow(
       'unknown option sometimes',

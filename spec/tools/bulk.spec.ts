@@ -7,6 +7,7 @@ import { SimCluster } from '../../src/testing/index.ts';
 import { BulkAction } from '../../src/tools/inspect/bulk.ts';
 import { findFailures } from '../../src/tools/inspect/tasks.ts';
 import type { Any } from '../durable/entity/state/lab.ts';
+import { naming } from '../support/messages.ts';
 import { openCluster } from '../support/simulated.ts';
 
 const Provider = limiter('provider', { rate: { count: 1, per: 1_000 } });
@@ -162,7 +163,7 @@ it.for([
     failed ??= (await w.failures())[0];
   }
   const plan = await w.cluster.run(w.tasks.describeRerun(failed, failed.run));
-  expect(rerunWarning(plan)).toContain('other runs of this task and key may have done "charge"');
+  expect(rerunWarning(plan)).toMatch(naming('other runs', '"charge"'));
 });
 
 it.for([

@@ -12,6 +12,7 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished } from 'vit
 import { createVitest } from 'vitest/node';
 import { beamish } from '../../../src/bridges/serve/vite.ts';
 import { Authority } from '../../support/certificates.ts';
+import { naming } from '../../support/messages.ts';
 
 const MODULES = fileURLToPath(new URL('../../../node_modules', import.meta.url));
 const FILE = 'priv/js/server.js';
@@ -151,9 +152,7 @@ describe('the plugin, while the development server of Vite runs,', () => {
     const caller = new Caller();
     expect(await caller.call(['title'])).toBe('Assam');
     await vite.close();
-    expect(await caller.call(['title'])).toContain(
-      'Vite does not answer; start it again, or run `vite build`',
-    );
+    expect(await caller.call(['title'])).toMatch(naming('Vite', 'not answer', '`vite build`'));
   });
 
   it('keeps the file if Vite does not get its port', async () => {

@@ -12,6 +12,7 @@ import { DistFlag, offeredFlags } from '../../../src/core/wire/handshake/flags.t
 import * as m from '../../../src/core/wire/handshake/messages.ts';
 import { gossip, type Node } from '../../../src/index.ts';
 import { Authority } from '../../support/certificates.ts';
+import { naming } from '../../support/messages.ts';
 import { history, useNodes } from '../../support/nodes.ts';
 import { EXTENSION, RawListener, RawPeer } from '../../support/raw-peer.ts';
 import { freeGossipPort } from '../discovery/seeker.ts';
@@ -108,9 +109,7 @@ describe('an attacker to which a node connects', () => {
       for (const target of [b, a]) {
         const lured = b.connect(gone, { port: listener.port });
         const rejected = expect(lured).rejects.toThrow(
-          extension === undefined
-            ? /challenge that may come from another Beamish node/
-            : /closed the connection/,
+          extension === undefined ? naming('challenge', 'another Beamish node') : /closed the connection/,
         );
         expect(await reflect(target, lured, extension)).toBe(extension === undefined ? 3 : 1);
         await rejected;

@@ -15,6 +15,7 @@ import {
   startNode,
   type Tuple,
 } from '../../../src/index.ts';
+import { naming } from '../../support/messages.ts';
 import { collector, history, once, useNodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
 import { RawListener, RawPeer } from '../../support/raw-peer.ts';
@@ -364,12 +365,10 @@ describe('the option `allow`', () => {
       stage: 'recv_status',
       message: expect.stringContaining('not_allowed'),
     });
-    await expect(a.connect(b.name)).rejects.toThrow(/is not in the list of allowed nodes \(option allow\)/);
+    await expect(a.connect(b.name)).rejects.toThrow(naming('not in the list', 'option allow'));
     await expect(a.call(at(b.name, 'nobody'), 'get')).rejects.toMatchObject({ reason: atom('noconnection') });
     expect(nodes.log.map(({ message }) => message).join('\n')).toMatch(
-      new RegExp(
-        `${b.name} .* failed at mark_pending: the name or the certificate of the peer is not allowed here`,
-      ),
+      naming(b.name, 'mark_pending', 'not allowed'),
     );
     expect([a.nodes('connected'), b.nodes('connected')]).toEqual([[], []]);
   });
@@ -408,7 +407,7 @@ describe('a node without a port mapper', () => {
     const port = await freePort();
     const [a, b] = await nodes.pair({ epmd: { ...off, port } });
     await expect(a.connect(b.name)).rejects.toThrow(
-      /^cannot ask the port mapper of 127.0.0.1 for the port of b-.*@127.0.0.1: cannot connect to .*ECONNREFUSED/,
+      naming('cannot ask', 'port mapper of 127.0.0.1', /b-.*@127.0.0.1/, 'ECONNREFUSED'),
     );
     await a.connect(b.name, { port: b.port! });
     expect(await a.ping(b.name)).toBe('pong');

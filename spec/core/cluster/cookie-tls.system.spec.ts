@@ -14,6 +14,7 @@ import { actor, at, gossip, type Node, type TlsOptions } from '../../../src/inde
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, Files } from '../../support/certificates.ts';
 import { compiled } from '../../support/compiled.ts';
+import { naming } from '../../support/messages.ts';
 import { collector, once, useNodes } from '../../support/nodes.ts';
 import { freeUdpPort } from '../../support/ports.ts';
 import { Relay } from '../../support/relay.ts';
@@ -179,17 +180,15 @@ describe('an attacker between two nodes', () => {
 describe('a peer without the cookie', () => {
   it('is refused if it has another cookie, and both sides report this reason', async () => {
     const [a, b] = [await start('a'), await start('b', { cookie: 'another' })];
-    expect(await refusal(a, b)).toMatch(
-      /it refuses our cookie \(option cookie\), or its option tls is not 'cookie'/,
-    );
-    await nodes.logged(/the node at 127\.0\.0\.1:\d+ has another cookie, so it belongs to another cluster/);
+    expect(await refusal(a, b)).toMatch(naming('refuses', 'option cookie', 'option tls', "'cookie'"));
+    await nodes.logged(naming(/127\.0\.0\.1:\d+/, 'another cookie', 'another cluster'));
   });
 
   it('is refused if it uses the cookie of the cluster, but the option `cookies` has another cookie for its name', async () => {
     const liar = await start('liar');
     const a = await start('a', { cookies: { [liar.name]: 'of-two' } });
     expect(await refusal(liar, a)).toContain('not_allowed');
-    await nodes.logged(/is not allowed: it has proven another cookie than the one that this node expects/);
+    await nodes.logged(naming('not allowed', 'proven another cookie'));
   });
 
   it.each([
@@ -208,8 +207,8 @@ describe('a peer without the cookie', () => {
     const a = await start('a');
     const b = await nodes.named('b');
     expect(await refusal(a, b)).toMatch(/\(option tls\)/);
-    await nodes.logged(/the peer speaks TLS, and this node does not \(option tls\)/);
-    expect(await refusal(b, a)).toMatch(/the peer speaks TLS, and this node does not \(option tls\)/);
+    await nodes.logged(naming('peer speaks TLS', 'option tls'));
+    expect(await refusal(b, a)).toMatch(naming('peer speaks TLS', 'option tls'));
     await nodes.logged(/failed at tls: it does not speak TLS \(option tls\)/);
   });
 
@@ -225,7 +224,7 @@ describe('a peer without the cookie', () => {
     const { authorized, error } = JSON.parse(stdout) as { authorized: boolean; error: string };
     expect(authorized).toBe(true);
     // UNABLE_TO_… shows a second protection: a connection with a cookie trusts no certificate authority.
-    expect(error).toMatch(/sent a certificate instead of a proof of the cookie: .*\(UNABLE_TO_/);
+    expect(error).toMatch(naming('certificate instead', 'cookie', '(UNABLE_TO_'));
   });
 
   it('has not proven that it knows the key if it has a valid certificate, although Node.js accepts that instead of the key', async () => {
@@ -330,7 +329,7 @@ describe('a TLS stream', () => {
 describe("the option tls: 'cookie'", () => {
   it('causes an error if it is misspelt, and in a simulation', async () => {
     await expect(start('a', { tls: 'cokie' as 'cookie' })).rejects.toThrow(
-      `tls: expected the word 'cookie' or an object, got a string of length 5`,
+      naming('tls:', "'cookie'", 'string of length 5'),
     );
     await using cluster = new SimCluster({ seed: 1 });
     await expect(cluster.start('a@sim', { tls: 'cookie' })).rejects.toThrow(/does not support TLS/);

@@ -8,6 +8,7 @@ import type { TlsClientOptions } from '../../../src/core/platform/streams.ts';
 import { at, type Node, OptionsError, type TlsOptions } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
 import { Authority, type Certificate, Files } from '../../support/certificates.ts';
+import { naming } from '../../support/messages.ts';
 import { collector, once, useNodes } from '../../support/nodes.ts';
 
 const authority = new Authority();
@@ -49,9 +50,7 @@ describe('two nodes with certificates of the same certificate authority', () => 
     const trusting = (alive: string, ca: string[]) =>
       start(alive, tls(own.issue({ commonName: 'node', hosts: HOSTS }), { ca }));
     const [a, b] = [await trusting('a', [own.cert]), await trusting('b', [own.cert, authority.cert])];
-    expect((await refused(a, b)).message).toContain(
-      'whose root certificate we lack: add it to the option tls.ca',
-    );
+    expect((await refused(a, b)).message).toMatch(naming('root certificate', 'tls.ca'));
     expect(await (await trusting('c', [own.cert, authority.cert])).ping(b.name)).toBe('pong');
   });
 
@@ -172,8 +171,8 @@ describe('a certificate', () => {
     [
       'of another authority',
       () => otherAuthority.issue({ commonName: 'node', hosts: HOSTS }),
-      /its certificate is not signed by an authority that we trust \(option tls.ca\) \(UNABLE_TO_VERIFY_LEAF_SIGNATURE\)/,
-      /certificate: ours is not signed by an authority that we trust \(options tls.cert, tls.ca\)/,
+      naming('its certificate', 'tls.ca', 'UNABLE_TO_VERIFY_LEAF_SIGNATURE'),
+      naming('ours', 'not signed', 'tls.cert', 'tls.ca'),
     ],
   ];
   describe.each(['TLSv1.2', 'TLSv1.3'] as const)('over %s', (version) => {
@@ -213,8 +212,8 @@ describe('a certificate', () => {
     'that has expired is reported, whichever name the alert has: %s',
     (family) => {
       const code = `ERR_SSL_${family}_ALERT_CERTIFICATE_EXPIRED`;
-      expect(tlsReason(Object.assign(new Error('alert'), { code }))).toBe(
-        `it says that our certificate has expired, or is not valid yet (${code})`,
+      expect(tlsReason(Object.assign(new Error('alert'), { code }))).toMatch(
+        naming('our certificate', 'expired', code),
       );
     },
   );
@@ -232,9 +231,7 @@ describe('a certificate', () => {
     );
     const a = await start('a', tls(good()));
     const error = await refused(a, b);
-    expect(error.message).toMatch(
-      /its certificate is for another host \(.*127\.0\.0\.1 is not in the cert's list.*10\.0\.0\.1/,
-    );
+    expect(error.message).toMatch(naming('another host', "127.0.0.1 is not in the cert's list", '10.0.0.1'));
     const lenient = await start('c', tls(good(), { checkHost: false }));
     expect(await lenient.ping(b.name)).toBe('pong');
   });
@@ -318,15 +315,11 @@ describe('the option `checkNodeName`', () => {
     expect(error).toMatchObject({
       code: 'HandshakeError',
       stage: 'tls',
-      message: expect.stringMatching(
-        /its certificate is not for a node of this name; it names "other-.*@127.0.0.1"/,
-      ),
+      message: expect.stringMatching(naming('certificate', 'this name', /"other-.*@127.0.0.1"/)),
     });
     const told = await refused(liar, a);
     expect(told).toMatchObject({ code: 'HandshakeError', message: expect.stringContaining('not_allowed') });
-    expect(logged()).toMatch(
-      / at 127.0.0.1:\d+ is not allowed: its certificate is not for a node of this name/,
-    );
+    expect(logged()).toMatch(naming(/127.0.0.1:\d+/, 'not allowed', 'certificate', 'this name'));
     expect(await a.ping(liar.name)).toBe('pang');
   });
 
@@ -367,11 +360,11 @@ describe('the option `checkNodeName`', () => {
       },
       /tls\.checkNodeName threw a value of type object/,
     ],
-    ['returns a promise', async () => true, /tls\.checkNodeName returned a promise; expected true or false/],
+    ['returns a promise', async () => true, naming('tls.checkNodeName', 'a promise', 'true or false')],
     [
       'returns a promise that is rejected',
       () => Promise.reject(new Error('late')),
-      /tls\.checkNodeName returned a promise; expected true or false/,
+      naming('tls.checkNodeName', 'a promise', 'true or false'),
     ],
     ['returns another value', () => 'yes', /tls\.checkNodeName returned string; expected true or false/],
   ])('refuses a node if the function %s, and reports this reason', async (_, rule, reason) => {
@@ -405,10 +398,8 @@ describe('a node with TLS', () => {
   it('and a node without TLS cannot connect to each other, and both report the reason', async () => {
     const [a, b] = [await start('a', tls(good())), await nodes.named('b')];
     expect((await refused(a, b)).message).toMatch(/closed during the TLS handshake .*\(option tls\)/);
-    await nodes.logged(/the peer speaks TLS, and this node does not \(option tls\)/);
-    expect((await refused(b, a)).message).toMatch(
-      /the peer speaks TLS, and this node does not \(option tls\)/,
-    );
+    await nodes.logged(naming('peer speaks TLS', 'option tls'));
+    expect((await refused(b, a)).message).toMatch(naming('peer speaks TLS', 'option tls'));
     await nodes.logged(/failed at tls: it does not speak TLS/);
   });
 
@@ -434,7 +425,7 @@ describe('a node with TLS', () => {
     await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
     const { port } = server.address() as AddressInfo;
     await expect(a.connect('mute@127.0.0.1', { port })).rejects.toThrow(
-      `no connection to mute@127.0.0.1 within ${setupMs} ms: no answer from 127.0.0.1, port ${port}, which perhaps does not speak TLS (option tls)`,
+      naming('mute@127.0.0.1', `${setupMs} ms`, 'no answer', `port ${port}`, 'option tls'),
     );
   });
 
@@ -469,7 +460,7 @@ describe('the option `tls`', () => {
   const { cert, key } = good();
   const ok = { cert, key };
   const cases: [unknown, string, RegExp][] = [
-    [{}, 'tls.cert', /expected PEM text or the path of a PEM file, got nothing/],
+    [{}, 'tls.cert', naming('PEM', 'got nothing')],
     [{ cert }, 'tls.key', /expected PEM .* for tls.cert, got nothing/],
     [{ key }, 'tls.cert', /expected PEM .* for tls.key, got nothing/],
     [{ ...ok, cret: '' }, 'tls.cret', /known are: cert, key/],

@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { type BeamishError, CallTimeoutError, type ExitError, hosts, startNode } from '../../../src/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 import { useCluster } from '../../support/simulated.ts';
 
 describe('node.joined()', () => {
@@ -45,7 +46,7 @@ describe('node.joined()', () => {
   it('rejects with advice if the node has no discovery, or if discovery has found nothing', async () => {
     const alone = await cluster.start('alone@a.sim', { discovery: {} });
     await expect(cluster.run(alone.joined({ timeout: 10 }))).rejects.toThrow(
-      '0 of 1 other nodes are connected after 10 ms. This node has no discovery: set the option discovery, or call connect()',
+      errorNaming('CallTimeoutError', '0 of 1', '10 ms', 'option discovery', 'connect()'),
     );
     const seeker = await cluster.start('seeker@b.sim', { discovery: hosts([]) });
     await expect(cluster.run(seeker.joined({ timeout: 10 }))).rejects.toThrow(/run: npx beamish doctor$/);

@@ -14,6 +14,7 @@ import { Files } from '../../support/certificates.ts';
 import { installFromCondaForge, needsConda } from '../../support/conda.ts';
 import { spawnElixir } from '../../support/elixir.ts';
 import { type ApiServer, startApiServer } from '../../support/kube-apiserver.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { keepErrorsOf, keepOutput } from '../../support/output.ts';
@@ -120,7 +121,7 @@ describe('kubernetes() with a real API server', needsConda, () => {
     await addPod('other', { podIP: '10.1.0.3' }, 'office');
     const names = await watch();
     expect(await nodes.logged(/answered 403/)).toMatch(
-      /system:serviceaccount:test-\d+:shop.* needs a Role and a RoleBinding that allow the verb "list" on "pods"/,
+      naming(/system:serviceaccount:test-\d+:shop/, 'RoleBinding', '"list"', '"pods"'),
     );
     await grant();
     await expect.poll(() => [...names], PATIENT).toEqual(['shop@10.1.0.1']);

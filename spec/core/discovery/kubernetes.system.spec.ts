@@ -2,6 +2,7 @@ import { createServer } from 'node:http';
 import { describe, expect, it } from 'vitest';
 import { kubernetes } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { naming } from '../../support/messages.ts';
 import { type Answer, failure, lab, page, pod, SHOP } from './kubernetes-lab.ts';
 
 describe('a look-up of kubernetes()', () => {
@@ -22,7 +23,7 @@ describe('kubernetes() in a simulation', () => {
   it('does not let a node start outside of a pod', async () => {
     await using cluster = new SimCluster({ seed: 1 });
     await expect(cluster.start('shop@a.sim', { discovery: kubernetes(SHOP) })).rejects.toThrow(
-      /KUBERNETES_SERVICE_HOST is "".*Outside of a pod, set the option server/,
+      naming('KUBERNETES_SERVICE_HOST is ""', 'option server'),
     );
   });
 

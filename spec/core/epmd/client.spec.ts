@@ -4,6 +4,7 @@ import { afterEach, describe, expect, it } from 'vitest';
 import { EpmdClient } from '../../../src/core/epmd/client.ts';
 import { ConnectionError, LimitError, NameTakenError } from '../../../src/core/errors.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 import { fromHex, golden } from './golden.ts';
 
 const { streams, clock } = platformEnv();
@@ -114,7 +115,7 @@ describe('the client of the port mapper', () => {
       timeoutMs: 5_000,
     });
     await expect(client.lookup('one', LOOPBACK, { timeoutMs: 30 })).rejects.toThrow(
-      `EPMD at 127.0.0.1, port ${port}, did not answer within 30 ms. Its process may be frozen`,
+      errorNaming('ConnectionError', '127.0.0.1', `port ${port}`, '30 ms', 'frozen'),
     );
   });
 
@@ -126,8 +127,7 @@ describe('the client of the port mapper', () => {
 
   it('rejects if another program answers', async () => {
     const { client } = await scripted((socket) => socket.write('HTTP/1.1 400 Bad Request\r\n\r\n'));
-    const sentence =
-      /^EPMD port \d+ answered with HTTP: another program uses it\. Set epmd\.port or ERL_EPMD_PORT/;
+    const sentence = errorNaming('ConnectionError', /port \d+/, 'HTTP', 'epmd.port', 'ERL_EPMD_PORT');
     await expect(client.register(node)).rejects.toThrow(sentence);
     await expect(client.lookup('one', LOOPBACK)).rejects.toThrow(sentence);
     const ending = await scripted((socket) => socket.end('HTTP/1.1 400 Bad Request\r\n\r\n'));

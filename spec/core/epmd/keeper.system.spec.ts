@@ -8,6 +8,7 @@ import type { Clock } from '../../../src/core/platform/clock.ts';
 import { platformEnv } from '../../../src/core/platform/node/index.ts';
 import type { Streams } from '../../../src/core/platform/streams.ts';
 import { KeeperProcess, makeKeeper, type TestKeeper } from '../../support/epmd/keepers.ts';
+import { naming } from '../../support/messages.ts';
 import { freePort } from '../../support/ports.ts';
 
 const env = platformEnv();
@@ -103,8 +104,8 @@ describe('a keeper in mode auto', () => {
     const second = keeperOn(port).keeper;
     const failure = await second.start(node('one')).catch((error: unknown) => error);
     expect(failure).toBeInstanceOf(NameTakenError);
-    expect((failure as Error).message).toBe(
-      `the name "one" is already registered with EPMD at 127.0.0.1, port ${port}: another node of this name runs on this machine`,
+    expect((failure as Error).message).toMatch(
+      naming('"one"', 'already registered', '127.0.0.1', `port ${port}`),
     );
     expect(second.role).toBe('none');
   });

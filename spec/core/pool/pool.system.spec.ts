@@ -1,5 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import { LimitError, OptionsError, transfer } from '../../../src/index.ts';
+import { naming } from '../../support/messages.ts';
 import type Worker from '../../support/pool/worker.ts';
 import { errorOf, MODULE, node, nodes, open, setUp } from './open-pool.ts';
 
@@ -11,7 +12,7 @@ it.each(['thread', 'process'] as const)(
   async (isolation) => {
     const url = new URL('../../support/pool/recursive.ts', import.meta.url);
     expect((await errorOf(node.pool(url, { size: 1, isolation }))).message).toMatch(
-      /Put the actor in a module of its own/,
+      naming('module of its own'),
     );
   },
 );

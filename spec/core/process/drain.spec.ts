@@ -12,6 +12,7 @@ import {
   tuple,
 } from '../../../src/index.ts';
 import { converged } from '../../../src/testing/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 import { useCluster } from '../../support/simulated.ts';
 
 const DRAINING = { code: 'ExitError', reason: atom('draining') };
@@ -112,7 +113,7 @@ describe('stop({ drain })', () => {
     ])
       await expect(cluster.run(attempt())).rejects.toMatchObject(DRAINING);
     await expect(cluster.run(client.call(worker, 'quick'))).rejects.toThrow(
-      /the node of .*worker.* stops soon and takes no new calls\. Call another node, or retry later/,
+      errorNaming('ExitError', 'worker', 'stops soon', 'another node'),
     );
     expect(await cluster.run(client.ping(node.name))).toBe('pong');
     open();

@@ -1,6 +1,7 @@
 /** The error of a call without an answer says what the called process has been doing, and since when. */
 import { beforeEach, describe, expect, it } from 'vitest';
 import { actor, at, child, type Destination, entity, entityAt, supervisor } from '../../../src/index.ts';
+import { naming } from '../../support/messages.ts';
 import { startAll, useCluster } from '../../support/simulated.ts';
 
 const [A, B] = ['a@a.sim', 'b@b.sim'] as const;
@@ -67,7 +68,7 @@ describe.each([
     const node = cluster.node(caller);
     for (const to of [pid, at(A, 'kid')] as never[])
       expect(await errorOf(node.client(Later, to).ask())).toMatch(
-        /has no such method, because it is the actor "busy", and the client is for "later"/,
+        naming('no such method', 'actor "busy"', 'for "later"'),
       );
     const NewBusy = actor('busy', () => ({ ask: () => 1 }));
     expect(await errorOf(node.client(NewBusy, pid as never).ask())).toContain('an older version');
@@ -82,9 +83,7 @@ describe.each([
 
   it('says that the process will answer later', async () => {
     cluster.node(A).spawn(Later, [], { name: 'later' });
-    expect(await errorOf(cluster.node(caller).call(at(A, 'later'), 'ask'))).toContain(
-      'it has taken calls that it will answer later',
-    );
+    expect(await errorOf(cluster.node(caller).call(at(A, 'later'), 'ask'))).toMatch(naming('answer later'));
   });
 });
 

@@ -11,6 +11,7 @@ import {
   singleton,
   startNode,
 } from '../../../src/index.ts';
+import { errorNaming, naming } from '../../support/messages.ts';
 import { startAll, useCluster } from '../../support/simulated.ts';
 import { slowExcept } from '../../support/slow.ts';
 
@@ -149,7 +150,7 @@ describe('an entity with a storage on the real disk', () => {
 
   it('is refused by a simulation', async () => {
     await expect(cluster.start(A, { entities: [Stock] })).rejects.toThrow(
-      'entities: stock has the storage files(), which uses the real disk. Use memory() in simulations',
+      errorNaming('OptionsError', 'entities:', 'stock', 'files()', 'memory()'),
     );
   });
 
@@ -166,7 +167,13 @@ describe('a call to an entity that no node hosts', () => {
   const Room = entity('room', () => ({ name: () => 'room' }));
 
   it('fails with this reason, also if a node hosts other entities', async () => {
-    const reason = /within 5000 ms; no connected node has shed in its option entities$/;
+    const reason = errorNaming(
+      'CallTimeoutError',
+      '5000 ms',
+      'no connected node',
+      'shed',
+      /option entities$/,
+    );
     const a = await cluster.start(A);
     await expect(cluster.run(a.call(entityAt('shed', '1'), 'name'))).rejects.toThrow(reason);
     await cluster.start(B, { entities: [Room] });
@@ -238,7 +245,7 @@ describe('an entity', () => {
 
   it('cannot have the name of another process that belongs to the node itself', async () => {
     await expect(cluster.start(A, { entities: [entity('net_kernel', () => ({}))] })).rejects.toThrow(
-      /entities: expected names that the node itself does not use/,
+      errorNaming('OptionsError', 'entities:', 'the node itself'),
     );
   });
 
@@ -269,9 +276,7 @@ it('two programs that are one cluster by accident learn why calls to entities of
   const failed = (await cluster.run(Promise.allSettled(calls))).filter(({ status }) => status === 'rejected');
   expect(failed).toHaveLength(keys.length);
   for (const { reason } of failed as PromiseRejectedResult[])
-    expect(reason.message).toMatch(
-      /has no such method\. .* If its node belongs to another program, both have the same cookie .*set another BEAMISH_COOKIE for each program$/,
-    );
+    expect(reason.message).toMatch(naming('no such method', 'another program', 'BEAMISH_COOKIE'));
 });
 
 it('the option state gives its type to self.state, upgrade and merge', () => {

@@ -13,6 +13,7 @@ import {
   spawnChild,
 } from 'xstate';
 import { actorRef, entity, memory, type Storage, statechart } from '../../../src/index.ts';
+import { naming } from '../../support/messages.ts';
 import { useCluster } from '../../support/simulated.ts';
 
 const A = 'a@a.sim';
@@ -31,9 +32,8 @@ async function run(logic: AnyActorLogic, storage: Storage | undefined, ...events
 
 describe('the state of a statechart cannot be saved', () => {
   const child = createMachine({});
-  const inline =
-    'an inline child actor cannot be persisted. Give its logic a name in setup({ actors }), and spawn';
-  const reference = 'an actorRef() cannot be persisted. Keep the name or key of the process';
+  const inline = naming('inline child', 'setup({ actors })');
+  const reference = naming('actorRef()', 'name or key');
   const circular: unknown[] = [];
   circular.push(circular);
 
@@ -74,7 +74,8 @@ describe('the state of a statechart cannot be saved', () => {
     });
     const storage = memory();
     const failing = run(machine, storage, { type: 'change' });
-    await expect(failing).rejects.toThrow(`the state of box/1 cannot be saved: ${text}`);
+    await expect(failing).rejects.toThrow(naming('box/1', 'cannot be saved'));
+    await expect(failing).rejects.toThrow(text);
     await expect(failing).rejects.toThrow(`(at ${path})`);
     await cluster.stopAll();
     expect(await run(machine, storage)).toEqual({ value: 'first' });

@@ -6,6 +6,7 @@ import * as oldest from 'xstate-5.1';
 import * as older from 'xstate-5.19';
 import { entity, memory, type Node, type Storage, statechart } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { naming } from '../../support/messages.ts';
 import { runs, variants } from '../../support/seeds.ts';
 
 const SECOND = 1_000;
@@ -459,7 +460,7 @@ describe.each(
     await deploy(withId('b'));
     await snapshot();
     expect(cluster.timeline.toString()).toMatch(
-      /order\/7 does not run the invoke "b" of the state "open".*`upgrade` give its child the key "b"/,
+      naming('order/7', 'invoke "b"', 'state "open"', '`upgrade`', 'key "b"'),
     );
     await deploy(
       withId('b'),
@@ -537,7 +538,7 @@ describe.each(
         'a state of a child is gone',
         invoking(finishing(30)),
         invoking(finishing(30, 'busy')),
-        `in its child actor "${child}", the machine has no state "open"`,
+        naming(`actor "${child}"`, 'no state "open"'),
         ({ children: { [child]: old } }: any) => ({
           children: { [child]: { ...old, snapshot: { ...old.snapshot, value: 'busy' } } },
         }),
@@ -580,9 +581,9 @@ describe.each(
       await deploy(after);
       const error = String(await snapshot().catch((error) => error));
       for (const part of ['order/7 cannot be restored', text, '`version`', '`upgrade`'])
-        expect(error).toContain(part);
+        expect(error).toMatch(part);
       await until(40 - START);
-      if (!text.includes('delay')) expect((await snapshot('8')).status).toBe('active');
+      if (!String(text).includes('delay')) expect((await snapshot('8')).status).toBe('active');
       await cluster.stopAll();
       node = undefined;
       expect(await stored()).toEqual(saved);

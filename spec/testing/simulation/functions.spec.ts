@@ -13,6 +13,7 @@ import { gzip } from 'node:zlib';
 import { describe, expect, it } from 'vitest';
 import { actor } from '../../../src/index.ts';
 import { EscapeError, SimCluster } from '../../../src/testing/index.ts';
+import { naming } from '../../support/messages.ts';
 
 /** Runs a function as the method of an actor on a simulated node, and returns its answer. */
 async function simulate<T>(code: () => T | Promise<T>, seed = 1): Promise<T> {
@@ -182,7 +183,7 @@ it.each([
   const failure = await simulate(() => void code()).catch((error: unknown) => error);
   expect(failure).toBeInstanceOf(EscapeError);
   expect(failure).toMatchObject({ what, where: expect.stringMatching(/functions\.spec\.ts:\d+:\d+$/) });
-  expect((failure as Error).message).toMatch(/This cannot be simulated: .* has a real clock/);
+  expect((failure as Error).message).toMatch(naming('cannot be simulated', 'real clock'));
 });
 
 it('generated keys follow from the seed, and work', async () => {

@@ -12,6 +12,7 @@ import type {
   ProcessView,
 } from '../../../src/tools/admin/dashboard/messages.ts';
 import type { Run } from '../../../src/tools/admin/page/run.ts';
+import { naming } from '../../support/messages.ts';
 import { isDeep } from '../../support/seeds.ts';
 import { ask, NAMES, Room, runOf, Till, three } from './recorded.ts';
 
@@ -176,7 +177,7 @@ describe('the recording of a simulation', () => {
     await cluster.advance(1_000);
     const told = titles(runOf(cluster)).filter((title) => title.includes('know'));
     expect(told).toEqual([
-      expect.stringMatching(/^b@b\.sim does not know that .* on a@a\.sim is in the group tills$/),
+      expect.stringMatching(naming(/^b@b\.sim does not know/, 'on a@a.sim', /group tills$/)),
     ]);
   });
 

@@ -3,6 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { describe, expect, it } from 'vitest';
 import { sqlite } from '../../../src/index.ts';
 import { SimCluster } from '../../../src/testing/index.ts';
+import { naming } from '../../support/messages.ts';
 import { project, run } from './loader/project.ts';
 import { enterProject } from './real-folder.ts';
 import { filesAfter, realNotes, sqliteCases } from './sqlite-cases.ts';
@@ -82,7 +83,7 @@ describe('node:sqlite in a simulation', () => {
     realNotes(driver);
     await using cluster = new SimCluster({ seed: 1 });
     await expect(cluster.as('app', () => new Kept('notes.db').exec('delete from t'))).rejects.toThrow(
-      'with a class that the test has kept',
+      naming('class', 'has kept'),
     );
   });
 

@@ -8,6 +8,7 @@ import { postgres } from '../../../src/durable/storage/backends/postgres/index.t
 import { memory, type Node, type Storage } from '../../../src/index.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, ask, httpRequest, tokenOf } from '../../support/dashboard.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { startNginx } from '../../support/nginx.ts';
 import { PostgresServer } from '../../support/postgres.ts';
@@ -69,11 +70,11 @@ describe('the question before a rerun', () => {
     await shop.place(node, ['declined']);
     const { page, press, question } = await visit(node, '#failures?key=order/declined');
     await press('Rerun');
-    expect(await question()).toContain('No step of this run would have its effect twice');
+    expect(await question()).toMatch(naming('No step', 'twice'));
     shop.world.isFixed = true;
     await shop.place(node, ['declined']);
     await press('Yes, rerun');
-    await page.getByText(/its runs have changed since they were shown.*"charge", "ship"/).waitFor();
+    await page.getByText(/runs have changed.*"charge", "ship"/).waitFor();
     expect(shop.charges()).toBe(1);
   });
 

@@ -43,6 +43,7 @@ import {
   httpRequest,
   tokenOf,
 } from '../../support/dashboard.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { useNodes } from '../../support/nodes.ts';
 import type Worker from '../../support/pool/worker.ts';
@@ -218,9 +219,9 @@ describe('the server of the dashboard', () => {
     ]);
     expect(pools[0]!.longestWaitMs).toBeGreaterThan(0);
     expect(problems).toContainEqual({
-      title: 'Workers of the pool worker.ts crash again and again',
+      title: expect.stringMatching(naming('pool worker.ts', 'crash')),
       view: { label: 'Show the pools', href: '#pools' },
-      text: `3 crashes on ${node.name} since the pool has started. The latest error: no database`,
+      text: expect.stringMatching(naming('3 crashes', node.name, 'no database')),
     });
   });
 

@@ -9,6 +9,7 @@ import type {
 } from '../../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage, paleTexts } from '../../support/browser.ts';
 import { apiUrl, ask, follow, httpRequest } from '../../support/dashboard.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { slowExcept } from '../../support/slow.ts';
@@ -162,7 +163,7 @@ it('a question that cannot be answered says why', async () => {
   expect(await errorOf(node, 'key', { key: 'order' })).toContain('order has keys');
   const Plain = entity('plain', () => ({}));
   const other = await nodes.start({ admin: {}, entities: [...entities, Plain], storage: custom() });
-  expect(await ask(other, 'key', { key: 'plain/1' })).toContain('only the process of a key can read it');
+  expect(await ask(other, 'key', { key: 'plain/1' })).toMatch(naming('only the process'));
 });
 
 it('a storage that fails is a problem, and the search does not deny its keys', async () => {

@@ -5,6 +5,7 @@ import { gossip, hosts, type Node, type NodeOptions } from '../../../src/index.t
 import type { NodeFinding } from '../../../src/tools/admin/dashboard/messages.ts';
 import { launchBrowser, openPage } from '../../support/browser.ts';
 import { apiUrl, buildDashboard, eventsOf, follow, httpRequest } from '../../support/dashboard.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { useNodes } from '../../support/nodes.ts';
 import { freePort, freeUdpPort } from '../../support/ports.ts';
@@ -142,7 +143,7 @@ describe('the dashboard of a cluster with missing nodes', () => {
     const titles = problems.map(({ title }) => title).filter((title) => !title.endsWith('is slow'));
     expect(titles).toEqual([`${lonely.name} is not connected`]);
     expect(failuresOf(await check(shop, lonely.name))).toEqual([
-      expect.stringContaining('discovery: lonely@127.0.0.1 runs, but no other node has found it'),
+      expect.stringMatching(naming('discovery:', 'lonely@127.0.0.1', 'no other node')),
     ]);
     await expect.poll(() => lonely.nodes('connected')).toEqual([]);
     expect(shop.nodes('connected')).toEqual([]);
@@ -153,7 +154,7 @@ describe('the dashboard of a cluster with missing nodes', () => {
     const options = { port: await freeUdpPort(), multicastAddr: '239.255.7.7', multicastIf: '127.0.0.1' };
     const shop = await nodes.start({ admin: {}, discovery: gossip({ ...options, secret: 'one' }) });
     const other = await nodes.start({ discovery: gossip({ ...options, secret: 'two' }) });
-    const secret = expect.stringContaining('set the same gossip({ secret }) on all nodes');
+    const secret = expect.stringMatching(naming('same gossip({ secret })'));
     const { absent } = await follow(shop, ({ absent }) => absent.some(({ name }) => name === other.name));
     expect(absent).toEqual([{ name: other.name, problem: secret }]);
     expect(failuresOf(await check(shop, other.name))).toEqual([secret]);

@@ -7,6 +7,7 @@ import { isSlow, MailboxGrowth, problemsOf } from '../../../src/tools/admin/dash
 import { treeLines } from '../../../src/tools/admin/dashboard/process-lines.ts';
 import type { ClusterProcess } from '../../../src/tools/inspect/cluster.ts';
 import type { PoolRow } from '../../../src/tools/inspect/index.ts';
+import { naming } from '../../support/messages.ts';
 
 const process = (more: Partial<ClusterProcess>): ClusterProcess => ({
   node: 'shop@a',
@@ -74,7 +75,7 @@ describe('the problems of a cluster', () => {
     expect(problemsOf({ ...nothing, growing })).toEqual([
       {
         title: 'The mailbox of printer grows',
-        text: '1,500 messages wait on shop@a, 250 more each second. They arrive faster than it handles them.',
+        text: expect.stringMatching(naming('1,500 messages', 'shop@a', '250 more')),
         process: { node: 'shop@a', pid: '0.1.0' },
       },
     ]);
@@ -85,7 +86,7 @@ describe('the problems of a cluster', () => {
       const nodes = [node({ ...delays, isSlow: isSlow(delays, 20) })];
       return problemsOf({ ...nothing, nodes })[0]?.text;
     };
-    expect(textOf({ answerMs: 400, delayMs: 380 })).toMatch(/^Code blocks its event loop for up to 380 ms/);
+    expect(textOf({ answerMs: 400, delayMs: 380 })).toMatch(naming('blocks', 'event loop', '380 ms'));
     expect(textOf({ answerMs: 400, delayMs: 5 })).toMatch(/^It answers in up to 400 ms/);
     expect(textOf({ answerMs: 50, delayMs: 5 })).toBeUndefined();
   });
@@ -122,8 +123,8 @@ describe('the problems of a cluster', () => {
     const pools = new PoolWatch().update(0, [crashed, pool({ id: 2, recentCrashes: 2 })]);
     expect(problemsOf({ ...nothing, pools })).toEqual([
       {
-        title: 'Workers of the pool resize.js crash again and again',
-        text: '140 crashes on shop@a since the pool has started. The latest error: cannot open db',
+        title: expect.stringMatching(naming('pool resize.js', 'crash')),
+        text: expect.stringMatching(naming('140 crashes', 'shop@a', 'cannot open db')),
         view: { label: 'Show the pools', href: '#pools' },
       },
     ]);

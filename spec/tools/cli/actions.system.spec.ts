@@ -5,6 +5,7 @@ import { beforeEach, expect, it, onTestFinished, vi } from 'vitest';
 import { ClusterTasks } from '../../../src/durable/entity/operations/cluster-tasks.ts';
 import { postgres } from '../../../src/durable/storage/backends/postgres/index.ts';
 import { atom, ExitError, entity, memory, type Node, ReplyError } from '../../../src/index.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { PostgresServer } from '../../support/postgres.ts';
 import { bankOf } from '../compose-cases.ts';
@@ -108,7 +109,7 @@ it('`rerun` asks on a terminal if an earlier run has paid, or if it repeats a st
   await shop.place(host, ['lost', 'declined-once']);
   expect(await answer('n', 'order/declined')).toMatchObject({
     code: 1,
-    err: expect.stringContaining('other runs of this task and key may have done "charge"'),
+    err: expect.stringMatching(naming('other runs', '"charge"')),
   });
   expect((await answer('n', 'order/lost', '--force')).err).toMatch(/would repeat .*"charge".*not rerun/s);
   expect(shop.charges()).toBe(2);

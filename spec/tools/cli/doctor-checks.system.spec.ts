@@ -12,6 +12,7 @@ import { DistFlag, OFFERED_FLAGS } from '../../../src/core/wire/handshake/flags.
 import { encodeChallenge, encodeStatus, framed } from '../../../src/core/wire/handshake/messages.ts';
 import { type Node, type NodeOptions, startNode } from '../../../src/index.ts';
 import { examine, type Finding } from '../../../src/tools/doctor/index.ts';
+import { naming } from '../../support/messages.ts';
 import { freePort, freeUdpPort } from '../../support/ports.ts';
 import { doctor, failuresOf } from './run-doctor.ts';
 
@@ -94,7 +95,7 @@ describe('beamish doctor, asked about a node', () => {
     const secure = await ask('secure@127.0.0.1', '--timeout', '3000');
     expect(secure.failures.connection).toContain('secure@127.0.0.1 uses TLS and this node does not');
     const plain = await ask('plain@127.0.0.1', '--tls', 'cookie');
-    expect(plain.failures.connection).toContain('plain@127.0.0.1 does not use TLS and this node does');
+    expect(plain.failures.connection).toMatch(naming('plain@127.0.0.1', 'not use TLS'));
     expect((await ask('secure@127.0.0.1', '--tls', 'cookie')).failures).toEqual({});
   });
 

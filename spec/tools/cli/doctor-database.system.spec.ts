@@ -4,6 +4,7 @@ import { schemaScript } from '../../../src/durable/storage/backends/postgres/sch
 import { entity, type Node, type NodeOptions } from '../../../src/index.ts';
 import type { Finding } from '../../../src/tools/doctor/index.ts';
 import { apiUrl, buildDashboard, eventsOf } from '../../support/dashboard.ts';
+import { naming } from '../../support/messages.ts';
 import { needs } from '../../support/needs.ts';
 import { Nodes } from '../../support/nodes.ts';
 import { freePort } from '../../support/ports.ts';
@@ -248,7 +249,7 @@ describe('beamish doctor with a database', needs('PostgreSQL'), () => {
     const { code, err } = await ask('--schema', 'shop');
     expect([code, err]).toEqual([
       2,
-      expect.stringMatching(/must be a URL such as postgres:\/\/user:password@host\/database$/),
+      expect.stringMatching(naming('a URL', 'postgres://user:password@host/database')),
     ]);
   });
 });

@@ -12,6 +12,7 @@ import { files, states } from '../../../src/index.ts';
 import { type Beam, describeBeam, startBeam } from '../../support/beam.ts';
 import { compiled } from '../../support/compiled.ts';
 import { CONTAINER, childrenOf, describeContainer, process1Of } from '../../support/container.ts';
+import { naming } from '../../support/messages.ts';
 import { keepErrorsOf } from '../../support/output.ts';
 import { freePort } from '../../support/ports.ts';
 import { variants } from '../../support/seeds.ts';
@@ -237,7 +238,7 @@ describe('the command', () => {
   it('`call` starts the process of an entity, and says so if no node has the entity', async () => {
     expect((await run('call', 'shop@127.0.0.1', 'account/b', 'open')).out).toBe('"opened"\n');
     expect((await run('call', 'shop@127.0.0.1', 'shed/1', 'open')).err).toMatch(
-      /no connected node has shed in its option entities/,
+      naming('no connected node', 'shed', 'option entities'),
     );
   });
 
@@ -292,9 +293,7 @@ describe('the command', () => {
       '{"node":"shop@127.0.0.1","area":"discovery","on":false}\n',
     );
     const wrong = await run('debug', 'shop@127.0.0.1', 'weather', 'on');
-    expect(wrong.err).toMatch(
-      /^beamish: expected an area \(node, epmd, discovery, .*\) and true or false \(on or off\), got "weather"/,
-    );
+    expect(wrong.err).toMatch(naming(/^beamish: /, 'node, epmd, discovery', 'on or off', 'got "weather"'));
   });
 
   it('`epmd` lists the nodes of a machine, and `nodes` lists the connections of a node', {

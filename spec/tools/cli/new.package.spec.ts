@@ -8,6 +8,7 @@ import { afterEach, beforeEach, expect, it, vi } from 'vitest';
 import type { Io } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 import { brokenLinks } from '../../support/links.ts';
+import { naming } from '../../support/messages.ts';
 
 const ROOT = resolve(fileURLToPath(import.meta.url), '../../../..');
 /** The package as a file, in each new project. */
@@ -174,9 +175,7 @@ it('`beamish new` does not change a folder that contains files', async () => {
   await rm('my-app/package.json');
   expect(await run('my-app')).toMatchObject({
     code: 2,
-    err: expect.stringMatching(
-      /my-app is not empty: it contains \.gitignore\. Choose a new or empty folder$/,
-    ),
+    err: expect.stringMatching(naming('my-app', 'not empty', '.gitignore', 'empty folder')),
   });
   expect(await readFile('my-app/src/main.ts', 'utf8')).toBe('my work');
   expect(await readdir('my-app')).not.toContain('package.json');

@@ -17,6 +17,7 @@ import type { Io, Key, Terminal } from '../../../src/tools/cli/command.ts';
 import { runProgram } from '../../../src/tools/cli/program.ts';
 import { nodeLines } from '../../../src/tools/cli/top-view.ts';
 import { TopWatch } from '../../../src/tools/cli/top-watch.ts';
+import { naming } from '../../support/messages.ts';
 import { freeUdpPort } from '../../support/ports.ts';
 import { json, nodes, run, setUp, shop } from './run-command.ts';
 
@@ -406,7 +407,7 @@ it('a command without the argument NODE uses a node of this machine that accepts
   for (const command of ['names', 'nodes', 'entities'])
     expect(await json(command)).toEqual(await json(command, shop.name));
   const { code, err } = await run(['names', '--cookie', 'a-third-one']);
-  expect(err).toMatch(/cannot connect to a node of this machine: .* has another cookie/);
+  expect(err).toMatch(naming('cannot connect', 'this machine', 'another cookie'));
   expect(code).toBe(2);
 });
 

@@ -2,6 +2,7 @@ import { once } from 'node:events';
 import { type AddressInfo, createServer, type Server, type Socket } from 'node:net';
 import { afterEach, describe, expect, it } from 'vitest';
 import { registeredNodes } from '../../../src/tools/doctor/index.ts';
+import { errorNaming } from '../../support/messages.ts';
 
 const servers: Server[] = [];
 afterEach(() => {
@@ -48,7 +49,7 @@ describe('registeredNodes', () => {
   it('says that the port mapper may be frozen if no answer comes', async () => {
     const port = await serve(() => {});
     await expect(ask(port, 50)).rejects.toThrow(
-      `EPMD at 127.0.0.1, port ${port}, did not answer within 50 ms. Its process may be frozen`,
+      errorNaming('ConnectionError', '127.0.0.1', `port ${port}`, '50 ms', 'frozen'),
     );
   });
 

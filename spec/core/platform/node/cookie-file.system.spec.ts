@@ -18,6 +18,7 @@ import { text } from 'node:stream/consumers';
 import { afterEach, beforeEach, describe, expect, it } from 'vitest';
 import { OptionsError } from '../../../../src/core/errors.ts';
 import { accountCookie } from '../../../../src/core/platform/node/cookie-file.ts';
+import { naming } from '../../../support/messages.ts';
 
 describe("the account's cookie", () => {
   let home: string;
@@ -104,7 +105,7 @@ describe("the account's cookie", () => {
     writeFileSync(join(home, 'file'), '');
     expect(() => cookie({ HOME: join(home, 'file') })).toThrow(/cannot be read: ENOTDIR/);
     symlinkSync('/nowhere/cookie', join(home, '.erlang.cookie'));
-    expect(() => cookie()).toThrow(/a link to a file that does not exist/);
+    expect(() => cookie()).toThrow(naming('link', 'not exist'));
     expect(readdirSync(home).sort()).toEqual(['.erlang.cookie', 'file']);
   });
 

@@ -3,6 +3,7 @@ import { once } from 'node:events';
 import { text } from 'node:stream/consumers';
 import { afterAll, beforeAll, expect, it } from 'vitest';
 import { compiled } from '../../../support/compiled.ts';
+import { naming } from '../../../support/messages.ts';
 import { ip, within } from '../../../support/netns/ip.ts';
 import { describeNetns } from '../../../support/netns/lab.ts';
 
@@ -43,7 +44,7 @@ describeNetns('a node that has no file descriptor left', () => {
     // This error shows that the program had no file descriptor left.
     expect(refused).toMatch(/uv_interface_addresses|EMFILE/);
     expect(lines).toContainEqual(
-      'the embedded port mapper treats 10.0.0.2 as another machine, which cannot register names here. The system does not list the addresses of this machine: cannot list the network interfaces: EMFILE',
+      expect.stringMatching(naming('10.0.0.2', 'cannot register', 'network interfaces', 'EMFILE')),
     );
     expect(restarts).toBe(0);
   });

@@ -9,6 +9,7 @@ import { platformEnv } from '../../../../src/core/platform/node/index.ts';
 import { actor, OptionsError, startNode } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
 import { compiled } from '../../../support/compiled.ts';
+import { naming } from '../../../support/messages.ts';
 
 const PROGRAM = fileURLToPath(new URL('../../../support/watchdog/program.ts', import.meta.url));
 let folder: string;
@@ -40,9 +41,7 @@ describe('the watchdog', () => {
       ).length;
     expect(count(String.raw`#Pid<shop\S+> \(busy, registered as stock\)`)).toBe(1);
     expect(count(String.raw`#Pid<other\S+> \(busy\)`)).toBe(1);
-    expect(lines[0]).toMatch(
-      /new global names of the whole cluster wait\. .* worker thread \[EVENT_LOOP_BLOCKED\]$/,
-    );
+    expect(lines[0]).toMatch(naming('global names', 'worker thread', /\[EVENT_LOOP_BLOCKED\]$/));
     // On a busy machine, there may be more of these lines.
     expect(count('code after an await in a process, or outside of all processes,')).toBeGreaterThanOrEqual(3);
   };

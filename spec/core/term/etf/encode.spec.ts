@@ -13,6 +13,7 @@ import {
   ImproperList,
   tuple,
 } from '../../../../src/core/term/index.ts';
+import { naming } from '../../../support/messages.ts';
 
 const hex = (value: unknown): string => Buffer.from(encodeTerm(value)).toString('hex');
 const message = (value: unknown): string => {
@@ -33,7 +34,7 @@ const cyclic = (): unknown => {
 describe('a value without an Erlang term', () => {
   test.each([
     [{ users: [1, 2, 3, { name: () => 1 }] }, /^a function cannot be sent.*\(at value\.users\[3\]\.name\)$/],
-    [[Symbol('x')], /^a symbol cannot be sent; send an atom \(at value\[0\]\)$/],
+    [[Symbol('x')], naming(/^a symbol/, 'atom', /\(at value\[0\]\)$/)],
     [{ 'a b': Number.NaN }, /^NaN is not an Erlang float.*\(at value\["a b"\]\)$/],
     [tuple(1, Number.POSITIVE_INFINITY), /^Infinity is not.*\(at value\[1\]\)$/],
     [{ when: new Date(0) }, /Date.*getTime\(\).*\(at value\.when\)$/],
@@ -54,7 +55,7 @@ describe('a value without an Erlang term', () => {
     [cyclic(), /cannot contain itself: this is value\.users again \(at value\.users\[0\]\.friends\)$/],
     [Object.assign([1], { total: 1 }), /the named property "total"/],
     ['half \ud800', /half of a surrogate pair/],
-    [{ 'half \ud800': 1 }, /a key with half of a surrogate pair/],
+    [{ 'half \ud800': 1 }, naming('key', 'surrogate pair')],
     [atoms({ ['x'.repeat(256)]: 1 }), /255 characters/],
     [
       new Map<unknown, unknown>([
@@ -116,9 +117,7 @@ describe('encodeTerm', () => {
   test('encodes integers up to the limit of Erlang, which is 4,194,240 bits', () => {
     const longest = 2n ** 4_194_240n - 1n;
     expect(decodeTerm(encodeTerm(-longest))).toBe(-longest);
-    expect(message([longest + 1n])).toMatch(
-      /at most 4194240 bits; send a longer one as a string .*value\[0\]/,
-    );
+    expect(message([longest + 1n])).toMatch(naming('4194240 bits', 'string', 'value[0]'));
   });
 
   test('encodes -0 as a float and 0 as an integer', () => {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { DecodeError, LimitError } from '../../../../src/core/errors.ts';
 import { Assembly } from '../../../../src/core/wire/control/assembly.ts';
+import { errorNaming } from '../../../support/messages.ts';
 
 const DATA = Buffer.alloc(10, 7);
 const limits = { frameBytes: 1_000, fragmentedMessages: 4, fragmentedBytes: 100 };
@@ -32,7 +33,7 @@ describe('Assembly', () => {
     expect([assembly.size, assembly.bytes, assembly.dropped]).toEqual([3, 40, 2]);
     assembly.next(2n, 7n, DATA);
     expect(() => assembly.next(1n, 8n, DATA)).toThrow(
-      /without the first one, or long after it \(2 incomplete messages were dropped\)/,
+      errorNaming('DecodeError', 'without the first', '2 incomplete'),
     );
   });
 

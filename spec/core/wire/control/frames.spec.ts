@@ -10,6 +10,7 @@ import { tuple } from '../../../../src/core/term/tuple.ts';
 import { DistDecoder } from '../../../../src/core/wire/control/decode.ts';
 import { DistEncoder } from '../../../../src/core/wire/control/encode.ts';
 import { Unreadable } from '../../../../src/core/wire/payload/unreadable.ts';
+import { errorNaming } from '../../../support/messages.ts';
 import { ALL, decodeFrame, encoder, golden, recorder, written } from './recorder.ts';
 
 const us = internPid('a@h', 1, 2, 3);
@@ -231,9 +232,7 @@ describe('a node that is older than OTP 24', () => {
     const old = encoder({ V4_NC: false });
     const write = (e: DistEncoder, value: unknown): unknown =>
       written((w) => e.regSend(w, us, name, [value]));
-    expect(() => write(old, long)).toThrow(
-      /is too long for a node that is older than OTP 24 \(at value\[0\]\)/,
-    );
+    expect(() => write(old, long)).toThrow(errorNaming('EncodeError', 'too long', 'OTP 24', '(at value[0])'));
     expect(write(old, short)).toEqual(write(encoder(), short));
     expect(decodeFrame(write(encoder(), long) as Buffer, 'a@h')).toEqual([['regSend', us, name, [long]]]);
   });

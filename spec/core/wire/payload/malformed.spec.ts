@@ -4,6 +4,7 @@ import { DecodeError } from '../../../../src/core/errors.ts';
 import { tuple } from '../../../../src/core/term/index.ts';
 import { MSGPACK_MAGIC } from '../../../../src/core/wire/payload/heads.ts';
 import { MsgpackPayload } from '../../../../src/core/wire/payload/msgpack.ts';
+import { naming } from '../../../support/messages.ts';
 import { runs } from '../../../support/seeds.ts';
 import { payload, read, trip, written } from './round-trip.ts';
 import { SURVIVES } from './values.ts';
@@ -29,7 +30,7 @@ describe('a malformed payload', () => {
     ['bytes longer than the frame', 'c6ffffffff61', /4294967295 bytes are announced/],
     ['a list of four billion elements', 'ddffffffff01', /4294967295 values are announced, 1 bytes remain/],
     ['a map of four billion pairs', 'dfffffffff01', /8589934590 values are announced/],
-    ['a map with a number for a key', '810102', /a key of a map is not text/],
+    ['a map with a number for a key', '810102', naming('key', 'not text')],
     ['an extension longer than the frame', 'c9ffffffff0290', /an extension announces 4294967295 bytes, but/],
     ['a tuple without an array', 'c7010201', /expected a sequence inside an extension/],
     ['a tuple with bytes after it', 'c703029100ff', /an extension announces 3 bytes, but/],
@@ -38,7 +39,7 @@ describe('a malformed payload', () => {
     ['a date of three bytes', 'c70306000000', /8 bytes are announced, 3 remain/],
     ['a float that is infinite', 'c7080c7ff0000000000000', /a float is not finite/],
     ['a bigint without digits', 'c7010767', /hexadecimal digits of a bigint/],
-    ['a typed array without its kind', 'c70008', /a typed array does not say its kind/],
+    ['a typed array without its kind', 'c70008', naming('typed array', 'kind')],
     ['an extension longer than the tuple around it', 'c7030291d50d', /an extension announces 2 bytes, but/],
     [
       'an unknown extension',
@@ -48,7 +49,7 @@ describe('a malformed payload', () => {
     ['an unknown kind of typed array', 'd40863', /unknown kind 99 of typed array; the sender may be a newer/],
     ['an unknown tag of a term', 'c70101ff', /unknown tag 255; the sender may be a newer version/],
     ['a typed array of half an element', 'c702080201', /not a whole number of Int16Array/],
-    ['an error without a message', 'c7030991a141', /expected class, name and message of an error/],
+    ['an error without a message', 'c7030991a141', naming('class, name and message')],
     [
       'an error with a key without a value',
       'c70b0996a141a141a142c000a143',
@@ -58,7 +59,7 @@ describe('a malformed payload', () => {
     ['a -0 with bytes after it', 'c7010d00', /an extension announces 1 bytes, but/],
     ['an improper list without elements', 'c7010a90', /an improper list without an element/],
     ['an improper list with a list as tail', 'c7030a920190', /with a list as its tail/],
-    ['an atom map with a number as key', 'c70303920101', /a key of a map is not text/],
+    ['an atom map with a number as key', 'c70303920101', naming('key', 'not text')],
     ['a term without bytes', 'c70001', /nothing remains/],
     ['a list of terms without its end', 'c706016c0000000261', /remain/],
     ['a term with bytes after it', 'c70301610100', /an extension announces 3 bytes, but/],

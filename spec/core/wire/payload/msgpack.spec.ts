@@ -16,6 +16,7 @@ import {
 import { EXTENSION } from '../../../../src/core/wire/payload/extension-types.ts';
 import { MSGPACK_MAGIC } from '../../../../src/core/wire/payload/heads.ts';
 import { MsgpackPayload } from '../../../../src/core/wire/payload/msgpack.ts';
+import { naming } from '../../../support/messages.ts';
 import { runs } from '../../../support/seeds.ts';
 import { codec, payload, read, trip, written } from './round-trip.ts';
 import { anyValue, plain, SURVIVES } from './values.ts';
@@ -239,7 +240,7 @@ describe('MsgpackPayload', () => {
       boxed: expect.stringMatching(/^a boxed Number .*\(at value\.n\)$/),
       inherits: expect.stringMatching(/\(at value\[0\]\)$/),
       surrogate: expect.stringMatching(/half of a surrogate pair.*\(at value\.a\)$/),
-      key: expect.stringMatching(/^a key with half of a surrogate pair/),
+      key: expect.stringMatching(naming(/^a key/, 'surrogate pair')),
       named: expect.stringMatching(/named property "index".*\(at value\.found\)$/),
       long: expect.stringMatching(/named property "total".*\(at value\[0\]\)$/),
       cycle: expect.stringMatching(/cannot contain itself.*\(at value\[0\]\)$/),

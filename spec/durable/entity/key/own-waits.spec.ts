@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, memory, type Storage } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { type Any, sleep } from '../state/lab.ts';
@@ -9,7 +10,7 @@ import { type Any, sleep } from '../state/lab.ts';
 type Code = (room: Any) => unknown;
 const KINDS = ['state', 'onSave'] as const;
 const FEED = /room\/tea.* waits for the next event of its own feed.*Return feed\.since\(\)/;
-const VIEW = /room\/tea.* waits for the next value of its own self\.latest\(\).*self\.deferReply\(\)/;
+const VIEW = naming('room/tea', 'its own self.latest()', 'self.deferReply()');
 
 async function collect(items: AsyncIterable<unknown>, into: unknown[] = []) {
   for await (const item of items) into.push(item);
@@ -111,7 +112,7 @@ describe('with state, a method fails after its timeout, which names the cause,',
 });
 
 describe('a method that reads the status of its task', () => {
-  const STATUS = /status of its own task "work".*in one method, and return self\.latest/;
+  const STATUS = naming('own task "work"', 'return self.latest');
   const define = ({ self, feed }: Any) => {
     const work = self.task('work', ({ sleep }: Any) => sleep('long', 1_000_000));
     return {

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { type EntitySelf, entity, entityAt, memory, type Node, singleton } from '../../../../src/index.ts';
 import type { SimNodeOptions } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { startAll, useCluster } from '../../../support/simulated.ts';
 
 const storage = memory();
@@ -90,7 +91,7 @@ describe('node.locate()', () => {
     const [a] = await connected();
     expect(await cluster.run(a.locate(entityAt('shed', '1')))).toMatchObject({
       node: undefined,
-      unavailable: 'no connected node has shed in its option entities',
+      unavailable: expect.stringMatching(naming('no connected node', 'shed', 'option entities')),
     });
   });
 
@@ -119,7 +120,7 @@ describe('node.locate()', () => {
 
   it('throws an error if its argument is not the address of a key', async () => {
     const [a] = await connected();
-    await expect(a.locate(Room as never)).rejects.toThrow("expected the address of a key, as in Room('42')");
+    await expect(a.locate(Room as never)).rejects.toThrow(naming('address', "Room('42')"));
   });
 });
 

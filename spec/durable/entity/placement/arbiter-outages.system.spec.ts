@@ -3,6 +3,7 @@
 import { describe, expect, it } from 'vitest';
 import { abilitiesOf } from '../../../../src/durable/storage/contract/abilities.ts';
 import { entity, hosts } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { A, B, C, each, KEYS, start } from './arbiter-lab.ts';
 
 type Lab = Awaited<ReturnType<typeof start>>;
@@ -182,7 +183,7 @@ describe('after the only machine was lost', () => {
       outcomes.push(await failureOf(lab, lab.call(B, 'add', 'one', 5_000)));
       await lab.cluster.stop(B);
     }
-    expect(outcomes[0]).toContain(`may still belong to ${A}, which has stopped renewing its lease`);
+    expect(outcomes[0]).toMatch(naming(`belong to ${A}`, 'lease'));
     expect(outcomes[2]).toMatch(/^\d$/);
   });
 

@@ -9,6 +9,7 @@ import type { Reply, Report, Vote } from '../../../../src/durable/entity/placeme
 import { Term } from '../../../../src/durable/entity/placement/term.ts';
 import { Voter } from '../../../../src/durable/entity/placement/voter.ts';
 import { noticingAssertions } from '../../../properties/assertions.ts';
+import { naming } from '../../../support/messages.ts';
 
 const ONE_SHARD = { shards: 1, version: 1 };
 const AROUND: Around = {
@@ -34,7 +35,7 @@ describe('a term refuses to confirm shards to a host', () => {
   }
 
   it('that is not in its roster', () => {
-    expect(() => termAfter({}).confirm('b', 'lock', [0])).toThrow('only a host of the roster gains shards');
+    expect(() => termAfter({}).confirm('b', 'lock', [0])).toThrow(naming('roster', 'gains shards'));
   });
 
   it('that has not voted', () => {
@@ -71,7 +72,7 @@ describe('a host that holds a shard', () => {
   it('cannot leave it out of a report', () => {
     const { holdings } = holder();
     holdings.owned.clear();
-    expect(() => holdings.report()).toThrow('a report lists each shard that its host holds');
+    expect(() => holdings.report()).toThrow(naming('report', 'each shard'));
   });
 });
 

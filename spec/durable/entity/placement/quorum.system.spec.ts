@@ -4,6 +4,7 @@ import { actor, entity, hosts } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { converged, SimCluster } from '../../../../src/testing/index.ts';
 import { names } from '../../../properties/common.ts';
+import { naming } from '../../../support/messages.ts';
 import { variants } from '../../../support/seeds.ts';
 import { slowExcept } from '../../../support/slow.ts';
 
@@ -268,5 +269,5 @@ it('a restarted node restores a lost quorum after 11 s, and the log says why it 
   await cluster.advance(3_000);
   await cluster.restart(B);
   expect(Math.round((await answerMs(A)) / 1_000)).toBeOneOf([11, 12]);
-  expect(`${cluster.timeline}`).toMatch(/lock does not run here: .* has restarted may count only after 11 s/);
+  expect(`${cluster.timeline}`).toMatch(naming('lock does not run', 'restarted', '11 s'));
 });

@@ -6,6 +6,7 @@ import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, describe, expect, it, onTestFinished } from 'vitest';
 import { compiled } from '../../../support/compiled.ts';
+import { naming } from '../../../support/messages.ts';
 import { needs } from '../../../support/needs.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../../../support/releases/earlier.ts';
 import { useServer } from '../../storage/backends/postgres/server.ts';
@@ -103,7 +104,7 @@ function cases(placeOf: () => string): void {
   );
 
   it('a step is recorded without a result that is too large, and its key can be removed', async () => {
-    const stuck = expect.stringMatching(/too large to store.*85.3 MB, a third of the heap/);
+    const stuck = expect.stringMatching(naming('too large', '85.3 MB', 'heap'));
     expect(await run('huge', [[1, 'load', 1_000_000, 'step'], STATUS])).toEqual([true, stuck]);
     expect(await run('huge', [STATUS, REMOVE, STATUS])).toEqual([stuck, 'ok', 'idle']);
   });

@@ -1,6 +1,7 @@
 /** Ordinary code that loses data or work, and the log line that says so. */
 import { expect, it } from 'vitest';
 import { entity, memory, states } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { useCluster } from '../../../support/simulated.ts';
 import { type Any, refuse, type Self, sleep, start } from './lab.ts';
 
@@ -121,7 +122,7 @@ it("a handler's own change through a reference of the setup is undone without a 
 it('a removal after the start of a task is refused', async () => {
   using lab = await start(withJob);
   const error = await lab.run((self) => job(self).start() && self.remove());
-  expect(error).toContain('"job" that it has just started would never run');
+  expect(error).toMatch(naming('"job"', 'never run'));
 });
 
 const cluster = useCluster({ seed: 1 });

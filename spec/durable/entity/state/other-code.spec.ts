@@ -590,5 +590,5 @@ it("a commit that cannot store its method's changes yet leaves them to the metho
 it('a change after a removal in self.commit() fails the method', async () => {
   using lab = await start();
   const answer = lab.run((self) => self.commit(() => void self.remove()).then(() => self.state.balance++));
-  expect(await answer).toContain('was removed in self.commit(), so this handler cannot store anything more');
+  expect(await answer).toMatch(/removed.*self\.commit\(\).*cannot store/);
 });

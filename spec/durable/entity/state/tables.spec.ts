@@ -3,6 +3,7 @@ import { describe, expect, expectTypeOf, it } from 'vitest';
 import { DamagedError } from '../../../../src/durable/storage/contract/reader.ts';
 import { entity, memory, type Table, type TableKey } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { jsonStorage } from '../../storage/storage-backends.ts';
 import { outcome } from '../controlled.ts';
 import { type Any, refuse, type Self, sleep } from './lab.ts';
@@ -133,11 +134,12 @@ describe('a list', () => {
 
 it('a table refuses what is no key, no option or no plain data, and changes nothing', async () => {
   using lab = await start();
-  const KEY = 'key: expected null, a boolean, number, bigint, Date or string, or an array of these';
-  const cases: [(self: Any) => unknown, string][] = [
-    ...[undefined, Number.NaN, new Date(Number.NaN), {}, [[1]], [undefined], Buffer.from('a')].map(
-      (key): [Any, string] => [(self: Self) => t(self).set(key as never, 1), KEY],
-    ),
+  const KEY = naming('key: expected', 'bigint', 'array');
+  const cases: [(self: Any) => unknown, string | RegExp][] = [
+    ...[undefined, Number.NaN, new Date(Number.NaN), {}, [[1]], [undefined], Buffer.from('a')].map((key) => [
+      (self: Self) => t(self).set(key as never, 1),
+      KEY,
+    ]),
     [(self) => t(self).delete('é'.repeat(513)), 'at most 1024 bytes, got 1026 for the table "t". Use a hash'],
     [(self) => t(self).set(['a'.repeat(600), 'b'.repeat(600)], 1), 'at most 1024 bytes'],
     [(self) => t(self).set(2n ** 300_000n, 1), 'at most 1024 bytes'],
@@ -152,7 +154,7 @@ it('a table refuses what is no key, no option or no plain data, and changes noth
     [(self) => self.table('beamish.feed/x'), 'does not begin with "beamish."'],
     [(self) => range(0, 1_000).map((at) => self.table(`${at}`).set('a', 1)), 'one table with arrays as keys'],
   ];
-  for (const [code, error] of cases) expect(await lab.run(code)).toContain(error);
+  for (const [code, error] of cases) expect(await lab.run(code)).toMatch(error);
   expect(lab.disk.writes).toEqual([]);
 });
 
@@ -429,7 +431,7 @@ describe('an error says what to do', () => {
 
   it('if an entity with merge asks for rows', async () => {
     using lab = await start(undefined, { merge: (mine: object) => mine });
-    expect(await lab.run(t)).toMatch(/cannot have tables. Keep the data in self.state, or remove merge/);
+    expect(await lab.run(t)).toMatch(naming('cannot have tables', 'self.state', 'remove merge'));
     expect(await lab.run((self) => self.feed('f', { paged: true }))).toContain('cannot have a paged feed');
   });
 

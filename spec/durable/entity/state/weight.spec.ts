@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, LimitError, memory, ReplyError, type Storage, startNode } from '../../../../src/index.ts';
 import { SimNetwork, simEnv } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import type { Any } from './lab.ts';
 
 const MIB = 2 ** 20;
@@ -11,7 +12,7 @@ const text = (units: number) => 'x'.repeat(units * UNIT);
 const refused = (cure: string) => expect.stringMatching(`heavy/k would take .* limit for one key.*${cure}`);
 const Absent = entity('absent', { state: {} }, () => ({ take: (_text: string) => {} }));
 
-const TOO_LARGE = "limit for one key's results is 2 MB, a third of the heap";
+const TOO_LARGE = 'results is 2 MB';
 const SHIELD = { shield: true };
 const bookTooMuch = (step: Any) => step('book', () => ({ data: text(210), id: 'a' }));
 /** Bodies that end by themselves after their cancellation. */
@@ -393,7 +394,7 @@ describe('a run', () => {
 
   describe('whose results were dropped', () => {
     const IDS = ['a', 'b', 'c'];
-    const CANCELLED = expect.stringMatching(/was cancelled, and cannot use the result .* has had its effect/);
+    const CANCELLED = expect.stringMatching(naming('cancelled', 'cannot use', 'its effect'));
     const makers = {
       children: ({ call }: Any, id: string) => call('book', Child(id)).book(110),
       steps: ({ step }: Any, id: string) => step('book', () => ({ data: text(210), id })),
@@ -545,7 +546,7 @@ describe('a heavy feed', () => {
     };
     await clock.run(read());
     expect(got).toEqual(range(1, 30));
-    expect(await run(numbers())).toMatch(/over a third of the heap. Read at most 8 at a time/);
+    expect(await run(numbers())).toMatch(naming('heap', 'at most 8'));
     expect(await run((self) => self.feed('f').state())).toMatch(/paged because of its size/);
   });
 

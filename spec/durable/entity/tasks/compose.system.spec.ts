@@ -13,6 +13,7 @@ import {
 } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
 import { type Any, sleep } from '../state/lab.ts';
 import { withOldHost } from './old-host.ts';
@@ -492,7 +493,7 @@ describe('ordinary mistakes', () => {
       return 'paid';
     };
     expect((await outcomeOf(forgets(({ call }: Any) => call('pay', Bank('1')).refuse())))[0]).toMatch(
-      /stuck.*"pay" has failed, and the body has never awaited it.*no funds/,
+      naming('stuck', '"pay"', 'never awaited', 'no funds'),
     );
     const late = async ({ call, sleep: rest }: Any) => {
       const paid = call('pay', Bank('1')).refuse();

@@ -3,6 +3,7 @@ import { expect, it, vi } from 'vitest';
 import { endings } from '../../../../src/core/platform/node/endings.ts';
 import { entity, memory, ReplyError } from '../../../../src/index.ts';
 import { runtimeOf } from '../../../../src/node.ts';
+import { naming } from '../../../support/messages.ts';
 import { useCluster } from '../../../support/simulated.ts';
 import { world } from './world.ts';
 
@@ -125,9 +126,7 @@ it('the log says why the caller of a cancelled run does not get its result', asy
   await cluster.advance(100);
   await cluster.run(mail.cancel());
   expect(await cluster.run(sent)).toContain('was cancelled');
-  expect(String(cluster.timeline)).toMatch(
-    /mail\/1 .*cannot get what the body.*undo.*\[CANCELLED_RUN_RESULT_LOST\]/,
-  );
+  expect(String(cluster.timeline)).toMatch(naming('mail/1 ', 'undo', '[CANCELLED_RUN_RESULT_LOST]'));
 });
 
 it('the log says when a removal drops the run that waits to replace another', async () => {

@@ -2,6 +2,7 @@
 import { expect, it } from 'vitest';
 import { entity, hosts, memory, states } from '../../../../src/index.ts';
 import { SimCluster } from '../../../../src/testing/index.ts';
+import { naming } from '../../../support/messages.ts';
 import { warningsTo } from '../../../support/output.ts';
 import type { Any } from '../state/lab.ts';
 
@@ -81,9 +82,7 @@ async function world({
 it('a parent whose children were removed by a tool is stuck, and only force runs them again', async () => {
   await using w = await world({ keys: ['1', '2', '3'] });
   await w.restart(CHILDREN, {}, () => states(w.stored[CHILDREN]).remove('child', { all: true }));
-  expect(await w.after(HOUR)).toMatch(
-    /^stuck: "child.*" waits for a child, but child\/. knows nothing of it/,
-  );
+  expect(await w.after(HOUR)).toMatch(naming(/^stuck: "child/, /child\/. knows nothing/));
   expect(w.log.join()).toMatch(/parent\/1 is stuck.*knows nothing of it/);
   await w.restart(PARENTS);
   expect([await w.after(MINUTE), w.seen.calls]).toEqual([expect.stringMatching(/^stuck/), 3]);

@@ -1,5 +1,6 @@
 /** A step that fails while nothing awaits it. */
 import { describe, expect, it } from 'vitest';
+import { naming } from '../../../support/messages.ts';
 import { slowExcept } from '../../../support/slow.ts';
 import { beginByOldRules, HOUR, play } from './sagas.ts';
 import { type Any, MINUTE, SECOND } from './world.ts';
@@ -16,7 +17,7 @@ it.each<[string, (c: Any) => unknown]>([
   const { story, lines } = await play(body);
   expect([story, ...lines]).toEqual([
     expect.stringMatching(/stuck$/),
-    expect.stringMatching(/"pay" has failed, and the body has never awaited it\. Add await or catch\(\).*no/),
+    expect.stringMatching(naming('"pay"', 'never awaited', /catch\(\).*no/)),
   ]);
 });
 

@@ -26,6 +26,7 @@ import {
   singleton,
   startNode,
 } from '../../../../src/index.ts';
+import { naming } from '../../../support/messages.ts';
 
 const parent = mkdtempSync(join(tmpdir(), 'beamish-files-'));
 afterAll(() => rmSync(parent, { recursive: true }));
@@ -156,7 +157,7 @@ describe('in the folder', () => {
     const file = join(root, 'keys/room/1');
     damage(file);
     await expect(files(root).open('room/1')).rejects.toThrow(`${file} is damaged`);
-    await expect(files(root).open('room/1')).rejects.toThrow(/Restore it from a backup, or delete it/);
+    await expect(files(root).open('room/1')).rejects.toThrow(naming('backup', 'delete'));
     expect(await stateOf(root, 'room/2')).toBe('second');
     expect(await files(root).keys('room')).toContain('2');
     expect(await files(root).due(7, 10)).toContain('room/2');

@@ -1,6 +1,7 @@
 import { describe, expect, it } from 'vitest';
 import { entity, hosts, memory } from '../../../../../src/index.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import { startAll } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 
@@ -44,7 +45,7 @@ slowExcept(describe, 0).each([
     expect(await cluster.run(log.lines())).toEqual(['second']);
     expect(await first).toMatchObject({
       mayHaveRun: true,
-      message: expect.stringContaining(`${B} has stopped answering, and ${A} has taken the key over`),
+      message: expect.stringMatching(naming(`${B} has stopped`, `${A} has taken`)),
     });
   });
 

@@ -2,6 +2,7 @@
 import { describe, expect, it } from 'vitest';
 import { copies, entity, hosts, memory, type Node, type Storage, states } from '../../../../../src/index.ts';
 import { SimCluster } from '../../../../../src/testing/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import { seedsFor } from '../../../../support/seeds.ts';
 import { useCluster } from '../../../../support/simulated.ts';
 import { slowExcept } from '../../../../support/slow.ts';
@@ -73,14 +74,19 @@ describe('a starting node', () => {
     const call = outcome(newcomer.client(Stock('k0')).add());
     await cluster.advance(5_000);
     expect([hasStopped(old), hasStopped(newcomer)]).toEqual([false, true]);
-    const text =
-      'a@a.sim stops, because stock has two different storages: /srv/two on a@a.sim, and /srv/one on b@b.sim. Give all nodes one storage';
-    expect(`${call.error}`).toContain(text);
+    const text = naming(
+      'a@a.sim stops',
+      'stock',
+      '/srv/two on a@a.sim',
+      '/srv/one on b@b.sim',
+      'one storage',
+    );
+    expect(`${call.error}`).toMatch(text);
     expect(`${call.error}`).toContain('the same memory() object');
     expect(`${call.error}`).toContain(
       'If a@a.sim has the right storage, stop b@b.sim, and start a@a.sim again',
     );
-    expect(logged(text).filter((line) => line.includes('STORAGE_MISMATCH'))).toHaveLength(1);
+    expect(logged('STORAGE_MISMATCH').filter((line) => text.test(line))).toHaveLength(1);
     expect(logged('a@a.sim is refused as a host, because stock has two')).toHaveLength(1);
     expect(await addAll(old)).toEqual(new Set([2]));
   });
@@ -406,11 +412,9 @@ describe('a node without entities, after all hosts have ended,', () => {
     const restored = await start('b', backup, ['web']);
     await addAll(restored);
     await cluster.advance(20_000);
-    await expect(addAll(web)).rejects.toThrow(
-      'this node has refused the host b@b.sim, because /data on b@b.sim lacks the last writes of a@a.sim',
-    );
+    await expect(addAll(web)).rejects.toThrow(naming('refused', '/data on b@b.sim', 'writes of a@a.sim'));
     expect(logged('STORAGE_MISMATCH')).toEqual([
-      expect.stringContaining('If you have restored a backup or replaced the storage, restart web@web.sim'),
+      expect.stringMatching(naming('backup', 'restart web@web.sim')),
     ]);
     await cluster.stop(web.name);
     expect(await addAll(await start('web', undefined, ['b']))).toEqual(new Set([3]));

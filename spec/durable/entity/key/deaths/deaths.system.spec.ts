@@ -2,6 +2,7 @@
 import { expect, it, onTestFinished } from 'vitest';
 import type { TaskPage } from '../../../../../src/durable/entity/operations/cluster-tasks.ts';
 import { compiled } from '../../../../support/compiled.ts';
+import { naming } from '../../../../support/messages.ts';
 import { needs } from '../../../../support/needs.ts';
 import { PostgresServer } from '../../../../support/postgres.ts';
 import { variants } from '../../../../support/seeds.ts';
@@ -44,7 +45,7 @@ it.each(['step', 'alarm'] as const)(
   async (kind) => {
     const program = start({ storage: ['files', folder()], kind, death: 'forgotten', isFirst: true });
     expect(await program.closed).toBe(1);
-    expect(program.text).toMatch(/of job\/bad has started has an uncaught error.*never make it stuck/);
+    expect(program.text).toMatch(naming('job/bad has started', 'uncaught error', 'never make it stuck'));
   },
 );
 

@@ -4,6 +4,7 @@ import { copies, entity, hosts, memory, type Node, type Storage, states } from '
 import { runtimeOf } from '../../../../../src/node.ts';
 import { explore } from '../../../../../src/testing/index.ts';
 import { names, simulate } from '../../../../properties/common.ts';
+import { naming } from '../../../../support/messages.ts';
 import { warningsTo } from '../../../../support/output.ts';
 import { isDeep, SEED } from '../../../../support/seeds.ts';
 import { controlled } from '../../controlled.ts';
@@ -165,7 +166,7 @@ describe.each(KINDS)('work of the kind %s', (kind) => {
     expect([w.seen.deaths, await w.stuck()]).toEqual([5, ['bad']]);
     const what =
       kind === 'step' ? 'the step "work" of the task "main" of job/bad' : 'the alarm "work" of job/bad';
-    expect(w.seen.log[0]).toContain(`crashed 2 times within a minute of the start of ${what}`);
+    expect(w.seen.log[0]).toMatch(naming('crashed 2 times', what));
     const cure = `beamish tasks retry job/bad ${kind === 'step' ? 'main' : 'alarm:work'}`;
     expect(w.seen.log.filter((line) => line.includes(cure))).toHaveLength(1);
     expect(await w.cluster.run(runtimeOf(w.running.get(w.all[0]!)!).entities.tasks.counts())).toMatchObject([

@@ -9,6 +9,7 @@ import {
   type Storage,
   singleton,
 } from '../../../../../src/index.ts';
+import { errorNaming } from '../../../../support/messages.ts';
 import { useCluster } from '../../../../support/simulated.ts';
 import { jsonStorage } from '../../../storage/storage-backends.ts';
 import { counts, Job, Order, searchOf, setAll, startWith, WAITING, whereCases } from './where-cases.ts';
@@ -40,23 +41,23 @@ describe('a mistake', () => {
     const Cart = entity('cart', { state, index: ['status'] }, setup).with({ idleTimeout: 1_000 });
     const Plain = entity('plain', setup);
     const node = await startWith(memory(), Cart);
-    const refuses = (query: KeyQuery<typeof Cart>, text: string) =>
-      expect(node.entityKeys(Cart, query)).rejects.toThrow(text);
+    const refuses = (query: KeyQuery<typeof Cart>, ...facts: string[]) =>
+      expect(node.entityKeys(Cart, query)).rejects.toThrow(errorNaming('OptionsError', ...facts));
     // @ts-expect-error not indexed
-    await refuses({ where: { total: 0 } }, 'Give the entity the option index: ["status", "total"]');
+    await refuses({ where: { total: 0 } }, 'option index: ["status", "total"]');
     // @ts-expect-error a typo
-    await refuses({ where: { staus: 'new' } }, 'Its state has no such field, and its index has status');
+    await refuses({ where: { staus: 'new' } }, 'no such field', 'has status');
     // @ts-expect-error no operators
     await refuses({ where: { status: { in: ['new'] } } }, 'tests only for equality');
     await refuses({ where: { status: undefined as never } }, 'Leave the field out');
     await refuses({ where: { status: Number.NaN as never } }, 'got NaN');
     await refuses({ where: 'status' as never }, 'where');
     await refuses({ limit: 0 }, 'limit');
-    await refuses({ after: 7 as never }, 'the last key of the previous batch');
+    await refuses({ after: 7 as never }, 'after', 'previous batch');
     await refuses({ offset: 7 } as never, 'offset');
     // @ts-expect-error no index
     await expect(node.entityKeys(Plain, WAITING)).rejects.toThrow(
-      'Give the entity the options state and index',
+      errorNaming('OptionsError', 'state and index'),
     );
     // @ts-expect-error a number is no string
     expect(await node.entityKeys(Cart, { where: { status: 1 } })).toEqual([]);

@@ -4,6 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { describe, expect, it, onTestFinished } from 'vitest';
 import { entity, limiter, local, memory, type Storage, states } from '../../../../../src/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import type { Nodes } from '../../../../support/nodes.ts';
 import { slowExcept } from '../../../../support/slow.ts';
 import { bankOf } from '../../../../tools/compose-cases.ts';
@@ -46,7 +47,7 @@ slowExcept(describe, 1).each([
       return await refusals(apart, 'worker');
     };
     await expect.poll(ofChildren, SOON).toEqual({
-      'worker/queued': 'worker/queued has queued a run as a child of till/queued',
+      'worker/queued': expect.stringMatching(naming('worker/queued', 'queued a run', 'child of till/queued')),
       'worker/running': 'worker/running runs "work" as a child of till/running',
     });
     expect(await refusals(storage, 'till')).toEqual({

@@ -9,6 +9,7 @@ import {
 } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import * as current from '../../../../../src/index.ts';
 import { runtimeOf } from '../../../../../src/node.ts';
+import { naming } from '../../../../support/messages.ts';
 import { needs } from '../../../../support/needs.ts';
 import { EarlierRelease, LAST_RELEASE, needsCommit } from '../../../../support/releases/earlier.ts';
 import { releasedSchema } from './released-schema.ts';
@@ -24,7 +25,7 @@ import {
 } from './server.ts';
 
 const PATIENT = { timeout: 60_000, connectTimeout: 60_000 };
-const UPDATE = `it has version ${VERSION + 1}, and this release of Beamish knows version ${VERSION}. Update Beamish on this node`;
+const UPDATE = naming(`has version ${VERSION + 1}`, `knows version ${VERSION}`, 'Update Beamish');
 
 describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () => {
   // With this default, a transaction that has waited for the migration would still see the old version.
@@ -90,7 +91,7 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
     ].map((one) => one.catch(({ message }) => message));
     await expect.poll(() => waitingForLocks(running.server)).toBe(all.length);
     await commit();
-    for (const result of await Promise.all(all)) expect(result).toContain(UPDATE);
+    for (const result of await Promise.all(all)) expect(result).toMatch(UPDATE);
     await expect(database.block(sql)).rejects.toThrow(UPDATE);
     expect(await query(`TABLE ${schema}.marks`)).toEqual([]);
   });
@@ -127,7 +128,7 @@ describe('a migration by a newer release', needs('PostgreSQL', 'PgBouncer'), () 
     const renewals = () => query(`SELECT number FROM ${schema}.hosts`);
     const before = await renewals();
     await expect(add('a', 1_500)).rejects.toThrow(UPDATE);
-    await expect.poll(() => runtimeOf(node).notReady.join(), { timeout: 30_000 }).toContain(UPDATE);
+    await expect.poll(() => runtimeOf(node).notReady.join(), { timeout: 30_000 }).toMatch(UPDATE);
     await expect(add('b', 500)).rejects.toThrow(UPDATE);
     expect(await renewals()).toEqual(before);
     expect(await statesIn(schema)).toEqual([{ count: 1 }]);

@@ -9,6 +9,7 @@ import { describe, expect, it, onTestFinished } from 'vitest';
 import { Database } from '../../../../../src/durable/storage/backends/postgres/connection/database.ts';
 import { VERSION } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { entity, startNode } from '../../../../../src/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import { needs } from '../../../../support/needs.ts';
 import { expectGoldenRooms, once, Room, startRooms } from '../../storage-appends.ts';
 import { printSchema } from './print-schema.ts';
@@ -92,9 +93,7 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
     await query(`UPDATE ${schema}.beamish_version SET version = 99`);
     await open();
     await query(`UPDATE ${schema}.beamish_version SET compatible_with = 99`);
-    await expect(open()).rejects.toThrow(
-      `it has version 99, and this release of Beamish knows version ${VERSION}. Update`,
-    );
+    await expect(open()).rejects.toThrow(naming('has version 99', `knows version ${VERSION}`, 'Update'));
   });
 
   it.each(['states', 'hosts', 'shards'])(
@@ -194,7 +193,7 @@ describe('the schema of postgres()', needs('PostgreSQL', 'PgBouncer'), () => {
   it('needs a database in UTF-8', async () => {
     await query("CREATE DATABASE latin ENCODING 'LATIN1' TEMPLATE template0");
     await expect(storageAt(running.server.urlOf('latin'), {}).open('room/1')).rejects.toThrow(
-      "the database has the encoding LATIN1. Create one with ENCODING 'UTF8'",
+      naming('LATIN1', "ENCODING 'UTF8'"),
     );
   });
 

@@ -3,6 +3,7 @@ import { spawn } from 'node:child_process';
 import { describe, expect, it, onTestFinished, vi } from 'vitest';
 import { schemaScript } from '../../../../../src/durable/storage/backends/postgres/schema/schema.ts';
 import { compiled } from '../../../../support/compiled.ts';
+import { naming } from '../../../../support/messages.ts';
 import { needs } from '../../../../support/needs.ts';
 import { newSchema, useServer } from './server.ts';
 
@@ -49,7 +50,7 @@ describe('with a server', { ...needs('PostgreSQL'), tags: 'slow' }, () => {
       {
         key: 'huge1',
         stuck: true,
-        error: expect.stringContaining("do not fit into the receiver's heap of 128 MB"),
+        error: expect.stringMatching(naming('not fit', 'heap of 128 MB')),
       },
     ]);
     expect([printed.match(/heavy\d 150000/g)?.length, printed.match(/light\d+ 10000/g)?.length]).toEqual([

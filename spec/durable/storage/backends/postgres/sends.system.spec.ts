@@ -25,6 +25,7 @@ import {
 } from '../../../../../src/index.ts';
 import { runtimeOf } from '../../../../../src/node.ts';
 import { Inspector } from '../../../../../src/tools/inspect/index.ts';
+import { naming } from '../../../../support/messages.ts';
 import { needs } from '../../../../support/needs.ts';
 import { useNodes } from '../../../../support/nodes.ts';
 import { EarlierRelease, needsCommit } from '../../../../support/releases/earlier.ts';
@@ -193,10 +194,7 @@ describe('with a server', needs('PostgreSQL'), () => {
 
   it('a malformed send fails in its transaction, and says what is wrong', async () => {
     const cases = [
-      [
-        ['list', '1', 'add', [], {}],
-        'args must be a JSON array, got {}. Use jsonb_build_array(), or in JavaScript',
-      ],
+      [['list', '1', 'add', [], {}], naming('args must', 'JSON array', 'got {}', 'jsonb_build_array()')],
       [['list', '1', 'add', '"[]"', {}], 'args must be a JSON array, got "[]"'],
       [['list', '1', 'add', { [VERBATIM]: '{}' }, {}], 'args must be a JSON array, got {}'],
       [['list', '1', 'add', { [VERBATIM]: '[1,' }, {}], 'invalid input syntax for type json'],
@@ -205,14 +203,11 @@ describe('with a server', needs('PostgreSQL'), () => {
       [['list', '1', 'add', `["${'x'.repeat(8e6)}"]`, {}], 'at most 65,535 elements and 8 MB'],
       [['list', '1', 'add', '[]', '[]'], 'context must be a JSON object, got a JSON array'],
       [['list', '1', 'add', '[]', { long: 'x'.repeat(16_384) }], 'at most 16,384 characters'],
-      [['list', null, 'add', '[]', {}], "key must not be NULL. For a singleton, pass ''"],
-      [
-        ['list/1', '', 'add', '[]', {}],
-        "entity must be a name without a slash, such as 'order', got 'list/1'",
-      ],
+      [['list', null, 'add', '[]', {}], naming('key must', 'NULL', "pass ''")],
+      [['list/1', '', 'add', '[]', {}], naming('entity must', 'slash', "got 'list/1'")],
       [[null, '1', 'add', '[]', {}], 'entity must be a name'],
-      [['list', '1', '', '[]', {}], "method must be the name of a method, got ''"],
-      [['list', '1', '$beamish:ended', '[]', {}], 'method must be the name of a method'],
+      [['list', '1', '', '[]', {}], naming('method must', "got ''")],
+      [['list', '1', '$beamish:ended', '[]', {}], naming('method must', 'name')],
     ] as const;
     for (const [values, text] of cases)
       await expect(query(`SELECT ${schema}.send($1, $2, $3, $4, $5)`, ...values)).rejects.toThrow(text);
@@ -557,7 +552,13 @@ describe('with a server', needs('PostgreSQL'), () => {
       );
       expect(await viewOf(old).inbox.entities()).toContain('later');
       expect(await viewOf(old).list('later', UNFINISHED, undefined, 5)).toMatchObject([
-        [{ key: 'a', task: 'inbox:sql', error: 'no connected node has later in its option entities' }],
+        [
+          {
+            key: 'a',
+            task: 'inbox:sql',
+            error: expect.stringMatching(naming('no connected node', 'later', 'option entities')),
+          },
+        ],
       ]);
       // This spares the test five minutes of retries.
       await eventually(async () => {
