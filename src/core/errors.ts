@@ -125,7 +125,7 @@ export class HandshakeError extends BeamishError {
   /** The name of the peer, or its address if the name is not known. */
   readonly peer: string;
   /** @internal */
-  declare reason?: HandshakeReason;
+  declare why?: HandshakeReason;
 
   constructor(stage: string, peer: string, message: string, options?: { readonly cause?: unknown }) {
     super(`handshake with ${peer} failed at ${stage}: ${message}`, options);
@@ -138,7 +138,7 @@ export class HandshakeError extends BeamishError {
 export class ConnectionError extends BeamishError {
   readonly code = 'ConnectionError';
   /** @internal Set if the peer has not accepted the connection in time. */
-  declare reason?: 'timeout';
+  declare why?: 'timeout';
 }
 
 /** Another process or node has this name. */

@@ -80,7 +80,7 @@ describe('a cookie', () => {
   it('is not followed by the next one if the peer does not answer', () => {
     const cookies = new Cookies(['first', 'second']);
     cookies.offered('a@b');
-    const late = Object.assign(new HandshakeError('recv_challenge_ack', 'a@b', ''), { reason: 'timeout' });
+    const late = Object.assign(new HandshakeError('recv_challenge_ack', 'a@b', ''), { why: 'timeout' });
     expect(cookies.failed('a@b', late)).toBe(false);
   });
 

@@ -32,7 +32,7 @@ describe('a node that is away', () => {
   it('differs from a node that refuses, and from a name that may be forged', () => {
     const failed = (code?: string) =>
       new ConnectionError('', { cause: Object.assign(new Error(), { code }) });
-    const atStatus = (reason) => Object.assign(new HandshakeError('recv_status', 'a@x', ''), { reason });
+    const atStatus = (why) => Object.assign(new HandshakeError('recv_status', 'a@x', ''), { why });
     const closed = atStatus('closed');
     for (const error of [failed('ECONNREFUSED'), failed('ENOTFOUND'), atStatus('timeout')]) {
       expect(isAway(error, undefined)).toBe(true);

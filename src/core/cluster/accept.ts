@@ -236,7 +236,7 @@ export class IncomingConnections {
     // reason, it logs that reason itself.
     if (reason === 'peer_closed') return;
     this.#limits.failed(connection.remoteHost, this.#options.settings.clock.nowMs());
-    if (error.reason === 'other cookie') this.#reportOtherCookie(error.peer);
+    if (error.why === 'other cookie') this.#reportOtherCookie(error.peer);
     else {
       const message = error.message.replace(/^handshake with /, '');
       this.#options.logger.report('HANDSHAKE_FAILED', message, { per: error.stage });

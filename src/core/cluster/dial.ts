@@ -44,7 +44,7 @@ export async function dial(
       const error = new ConnectionError(
         `no connection to ${nodeName} within ${timeoutMs} ms: no answer from ${host}, port ${port}${hint}`,
       );
-      error.reason = 'timeout';
+      error.why = 'timeout';
       return error;
     },
   });

@@ -277,7 +277,7 @@ export class Discovery {
         if (error === undefined) return { name, reason: undefined };
         const kind = kindOf(error);
         if (kind === OTHER_COOKIE) return { name, reason: otherCookie(name, this.#options.cookieIsNew) };
-        const isNotAllowed = error instanceof HandshakeError && error.reason === 'not allowed';
+        const isNotAllowed = error instanceof HandshakeError && error.why === 'not allowed';
         return { name, reason: this.#explain(name, kind, error), ...(isNotAllowed && { isNotAllowed }) };
       });
     return [...missing, ...ignored];

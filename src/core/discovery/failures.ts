@@ -31,9 +31,9 @@ export function isAway(problem: unknown, whereabouts: Whereabouts | undefined): 
   if (!(problem instanceof HandshakeError))
     return problem instanceof Error && NETWORK_CODE.test(String((problem as NodeJS.ErrnoException).code));
   if (problem.stage !== 'recv_status') return false;
-  const isClosed = problem.reason === 'closed' || problem.reason === 'closed late';
+  const isClosed = problem.why === 'closed' || problem.why === 'closed late';
   // A tunnel accepts connections while the node behind it is down, and then closes them.
-  return problem.reason === 'timeout' || (isClosed && whereabouts?.certain === true);
+  return problem.why === 'timeout' || (isClosed && whereabouts?.certain === true);
 }
 
 /** The codes of errors that last until somebody changes a setting. */

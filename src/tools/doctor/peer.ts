@@ -294,26 +294,26 @@ async function explain(env: Env, question: PeerQuestion, at: PeerAddress, error:
 export function explainHandshake(peer: string, error: unknown, cookieIsNew = false): string | undefined {
   const handshake = chain(error).find((one) => one instanceof HandshakeError);
   if (handshake === undefined) return undefined;
-  const { message, reason } = handshake;
+  const { message, why } = handshake;
   if (isOtherCookie(handshake))
     return `${otherCookie(peer, cookieIsNew)} Commands do not read .env, so set BEAMISH_COOKIE in your shell if the node has it. Otherwise run commands in the folder of the project.`;
   if (isNotAllowed(error))
     return `${peer} does not allow connections from this node. Add this node to its option allow (in Erlang: net_kernel:allow/1).`;
-  if (reason === 'old release')
+  if (why === 'old release')
     return `${peer} runs a release of Erlang/OTP that is too old: ${message}. Update it to OTP 23 or later.`;
-  if (reason === 'unbound')
+  if (why === 'unbound')
     return `${message}. Use TLS with certificates on both nodes, or authentication: 'cookie' on this one.`;
   return undefined;
 }
 
 /** Whether the peer has refused a node because of its name. */
 export const isNotAllowed = (error: unknown): boolean =>
-  chain(error).some((one) => one instanceof HandshakeError && one.reason === 'not allowed');
+  chain(error).some((one) => one instanceof HandshakeError && one.why === 'not allowed');
 
 /** Whether the peer has not answered in time. With TLS, a frozen node is silent before the handshake. */
 export const isTimeout = (error: unknown): boolean =>
   chain(error).some(
-    (one) => (one instanceof HandshakeError || one instanceof ConnectionError) && one.reason === 'timeout',
+    (one) => (one instanceof HandshakeError || one instanceof ConnectionError) && one.why === 'timeout',
   );
 
 /** A refused connection usually means that no program listens on the port. */

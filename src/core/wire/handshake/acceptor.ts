@@ -117,7 +117,7 @@ export class Acceptor {
   step(event: AcceptorEvent): readonly AcceptorAction[] {
     if (this.#stage === 'done') return [];
     if (event.type === 'timeout')
-      return this.#fail(`no answer within ${event.afterMs} ms`, { reason: 'timeout' });
+      return this.#fail(`no answer within ${event.afterMs} ms`, { why: 'timeout' });
     if (event.type === 'closed') return this.#closed(event.cause);
     try {
       return this.#next(event);
@@ -270,7 +270,7 @@ export class Acceptor {
     this.#cookie = [this.#options.cookieFor(this.#peerName)]
       .flat()
       .find((cookie) => equalDigests(digest, proofsOf(cookie).initiator));
-    if (this.#cookie === undefined) return this.#fail('the cookies differ', { reason: 'other cookie' });
+    if (this.#cookie === undefined) return this.#fail('the cookies differ', { why: 'other cookie' });
     const ack: AcceptorAction = { type: 'send', body: encodeChallengeAck(proofsOf(this.#cookie).acceptor) };
     if (!mustEncrypt(this.#options.local.extension, this.#extension)) return [ack, this.#up()];
     this.#stage = 'start_tls';
@@ -305,7 +305,7 @@ export class Acceptor {
 
   #closed(cause: unknown): readonly AcceptorAction[] {
     const guess = this.#stage === 'recv_challenge_reply' ? '; it may not allow this node' : '';
-    return this.#fail(closedMessage(cause, guess), { cause, reason: 'closed' });
+    return this.#fail(closedMessage(cause, guess), { cause, why: 'closed' });
   }
 
   #fail(message: string, details: FailureDetails = {}): readonly AcceptorAction[] {

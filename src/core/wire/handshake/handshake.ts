@@ -135,8 +135,8 @@ export function isOtherCookie(error: unknown): boolean {
   return (
     error instanceof HandshakeError &&
     error.stage === 'recv_challenge_ack' &&
-    error.reason !== 'timeout' &&
-    error.reason !== 'closed late'
+    error.why !== 'timeout' &&
+    error.why !== 'closed late'
   );
 }
 
@@ -144,13 +144,13 @@ export interface FailureDetails {
   readonly cause?: unknown;
   /** The status with which one of the nodes has refused the other. */
   readonly status?: StatusWord;
-  readonly reason?: HandshakeReason | undefined;
+  readonly why?: HandshakeReason | undefined;
 }
 
 export function failure(stage: string, peer: string, message: string, details: FailureDetails): CloseAction {
-  const { cause, status, reason } = details;
+  const { cause, status, why } = details;
   const error = new HandshakeError(stage, peer, message, cause === undefined ? {} : { cause });
-  if (reason !== undefined) error.reason = reason;
+  if (why !== undefined) error.why = why;
   return { type: 'close', error, ...(status === undefined ? {} : { status }) };
 }
 

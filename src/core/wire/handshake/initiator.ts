@@ -116,7 +116,7 @@ export class Initiator {
   step(event: InitiatorEvent): readonly InitiatorAction[] {
     if (this.#stage === 'done') return [];
     if (event.type === 'timeout')
-      return this.#fail(`no answer within ${event.afterMs} ms`, { reason: 'timeout' });
+      return this.#fail(`no answer within ${event.afterMs} ms`, { why: 'timeout' });
     if (event.type === 'closed') return this.#closed(event);
     try {
       return this.#next(event);
@@ -164,7 +164,7 @@ export class Initiator {
     if (message.status === 'not_allowed')
       return this.#fail('the peer does not accept the name or the certificate of this node (not_allowed)', {
         status: 'not_allowed',
-        reason: 'not allowed',
+        why: 'not allowed',
       });
     if (message.status === 'named') {
       const { name, creation } = message;
@@ -216,13 +216,12 @@ export class Initiator {
     const missing = missingFlags(peerFlags, message.version);
     if (missing.length > 0)
       return this.#fail(`the peer lacks the mandatory flags ${missing.join(', ')}`, {
-        reason: 'old release',
+        why: 'old release',
       });
     // Beamish nodes add an extension to their names. We ignore the peer's extension if this node has not sent
     // one.
     const extension = local.extension && this.#version === 6 ? message.extension : undefined;
-    if (extension === undefined && authentication === 'bound')
-      return this.#fail(UNBOUND, { reason: 'unbound' });
+    if (extension === undefined && authentication === 'bound') return this.#fail(UNBOUND, { why: 'unbound' });
     const localFlags = message.version === 5 ? local.flags & 0xffffffffn : local.flags;
     const flags = localFlags & peerFlags;
     this.#peer = peerNode(peer, message.creation, flags, message.version, {
@@ -270,7 +269,7 @@ export class Initiator {
     const digest = decodeChallengeAck(body);
     assert(this.#expected !== undefined);
     if (!equalDigests(digest, this.#expected))
-      return this.#fail('the cookies differ', { reason: 'other cookie' });
+      return this.#fail('the cookies differ', { why: 'other cookie' });
     if (this.#tlsKey === undefined) return this.#up();
     this.#stage = 'start_tls';
     return [ARM, { type: 'encrypt', key: this.#tlsKey }];
@@ -306,9 +305,9 @@ export class Initiator {
 
   /** A node closes the connection if our proof is wrong, but also if it has waited too long for it. */
   #closed({ cause, isLate }: Extract<InitiatorEvent, { type: 'closed' }>): readonly InitiatorAction[] {
-    const why = isLate ? 'it may have waited too long' : 'the cookies may differ';
-    const guess = this.#stage === 'recv_challenge_ack' ? `; ${why}` : '';
-    return this.#fail(closedMessage(cause, guess), { cause, reason: isLate ? 'closed late' : 'closed' });
+    const likely = isLate ? 'it may have waited too long' : 'the cookies may differ';
+    const guess = this.#stage === 'recv_challenge_ack' ? `; ${likely}` : '';
+    return this.#fail(closedMessage(cause, guess), { cause, why: isLate ? 'closed late' : 'closed' });
   }
 
   #fail(message: string, details: FailureDetails = {}): readonly [CloseAction] {
